@@ -33,7 +33,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         yield cluster
 
 
-def test_objects_survive_the_first_node_after_growing_to_three(cluster: Cluster) -> None:
+def test_objects_survive_losing_the_first_node_after_growing_to_three(cluster: Cluster) -> None:
     [first] = cluster.members
     assert first.app.raw("PUT", "/held").status == 200
     for path, body in OBJECTS.items():

@@ -194,7 +194,7 @@ def wait_found_dead(victims: Sequence[tuple[str, float]], others: Sequence[Membe
     assert max(dead.values()) <= DEAD_SECONDS, dead
 
 
-def test_any_two_nodes_may_die_at_once(cluster: Cluster, ledgers: Ledgers, seed: str) -> None:
+def test_killing_two_of_six_nodes_loses_no_write(cluster: Cluster, ledgers: Ledgers, seed: str) -> None:
     victims = random.Random(seed).sample(cluster.members, 2)
     others = cluster.others(*victims)
     clients = Clients(shared_out(cluster, victims), ledgers, "dead")

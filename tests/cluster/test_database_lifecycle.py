@@ -133,7 +133,7 @@ def cluster(tmp_path: Path) -> Iterator[Cluster]:
         yield cluster
 
 
-def test_a_node_that_is_alone_before_and_after_replication_survives_a_drive(cluster: Cluster) -> None:
+def test_a_single_node_survives_drive_loss_after_a_second_joins_and_leaves(cluster: Cluster) -> None:
     first, second = cluster.nodes[:2]
     first.environment["ANVIL_FAILPOINTS"] = f"{REPLICATION_POINTS[0]}=kill"
     cluster.initialize()
@@ -196,7 +196,7 @@ def test_roles_move_and_the_cluster_recovers_from_the_loss_of_its_majority(clust
     cluster.check(second)
 
 
-def test_restarts_a_restore_and_the_removal_of_a_running_node(cluster: Cluster, tmp_path: Path) -> None:
+def test_data_survives_a_restore_restarts_and_the_removal_of_a_running_node(cluster: Cluster, tmp_path: Path) -> None:
     first, second, third, fourth = cluster.nodes
     cluster.form()
     cluster.check(third, 1 << 20)

@@ -40,7 +40,7 @@ def machines(tmp_path: Path) -> Iterator[list[Machine]]:
         machine.stop()
 
 
-def test_a_single_node_becomes_a_cluster_and_a_member_survives_its_primary_store(
+def test_a_single_node_becomes_a_cluster_and_a_member_survives_losing_its_primary_store(
     machines: list[Machine], tmp_path: Path
 ) -> None:
     first, second, third, fourth = machines

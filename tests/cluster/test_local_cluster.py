@@ -26,7 +26,7 @@ pytestmark = pytest.mark.slow
 NODES = 2
 
 
-def test_any_of_its_nodes_can_be_used_at_once_and_a_put_is_one_trace(
+def test_every_node_serves_immediately_and_a_put_produces_one_trace(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with collector() as receiver:
@@ -55,7 +55,7 @@ def test_any_of_its_nodes_can_be_used_at_once_and_a_put_is_one_trace(
         is_whole(trace, receiver)
 
 
-def test_a_directory_keeps_its_shared_database_and_missing_programs_force_one(
+def test_a_shared_database_is_chosen_if_one_exists_or_programs_are_missing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "old" / "postgres").mkdir(parents=True)

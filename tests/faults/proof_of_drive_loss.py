@@ -19,7 +19,7 @@ MAX_OUTAGE_SECONDS = 60
 
 @pytest.mark.parametrize("how", ["running", "killed"])
 @pytest.mark.parametrize("profile", ["4+2", "2+2", "2+1", pytest.param("1+1", marks=pytest.mark.long)])
-def test_any_drives_may_fail(profile: str, how: str, tmp_path: Path) -> None:
+def test_losing_any_drives_within_the_parity_loses_no_write(profile: str, how: str, tmp_path: Path) -> None:
     stores, parity = PROFILES[profile]
     with drive_node(tmp_path, stores, {"DELETE_GRACE_SECONDS": "1"}) as node:
         node.start()

@@ -42,7 +42,7 @@ def node_id(node: DriveNode) -> str:
     return str(json.loads(node.life.get("/health", url=node.url)[1])["node_id"])
 
 
-def test_six_stores_lose_the_database_and_a_mirror_twice(tmp_path: Path) -> None:
+def test_six_stores_survive_losing_the_database_and_a_mirror_twice(tmp_path: Path) -> None:
     with drive_node(tmp_path, 6) as node:
         node.start()
         assert len(node.mirrors()) == 2, "a new database is mirrored before it serves"
@@ -62,7 +62,9 @@ def test_six_stores_lose_the_database_and_a_mirror_twice(tmp_path: Path) -> None
 
 @pytest.mark.long
 @pytest.mark.parametrize(("stores", "parity", "killed"), [(2, 1, False), (3, 1, True), (4, 2, False)])
-def test_smaller_profiles_lose_the_database(stores: int, parity: int, killed: bool, tmp_path: Path) -> None:
+def test_smaller_profiles_survive_losing_the_database_drive(
+    stores: int, parity: int, killed: bool, tmp_path: Path
+) -> None:
     with drive_node(tmp_path, stores) as node:
         node.start()
         lost = [node.primary, *node.mirrors()][:parity]
@@ -72,7 +74,7 @@ def test_smaller_profiles_lose_the_database(stores: int, parity: int, killed: bo
         assert node.primary not in node.wait_mirrored(parity)
 
 
-def test_the_old_first_drive_never_serves_its_database(tmp_path: Path) -> None:
+def test_a_returning_primary_drive_never_serves_its_stale_database(tmp_path: Path) -> None:
     with drive_node(tmp_path, 6) as node:
         node.start()
         first = node.primary
@@ -133,7 +135,7 @@ def test_a_mirror_that_may_lack_writes_is_used_only_when_the_loss_is_accepted(tm
 
 
 @pytest.mark.long
-def test_two_histories_are_refused_until_the_operator_chooses(tmp_path: Path) -> None:
+def test_diverged_database_copies_are_refused_until_the_operator_chooses(tmp_path: Path) -> None:
     with drive_node(tmp_path, 2) as node:
         left, right = node.paths
         node.start()
@@ -196,7 +198,7 @@ def test_secrets_are_restored_and_no_other_store_reveals_them(tmp_path: Path) ->
         assert not (node.primary / "credentials.env").exists(), "a file that was deleted on purpose stays deleted"
 
 
-def test_a_missing_database_or_key_is_never_a_first_start(tmp_path: Path) -> None:
+def test_a_missing_database_or_key_is_not_treated_as_a_first_start(tmp_path: Path) -> None:
     with drive_node(tmp_path, 1) as node:
         node.start()
         load = DriveLoad(node.app)
@@ -262,7 +264,9 @@ def test_an_unmirrored_database_is_recovered_from_a_snapshot(tmp_path: Path) -> 
 
 
 @pytest.mark.long
-def test_a_node_with_its_own_database_keeps_its_identity(databases: Databases, tmp_path: Path) -> None:
+def test_a_node_with_an_external_database_keeps_its_identity_after_drive_loss(
+    databases: Databases, tmp_path: Path
+) -> None:
     options = {
         "GLOBAL_DATABASE_URL": databases.global_url,
         "REGIONAL_DATABASE_URL": databases.regional_url,

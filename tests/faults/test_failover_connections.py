@@ -110,7 +110,9 @@ async def test_connections_leave_a_frozen_primary_and_do_not_return(
         assert connection.info.port == servers.standby.port
 
 
-def test_one_of_three_servers_serves_nothing_alone(servers: ServerPair, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_primary_isolated_from_its_standbys_refuses_reads(
+    servers: ServerPair, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(failover_connection, "RENEWAL_SECONDS", 0.1)
     url = servers.url(DATABASE).replace("@", f"@127.0.0.1:{free_ports(1)[0]},")
     with FailoverConnection.connect(url, autocommit=True) as connection, servers.standby.frozen():

@@ -77,7 +77,7 @@ def test_a_read_that_misses_a_shard_gets_the_whole_store_repaired(node: DamagedN
     assert node.verify() == 0
 
 
-def test_a_removed_drive_is_named_until_it_is_replaced_and_refilled(node: DamagedNode) -> None:
+def test_a_removed_drive_is_reported_until_it_is_replaced_and_refilled(node: DamagedNode) -> None:
     path, files = node.store(4), node.shards(4)
     [member] = wait_until(lambda: (status := cluster_status(node))["well"] and status["members"], "it is healthy")
     assert (member["state"], member["stores"]) == ("alive", 6)
@@ -118,7 +118,7 @@ def test_the_published_status_of_the_database_is_shown(node: DamagedNode) -> Non
 
 
 @pytest.mark.long
-def test_a_drive_that_hangs_turns_read_only_fails_and_is_missing_at_the_start(tmp_path: Path) -> None:
+def test_hanging_read_only_failing_and_unmounted_drives_are_reported(tmp_path: Path) -> None:
     if reason := why_not(tmp_path):
         pytest.skip(reason)
     drive = CrashableDrive(tmp_path, "d6")

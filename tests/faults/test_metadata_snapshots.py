@@ -114,7 +114,9 @@ def test_the_stores_hold_two_encrypted_snapshots(site: Site, databases: Database
 
 
 @pytest.mark.long
-def test_mistakes_are_refused_and_change_nothing(site: Site, databases: Databases, tmp_path: Path) -> None:
+def test_invalid_recovery_attempts_are_refused_and_change_nothing(
+    site: Site, databases: Databases, tmp_path: Path
+) -> None:
     def refusal(*flags: str, **options: str) -> str:
         return recover(site.environ(databases, **options), *flags, status=1)[1]
 
@@ -217,7 +219,7 @@ def test_shards_that_were_re_encoded_onto_new_stores_are_adopted(site: Site, dat
 
 
 @pytest.mark.long
-def test_a_node_on_an_empty_database_keeps_the_lost_one_s_snapshots(site: Site, databases: Databases) -> None:
+def test_a_node_on_an_empty_database_keeps_the_snapshots_of_the_lost_database(site: Site, databases: Databases) -> None:
     before = {file: file.read_bytes() for file in [*snapshot_files(site.stores), *snapshots.object_files(site.stores)]}
     options = {"ALLOW_EMPTY_DATABASE": "true", "ORPHAN_GRACE_SECONDS": "0", "SWEEP_INTERVAL_SECONDS": "1"}
     with postgres.test_cluster().databases() as empty, site.running(empty, **options) as node:

@@ -64,7 +64,7 @@ def drives(tmp_path: Path) -> Iterator[list[CrashableDrive]]:
             drive.remove()
 
 
-def test_a_drive_forgets_what_was_not_synced(tmp_path: Path) -> None:
+def test_the_simulated_power_cut_discards_unsynced_writes(tmp_path: Path) -> None:
     if reason := why_not(tmp_path):
         pytest.skip(reason)
     drive = CrashableDrive(tmp_path, "drive")

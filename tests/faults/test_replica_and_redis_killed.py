@@ -128,7 +128,7 @@ def test_no_request_fails_and_no_listing_is_stale(tmp_path: Path) -> None:
         assert [line for line in node.log_lines() if line["level"] == "error"] == []
 
 
-def test_reports_come_from_the_replica_only_while_it_has_everything(tmp_path: Path) -> None:
+def test_reports_use_the_replica_only_while_it_is_current(tmp_path: Path) -> None:
     with ExitStack() as stack:
         pair = stack.enter_context(server_pair(tmp_path, synchronous=False, migrated=True))
         node = Node(tmp_path / "node", options_for(pair, 0) | {"CACHE_BACKEND": "local", "REDIS_URL": ""})

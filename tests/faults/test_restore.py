@@ -74,7 +74,9 @@ def use(node: Node, app: App, receiver: Receiver) -> None:
     wait_until(lambda: len(receiver.told("full")) == OBJECTS - 1, "all events arrived")
 
 
-def test_everything_goes_on(environs: tuple[dict[str, str], dict[str, str]], tmp_path: Path) -> None:
+def test_a_node_restored_from_dumps_keeps_its_data_and_continues_working(
+    environs: tuple[dict[str, str], dict[str, str]], tmp_path: Path
+) -> None:
     old_environ, new_environ = environs
     back_up, restore = shell_block("operate/back-up.md", "pg_dump"), shell_block("operate/back-up.md", "pg_restore")
     backup = {"BACKUP": str(tmp_path / "backup")}

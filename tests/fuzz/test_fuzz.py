@@ -68,7 +68,7 @@ def test_the_same_seed_makes_the_same_inputs() -> None:
     assert max(map(len, inputs)) <= 64
 
 
-def test_inputs_are_taken_apart_as_documented() -> None:
+def test_fuzz_input_is_split_as_documented() -> None:
     source = Source(b"\x01\x00\x05line\nrest")
     assert (source.flag(), source.integer(2), source.line(), source.left) == (True, 5, b"line", 4)
     assert (source.take(2), source.rest(), source.byte(), source.left) == (b"re", b"st", 0, 0)

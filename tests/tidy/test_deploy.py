@@ -82,7 +82,7 @@ def test_variables_in_deployment_files_exist(name: str) -> None:
 
 
 @pytest.mark.parametrize("path", [*prose(), Path("deploy/systemd/anvil.service")], ids=str)
-def test_comments_do_not_stand_behind_values(path: Path) -> None:
+def test_variable_assignments_have_no_trailing_comments(path: Path) -> None:
     """Who copies the lines into a file for systemd or Docker would make them a part of the value."""
     assert not BEHIND_VALUE.findall(repository.text(path))
 
@@ -127,7 +127,7 @@ def test_compose_files_start_nodes(name: str) -> None:
             assert len(services) < 4 or options.min_profile.m, "a cluster must not write without redundancy"
 
 
-def test_the_pods_of_kubernetes_start_nodes_that_find_each_other() -> None:
+def test_the_kubernetes_manifest_configures_peer_discovery() -> None:
     documents = yaml.safe_load_all(repository.text(Path("deploy/kubernetes/anvil.yaml")))
     found = {(document["kind"], document["metadata"]["name"]): document for document in documents}
     nodes = found["StatefulSet", "anvil"]["spec"]
@@ -150,7 +150,7 @@ def test_the_pods_of_kubernetes_start_nodes_that_find_each_other() -> None:
     assert [subject["name"] for subject in bound["subjects"]] == [pod["spec"]["serviceAccountName"]]
 
 
-def test_the_image_copies_what_exists_and_leaves_nothing_out() -> None:
+def test_the_dockerfile_copies_existing_paths_and_every_package() -> None:
     copied = {
         name.rstrip("/")
         for line in repository.text(Path("Dockerfile")).splitlines()
@@ -173,7 +173,7 @@ def test_the_default_image_keeps_its_account_directory_and_address() -> None:
     assert {"API_LISTEN_ADDR=0.0.0.0:50051", "ANVIL_IMAGE_LISTEN_ADDR=0.0.0.0:50051"} <= set(" ".join(lines).split())
 
 
-def test_scripts_can_be_run() -> None:
+def test_scripts_are_executable_and_parse() -> None:
     debian = (f"deploy/debian/{name}" for name in ("anvil", "build", "try", "postinst", "prerm", "postrm"))
     for name in (".ci/run", ".ci/system-packages", *debian):
         path = repository.ROOT / name

@@ -35,7 +35,7 @@ def anchors(path: Path) -> set[str]:
     return found
 
 
-def test_links_lead_somewhere() -> None:
+def test_relative_links_and_anchors_resolve() -> None:
     broken = []
     for path in documents():
         for target in LINK.findall(repository.text(path)):

@@ -22,7 +22,7 @@ TEST_TIERS = {
 }  # fmt: skip
 
 
-def test_everything_has_a_known_place() -> None:
+def test_top_level_entries_are_known() -> None:
     strangers = {path.parts[0] for path in repository.files()} - TOP_LEVEL
     assert not strangers, f"the repository's top level is described in docs/develop/layout.md: {sorted(strangers)}"
 
@@ -32,12 +32,12 @@ def test_tests_live_in_a_known_tier() -> None:
     assert not tiers - TEST_TIERS
 
 
-def test_no_name_says_nothing() -> None:
+def test_no_module_has_a_generic_name() -> None:
     banned = [str(path) for path in repository.python_files() if path.stem in BANNED_STEMS]
     assert not banned, f"name these modules after what they hold: {banned}"
 
 
-def test_every_module_opens_with_its_duty() -> None:
+def test_every_module_has_a_docstring() -> None:
     silent = [
         str(path)
         for path in repository.package_files()

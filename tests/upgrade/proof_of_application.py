@@ -170,7 +170,7 @@ def stored_keys(storage: dict[str, Any]) -> set[str]:
     return {each["Key"] for page in pages for each in page.get("Contents", ())}
 
 
-def test_a_site_keeps_its_media_while_nodes_change_their_version(tmp_path: Path) -> None:
+def test_a_wagtail_site_keeps_its_media_during_a_rolling_upgrade(tmp_path: Path) -> None:
     packages = Path(os.environ["WAGTAIL"]).resolve()
     released = software_or_skip(from_version())
     with (

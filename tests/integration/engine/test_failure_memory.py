@@ -53,7 +53,7 @@ async def assert_no_buffers_in_cycles(transfer: Callable[[], Awaitable[None]]) -
 
 @pytest.mark.parametrize("shards", [1, 3])
 @pytest.mark.parametrize("damage", ["missing", "cut by a byte", "zeros in the middle"])
-async def test_a_read_of_damaged_shards(stored: Stored, damage: str, shards: int) -> None:
+async def test_reading_damaged_shards_frees_its_buffers(stored: Stored, damage: str, shards: int) -> None:
     async def read() -> None:
         try:
             assert await stored.read() == DATA
@@ -65,7 +65,7 @@ async def test_a_read_of_damaged_shards(stored: Stored, damage: str, shards: int
     await assert_no_buffers_in_cycles(read)
 
 
-async def test_replication_of_a_damaged_object(stored: Stored) -> None:
+async def test_replicating_a_damaged_object_frees_its_buffers(stored: Stored) -> None:
     async def discard_request(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with suppress(ConnectionError):
             while await reader.read(MIB):
@@ -108,7 +108,7 @@ async def upload(stored: Stored, halfway: Callable[[], Awaitable[None]] | None =
 
 @pytest.mark.parametrize("every_store", [False, True])
 @pytest.mark.parametrize("step", ["shards.appended", "shards.synced"])
-async def test_a_write_to_failing_stores(stored: Stored, step: str, every_store: bool) -> None:
+async def test_writing_to_failing_stores_frees_its_buffers(stored: Stored, step: str, every_store: bool) -> None:
     async def fail() -> None:
         with armed(step, failing(errno.EIO) if every_store else on_hit(1, failing(errno.EIO))):
             await upload(stored)
@@ -116,7 +116,7 @@ async def test_a_write_to_failing_stores(stored: Stored, step: str, every_store:
     await assert_no_buffers_in_cycles(fail)
 
 
-async def test_an_aborted_write(stored: Stored) -> None:
+async def test_an_aborted_write_frees_its_buffers(stored: Stored) -> None:
     async def disconnect() -> None:
         await asyncio.sleep(0)  # Let the batch start.
         raise ConnectionResetError
@@ -125,7 +125,7 @@ async def test_an_aborted_write(stored: Stored) -> None:
 
 
 @pytest.mark.parametrize("stored", ["peers"], indirect=True)
-async def test_transfers_with_a_dead_peer(stored: Stored) -> None:
+async def test_transfers_with_a_dead_peer_free_their_buffers(stored: Stored) -> None:
     async def transfer() -> None:
         await upload(stored, peer.kill)
         assert await stored.read() == DATA

@@ -77,12 +77,12 @@ def only_fast(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("dataplane.shards.reading.reader._SegmentReader", refuse)
 
 
-def test_the_native_part_is_built_and_finds_libcrypto() -> None:
+def test_the_native_extension_is_built_and_finds_libcrypto() -> None:
     assert callable(spans.native_read()), spans.native_read()
 
 
 @pytest.mark.usefixtures("only_fast")
-async def test_every_range_comes_by_the_fast_path(stored: Stored) -> None:
+async def test_the_fast_path_returns_every_range_correctly(stored: Stored) -> None:
     chance = random.Random(11)
     edges = [0, 1, SEGMENT - 1, SEGMENT, SEGMENT + 1, 3 * SEGMENT, SIZE - 12_345, SIZE - 1, SIZE]
     ranges = [(a, b) for a in edges for b in edges if a <= b]
@@ -93,9 +93,7 @@ async def test_every_range_comes_by_the_fast_path(stored: Stored) -> None:
 
 
 @pytest.mark.usefixtures("only_fast")
-async def test_what_is_not_in_the_page_cache_is_read_in_a_thread(
-    stored: Stored, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_uncached_data_is_read_in_a_thread(stored: Stored, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(spans.SpanReader, "read_cached", lambda *_: None)
     read = []
     original = DriveExecutor.read
@@ -111,9 +109,7 @@ async def test_what_is_not_in_the_page_cache_is_read_in_a_thread(
 
 @pytest.mark.parametrize("stored", [1], ids=["1+0"], indirect=True)
 @pytest.mark.usefixtures("only_fast")
-async def test_from_where_the_page_cache_ends_a_thread_reads_on(
-    stored: Stored, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_a_partly_cached_read_returns_the_correct_bytes(stored: Stored, monkeypatch: pytest.MonkeyPatch) -> None:
     original = spans.SpanReader.read_cached
 
     def cached(reader: spans.SpanReader, span: Sequence[SegmentRange]) -> bytes | None:
@@ -125,7 +121,7 @@ async def test_from_where_the_page_cache_ends_a_thread_reads_on(
 
 @pytest.mark.parametrize("stored", [6], ids=["4+2"], indirect=True)
 @pytest.mark.usefixtures("only_fast")
-async def test_a_long_read_is_decrypted_beside_the_loop_while_it_is_the_only_one(
+async def test_a_long_read_is_decrypted_in_a_thread_unless_other_reads_run(
     stored: Stored, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     original, on_loop = spans.SpanReader.read_cached, []
@@ -149,7 +145,7 @@ async def test_a_long_read_is_decrypted_beside_the_loop_while_it_is_the_only_one
     assert (await stored.read(), on_loop) == (DATA, [])
 
 
-async def test_a_long_read_leaves_the_loop_to_others_after_each_segment(stored: Stored) -> None:
+async def test_a_long_read_yields_to_the_event_loop_after_each_segment(stored: Stored) -> None:
     """Also where its client takes everything at once."""
     turns = 0
 
@@ -166,7 +162,7 @@ async def test_a_long_read_leaves_the_loop_to_others_after_each_segment(stored: 
 
 
 @pytest.mark.parametrize("where", ["header", "ciphertext", "tag", "cut short", "gone"])
-async def test_damage_is_found_reported_and_read_around(stored: Stored, where: str) -> None:
+async def test_a_damaged_shard_is_reported_and_its_data_reconstructed(stored: Stored, where: str) -> None:
     """A shard that is wrong somewhere in its fourth segment, after three that were sent already."""
     k, m = stored.blob.profile.k, stored.blob.profile.m
     frame = 64 + 3 * (20 + -(-(SEGMENT + 16) // k))
@@ -202,7 +198,7 @@ async def test_native_and_python_reads_agree_on_randomly_damaged_shards(stored: 
         path.write_bytes(intact)
 
 
-async def test_a_drive_that_fails_halfway(stored: Stored) -> None:
+async def test_a_read_survives_an_io_error_halfway(stored: Stored) -> None:
     hits = 0
 
     def fail_once() -> None:
@@ -216,7 +212,7 @@ async def test_a_drive_that_fails_halfway(stored: Stored) -> None:
     assert hits > 2
 
 
-async def test_a_read_may_be_left_at_any_piece(stored: Stored) -> None:
+async def test_an_abandoned_read_releases_its_read_ahead_memory(stored: Stored) -> None:
     for pieces in range(1, 6):
         async with aclosing(stored.reader.read(stored.blob, 0, SIZE)) as reading:
             for _ in range(pieces):
@@ -224,7 +220,7 @@ async def test_a_read_may_be_left_at_any_piece(stored: Stored) -> None:
     assert stored.reader.read_ahead.used_bytes == 0
 
 
-async def test_without_the_native_part_nothing_changes(stored: Stored, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_reads_work_without_the_native_extension(stored: Stored, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(spans, "native_read", lambda: "it was not built")
     assert await stored.read() == DATA
     assert await stored.read(SEGMENT - 3, SEGMENT + 3) == DATA[SEGMENT - 3 : SEGMENT + 3]

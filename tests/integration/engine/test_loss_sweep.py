@@ -34,7 +34,9 @@ def lost(number: int, state: str) -> float:
     return REGISTRY.get_sample_value("anvil_sweep_lost_shards", {"store": str(number), "state": state}) or 0.0
 
 
-async def test_nothing_is_reported_of_whole_stores(bench: PassBench, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_sweep_reports_nothing_if_no_shard_is_missing(
+    bench: PassBench, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(losses_module, "BLOBS_PER_PAGE", 3)
     blobs = [await bench.put(f"key-{number}", 70_000) for number in range(7)]
     await bench.orphan()
@@ -44,7 +46,7 @@ async def test_nothing_is_reported_of_whole_stores(bench: PassBench, monkeypatch
     assert await bench.counts(LOSSES) == {"shards": 7 * 6}
 
 
-async def test_missing_and_cut_shards_are_reported(bench: PassBench) -> None:
+async def test_missing_and_truncated_shards_are_reported(bench: PassBench) -> None:
     blobs = [await bench.put(f"key-{number}") for number in range(5)]
     damage = [Path.unlink, lambda file: truncate(file, 99), lambda file: append(file, b"x"), into_directory]
     expected = set()
@@ -66,7 +68,7 @@ async def test_missing_and_cut_shards_are_reported(bench: PassBench) -> None:
     assert shards == {"good": 26, "missing": 1, "corrupt": 3, "unreachable": 0}
 
 
-async def test_metrics_fall_soon_after_the_repair(bench: PassBench) -> None:
+async def test_loss_metrics_reset_soon_after_the_repair(bench: PassBench) -> None:
     blob = await bench.put("key")
     file, number = shard_file(bench.engine.stores, blob, 3), blob.stores[3]
     good = file.read_bytes()
@@ -102,7 +104,7 @@ async def test_a_replaced_drive_is_noticed_at_once(bench: PassBench) -> None:
     assert lost(3, "missing") == 3
 
 
-async def test_a_store_that_is_away_proves_nothing(bench: PassBench) -> None:
+async def test_shards_on_an_unreachable_store_are_not_reported_as_missing(bench: PassBench) -> None:
     blob = await bench.put("key")
     sweep = bench.loss_sweep()
     await sweep.run()
@@ -121,7 +123,9 @@ async def test_a_store_that_is_away_proves_nothing(bench: PassBench) -> None:
     assert lost(1, "unreachable") == 0
 
 
-async def test_what_is_deleted_meanwhile_is_not_reported(bench: PassBench, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_blobs_deleted_during_the_sweep_are_not_reported(
+    bench: PassBench, monkeypatch: pytest.MonkeyPatch
+) -> None:
     blob = await bench.put("key")
     lengths = bench.engine.stores.transport.lengths
 
@@ -136,7 +140,7 @@ async def test_what_is_deleted_meanwhile_is_not_reported(bench: PassBench, monke
     assert bench.reports.seen == []
 
 
-async def test_dead_blobs_without_a_task_get_one(bench: PassBench) -> None:
+async def test_unreferenced_blobs_without_a_deletion_task_get_one(bench: PassBench) -> None:
     await bench.put("key")
     await bench.engine.objects.delete(bench.bucket, [DeleteItem("key")])
     with psycopg.connect(bench.url, autocommit=True) as connection:

@@ -63,7 +63,7 @@ def a_directory_for_a_shard(store: Path) -> Path:
     return place
 
 
-async def test_nothing_goes_from_clean_stores(bench: PassBench) -> None:
+async def test_the_sweep_removes_nothing_from_stores_without_orphans(bench: PassBench) -> None:
     for number in range(4):
         await bench.put(f"key-{number}")
     bench.clock.ahead_seconds = 100 * GRACE
@@ -73,7 +73,7 @@ async def test_nothing_goes_from_clean_stores(bench: PassBench) -> None:
         assert await bench.counts(f"orphans/{number}") == {"files": 4}
 
 
-async def test_orphans_go_when_they_are_old_enough(bench: PassBench) -> None:
+async def test_orphans_are_removed_after_the_grace_period(bench: PassBench) -> None:
     kept = await bench.put("key")
     await bench.orphan()
     await bench.sweep_orphans()
@@ -93,7 +93,7 @@ async def test_orphans_go_when_they_are_old_enough(bench: PassBench) -> None:
     assert_consistent(bench.url)
 
 
-async def test_parts_of_an_upload_are_no_orphans(bench: PassBench) -> None:
+async def test_parts_of_a_pending_upload_are_not_orphans(bench: PassBench) -> None:
     upload = await bench.engine.objects.create_upload(bench.bucket, "key", PLAIN)
     await bench.engine.objects.upload_part(bench.bucket, "key", upload.upload_id, 1, MemoryBody(os.urandom(200_000)))
     bench.clock.ahead_seconds = 100 * GRACE
@@ -101,7 +101,7 @@ async def test_parts_of_an_upload_are_no_orphans(bench: PassBench) -> None:
     assert bench.files() == 6
 
 
-async def test_a_commit_that_comes_too_late_fails_and_harms_nothing(bench: PassBench) -> None:
+async def test_a_commit_after_its_shards_were_swept_fails_and_keeps_the_old_version(bench: PassBench) -> None:
     old = await bench.put("key")
     late = await bench.orphan()
     bench.clock.ahead_seconds = GRACE + 10
@@ -115,7 +115,9 @@ async def test_a_commit_that_comes_too_late_fails_and_harms_nothing(bench: PassB
     assert_consistent(bench.url)
 
 
-async def test_a_commit_that_is_first_keeps_its_shards(bench: PassBench, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_commit_that_wins_the_race_with_the_sweep_keeps_its_shards(
+    bench: PassBench, monkeypatch: pytest.MonkeyPatch
+) -> None:
     late = await bench.orphan()
     bench.clock.ahead_seconds = GRACE + 10
     bar = bench.rows.bar
@@ -131,7 +133,7 @@ async def test_a_commit_that_is_first_keeps_its_shards(bench: PassBench, monkeyp
     assert len(await bench.engine.read_all(version)) == late.size
 
 
-async def test_a_kill_between_barring_and_removing_leaves_work_for_the_next_pass(bench: PassBench) -> None:
+async def test_the_next_pass_finishes_an_interrupted_removal(bench: PassBench) -> None:
     blob = await bench.orphan()
     assert await bench.rows.bar([blob.id], keep_seconds=3600) == {blob.id}
     bench.clock.ahead_seconds = GRACE + 10
@@ -140,7 +142,7 @@ async def test_a_kill_between_barring_and_removing_leaves_work_for_the_next_pass
     assert_consistent(bench.url)
 
 
-async def test_a_dying_blob_is_left_to_its_task(bench: PassBench) -> None:
+async def test_shards_of_a_deleted_blob_are_left_to_its_deletion_task(bench: PassBench) -> None:
     blob = await bench.put("key")
     stray = a_copy_on_another_store(bench, blob, 0, blob.stores[1])
     await bench.engine.objects.delete(bench.bucket, [DeleteItem("key")])
@@ -150,7 +152,7 @@ async def test_a_dying_blob_is_left_to_its_task(bench: PassBench) -> None:
     assert bench.files() == 6, "reads that began before the delete need these"
 
 
-async def test_a_moved_shard_goes_only_when_its_new_place_is_good(bench: PassBench) -> None:
+async def test_a_misplaced_shard_is_removed_only_if_the_recorded_copy_is_intact(bench: PassBench) -> None:
     blob = await bench.put("key")
     old_store = blob.stores[1]
     left_behind = a_copy_on_another_store(bench, blob, 0, old_store)
@@ -185,7 +187,7 @@ async def test_a_moved_shard_goes_only_when_its_new_place_is_good(bench: PassBen
     assert bench.files() == 6
 
 
-async def test_a_repair_under_way_keeps_its_new_shard(bench: PassBench) -> None:
+async def test_a_shard_written_by_a_running_repair_is_kept(bench: PassBench) -> None:
     blob = await bench.put("key")
     new_store = blob.stores[1]
     written = a_copy_on_another_store(bench, blob, 0, new_store)
@@ -199,7 +201,7 @@ async def test_a_repair_under_way_keeps_its_new_shard(bench: PassBench) -> None:
     assert written.exists()
 
 
-async def test_a_row_that_changes_while_the_named_shard_is_read_stops_the_removal(
+async def test_a_concurrent_placement_change_cancels_the_removal(
     bench: PassBench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     blob = await bench.put("key")
@@ -229,7 +231,7 @@ async def test_a_store_of_another_deployment_is_not_emptied(databases: Databases
         assert metric("anvil_orphan_files", store="1", kind="foreign") == 1
 
 
-async def test_too_many_orphans_are_held_until_an_operator_says_so(
+async def test_too_many_orphans_are_kept_until_an_operator_confirms(
     bench: PassBench, caplog: pytest.LogCaptureFixture
 ) -> None:
     for number in range(3):
@@ -254,7 +256,7 @@ async def test_too_many_orphans_are_held_until_an_operator_says_so(
     assert (await bench.counts("orphans/1"))["removed"] == 5
 
 
-async def test_a_database_that_was_rolled_back_removes_nothing(
+async def test_no_orphan_is_removed_after_a_database_rollback(
     bench: PassBench, caplog: pytest.LogCaptureFixture
 ) -> None:
     await bench.put("key")
@@ -284,7 +286,7 @@ async def test_a_database_that_was_rolled_back_removes_nothing(
     assert metric("anvil_orphan_files", store="1", kind="held") == 0
 
 
-async def test_a_drive_from_elsewhere_that_was_swept_there_is_held(bench: PassBench) -> None:
+async def test_orphans_are_kept_if_the_sweep_mark_is_unknown_to_the_database(bench: PassBench) -> None:
     await bench.orphan()
     advance_mark(bench.paths[0], 1000.0)
     bench.clock.ahead_seconds += 2 * GRACE
@@ -293,7 +295,7 @@ async def test_a_drive_from_elsewhere_that_was_swept_there_is_held(bench: PassBe
     assert await bench.counts("orphans/1") == {"files": 1, "unknown": 1, "held": 1}
 
 
-async def test_a_database_that_lost_nothing_is_trusted_again(bench: PassBench) -> None:
+async def test_an_unknown_sweep_mark_is_accepted_after_a_pass_without_orphans(bench: PassBench) -> None:
     advance_mark(bench.paths[0], 1000.0)
     await bench.orphan_sweep(1).run()
     await bench.orphan()
@@ -302,7 +304,7 @@ async def test_a_database_that_lost_nothing_is_trusted_again(bench: PassBench) -
     assert bench.files() == 5
 
 
-async def test_strange_files_are_counted_and_left_alone(bench: PassBench) -> None:
+async def test_unrecognized_files_are_counted_and_kept(bench: PassBench) -> None:
     blob = await bench.put("key")
     leaf = shard_file(bench.engine.stores, blob, 0).parent
     other_leaf = bench.paths[blob.stores[0] - 1] / "shards" / "00" / "00"
@@ -325,7 +327,7 @@ async def test_strange_files_are_counted_and_left_alone(bench: PassBench) -> Non
     assert metric("anvil_orphan_files", store=str(number), kind="strange") == 6
 
 
-async def test_a_file_that_cannot_be_removed_keeps_no_other_one(
+async def test_an_undeletable_file_does_not_block_other_removals(
     bench: PassBench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     blobs = [await bench.orphan(70_000) for _ in range(3)]
@@ -350,7 +352,7 @@ async def test_a_file_that_cannot_be_removed_keeps_no_other_one(
     assert metric("anvil_orphan_files", store="1", kind="stuck") == 0
 
 
-async def test_a_store_that_is_away_ends_no_pass(bench: PassBench) -> None:
+async def test_a_pass_over_an_unreachable_store_is_not_recorded_as_complete(bench: PassBench) -> None:
     await bench.put("key")
     path = bench.paths[0]
     path.rename(path.with_name("away"))
@@ -363,7 +365,7 @@ async def test_a_store_that_is_away_ends_no_pass(bench: PassBench) -> None:
     assert await bench.counts("orphans/1") == {"files": 1}
 
 
-async def test_writers_and_the_sweep_at_once(bench: PassBench) -> None:
+async def test_concurrent_sweeps_never_damage_acknowledged_writes(bench: PassBench) -> None:
     """No grace at all and sweeps without pause: writes may fail, but what is acknowledged is whole."""
     passes = bench.passes
     chance = random.Random(3)

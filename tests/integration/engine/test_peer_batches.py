@@ -140,9 +140,7 @@ async def test_a_first_batch_that_times_out_is_read_by_segment(
             assert b"".join([piece async for piece in reader.read(stored.blob, 0, 8 * MIB)]) == DATA[: 8 * MIB]
 
 
-async def test_damage_that_a_second_read_does_not_show_is_reported(
-    stored: Stored, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_transient_corruption_is_reported(stored: Stored, monkeypatch: pytest.MonkeyPatch) -> None:
     read = client.PeerReadGroup.read
 
     async def corrupt(group: client.PeerReadGroup, indexes: Any, extents: Any, *, signed: bool) -> Any:
@@ -162,13 +160,13 @@ async def test_a_slow_network_gets_no_large_batches(stored: Stored, monkeypatch:
     assert stored.requests() == (1 + 6) * 4
 
 
-async def test_a_peer_that_ignores_the_offer_sends_signed_data(stored: Stored, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_peer_without_unsigned_reads_sends_signed_data(stored: Stored, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(server, "ACCEPT_UNSIGNED", "an unknown field")
     assert await stored.read() == DATA
     assert not stored.damage
 
 
-async def test_a_full_socket_receives_the_rest_later(stored: Stored) -> None:
+async def test_reads_complete_with_a_small_socket_send_buffer(stored: Stored) -> None:
     await stored.read()
     for node in stored.region.nodes.values():
         for connection in node.connections:

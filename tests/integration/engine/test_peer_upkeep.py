@@ -61,7 +61,7 @@ async def require_whole(region: Region, blob: BlobRecord | None) -> None:
     assert len(set(blob.stores)) == 3
 
 
-async def test_a_shard_that_another_node_lost_comes_back_there(region: Region) -> None:
+async def test_a_shard_lost_on_another_node_is_rebuilt_in_place(region: Region) -> None:
     blob = await put(region)
     _, number = far_shard(blob)
     [file] = region.nodes[f"n{number}"].shard_files()
@@ -73,7 +73,7 @@ async def test_a_shard_that_another_node_lost_comes_back_there(region: Region) -
 
 
 @pytest.mark.parametrize(("reason", "is_scanned"), [("missing", True), ("owed", False)])
-async def test_a_shard_that_vanished_on_another_node_asks_for_a_scan_of_its_store(
+async def test_a_missing_remote_shard_triggers_a_scan_of_its_store(
     region: Region, reason: str, is_scanned: bool
 ) -> None:
     blob = await put(region)
@@ -93,7 +93,7 @@ async def test_a_shard_that_vanished_on_another_node_asks_for_a_scan_of_its_stor
     assert requested == ([number] if is_scanned else [])
 
 
-async def test_shards_of_a_node_that_is_gone_move_to_others(region: Region) -> None:
+async def test_shards_of_a_dead_node_move_to_other_nodes(region: Region) -> None:
     blob = await put(region)
     index, number = far_shard(blob)
     await region.nodes[f"n{number}"].kill()
@@ -122,7 +122,7 @@ class Released:
         self.blob = None
 
 
-async def test_deletions_wait_for_a_node_that_is_away(region: Region) -> None:
+async def test_deletions_wait_for_an_unreachable_node(region: Region) -> None:
     blob = await put(region)
     _, number = far_shard(blob)
     released = Released(blob)

@@ -79,7 +79,7 @@ async def is_clean(region: Region, files: int = 0) -> None:
     await until(lambda: len(region.shard_files()) == files and not region.temporary_files(), "nothing is left over")
 
 
-async def test_objects_of_every_size_lie_on_three_nodes(make_region: MakeRegion) -> None:
+async def test_objects_of_every_size_are_spread_over_three_nodes(make_region: MakeRegion) -> None:
     async with make_region(3) as region:
         for size in (0, 1, 1000, MIB - 1, MIB, MIB + 1, 3 * MIB, 3 * MIB + 1):
             written = await put(region, data_of(size))
@@ -106,7 +106,7 @@ async def test_peers_that_die_before_a_write_are_replaced(make_region: MakeRegio
         await is_clean(region, files=3 * 4)
 
 
-async def test_one_peer_may_die_during_a_write_and_two_end_it(make_region: MakeRegion) -> None:
+async def test_a_write_survives_one_dead_peer_but_not_two(make_region: MakeRegion) -> None:
     data = data_of(4 * MIB)
     async with make_region(4) as region:
         blob = writer_of(region).begin(len(data))
@@ -144,7 +144,7 @@ async def test_two_of_four_nodes_may_be_lost_after_a_write(make_region: MakeRegi
         assert await get(region, written.blob) == data
 
 
-async def test_a_silent_peer_holds_up_neither_writes_nor_reads(make_region: MakeRegion) -> None:
+async def test_an_unresponsive_peer_blocks_neither_writes_nor_reads(make_region: MakeRegion) -> None:
     data = data_of(2 * MIB)
     async with make_region(4) as region:
         before = await put(region, data)
@@ -156,7 +156,7 @@ async def test_a_silent_peer_holds_up_neither_writes_nor_reads(make_region: Make
             assert await get(region, before.blob) == data
 
 
-async def test_a_slow_peer_is_soon_asked_no_more(make_region: MakeRegion) -> None:
+async def test_reads_avoid_a_slow_peer(make_region: MakeRegion) -> None:
     async with make_region(4) as region:
         written, slow = await put(region, data_of(1000)), region.nodes["n3"]
         slow.answer_seconds = 0.4
@@ -170,7 +170,7 @@ async def test_a_slow_peer_is_soon_asked_no_more(make_region: MakeRegion) -> Non
         assert max(took_seconds) < 0.4, "nobody has waited for its answer"
 
 
-async def test_nobody_waits_for_a_node_that_is_no_member_any_more(make_region: MakeRegion) -> None:
+async def test_pending_requests_fail_when_their_peer_leaves_the_cluster(make_region: MakeRegion) -> None:
     async with make_region(2) as region:
         region.nodes["n2"].speaks.clear()
         asking = asyncio.create_task(region.transport.lengths([(new_blob_id(), 0, 2)]))
@@ -181,7 +181,7 @@ async def test_nobody_waits_for_a_node_that_is_no_member_any_more(make_region: M
         assert isinstance(found, StoreFailed)
 
 
-async def test_a_process_that_just_started_waits_to_hear_who_lives(make_region: MakeRegion) -> None:
+async def test_a_new_process_waits_for_the_first_membership_view(make_region: MakeRegion) -> None:
     async with make_region(3) as region:
         before = await put(region, data_of(1000))
         region.discard_and_rebuild()
@@ -193,7 +193,7 @@ async def test_a_process_that_just_started_waits_to_hear_who_lives(make_region: 
         assert await reading == data_of(1000)
 
 
-async def test_no_object_is_on_one_node_because_the_others_were_not_asked(make_region: MakeRegion) -> None:
+async def test_writes_lose_redundancy_only_if_peers_are_known_to_be_gone(make_region: MakeRegion) -> None:
     async with make_region(3) as region:
         region.discard_and_rebuild(first_word_seconds=0.01)
         with pytest.raises(QuorumNotReached):
@@ -207,7 +207,7 @@ async def test_no_object_is_on_one_node_because_the_others_were_not_asked(make_r
         assert (await put(region, data_of(1000))).blob.profile == ErasureProfile(1, 0)
 
 
-async def test_a_full_store_of_a_peer_is_passed_over(tmp_path: Path) -> None:
+async def test_a_full_store_of_a_peer_is_skipped(tmp_path: Path) -> None:
     nodes = [PeerNode(tmp_path / f"n{n}", f"n{n}", [n], reserve_bytes=1 << 60 if n == 2 else 0) for n in range(1, 4)]
     async with running_region(nodes) as region:
         written = await put(region, data_of(1000))
@@ -216,7 +216,7 @@ async def test_a_full_store_of_a_peer_is_passed_over(tmp_path: Path) -> None:
         await is_clean(region, files=2)
 
 
-async def test_what_was_published_is_removed_again(make_region: MakeRegion) -> None:
+async def test_discarding_a_blob_removes_its_published_shards(make_region: MakeRegion) -> None:
     async with make_region(3) as region:
         for size in (1000, 2 * MIB):
             blob = writer_of(region).begin(size)
@@ -227,7 +227,7 @@ async def test_what_was_published_is_removed_again(make_region: MakeRegion) -> N
             await is_clean(region)
 
 
-async def test_a_store_that_is_away_is_told_from_a_shard_that_is_missing(make_region: MakeRegion) -> None:
+async def test_an_unreachable_store_is_distinguished_from_a_missing_shard(make_region: MakeRegion) -> None:
     async with make_region(3) as region:
         written = await put(region, data_of(1000))
         blob_id, stores = written.blob.id, dict(enumerate(written.blob.stores))
@@ -252,7 +252,7 @@ async def test_a_store_that_is_away_is_told_from_a_shard_that_is_missing(make_re
         await is_clean(region)
 
 
-async def test_secrets_can_be_changed_one_node_after_the_other(tmp_path: Path) -> None:
+async def test_the_cluster_secret_can_be_rotated_node_by_node(tmp_path: Path) -> None:
     secrets = {"n1": ("new", "old"), "n2": ("old",), "n3": ("new", "old"), "n4": ("unknown",)}
     nodes = [PeerNode(tmp_path / n, n, [int(n[1])], secrets=known) for n, known in secrets.items()]
     async with running_region(nodes) as region:
@@ -304,7 +304,7 @@ async def watched_region(make_region: MakeRegion, old: Collection[str] = ()) -> 
 
 
 @BOTH_WAYS
-async def test_an_answer_that_takes_too_long_is_a_failure(make_region: MakeRegion, old: list[str]) -> None:
+async def test_a_request_to_an_unresponsive_peer_times_out(make_region: MakeRegion, old: list[str]) -> None:
     async with make_region(2, old=old, answer_seconds=0.5) as region:
         peer, names = region.nodes["n2"], [(new_blob_id(), 0, 2)]
         assert [type(found) for found in await region.transport.lengths(names)] == [ShardMissing]
@@ -315,7 +315,7 @@ async def test_an_answer_that_takes_too_long_is_a_failure(make_region: MakeRegio
         assert [type(found) for found in await region.transport.lengths(names)] == [ShardMissing]
 
 
-async def test_a_read_that_is_given_up_does_not_cost_a_connection(make_region: MakeRegion) -> None:
+async def test_a_cancelled_read_keeps_its_connection_open(make_region: MakeRegion) -> None:
     async with make_region(2) as region:
         written, peer = await put(region, data_of(1000)), region.nodes["n2"]
         before = set(peer.connections)
@@ -332,7 +332,7 @@ async def test_a_read_that_is_given_up_does_not_cost_a_connection(make_region: M
         assert before <= set(peer.connections)
 
 
-async def test_a_node_that_stops_closes_connections_that_nobody_uses(make_region: MakeRegion) -> None:
+async def test_a_stopping_node_closes_idle_connections(make_region: MakeRegion) -> None:
     async with make_region(2) as region:
         written, connections = await put(region, data_of(1000)), region.nodes["n2"].connections
         assert connections
@@ -379,7 +379,7 @@ async def test_a_connection_cut_within_a_message_leaves_no_shard(make_region: Ma
 
 
 @BOTH_WAYS
-async def test_bytes_that_are_changed_on_the_way_are_not_stored(make_region: MakeRegion, old: list[str]) -> None:
+async def test_data_corrupted_in_transit_is_not_stored(make_region: MakeRegion, old: list[str]) -> None:
     async with watched_region(make_region, old) as (region, relay):
 
         def change(data: bytes) -> bytes:
@@ -392,7 +392,7 @@ async def test_bytes_that_are_changed_on_the_way_are_not_stored(make_region: Mak
 
 
 @BOTH_WAYS
-async def test_a_request_is_taken_once(make_region: MakeRegion, old: list[str]) -> None:
+async def test_a_replayed_request_is_refused(make_region: MakeRegion, old: list[str]) -> None:
     async with watched_region(make_region, old) as (region, relay):
         written = await put(region, data_of(1000))
         sent = bytes(relay.sent)
@@ -409,7 +409,7 @@ async def test_a_request_is_taken_once(make_region: MakeRegion, old: list[str]) 
         assert region.shard_files() == []
 
 
-async def test_strangers_learn_nothing(make_region: MakeRegion) -> None:
+async def test_unauthenticated_requests_get_an_empty_403(make_region: MakeRegion) -> None:
     async with make_region(2) as region:
         answers = {
             (await say(region.nodes["n2"], request)).partition(b"\r\n\r\n")[::2]

@@ -54,7 +54,7 @@ def passes() -> MemoryPassRows:
     return MemoryPassRows()
 
 
-async def test_a_new_store_gets_its_part_and_nothing_else_moves(
+async def test_rebalancing_moves_shards_only_to_the_new_store(
     databases: Databases, tmp_path: Path, passes: MemoryPassRows
 ) -> None:
     bucket = make_bucket(databases.regional_url)

@@ -136,7 +136,7 @@ async def put_parts(bench: PassBench, key: str, *, complete: bool) -> None:
         await objects.complete_upload(bench.bucket, key, upload.upload_id, named)
 
 
-async def test_everything_gets_the_profile_of_six_stores(databases: Databases, tmp_path: Path) -> None:
+async def test_all_blobs_are_re_encoded_after_growing_to_six_stores(databases: Databases, tmp_path: Path) -> None:
     async with pass_bench(databases, tmp_path, stores=1) as bench:
         objects, bucket = bench.engine.objects, bench.bucket
         for key in SIZES:
@@ -216,7 +216,7 @@ async def test_a_long_read_keeps_the_old_shards(databases: Databases, tmp_path: 
         assert after > before
 
 
-async def test_what_is_damaged_stays_as_it_is(databases: Databases, tmp_path: Path) -> None:
+async def test_a_damaged_blob_is_not_re_encoded(databases: Databases, tmp_path: Path) -> None:
     """Its only shard may still be mended: the drive comes back, or a backup does."""
     async with grown(databases, tmp_path, "one segment", "a rest") as ground:
         old = await ground.blob("a rest")
@@ -229,7 +229,9 @@ async def test_what_is_damaged_stays_as_it_is(databases: Databases, tmp_path: Pa
         assert_consistent(ground.bench.url)
 
 
-async def test_no_room_means_a_smaller_profile_or_none(databases: Databases, tmp_path: Path) -> None:
+async def test_re_encoding_without_room_uses_a_smaller_profile_or_is_skipped(
+    databases: Databases, tmp_path: Path
+) -> None:
     async with grown(databases, tmp_path, "one segment") as ground:
         old = await ground.blob("one segment")
         await ground.rebalance(ground.recode(spare_bytes=1 << 60)).run()
@@ -241,7 +243,7 @@ async def test_no_room_means_a_smaller_profile_or_none(databases: Databases, tmp
         assert (await ground.blob("one segment")).profile == ErasureProfile(2, 1)
 
 
-async def test_who_lost_the_race_leaves_nothing(databases: Databases, tmp_path: Path) -> None:
+async def test_re_encoding_that_loses_a_race_leaves_no_shards(databases: Databases, tmp_path: Path) -> None:
     """Two that code the same blob anew, one of them without knowing of the other."""
     async with grown(databases, tmp_path, "a rest", "one segment") as ground:
         lease = take_lease(ground.bench.url, "test")
@@ -258,7 +260,7 @@ async def test_who_lost_the_race_leaves_nothing(databases: Databases, tmp_path: 
         assert_consistent(ground.bench.url)
 
 
-async def test_new_shards_that_were_taken_for_orphans_are_not_named(databases: Databases, tmp_path: Path) -> None:
+async def test_new_shards_claimed_by_the_orphan_sweep_are_not_committed(databases: Databases, tmp_path: Path) -> None:
     async with grown(databases, tmp_path, "one segment") as ground:
         lease = take_lease(ground.bench.url, "test")
         old = await ground.blob("one segment")
@@ -268,7 +270,7 @@ async def test_new_shards_that_were_taken_for_orphans_are_not_named(databases: D
         assert await ground.blob("one segment") == old
 
 
-async def test_a_file_left_of_the_old_shards_is_an_orphan(databases: Databases, tmp_path: Path) -> None:
+async def test_a_leftover_old_shard_is_removed_as_an_orphan(databases: Databases, tmp_path: Path) -> None:
     """A repair that was under way may write one after they were removed."""
     async with grown(databases, tmp_path, "one segment") as ground:
         file = shard_file(ground.bench.engine.stores, await ground.blob("one segment"), 0)
@@ -285,7 +287,7 @@ async def test_a_file_left_of_the_old_shards_is_an_orphan(databases: Databases, 
         assert await ground.read("one segment") == data_of("one segment")
 
 
-async def test_stores_that_were_away_for_a_moment_start_a_pass(
+async def test_blobs_written_during_a_store_outage_are_re_encoded_later(
     databases: Databases, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with grown(databases, tmp_path, "one segment") as ground:
@@ -312,7 +314,7 @@ async def test_stores_that_were_away_for_a_moment_start_a_pass(
         assert not ground.recode().better(await ground.blob("meanwhile"), records[:4]), "it waits for its stores"
 
 
-async def test_a_bucket_gets_what_it_asks_for(databases: Databases, tmp_path: Path) -> None:
+async def test_a_bucket_profile_is_applied_unless_it_reduces_redundancy(databases: Databases, tmp_path: Path) -> None:
     """Old objects and new ones, as long as that loses no redundancy; and back."""
     async with pass_bench(databases, tmp_path) as bench:
         ground = Ground(bench, bench.bucket)
@@ -352,7 +354,7 @@ async def test_a_bucket_gets_what_it_asks_for(databases: Databases, tmp_path: Pa
         assert_consistent(bench.url)
 
 
-async def test_too_few_stores_for_what_a_bucket_asks_for(databases: Databases, tmp_path: Path) -> None:
+async def test_a_bucket_profile_is_deferred_until_there_are_enough_stores(databases: Databases, tmp_path: Path) -> None:
     """It gets what all others get, and its own profile when there are enough."""
     async with pass_bench(databases, tmp_path, stores=4) as bench:
         bucket = replace(bench.bucket, profile=ErasureProfile(3, 3))
@@ -365,7 +367,7 @@ async def test_too_few_stores_for_what_a_bucket_asks_for(databases: Databases, t
         assert await ground.read("key") == data_of("key")
 
 
-async def test_storage_classes_go_before_their_bucket(databases: Databases, tmp_path: Path) -> None:
+async def test_a_storage_class_profile_overrides_the_bucket_profile(databases: Databases, tmp_path: Path) -> None:
     settings = ObjectSettings(digest_threads=2, class_profiles={"REDUCED_REDUNDANCY": ErasureProfile(2, 1)})
     async with pass_bench(databases, tmp_path, engine=settings) as bench:
         ground = Ground(bench, replace(bench.bucket, profile=ErasureProfile(3, 3)), profiles={bench.bucket.id: "3+3"})
@@ -378,7 +380,7 @@ async def test_storage_classes_go_before_their_bucket(databases: Databases, tmp_
             await ground.rebalance().run()
 
 
-async def test_a_fourth_node_is_emptied_when_it_leaves_but_not_when_it_is_away(
+async def test_a_fourth_node_is_drained_when_leaving_but_not_when_unreachable(
     databases: Databases, tmp_path: Path
 ) -> None:
     async with pass_bench(databases, tmp_path, stores=4) as bench:

@@ -105,7 +105,7 @@ async def world_on(databases: Databases, root: Path) -> AsyncIterator[World]:
         await metadata.close()
 
 
-async def test_what_a_read_finds_is_repaired_once(databases: Databases, tmp_path: Path) -> None:
+async def test_damage_found_by_reads_is_repaired_once(databases: Databases, tmp_path: Path) -> None:
     async with world_on(databases, tmp_path) as world:
         blob = await world.put("key")
         shard_file(world.engine.stores, blob, 0).unlink()
@@ -122,7 +122,7 @@ async def test_what_a_read_finds_is_repaired_once(databases: Databases, tmp_path
         assert world.tasks() == [], "nothing is reported any more"
 
 
-async def test_a_read_says_nothing_of_a_store_that_is_away(databases: Databases, tmp_path: Path) -> None:
+async def test_a_read_queues_no_repair_for_an_unreachable_store(databases: Databases, tmp_path: Path) -> None:
     async with world_on(databases, tmp_path) as world:
         blob = await world.put("key")
         away = world.engine.stores.paths[blob.stores[1] - 1]
@@ -133,9 +133,7 @@ async def test_a_read_says_nothing_of_a_store_that_is_away(databases: Databases,
         away.with_name("away").rename(away)
 
 
-async def test_a_write_that_loses_a_store_after_its_first_segment_owes_a_shard(
-    databases: Databases, tmp_path: Path
-) -> None:
+async def test_a_shard_that_fails_during_a_write_is_repaired_later(databases: Databases, tmp_path: Path) -> None:
     async with world_on(databases, tmp_path) as world:
         # Six shards take the first segment; the ninth append is one of the second segment.
         with armed("shards.appended", on_hit(9, failing(5))):
@@ -149,7 +147,7 @@ async def test_a_write_that_loses_a_store_after_its_first_segment_owes_a_shard(
         assert await world.states(blob) == [ShardState.GOOD] * 6
 
 
-async def test_a_part_that_owes_a_shard_is_repaired_too(databases: Databases, tmp_path: Path) -> None:
+async def test_a_shard_that_fails_during_a_part_upload_is_repaired_later(databases: Databases, tmp_path: Path) -> None:
     async with world_on(databases, tmp_path) as world:
         objects = world.engine.objects
         upload = await objects.create_upload(world.bucket, "joined", PLAIN)
@@ -161,7 +159,7 @@ async def test_a_part_that_owes_a_shard_is_repaired_too(databases: Databases, tm
         assert await world.states(part.blob) == [ShardState.GOOD] * 6
 
 
-async def test_sealed_objects_are_repaired_without_their_key(databases: Databases, tmp_path: Path) -> None:
+async def test_sse_c_objects_are_repaired_without_their_key(databases: Databases, tmp_path: Path) -> None:
     key = CustomerKey(b"c" * 32, "")
     async with world_on(databases, tmp_path) as world:
         objects = world.engine.objects
@@ -188,7 +186,7 @@ async def test_a_deleted_object_needs_no_repair(databases: Databases, tmp_path: 
         assert not shard_file(world.engine.stores, blob, 0).exists()
 
 
-async def test_fewest_spares_come_first(databases: Databases, tmp_path: Path) -> None:
+async def test_blobs_with_the_least_redundancy_are_repaired_first(databases: Databases, tmp_path: Path) -> None:
     async with world_on(databases, tmp_path) as world:
         one, two = await world.put("one"), await world.put("two")
         shard_file(world.engine.stores, one, 0).unlink()

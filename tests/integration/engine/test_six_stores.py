@@ -115,7 +115,7 @@ async def test_any_two_stores_may_be_lost(databases: Databases, tmp_path: Path, 
     assert_consistent(databases.regional_url)
 
 
-async def test_writes_go_on_while_stores_are_lost(databases: Databases, tmp_path: Path) -> None:
+async def test_writes_continue_while_stores_are_lost(databases: Databases, tmp_path: Path) -> None:
     bucket = make_bucket(databases.regional_url)
     metadata = MetadataStore(databases.regional_url)
     await metadata.open()
@@ -138,7 +138,7 @@ async def test_writes_go_on_while_stores_are_lost(databases: Databases, tmp_path
         await metadata.close()
 
 
-async def test_deleted_objects_give_their_space_back(databases: Databases, tmp_path: Path) -> None:
+async def test_deleting_objects_frees_their_shards(databases: Databases, tmp_path: Path) -> None:
     bucket = make_bucket(databases.regional_url)
     metadata = MetadataStore(databases.regional_url)
     await metadata.open()

@@ -77,7 +77,7 @@ async def until_shards(engine: Engine, count: int) -> None:
     await until(lambda: len(engine.stores.shard_files()) == count, f"{count} shards are there")
 
 
-async def test_replaced_and_deleted_objects_give_their_space_back(databases: Databases, tmp_path: Path) -> None:
+async def test_replacing_and_deleting_objects_frees_their_shards(databases: Databases, tmp_path: Path) -> None:
     async with engine_and_bucket(databases, tmp_path) as (engine, metadata, bucket):
         for number in range(20):
             await engine.objects.put(bucket, f"key-{number % 5}", MemoryBody(DATA + bytes([number])), PLAIN)
@@ -92,7 +92,7 @@ async def test_replaced_and_deleted_objects_give_their_space_back(databases: Dat
         assert rows(databases.regional_url, "SELECT (SELECT count(*) FROM blob), count(*) FROM task") == [(0, 0)]
 
 
-async def test_a_read_that_began_before_the_delete_goes_on(databases: Databases, tmp_path: Path) -> None:
+async def test_a_deleted_object_stays_readable_during_the_grace_period(databases: Databases, tmp_path: Path) -> None:
     async with engine_and_bucket(databases, tmp_path) as (engine, metadata, bucket):
         for key in ("old", "young"):
             await engine.objects.put(bucket, key, MemoryBody(DATA), PLAIN)
@@ -127,7 +127,7 @@ async def test_a_read_that_outlasts_the_grace_keeps_its_shards(databases: Databa
         assert b"".join(pieces) == DATA
 
 
-async def test_a_store_that_was_away_gets_its_deletions_later(databases: Databases, tmp_path: Path) -> None:
+async def test_deletion_is_retried_when_an_unreachable_store_returns(databases: Databases, tmp_path: Path) -> None:
     async with engine_and_bucket(databases, tmp_path) as (engine, metadata, bucket):
         await engine.objects.put(bucket, "key", MemoryBody(DATA), PLAIN)
         away = engine.stores.paths[0]

@@ -113,7 +113,7 @@ def states(found: list[VerifyFinding]) -> dict[str, Redundancy]:
     return {finding.key: finding.verdict.state for finding in found}
 
 
-async def test_everything_that_is_whole_counts_as_full(ground: Ground) -> None:
+async def test_intact_objects_and_uploads_count_as_fully_redundant(ground: Ground) -> None:
     await ground.put("inline", 1000)
     await ground.put("empty", 0)
     await ground.put("sharded")
@@ -134,7 +134,7 @@ async def test_everything_that_is_whole_counts_as_full(ground: Ground) -> None:
         assert totals.all_full
 
 
-async def test_sealed_objects_are_proved_without_their_key(ground: Ground) -> None:
+async def test_sse_c_objects_are_verified_without_their_key(ground: Ground) -> None:
     """Their bytes are read to the layer that the server can open, and damage there is found."""
     objects, bucket, holder = ground.engine.objects, ground.bucket, CustomerKey(b"c" * 32, "")
     for key, size in (("inline", 1000), ("sharded", BIG)):
@@ -164,7 +164,7 @@ async def test_sealed_objects_are_proved_without_their_key(ground: Ground) -> No
     assert states(found) == {"inline": Redundancy.LOST, "sharded": Redundancy.LOST}
 
 
-async def test_a_blob_that_many_share_is_not_read_for_each(ground: Ground) -> None:
+async def test_a_shared_blob_is_not_read_once_per_copy(ground: Ground) -> None:
     source = await ground.put("source")
     for number in range(50):
         await ground.engine.objects.copy(ground.bucket, source, ground.bucket, f"copy-{number}", PLAIN)
@@ -175,7 +175,7 @@ async def test_a_blob_that_many_share_is_not_read_for_each(ground: Ground) -> No
     assert totals.bytes_read == SHARD_HEADER_BYTES * totals.shards[ShardState.GOOD]
 
 
-async def test_missing_and_wrong_shards_are_named_with_their_stores(ground: Ground) -> None:
+async def test_missing_and_corrupt_shards_are_reported_with_their_stores(ground: Ground) -> None:
     version = await ground.put("hurt")
     await ground.put("well")
     assert version.blob is not None
@@ -202,7 +202,7 @@ async def test_missing_and_wrong_shards_are_named_with_their_stores(ground: Grou
     assert (totals.full, totals.short, totals.lost) == (1, 0, 1)
 
 
-async def test_parts_and_uploads_are_looked_at(ground: Ground) -> None:
+async def test_multipart_objects_and_pending_uploads_are_verified(ground: Ground) -> None:
     upload_id = await ground.put_parts("pending", [PART, 1], complete=False)
     await ground.put_parts("done", [PART, PART, 10])
     done = await ground.engine.objects.open(ground.bucket, "done")
@@ -218,7 +218,7 @@ async def test_parts_and_uploads_are_looked_at(ground: Ground) -> None:
     assert (totals.objects, totals.uploads, totals.short) == (1, 1, 2)
 
 
-async def test_prefix_and_bucket_bound_the_look(ground: Ground) -> None:
+async def test_a_prefix_limits_the_verified_objects(ground: Ground) -> None:
     for key in ("a/1", "a/2", "b/1"):
         ground.file(await ground.put(key), 0).unlink()
     found, totals = await ground.verify(prefix="a/")
@@ -226,7 +226,7 @@ async def test_prefix_and_bucket_bound_the_look(ground: Ground) -> None:
     assert totals.objects == 2
 
 
-async def test_a_store_that_is_away_is_short_not_corrupt(ground: Ground) -> None:
+async def test_shards_on_an_unreachable_store_are_not_reported_as_corrupt(ground: Ground) -> None:
     version = await ground.put("key")
     assert version.blob is not None
     for gone in range(3):
@@ -238,7 +238,7 @@ async def test_a_store_that_is_away_is_short_not_corrupt(ground: Ground) -> None
         assert len(finding.verdict.shards) == gone + 1
 
 
-async def test_reading_finds_what_checksums_of_frames_cannot(ground: Ground) -> None:
+async def test_a_full_read_detects_wrong_data_with_valid_frame_checksums(ground: Ground) -> None:
     """A shard written wrongly, with right checksums: by a repair that went wrong, say."""
     for index, state in ((5, Redundancy.SHORT), (0, Redundancy.LOST)):
         version = await ground.put(f"shard-{index}")
@@ -278,7 +278,7 @@ CHANGES: dict[str, tuple[str, str]] = {
 
 
 @pytest.mark.parametrize("change", CHANGES)
-async def test_rows_that_do_not_fit_the_bytes_are_lost(ground: Ground, change: str) -> None:
+async def test_objects_whose_metadata_contradicts_their_data_are_reported_as_lost(ground: Ground, change: str) -> None:
     kind, query = CHANGES[change]
     if kind == "parts":
         await ground.put_parts("parts", [PART, 77])
@@ -312,7 +312,7 @@ class Meddling(Inventory):
         return page
 
 
-async def test_objects_deleted_or_replaced_meanwhile_are_not_called_short(ground: Ground) -> None:
+async def test_concurrently_deleted_or_replaced_objects_are_not_reported(ground: Ground) -> None:
     unversioned = Ground(ground.engine, ground.metadata, make_bucket(ground.regional_url), ground.regional_url)
     gone, replaced = await unversioned.put("gone"), await unversioned.put("replaced")
     stays = await unversioned.put("stays")
@@ -331,7 +331,7 @@ async def test_objects_deleted_or_replaced_meanwhile_are_not_called_short(ground
     assert totals.bytes == BIG - 1 + BIG
 
 
-async def test_shards_moved_meanwhile_are_found_where_they_are_now(ground: Ground) -> None:
+async def test_concurrently_moved_shards_are_found_on_their_new_store(ground: Ground) -> None:
     version = await ground.put("key")
     blob = version.blob
     assert blob is not None
@@ -352,7 +352,7 @@ async def test_shards_moved_meanwhile_are_found_where_they_are_now(ground: Groun
 
 
 @pytest.mark.parametrize("depth", list(VerifyDepth))
-async def test_an_upload_that_ends_while_it_is_looked_at_is_not_called_lost(ground: Ground, depth: VerifyDepth) -> None:
+async def test_a_concurrently_aborted_upload_is_not_reported_as_lost(ground: Ground, depth: VerifyDepth) -> None:
     upload_id = await ground.put_parts("pending", [PART], complete=False)
 
     class Aborting(Inventory):
@@ -380,7 +380,7 @@ class VanishingReads(BlobVerifier):
         return bad
 
 
-async def test_bytes_that_go_while_they_are_read_are_not_called_lost(ground: Ground) -> None:
+async def test_data_deleted_while_it_is_read_is_not_reported_as_lost(ground: Ground) -> None:
     version = await ground.put("key")
     upload_id = await ground.put_parts("pending", [PART], complete=False)
 

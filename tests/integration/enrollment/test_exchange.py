@@ -249,7 +249,7 @@ def test_a_database_node_starts_with_a_provisional_certificate_after_a_long_outa
     wait_until(lambda: remaining_validity(files.certificate).days == 29, "the agent renews the certificate")
 
 
-def test_the_key_of_the_authority_follows_the_database_role(machines: Machines) -> None:
+def test_the_ca_key_follows_the_database_role(machines: Machines) -> None:
     machines.init()
     for number in (1, 2, 3):
         machines.join(number)

@@ -37,14 +37,14 @@ async def cluster(agents: list[AgentProcess], size: int) -> list[AgentProcess]:
     return agents
 
 
-async def test_nodes_that_know_one_of_them_find_all(agents: list[AgentProcess]) -> None:
+async def test_nodes_discover_all_members_from_one_bootstrap_address(agents: list[AgentProcess]) -> None:
     first, *_ = await cluster(agents, 5)
     assert first.view is not None
     assert first.view.me.node_id == first.id
     assert {member.addresses for member in first.view.members} == {(str(agent.address),) for agent in agents}
 
 
-async def test_what_a_node_says_of_itself_reaches_the_others(agents: list[AgentProcess]) -> None:
+async def test_member_metadata_reaches_other_nodes(agents: list[AgentProcess]) -> None:
     first, second = await cluster(agents, 2)
 
     def shown() -> MemberView:
@@ -57,7 +57,7 @@ async def test_what_a_node_says_of_itself_reaches_the_others(agents: list[AgentP
     assert shown().since == before.since, "it has been alive for as long as before"
 
 
-async def test_what_a_node_broadcasts_is_heard_by_each_other_once(agents: list[AgentProcess]) -> None:
+async def test_a_broadcast_reaches_every_other_node_once(agents: list[AgentProcess]) -> None:
     first, *others = await cluster(agents, 4)
     said = [b"%d" % number * 100 for number in range(5)]
     for payload in said:
@@ -67,7 +67,7 @@ async def test_what_a_node_broadcasts_is_heard_by_each_other_once(agents: list[A
     assert not first.heard
 
 
-async def test_another_secret_joins_nothing_and_reads_nothing(agents: list[AgentProcess]) -> None:
+async def test_a_node_with_another_secret_cannot_join_or_see_members(agents: list[AgentProcess]) -> None:
     first, second = await cluster(agents, 2)
     stranger = AgentProcess(OTHER_SECRET).start([first.address, second.address], must_join=True)
     agents.append(stranger)
@@ -78,7 +78,7 @@ async def test_another_secret_joins_nothing_and_reads_nothing(agents: list[Agent
     assert stranger.id not in first.states() | second.states()
 
 
-async def test_a_secret_is_changed_node_by_node(agents: list[AgentProcess]) -> None:
+async def test_the_secret_can_be_rotated_node_by_node(agents: list[AgentProcess]) -> None:
     old, both = AgentProcess(SECRET).start(), AgentProcess(OTHER_SECRET, SECRET)
     agents += [old, both.start([old.address])]
     await old.sees("alive", both)
@@ -89,7 +89,7 @@ async def test_a_secret_is_changed_node_by_node(agents: list[AgentProcess]) -> N
     await new.sees("left", old)
 
 
-async def test_one_that_ends_without_a_word_is_suspected_then_dead(agents: list[AgentProcess]) -> None:
+async def test_a_crashed_node_is_suspected_and_then_declared_dead(agents: list[AgentProcess]) -> None:
     first, second, gone = await cluster(agents, 3)
     await gone.end()
     for agent in (first, second):
@@ -99,7 +99,7 @@ async def test_one_that_ends_without_a_word_is_suspected_then_dead(agents: list[
     assert first.agent.counts()["changes", "died"] == 1
 
 
-async def test_one_that_leaves_has_left_at_once(agents: list[AgentProcess]) -> None:
+async def test_a_node_that_leaves_is_marked_as_left_without_suspicion(agents: list[AgentProcess]) -> None:
     first, second, leaving = await cluster(agents, 3)
     await leaving.leave()
     for agent in (first, second):
@@ -107,7 +107,7 @@ async def test_one_that_leaves_has_left_at_once(agents: list[AgentProcess]) -> N
     assert [first.agent.counts()["changes", change] for change in ("joined", "suspected", "left")] == [2, 0, 1]
 
 
-async def test_one_that_comes_back_with_another_port_is_the_same_node(agents: list[AgentProcess]) -> None:
+async def test_a_node_restarted_on_another_port_keeps_its_identity(agents: list[AgentProcess]) -> None:
     first, second, restarted = await cluster(agents, 3)
     await restarted.end()
     again = AgentProcess(key=restarted.key).start([second.address])
@@ -117,7 +117,7 @@ async def test_one_that_comes_back_with_another_port_is_the_same_node(agents: li
         assert len(agent.states()) == 3
 
 
-async def test_a_node_waits_for_those_it_was_told(agents: list[AgentProcess]) -> None:
+async def test_a_node_that_must_join_waits_for_a_peer(agents: list[AgentProcess]) -> None:
     """All nodes may be given the same addresses, their own among them."""
     nobody = ClusterAddress("ip4", "127.0.0.1", free_ports(1)[0])
     known = [nobody]
@@ -132,7 +132,7 @@ async def test_a_node_waits_for_those_it_was_told(agents: list[AgentProcess]) ->
     await until(lambda: waiting.view is not None and not waiting.view.waiting, "it may serve")
 
 
-async def test_two_halves_that_formed_apart_become_one(agents: list[AgentProcess]) -> None:
+async def test_two_separately_formed_clusters_merge(agents: list[AgentProcess]) -> None:
     """Nodes started at once may each find another one first."""
     one, two = AgentProcess().start(), AgentProcess().start()
     known: list[ClusterAddress] = [one.address]
@@ -145,7 +145,7 @@ async def test_two_halves_that_formed_apart_become_one(agents: list[AgentProcess
         await agent.sees("alive", *agents)
 
 
-async def test_noise_at_the_port_changes_nothing(agents: list[AgentProcess]) -> None:
+async def test_malformed_datagrams_are_ignored(agents: list[AgentProcess]) -> None:
     first, second = await cluster(agents, 2)
     loop = asyncio.get_running_loop()
     noise, _ = await loop.create_datagram_endpoint(

@@ -58,7 +58,7 @@ async def test_a_dropped_connection_sends_no_queued_datagram(opened: list[QuicEn
     assert heard == [b"before", b"after"]
 
 
-async def test_a_node_is_reached_at_another_address_than_it_answers_from(opened: list[QuicEndpoint]) -> None:
+async def test_a_peer_may_reply_from_another_address_than_the_dialed_one(opened: list[QuicEndpoint]) -> None:
     heard: list[bytes] = []
     _, (_, port) = await open_port(opened, lambda data, _: heard.append(data), "0.0.0.0")
     here, _ = await open_port(opened, lambda *_: None)
@@ -67,7 +67,9 @@ async def test_a_node_is_reached_at_another_address_than_it_answers_from(opened:
     await until(lambda: heard == [b"hello"], "it is heard")
 
 
-async def test_keys_are_renewed_again_and_again(opened: list[QuicEndpoint], monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_connection_survives_repeated_key_updates(
+    opened: list[QuicEndpoint], monkeypatch: pytest.MonkeyPatch
+) -> None:
     renewed: list[QuicConnection] = []
     ask = QuicConnection.request_key_update
     monkeypatch.setattr(connection, "KEY_PACKETS", 20)
@@ -105,7 +107,7 @@ async def test_a_peer_with_high_latency_is_not_considered_silent(
     assert not was_silent
 
 
-async def test_a_packet_that_breaks_quic_ends_its_connection_only(
+async def test_a_packet_that_raises_an_error_closes_only_its_connection(
     opened: list[QuicEndpoint], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     heard: list[bytes] = []

@@ -55,7 +55,9 @@ def test_installing_from_git_gives_the_files_of_the_wheel(sources: Path, tmp_pat
 
 
 @pytest.mark.long
-def test_a_machine_without_a_compiler_serves(sources: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_node_installed_without_a_compiler_serves(
+    sources: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Slower, which the node says when it starts."""
     shutil.rmtree(sources / "build", ignore_errors=True)
     with monkeypatch.context() as changed:

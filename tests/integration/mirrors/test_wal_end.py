@@ -88,7 +88,7 @@ def test_a_stream_that_stopped_at_any_page_has_a_clean_end(received: Received) -
         assert wal.is_clean_end(segments, end), position
 
 
-def test_a_flipped_byte_is_never_taken_for_the_end(received: Received) -> None:
+def test_a_flipped_byte_is_not_mistaken_for_the_end_of_the_wal(received: Received) -> None:
     chance = random.Random(4)
     assert len(received.records) >= 200
     # Every byte of the length in the headers of the last records, then any byte of any record.
@@ -106,7 +106,7 @@ def test_a_flipped_byte_is_never_taken_for_the_end(received: Received) -> None:
     assert detected > 60
 
 
-def test_a_missing_segment_is_not_taken_for_the_end(received: Received) -> None:
+def test_a_missing_segment_is_not_mistaken_for_the_end_of_the_wal(received: Received) -> None:
     first, second = sorted(received.segments)
     with_gap = {first: received.segments[first], second + 1: received.segments[second]}
     assert not wal.is_clean_end(with_gap, wal.valid_end(with_gap, received.start))

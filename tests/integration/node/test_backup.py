@@ -164,7 +164,7 @@ def as_before(node: Node, s3_of: Node) -> Any:
     return node.s3()
 
 
-def test_a_backup_under_load_is_of_one_instant_and_restored_on_other_drives(
+def test_a_backup_under_load_is_consistent_and_restores_onto_other_drives(
     node: Node, start_node: StartNode, tmp_path: Path
 ) -> None:
     place = str(tmp_path / "backups")
@@ -228,7 +228,9 @@ def flip_silently(file: Path) -> None:
     os.utime(file, ns=(before.st_atime_ns, before.st_mtime_ns))
 
 
-def test_damage_is_named_repaired_and_left_out_of_a_restore(node: Node, start_node: StartNode, tmp_path: Path) -> None:
+def test_backup_damage_is_reported_repaired_and_left_out_of_a_restore(
+    node: Node, start_node: StartNode, tmp_path: Path
+) -> None:
     place = tmp_path / "backups"
     first = shown(node, "backup_create", str(place))["backup"]
     rotten, overwritten, *_ = place.glob("blobs/*/*")
@@ -270,7 +272,7 @@ def test_another_cluster_neither_restores_without_the_key_nor_prunes(
     assert sorted(place.rglob("*")) == files
 
 
-def test_a_restored_copy_reaches_nothing_outside_until_it_is_told_to(
+def test_a_restored_cluster_pauses_outbound_traffic_until_resumed(
     node: Node, start_node: StartNode, tmp_path: Path
 ) -> None:
     place, s3, secret = str(tmp_path / "backups"), node.s3(), tmp_path / "secret"
@@ -336,7 +338,7 @@ def killed(node: Node, arguments: tuple[str, ...], when: Callable[[], object]) -
 
 
 @pytest.mark.long
-def test_create_and_restore_go_on_after_they_were_killed(node: Node, start_node: StartNode, tmp_path: Path) -> None:
+def test_create_and_restore_resume_after_a_kill(node: Node, start_node: StartNode, tmp_path: Path) -> None:
     place = tmp_path / "backups"
     s3 = node.s3()
     for number in range(200):
@@ -359,7 +361,7 @@ def test_create_and_restore_go_on_after_they_were_killed(node: Node, start_node:
 
 
 @pytest.mark.long
-def test_backups_go_to_a_bucket_by_schedule_and_old_ones_are_removed(node: Node, tmp_path: Path) -> None:
+def test_scheduled_backups_to_a_bucket_run_and_old_ones_are_pruned(node: Node, tmp_path: Path) -> None:
     s3 = node.s3()
     s3.create_bucket(Bucket="backups")
     node.environ |= {**node.credentials, "AWS_ENDPOINT_URL": node.description["api_url"]}
@@ -427,7 +429,7 @@ def servers(tmp_path: Path) -> Iterator[list[str]]:
 
 
 @pytest.mark.long
-def test_a_lost_region_comes_back_beside_the_global_database(
+def test_a_lost_region_is_restored_with_the_surviving_global_database(
     start_node: StartNode, servers: list[str], tmp_path: Path
 ) -> None:
     """Two servers: the drives and the regional one are lost, the global one goes on."""

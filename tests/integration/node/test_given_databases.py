@@ -43,15 +43,13 @@ def test_asynchronous_commits_are_refused(databases: Databases) -> None:
         ("search_path", "nowhere", "no schema of its search_path exists.*search_path = public"),
     ],
 )
-def test_defaults_that_no_session_can_make_up_for_are_refused(
-    databases: Databases, setting: str, value: str, said: str
-) -> None:
+def test_unsuitable_database_defaults_are_refused(databases: Databases, setting: str, value: str, said: str) -> None:
     set_for_database(databases.global_url, setting, value)
     with pytest.raises(UnsuitableDatabase, match=f"GLOBAL_DATABASE_URL: .*{said}"):
         check_external_databases({"default": databases.global_url})
 
 
-def test_another_encoding_is_refused(postgres_cluster: Cluster) -> None:
+def test_a_non_utf8_encoding_is_refused_unless_the_database_is_in_use(postgres_cluster: Cluster) -> None:
     url = postgres_cluster.url("latin")
     with psycopg.connect(postgres_cluster.url(), autocommit=True) as connection:
         connection.execute("CREATE DATABASE latin ENCODING 'LATIN1' TEMPLATE template0 LOCALE 'C'")
@@ -77,7 +75,7 @@ def test_an_old_server_is_refused_unless_it_is_in_use(
     assert "Database server is too old" in caplog.messages
 
 
-def test_another_isolation_is_refused_behind_a_pooler_only(databases: Databases, tmp_path: Path) -> None:
+def test_a_non_default_isolation_level_is_refused_only_behind_a_pooler(databases: Databases, tmp_path: Path) -> None:
     """Elsewhere each session is set to what it needs."""
     set_for_database(databases.regional_url, "default_transaction_isolation", "repeatable read")
     check_external_databases({"regional": databases.regional_url})
@@ -90,7 +88,7 @@ def test_another_isolation_is_refused_behind_a_pooler_only(databases: Databases,
         check_external_databases({"regional": through(databases.regional_url)})
 
 
-def test_a_server_that_does_not_sync_is_warned_about(databases: Databases, caplog: pytest.LogCaptureFixture) -> None:
+def test_a_server_without_fsync_causes_a_warning(databases: Databases, caplog: pytest.LogCaptureFixture) -> None:
     """The tests' own server is one."""
     with caplog.at_level(logging.WARNING, "anvil_durability.databases.external_checks"):
         check_external_databases({"default": databases.global_url})
@@ -100,7 +98,7 @@ def test_a_server_that_does_not_sync_is_warned_about(databases: Databases, caplo
     ]
 
 
-def test_a_server_that_is_not_there_is_named_by_its_option() -> None:
+def test_an_unreachable_server_is_reported_with_its_option_name() -> None:
     with pytest.raises(
         UnsuitableDatabase, match=r"REGIONAL_DATABASE_URL: the database is unreachable: .*refused"
     ) as raised:
@@ -108,7 +106,7 @@ def test_a_server_that_is_not_there_is_named_by_its_option() -> None:
     assert "hidden-away" not in str(raised.value)
 
 
-def test_one_database_does_not_do_for_both(databases: Databases) -> None:
+def test_the_global_and_regional_databases_must_differ(databases: Databases) -> None:
     """Its migrations would be taken for applied, and no bucket could be made."""
     again = databases.global_url + ("&" if "?" in databases.global_url else "?") + "application_name=other"
     with pytest.raises(
@@ -117,7 +115,7 @@ def test_one_database_does_not_do_for_both(databases: Databases) -> None:
         check_external_databases({"default": databases.global_url, "regional": again})
 
 
-def test_a_pooler_is_noticed_and_does_not_hide_which_database_it_is(
+def test_a_pooler_is_detected_and_does_not_hide_a_duplicate_database(
     databases: Databases, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     with pgbouncer(tmp_path, databases.global_url) as through, caplog.at_level(logging.INFO):
@@ -129,7 +127,7 @@ def test_a_pooler_is_noticed_and_does_not_hide_which_database_it_is(
             check_external_databases({"default": databases.global_url, "regional": through(databases.global_url)})
 
 
-def test_nodes_that_wait_for_anothers_migrations_leave_it_the_pooler(
+def test_nodes_waiting_for_the_migration_lock_do_not_exhaust_the_pooler(
     databases: Databases, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """More of them than the pooler has connections."""

@@ -13,7 +13,7 @@ from tests.support.ports import free_ports
 
 
 @pytest.mark.parametrize("is_exempt", [False, True])
-async def test_https_proxy_and_no_proxy(monkeypatch: pytest.MonkeyPatch, is_exempt: bool) -> None:
+async def test_remote_requests_honor_https_proxy_and_no_proxy(monkeypatch: pytest.MonkeyPatch, is_exempt: bool) -> None:
     lines: list[bytes] = []
 
     async def refuse(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

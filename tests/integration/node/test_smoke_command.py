@@ -29,7 +29,7 @@ def run(node: Node, *arguments: str) -> tuple[int, dict[int, Any]]:
     return done.returncode, {row["number"]: row for row in json.loads(done.stdout)}
 
 
-def test_every_check_of_a_deployment_is_tried_and_nothing_is_left(start_node: StartNode) -> None:
+def test_smoke_runs_every_check_and_cleans_up(start_node: StartNode) -> None:
     node = start_node("data")
     node.wait_ready()
     code, found = run(node)

@@ -101,7 +101,7 @@ def check_first_user_signs_in(node: Node) -> None:
         assert page.headers["x-request-id"]
 
 
-def test_bad_options_are_all_named_before_anything_is_touched(start_node: StartNode) -> None:
+def test_all_invalid_options_are_reported_before_any_file_is_created(start_node: StartNode) -> None:
     environ = {"WORKERS": "none", "ANVIL_SECRET_ENCRYPTION_KEY": "abc", "API_LISTEN_ADDR": "nowhere"}
     node = start_node(environ=environ, from_nothing=True)
     assert node.process.wait(240) == 2

@@ -28,7 +28,7 @@ def target(tmp_path: Path) -> FolderTarget:
 
 
 @pytest.mark.parametrize("size", [0, 1, SEGMENT_BYTES - 1, SEGMENT_BYTES, 3 * SEGMENT_BYTES + 5])
-def test_what_was_packed_is_read_again(target: FolderTarget, size: int) -> None:
+def test_a_packed_file_round_trips_and_needs_its_key(target: FolderTarget, size: int) -> None:
     text = os.urandom(size).replace(b"\n", b"x") + b"\nend"
     packed = PackedFile(target, "a/table", ENVELOPE)
     for start in range(0, len(text), 100_000):
@@ -39,14 +39,14 @@ def test_what_was_packed_is_read_again(target: FolderTarget, size: int) -> None:
         list(read_unpacked(target, described, Envelope(KeyRing("other", {"other": b"o" * 32}))))
 
 
-def test_text_that_is_not_secret_can_be_read_with_gzip(target: FolderTarget, tmp_path: Path) -> None:
+def test_an_unencrypted_file_can_be_read_with_gzip(target: FolderTarget, tmp_path: Path) -> None:
     packed = PackedFile(target, "list.gz", None)
     packed.write(b"one\ntwo\n")
     packed.close()
     assert gzip.decompress((tmp_path / "list.gz").read_bytes()) == b"one\ntwo\n"
 
 
-def test_a_cut_file_is_named(target: FolderTarget, tmp_path: Path) -> None:
+def test_a_truncated_file_is_reported_by_name(target: FolderTarget, tmp_path: Path) -> None:
     packed = PackedFile(target, "table", ENVELOPE)
     packed.write(os.urandom(SEGMENT_BYTES * 2))
     described = packed.close()
@@ -56,7 +56,7 @@ def test_a_cut_file_is_named(target: FolderTarget, tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("count", [0, 1, 4, 5, 12, 13, 200])
-def test_names_are_ordered_however_many_runs_they_fill(count: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_external_sort_orders_names_across_any_number_of_runs(count: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(external_sort, "RUN_LENGTH", 4)
     monkeypatch.setattr(external_sort, "MERGE_FAN_IN", 3)
     odd = ["line\nend", "line", "\udcff", "\N{SNOWMAN}/"]
@@ -64,7 +64,7 @@ def test_names_are_ordered_however_many_runs_they_fill(count: int, monkeypatch: 
     assert list(external_sort.sort_names(names)) == sorted(names)
 
 
-def test_a_large_folder_is_listed_in_the_memory_of_a_small_one(
+def test_listing_a_large_folder_uses_bounded_memory(
     target: FolderTarget, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """All blobs of four hours and a half lie in one."""

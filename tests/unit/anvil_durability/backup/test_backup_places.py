@@ -43,7 +43,7 @@ def content(target: BackupTarget) -> list[int]:
     return [int(entry.name[-12:], 16) for entry in target.entries("blobs")]
 
 
-def test_a_place_is_taken_before_its_first_backup_is_complete(target: BackupTarget) -> None:
+def test_a_target_is_claimed_before_its_first_backup_is_complete(target: BackupTarget) -> None:
     require_usable(target, THEIRS)
     claim(target, OURS)
     for attempt in (claim, require_usable):
@@ -53,7 +53,7 @@ def test_a_place_is_taken_before_its_first_backup_is_complete(target: BackupTarg
             attempt(target, THEIRS)
 
 
-def test_adoption_takes_the_backups_and_shuts_their_maker_out(target: BackupTarget) -> None:
+def test_adoption_transfers_the_backups_and_locks_out_the_previous_owner(target: BackupTarget) -> None:
     claim(target, OURS)
     add_backup(target, FIRST)
     with pytest.raises(ForeignTargetError, match="backups of the region 'here'"):
@@ -84,7 +84,7 @@ def test_backups_without_an_id_are_extended_only_by_the_cluster_that_recognizes_
     assert (complete_backups(target), content(target)) == ([FIRST, THIRD], [1, 3])
 
 
-def test_content_stays_as_long_as_a_backup_needs_it(target: BackupTarget, tmp_path: Path) -> None:
+def test_pruning_keeps_blobs_that_a_remaining_backup_needs(target: BackupTarget, tmp_path: Path) -> None:
     for backup_id, blobs in ((FIRST, [1, 2]), (SECOND, [2, 3]), (THIRD, [3, 4])):
         add_backup(target, backup_id, blobs)
     write_file(target, "backups/20260102T120000Z/global/of_a_killed_one", b"x")
@@ -93,7 +93,7 @@ def test_content_stays_as_long_as_a_backup_needs_it(target: BackupTarget, tmp_pa
     assert {folder.name for folder in (tmp_path / "backups").iterdir()} == {SECOND, THIRD}
 
 
-def test_files_that_no_backup_wrote_stay(target: BackupTarget, tmp_path: Path) -> None:
+def test_pruning_keeps_unrelated_files(target: BackupTarget, tmp_path: Path) -> None:
     add_backup(target, FIRST)
     others = ["backups/dpkg.status.0", f"backups/staging/backups/{FIRST}/manifest.json", "blobs/sha256/abc"]
     for name in others:
@@ -114,7 +114,7 @@ def test_a_store_that_does_not_sort_its_listings_loses_no_content(target: Backup
     assert content(target) == [1, 2, 3]
 
 
-def test_the_last_complete_backup_outlives_incomplete_ones(target: BackupTarget) -> None:
+def test_pruning_keeps_the_last_complete_backup(target: BackupTarget) -> None:
     add_backup(target, FIRST, [1])
     for backup_id in (SECOND, THIRD):
         add_backup(target, backup_id, [2], unreadable=[2])
@@ -123,7 +123,7 @@ def test_the_last_complete_backup_outlives_incomplete_ones(target: BackupTarget)
 
 
 @pytest.mark.parametrize("name", ["blobs.gz", "manifest.json"])
-def test_no_content_is_removed_while_a_kept_backup_cannot_say_what_it_needs(
+def test_no_blob_is_pruned_while_a_kept_backup_has_damaged_metadata(
     target: BackupTarget, tmp_path: Path, name: str
 ) -> None:
     add_backup(target, FIRST, [1, 2])
@@ -133,7 +133,7 @@ def test_no_content_is_removed_while_a_kept_backup_cannot_say_what_it_needs(
     assert content(target) == [1, 2, 3]
 
 
-def test_verification_tells_the_next_backup_what_to_copy_again(target: BackupTarget, tmp_path: Path) -> None:
+def test_verification_marks_damaged_blobs_for_the_next_backup(target: BackupTarget, tmp_path: Path) -> None:
     manifest = add_backup(target, FIRST, [1, 2, 3, 4])
     flipped, cut, missing, _ = (tmp_path / blob_file(blob_id(number)) for number in (1, 2, 3, 4))
     flip(flipped)

@@ -51,7 +51,7 @@ from anvil_durability.databases.database_urls import DatabaseUrlError, django_da
         ),
     ],
 )
-def test_parts(url: str, expected: dict[str, Any]) -> None:
+def test_url_components_map_to_django_settings(url: str, expected: dict[str, Any]) -> None:
     database = django_database(url)
     assert {name: database[name] for name in expected} == expected
     assert database["ENGINE"] == "anvil_durability.databases.backend"
@@ -73,18 +73,18 @@ def test_a_pool_is_bounded() -> None:
         "sqlite:///x",
     ],
 )
-def test_wrong_urls_are_refused_without_repeating_them(url: str) -> None:
+def test_invalid_urls_are_refused_without_revealing_the_password(url: str) -> None:
     with pytest.raises(DatabaseUrlError) as refused:
         django_database(url)
     assert "hunter2" not in str(refused.value)
 
 
 @pytest.mark.parametrize("url", ["postgresql://u@db/g", "postgresql://a,b/g?target_session_attrs=any"])
-def test_a_url_that_is_clear_stays_as_it_is(url: str) -> None:
+def test_an_unambiguous_url_is_unchanged(url: str) -> None:
     assert to_writable(url) == url
 
 
-def test_of_several_servers_the_one_that_takes_writes_is_meant() -> None:
+def test_a_multi_host_url_selects_the_writable_server() -> None:
     """By libpq too, which reads the URL itself."""
     given = conninfo_to_dict(to_writable("postgresql://u@a:1,b:2/g?sslmode=require"))
     assert given == {

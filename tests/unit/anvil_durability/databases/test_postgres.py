@@ -27,7 +27,7 @@ SMALL = {"shared_buffers": "16MB"}
 
 
 @pytest.mark.slow
-def test_it_keeps_data_over_a_restart_and_makes_both_databases_once(tmp_path: Path) -> None:
+def test_data_survives_a_restart_and_database_creation_is_idempotent(tmp_path: Path) -> None:
     server = EmbeddedPostgres(tmp_path / "pg", settings=SMALL)
     server.start()
     try:
@@ -103,7 +103,7 @@ def test_a_cluster_of_another_major_version_is_refused_with_advice(tmp_path: Pat
         EmbeddedPostgres(tmp_path / "pg").start()
 
 
-def test_a_storage_path_too_long_for_a_socket_gets_a_private_short_one(tmp_path: Path) -> None:
+def test_a_long_storage_path_gets_a_short_private_socket_directory(tmp_path: Path) -> None:
     deep = tmp_path / ("d" * 60) / ("e" * 60) / "pg"
     server = EmbeddedPostgres(deep, settings=SMALL)
     assert not server.socket_dir.is_relative_to(deep)
@@ -182,7 +182,9 @@ exec sleep 60
 
 
 @pytest.mark.slow
-def test_a_recovery_that_goes_on_is_not_given_up(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_startup_does_not_time_out_while_recovery_makes_progress(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Ended halfway it would begin anew with the next start, and never be done."""
     data = tmp_path / "pg" / "data"
     data.mkdir(parents=True)

@@ -13,7 +13,7 @@ from tests.support.waiting import wait_until
 
 
 @pytest.mark.slow
-def test_each_commit_is_seen(tmp_path: Path) -> None:
+def test_every_commit_is_detected_across_wal_switches(tmp_path: Path) -> None:
     server = EmbeddedPostgres(tmp_path / "pg", settings={"shared_buffers": "16MB"})
     server.start()
     try:

@@ -57,7 +57,7 @@ def test_an_empty_directory_becomes_the_store(drive: Path) -> None:
     assert prepare_store(drive).id == STORE_ID
 
 
-def test_what_holds_something_is_refused(drive: Path) -> None:
+def test_a_non_empty_directory_is_refused(drive: Path) -> None:
     (drive / "photo.jpg").write_bytes(b"x")
     with pytest.raises(DriveReplacementFailed, match=r"not empty: it holds 'photo.jpg'; only an empty drive"):
         replace_drive(drive, STORE_ID)
@@ -79,21 +79,21 @@ def test_shards_without_an_identity_are_refused(drive: Path) -> None:
         replace_drive(drive, STORE_ID)
 
 
-def test_a_path_that_is_not_there_is_refused(tmp_path: Path) -> None:
+def test_a_missing_path_is_refused(tmp_path: Path) -> None:
     with pytest.raises(DriveReplacementFailed, match="mount the new drive there"):
         replace_drive(tmp_path / "nowhere", STORE_ID)
     assert not (tmp_path / "nowhere").exists()
 
 
 @pytest.mark.parametrize("place", ["stores.directories_made", "stores.identity_written"])
-def test_a_try_that_broke_off_is_finished_by_the_next(drive: Path, place: str) -> None:
+def test_an_interrupted_replacement_can_be_retried(drive: Path, place: str) -> None:
     with armed(place, failing(5)), pytest.raises(DriveReplacementFailed, match="Input/output error"):
         replace_drive(drive, STORE_ID)
     replace_drive(drive, STORE_ID)
     assert read_identity(drive).id == STORE_ID
 
 
-def test_an_empty_drive_mounted_where_one_was_is_adopted(
+def test_an_empty_drive_at_a_known_mount_point_is_adopted(
     drive: Path, layout: StorageLayout, mounted: Callable[..., None]
 ) -> None:
     mounted(drive)
@@ -113,7 +113,7 @@ def test_an_empty_mount_point_is_not_adopted(drive: Path, layout: StorageLayout,
     assert list(drive.iterdir()) == []
 
 
-def test_a_drive_where_a_plain_directory_was_is_not_adopted(
+def test_a_drive_mounted_over_a_plain_directory_store_is_not_adopted(
     drive: Path, layout: StorageLayout, mounted: Callable[..., None]
 ) -> None:
     mounted()
@@ -122,9 +122,7 @@ def test_a_drive_where_a_plain_directory_was_is_not_adopted(
     assert not adopt_empty_drive(drive, STORE_ID, layout)
 
 
-def test_a_drive_that_holds_something_is_not_adopted(
-    drive: Path, layout: StorageLayout, mounted: Callable[..., None]
-) -> None:
+def test_a_non_empty_drive_is_not_adopted(drive: Path, layout: StorageLayout, mounted: Callable[..., None]) -> None:
     mounted(drive)
     record_mounts([drive], layout)
     (drive / "photo.jpg").write_bytes(b"x")
@@ -132,7 +130,7 @@ def test_a_drive_that_holds_something_is_not_adopted(
     assert [entry.name for entry in drive.iterdir()] == ["photo.jpg"]
 
 
-def test_a_store_whose_identity_is_unreadable_is_not_made_anew(
+def test_a_store_with_an_unreadable_identity_is_not_reinitialized(
     drive: Path, layout: StorageLayout, mounted: Callable[..., None]
 ) -> None:
     mounted(drive)
@@ -143,7 +141,7 @@ def test_a_store_whose_identity_is_unreadable_is_not_made_anew(
         read_identity(drive)
 
 
-def test_what_is_away_is_still_remembered_as_a_mount(
+def test_an_absent_store_remains_a_known_mount(
     drive: Path, layout: StorageLayout, mounted: Callable[..., None], tmp_path: Path
 ) -> None:
     mounted(drive)
@@ -156,7 +154,7 @@ def test_what_is_away_is_still_remembered_as_a_mount(
     assert json.loads(layout.known_mounts.read_bytes()) == []
 
 
-def test_a_damaged_memory_of_mounts_adopts_nothing(
+def test_no_drive_is_adopted_if_the_known_mounts_file_is_damaged(
     drive: Path, layout: StorageLayout, mounted: Callable[..., None]
 ) -> None:
     mounted(drive)

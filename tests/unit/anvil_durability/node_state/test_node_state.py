@@ -44,7 +44,7 @@ def test_any_two_shares_restore_the_files_and_one_does_not(count: int) -> None:
     assert combine_shares(shares, "another node") is None
 
 
-def test_damaged_shares_are_passed_over() -> None:
+def test_damaged_shares_are_skipped() -> None:
     chance, split = random.Random(1), split_files(FILES, "node", [Path("/a"), Path("/b"), Path("/c")], [])
     first, *others = split.contents.values()
     for position in [*range(110), *chance.sample(range(len(first)), 40)]:
@@ -53,7 +53,7 @@ def test_damaged_shares_are_passed_over() -> None:
         assert combine_shares([{split.name: content} for content in (bytes(damaged), *others)], "node") == FILES
 
 
-def test_a_damaged_record_is_never_read_as_another(tmp_path: Path) -> None:
+def test_a_damaged_record_never_decodes_to_different_content(tmp_path: Path) -> None:
     [store], record = make_node(tmp_path, 1)
     path = store / "recovery" / "node.json"
     content = path.read_bytes()
@@ -71,7 +71,7 @@ def test_a_record_of_a_later_version_is_refused_by_name() -> None:
         decode_record(json.dumps({**document, "checksum": checksum}).encode(), Path("node.json"))
 
 
-def test_a_store_that_could_not_take_the_record_does_not_vouch_for_its_old_one(
+def test_a_store_whose_record_update_failed_does_not_count_for_the_quorum(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (_, second), record = make_node(tmp_path, 2)
@@ -103,7 +103,7 @@ def test_stores_of_two_nodes_and_copies_of_a_store_are_refused(tmp_path: Path) -
         startup_checks.refuse_mixed_stores(survey_storage([*ours, tmp_path / "link"], 60))
 
 
-def test_stores_of_an_earlier_release_without_their_first_one_are_no_first_start(tmp_path: Path) -> None:
+def test_legacy_stores_without_their_first_store_are_not_treated_as_a_first_start(tmp_path: Path) -> None:
     first, second = paths = [tmp_path / "a", tmp_path / "b"]
     startup_checks.refuse_empty_start(survey_storage(paths, 60), StorageLayout(first))
     prepare_stores(paths, StorageLayout(first))

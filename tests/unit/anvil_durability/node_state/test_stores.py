@@ -46,7 +46,7 @@ def test_stores_keep_their_ids_and_move_with_their_drives(tmp_path: Path) -> Non
     assert moved[1].fault == ""
 
 
-def test_a_known_store_that_lost_its_identity_is_not_made_anew(tmp_path: Path) -> None:
+def test_a_known_store_that_lost_its_identity_is_not_reinitialized(tmp_path: Path) -> None:
     layout = StorageLayout(tmp_path / "a")
     paths = [tmp_path / "a", tmp_path / "b"]
     before = prepare_stores(paths, layout)
@@ -64,7 +64,7 @@ def test_a_known_store_that_lost_its_identity_is_not_made_anew(tmp_path: Path) -
     assert fresh.store_id != before[1].store_id
 
 
-def test_a_store_whose_directories_are_gone_is_used_again(tmp_path: Path) -> None:
+def test_missing_store_directories_are_recreated(tmp_path: Path) -> None:
     layout = StorageLayout(tmp_path / "a")
     before = prepare_stores([tmp_path / "a"], layout)
     shutil.rmtree(tmp_path / "a" / "shards")
@@ -87,7 +87,7 @@ def test_a_storage_path_that_cannot_be_made_is_refused(tmp_path: Path) -> None:
         StorageLock([]).claim(tmp_path / "file" / "below")
 
 
-def test_the_lock_is_exclusive_and_says_who_has_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_lock_is_exclusive_and_names_its_holder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     program = (
         "import sys; from pathlib import Path; from anvil_site.node.drives.storage_lock import StorageLock\n"
         "root = Path(sys.argv[1]); (root / 'drive').mkdir()\n"

@@ -50,7 +50,7 @@ def test_ids_carry_time_and_piece_and_are_never_orphans() -> None:
         (SnapshotCatalog(pending_since=200, started_at=100, not_before=300, damaged=True), 300),
     ],
 )
-def test_when_a_snapshot_is_due(catalog: SnapshotCatalog, due_at: float) -> None:
+def test_a_snapshot_becomes_due_at_the_expected_time(catalog: SnapshotCatalog, due_at: float) -> None:
     assert not catalog.is_snapshot_due(due_at - 1, SCHEDULE)
     assert catalog.is_snapshot_due(due_at, SCHEDULE)
 
@@ -86,14 +86,16 @@ def test_a_newer_format_names_the_version_to_install() -> None:
         ),
     ],
 )
-def test_adoption(seen: list[tuple[ShardEncoding, int, int]], expected: RecoveredPlacement) -> None:
+def test_placement_is_recovered_from_the_reported_shards(
+    seen: list[tuple[ShardEncoding, int, int]], expected: RecoveredPlacement
+) -> None:
     assert (
         recover_placement(OLD, (1, 2, 3), [ReportedShard(*each) for each in seen], region=REGION, unchecked={3})
         == expected
     )
 
 
-def test_a_missing_shard_gives_way_to_one_that_moved_onto_its_store() -> None:
+def test_a_missing_shard_is_reassigned_if_another_moved_onto_its_store() -> None:
     adoption = recover_placement(
         OLD, (1, 2, 3), [ReportedShard(OLD, 1, 1), ReportedShard(OLD, 2, 3)], region=REGION, unchecked=()
     )

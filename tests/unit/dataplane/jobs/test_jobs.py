@@ -33,7 +33,7 @@ PLAIN = ObjectAttributes()
 DATA = os.urandom(200_000)
 
 
-async def test_shards_go_with_the_last_reference(tmp_path: Path) -> None:
+async def test_shards_are_deleted_with_the_last_reference(tmp_path: Path) -> None:
     metadata = MemoryMetadata()
     bucket = metadata.bucket()
     async with running_engine(tmp_path, metadata) as engine:
@@ -54,13 +54,13 @@ async def test_shards_go_with_the_last_reference(tmp_path: Path) -> None:
         await job.run(payload)
 
 
-async def test_an_unknown_blob_is_done(tmp_path: Path) -> None:
+async def test_deleting_an_unknown_blob_succeeds(tmp_path: Path) -> None:
     stores = make_stores(tmp_path, 1)
     await DeleteObjectHandler(MemoryMetadata(), stores.transport).run({"blob_id": str(uuid4())})
     stores.transport.close()
 
 
-async def test_a_store_that_is_away_is_asked_again(tmp_path: Path) -> None:
+async def test_deletion_is_retried_for_an_unreachable_store(tmp_path: Path) -> None:
     metadata = MemoryMetadata()
     bucket = metadata.bucket()
     async with running_engine(tmp_path, metadata) as engine:
@@ -79,7 +79,7 @@ async def test_a_store_that_is_away_is_asked_again(tmp_path: Path) -> None:
         assert metadata.released == []
 
 
-async def test_a_crash_between_shards_and_row_is_made_good(tmp_path: Path) -> None:
+async def test_deletion_interrupted_before_removing_the_row_can_be_retried(tmp_path: Path) -> None:
     metadata = MemoryMetadata()
     bucket = metadata.bucket()
     async with running_engine(tmp_path, metadata) as engine:
@@ -114,7 +114,7 @@ async def test_old_temporary_files_expire(tmp_path: Path) -> None:
     assert not young.exists()
 
 
-async def test_stores_are_measured(tmp_path: Path) -> None:
+async def test_store_metrics_report_capacity_and_free_space(tmp_path: Path) -> None:
     stores = make_stores(tmp_path, 2)
     job = StoreMetricsJob(stores.transport.spaces)
     await job.run()
@@ -132,7 +132,7 @@ async def test_stores_are_measured(tmp_path: Path) -> None:
     stores.transport.close()
 
 
-async def test_completed_uploads_are_forgotten_page_by_page(tmp_path: Path) -> None:
+async def test_completed_uploads_are_pruned_in_pages(tmp_path: Path) -> None:
     class Uploads:
         left = 2500
         asked: list[float] = []
@@ -151,7 +151,7 @@ async def test_completed_uploads_are_forgotten_page_by_page(tmp_path: Path) -> N
     assert uploads.asked[3:] == [60.0]
 
 
-async def test_a_retired_bucket_loses_its_uploads_page_by_page() -> None:
+async def test_uploads_of_a_deleted_bucket_are_aborted_in_pages() -> None:
     class Uploads:
         left = {7: 250}
 
@@ -165,7 +165,7 @@ async def test_a_retired_bucket_loses_its_uploads_page_by_page() -> None:
     assert uploads.left == {7: 0}
 
 
-async def test_the_steward_does_all_of_it(tmp_path: Path) -> None:
+async def test_the_steward_registers_all_tasks_and_periodic_jobs(tmp_path: Path) -> None:
     stores, metadata = make_stores(tmp_path, 1), MemoryMetadata()
     never_asked: Any = None
     repair = RepairHandler(never_asked, stores.transport, dict, Throttle(1.0), bytes_per_second=1.0)

@@ -44,7 +44,7 @@ def left_alone(found: FoundShard, row: Row | None, changed: float | None) -> dic
     return dict(suspects.skipped)
 
 
-def test_old_files_are_suspects_by_their_rows() -> None:
+def test_old_files_are_classified_by_their_blob_rows() -> None:
     unknown, released, misplaced = shard(NOW - 5000), shard(NOW - 5001), shard(NOW - 5002, index=1)
     rows = [(unknown, None), (released, row(released, 0)), (misplaced, row(misplaced, 2))]
     suspects = RULES.classify(rows, {each.name: NOW - 101 for each, _ in rows}, NOW)
@@ -55,7 +55,7 @@ def test_old_files_are_suspects_by_their_rows() -> None:
 
 
 @pytest.mark.parametrize("refs", [None, 0, 1])
-def test_young_files_are_left_alone_whatever_their_rows_say(refs: int | None) -> None:
+def test_recent_files_are_skipped_regardless_of_their_rows(refs: int | None) -> None:
     found = shard()
     known = None if refs is None else row(found, refs)
     assert left_alone(found, known, NOW - 99) == {"young": 1}
@@ -72,7 +72,7 @@ def test_files_from_before_the_store_are_foreign() -> None:
     assert suspects.released == [old], "a row says that it is ours"
 
 
-def test_what_is_gone_or_no_file_is_no_suspect() -> None:
+def test_vanished_and_unrecognized_files_are_not_orphan_candidates() -> None:
     found = shard()
     assert left_alone(found, None, None) == {"strange": 1}
     assert not RULES.classify([(found, None)], {}, NOW).skipped
@@ -84,5 +84,5 @@ def test_what_is_gone_or_no_file_is_no_suspect() -> None:
     ("orphans", "files", "held"),
     [(1000, 1000, False), (1001, 1001, True), (1001, 10_010, False), (1001, 10_009, True), (50_000, 600_000, False)],
 )
-def test_the_limit(orphans: int, files: int, held: bool) -> None:
+def test_too_many_orphans_exceed_the_safety_limit(orphans: int, files: int, held: bool) -> None:
     assert RULES.too_many(orphans, files) == held

@@ -36,7 +36,7 @@ class Row:
 
 @pytest.mark.parametrize("sealed", [False, True])
 @pytest.mark.parametrize("size", [0, 1, 200_000])
-async def test_the_bytes_are_those_that_were_stored(tmp_path: Path, size: int, sealed: bool) -> None:
+async def test_re_encoding_preserves_the_data_and_checks_its_hash(tmp_path: Path, size: int, sealed: bool) -> None:
     data = b"d" * size
     async with open_six(tmp_path) as stores:
         old = replace(await write_blob(stores, data, sealed=sealed), content_hash=blake3(data).digest())

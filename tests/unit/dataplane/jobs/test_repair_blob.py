@@ -116,7 +116,7 @@ async def test_a_good_blob_is_not_touched(six: Case) -> None:
     assert files() == before
 
 
-async def test_any_two_lost_come_back(six: Case) -> None:
+async def test_any_two_lost_shards_are_rebuilt(six: Case) -> None:
     for lost in itertools.combinations(range(6), 2):
         for index in lost:
             six.file(index).unlink()
@@ -128,20 +128,20 @@ async def test_any_two_lost_come_back(six: Case) -> None:
 
 
 @pytest.mark.parametrize("damage", DAMAGE)
-async def test_every_damage_is_mended(six: Case, damage: str) -> None:
+async def test_every_kind_of_damage_is_repaired(six: Case, damage: str) -> None:
     DAMAGE[damage](six.file(1), six.blob)
     DAMAGE[damage](six.file(4), six.blob)
     await six.repair(1, 4)
     await six.require_whole()
 
 
-async def test_two_files_that_changed_places(six: Case) -> None:
+async def test_swapped_shard_files_are_repaired(six: Case) -> None:
     swap(six.file(0), six.file(3))
     await six.repair(0, 3)
     await six.require_whole()
 
 
-async def test_damage_that_nobody_reported_is_met_and_mended(six: Case) -> None:
+async def test_unreported_damage_found_during_a_repair_is_repaired_too(six: Case) -> None:
     """A frame goes bad in a shard that is only looked at briefly: rebuilding another one from it finds out."""
     six.file(5).unlink()
     DAMAGE["last byte"](six.file(0), six.blob)
@@ -149,7 +149,7 @@ async def test_damage_that_nobody_reported_is_met_and_mended(six: Case) -> None:
     await six.require_whole()
 
 
-async def test_nothing_is_deleted_where_too_little_is_left(six: Case) -> None:
+async def test_an_unrecoverable_blob_keeps_its_remaining_shards(six: Case) -> None:
     for index in (0, 1, 2):
         six.file(index).unlink()
     left = sorted(six.stores.shard_files())
@@ -163,9 +163,7 @@ async def test_nothing_is_deleted_where_too_little_is_left(six: Case) -> None:
     assert metric("anvil_repair_failures_total", reason="too_few_good") == failures + 3
 
 
-async def test_a_shard_lost_on_a_store_that_is_full_goes_elsewhere(
-    eight: Case, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_a_shard_lost_on_a_full_store_is_rebuilt_elsewhere(eight: Case, monkeypatch: pytest.MonkeyPatch) -> None:
     eight.file(2).unlink()
     full = eight.blob.stores[2]
     transport = eight.stores.transport
@@ -182,7 +180,7 @@ async def test_a_shard_lost_on_a_store_that_is_full_goes_elsewhere(
     await eight.require_whole()
 
 
-async def test_a_store_that_is_away_for_a_moment_is_waited_for(eight: Case) -> None:
+async def test_repair_waits_for_a_briefly_unreachable_store(eight: Case) -> None:
     away = eight.store_of(3)
     away.rename(away.with_name("away"))
     with pytest.raises(RepairIncomplete, match=r"shard 3 on store .* is unreachable: waiting"):
@@ -194,7 +192,7 @@ async def test_a_store_that_is_away_for_a_moment_is_waited_for(eight: Case) -> N
     await eight.require_whole()
 
 
-async def test_shards_of_a_store_that_is_away_for_long_are_rebuilt_elsewhere(eight: Case) -> None:
+async def test_shards_are_rebuilt_elsewhere_after_a_long_store_outage(eight: Case) -> None:
     number = eight.blob.stores[3]
     away = eight.store_of(3)
     away.rename(away.with_name("away"))
@@ -210,7 +208,7 @@ async def test_shards_of_a_store_that_is_away_for_long_are_rebuilt_elsewhere(eig
     await eight.require_whole()
 
 
-async def test_good_shards_leave_a_store_that_is_removed(eight: Case) -> None:
+async def test_intact_shards_move_off_a_leaving_store(eight: Case) -> None:
     number, old = eight.blob.stores[0], eight.file(0)
     eight.condition(number, StoreState.LEAVING)
     await eight.repair(0, reason="moved")
@@ -226,7 +224,7 @@ async def test_without_a_spare_store_nothing_moves_and_nothing_is_lost(six: Case
     await six.require_whole()
 
 
-async def test_what_can_be_repaired_is_although_the_rest_cannot(six: Case) -> None:
+async def test_a_partial_repair_rebuilds_the_shards_on_reachable_stores(six: Case) -> None:
     away = six.store_of(3)
     away.rename(away.with_name("away"))
     six.file(5).unlink()
@@ -236,7 +234,7 @@ async def test_what_can_be_repaired_is_although_the_rest_cannot(six: Case) -> No
     assert (await six.states()).count(ShardState.GOOD) == 5
 
 
-async def test_a_drive_that_was_replaced_refills(six: Case) -> None:
+async def test_a_replaced_drive_is_refilled(six: Case) -> None:
     path = six.store_of(2)
     kept = (path / "store.json").read_bytes()
     shutil.rmtree(path)
@@ -247,7 +245,7 @@ async def test_a_drive_that_was_replaced_refills(six: Case) -> None:
     await six.require_whole()
 
 
-async def test_a_blob_that_dies_meanwhile_is_left_to_the_sweep(eight: Case) -> None:
+async def test_a_blob_deleted_during_repair_is_left_to_the_orphan_sweep(eight: Case) -> None:
     eight.condition(eight.blob.stores[0], StoreState.LEAVING)
 
     def die() -> None:
@@ -260,7 +258,7 @@ async def test_a_blob_that_dies_meanwhile_is_left_to_the_sweep(eight: Case) -> N
     await eight.repair(0)
 
 
-async def test_who_moved_the_shard_first_wins(eight: Case) -> None:
+async def test_repair_preserves_a_concurrent_move_of_another_shard(eight: Case) -> None:
     eight.condition(eight.blob.stores[0], StoreState.LEAVING)
 
     def move_another() -> None:
@@ -278,7 +276,7 @@ async def test_who_moved_the_shard_first_wins(eight: Case) -> None:
     await eight.require_whole()
 
 
-async def test_what_cannot_be_read_back_does_not_count(six: Case) -> None:
+async def test_a_rebuilt_shard_that_fails_verification_is_not_counted_as_repaired(six: Case) -> None:
     six.file(0).unlink()
 
     def damage() -> None:
@@ -292,7 +290,7 @@ async def test_what_cannot_be_read_back_does_not_count(six: Case) -> None:
     await six.require_whole()
 
 
-async def test_a_store_that_fills_up_meanwhile_is_a_failure_of_its_own(six: Case) -> None:
+async def test_a_store_that_fills_up_during_repair_is_reported_as_no_room(six: Case) -> None:
     six.file(0).unlink()
     with armed("shards.synced", failing(28)), pytest.raises(RepairIncomplete, match="no_room"):
         await six.repair(0, reason="missing")
@@ -309,14 +307,14 @@ async def test_two_repairs_of_one_blob_at_once_do_no_harm(eight: Case) -> None:
     await eight.require_whole()
 
 
-async def test_tasks_of_an_older_form_are_understood(six: Case) -> None:
+async def test_the_legacy_task_payload_is_accepted(six: Case) -> None:
     six.file(1).unlink()
     job = RepairHandler(six.rows, six.stores.transport, dict, Throttle(RATE), bytes_per_second=RATE)
     await job.run({"blob_id": str(six.first.id), "shards": [1]})
     await six.require_whole()
 
 
-def test_a_slow_rate_gives_an_attempt_the_time_it_takes(tmp_path: Path) -> None:
+def test_the_task_timeout_scales_with_the_rate_limit(tmp_path: Path) -> None:
     stores = make_stores(tmp_path, 1)
     try:
         slow = RepairHandler(Rows(None), stores.transport, dict, Throttle(1 << 20), bytes_per_second=1 << 20)

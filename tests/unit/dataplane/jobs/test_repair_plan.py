@@ -44,34 +44,34 @@ def test_a_good_blob_is_left_alone() -> None:
     assert plan([GOOD] * 6, stores=9) == RepairPlan()
 
 
-def test_lost_and_bad_shards_are_rebuilt_where_they_were() -> None:
+def test_missing_and_corrupt_shards_are_rebuilt_in_place() -> None:
     found = plan([GOOD, MISSING, GOOD, CORRUPT, GOOD, GOOD], stores=9)
     assert found == RepairPlan(in_place=[1, 3])
     assert found.targets(BLOB) == {1: 2, 3: 4}
 
 
 @pytest.mark.parametrize("why", ["full", "read_only"])
-def test_a_store_that_takes_nothing_loses_its_shard_to_another(why: str) -> None:
+def test_a_shard_missing_from_an_unwritable_store_moves_to_another(why: str) -> None:
     found = plan([MISSING, *[GOOD] * 5], stores=7, **{why: [1]})  # type: ignore[arg-type]
     assert found == RepairPlan(moves={0: 7})
     found = plan([MISSING, *[GOOD] * 5], stores=6, **{why: [1]})  # type: ignore[arg-type]
     assert found == RepairPlan(unmet={0: RepairFailureReason.NO_PLACE})
 
 
-def test_a_store_that_is_away_for_a_moment_is_waited_for() -> None:
+def test_the_plan_waits_for_a_briefly_unreachable_store() -> None:
     assert plan([UNREACHABLE, *[GOOD] * 5], stores=7) == RepairPlan(unmet={0: RepairFailureReason.WAITING})
 
 
-def test_a_store_that_is_away_for_long_is_replaced_by_another() -> None:
+def test_a_store_is_replaced_after_a_long_outage() -> None:
     assert plan([UNREACHABLE, *[GOOD] * 5], stores=7, away=[1]) == RepairPlan(moves={0: 7})
     assert plan([UNREACHABLE, *[GOOD] * 5], stores=6, away=[1]) == RepairPlan(unmet={0: RepairFailureReason.NO_PLACE})
 
 
-def test_a_store_that_was_long_away_and_is_back_keeps_its_shards() -> None:
+def test_a_store_that_returns_after_a_long_outage_keeps_its_shards() -> None:
     assert plan([GOOD] * 6, stores=7, away=[1]) == RepairPlan()
 
 
-def test_good_shards_leave_a_store_that_is_leaving() -> None:
+def test_intact_shards_move_off_a_leaving_store() -> None:
     assert plan([GOOD] * 6, stores=8, leaving=[3]).moves.keys() == {2}
     assert plan([GOOD] * 6, stores=6, leaving=[3]) == RepairPlan(unmet={2: RepairFailureReason.NO_PLACE})
 
@@ -81,18 +81,18 @@ def test_no_store_gets_two_shards() -> None:
     assert sorted(found.moves.values()) == [7, 8, 9]
 
 
-def test_what_is_lost_gets_the_last_place_before_what_only_moves() -> None:
+def test_a_lost_shard_takes_priority_over_a_move_for_the_last_free_store() -> None:
     found = plan([GOOD, GOOD, UNREACHABLE, GOOD, GOOD, GOOD], stores=7, leaving=[1], away=[3])
     assert found == RepairPlan(moves={2: 7}, unmet={0: RepairFailureReason.NO_PLACE})
 
 
-def test_a_store_nobody_knows_is_waited_for() -> None:
+def test_the_plan_waits_for_an_unknown_store() -> None:
     strange = replace(BLOB, stores=(99, 2, 3, 4, 5, 6))
     assert plan([UNREACHABLE, *[GOOD] * 5], stores=7, blob=strange) == RepairPlan(
         unmet={0: RepairFailureReason.WAITING}
     )
 
 
-def test_whether_there_is_a_place() -> None:
+def test_a_destination_must_be_a_store_without_a_shard_of_the_blob() -> None:
     assert has_destination(BLOB, [1, 2, 7])
     assert not has_destination(BLOB, [1, 2, 3, 4, 5, 6])

@@ -30,7 +30,7 @@ WHOLE_SECOND = CREATED.replace(microsecond=0)
         (WriteConditions(if_match_size=8), None, PreconditionFailed),
     ],
 )
-def test_conditions(
+def test_write_conditions_are_checked_for_absent_and_existing_objects(
     conditions: WriteConditions, absent: type[DomainError] | None, present: type[DomainError] | None
 ) -> None:
     for exists, expected in ((False, absent), (True, present)):
@@ -63,7 +63,9 @@ LATER = WHOLE_SECOND + timedelta(seconds=1)
         (ReadConditions(if_none_match=("other",), if_modified_since=LATER), True, True),
     ],
 )
-def test_what_a_rename_may_replace(conditions: ReadConditions, absent: bool, present: bool) -> None:
+def test_rename_conditions_are_checked_against_the_destination(
+    conditions: ReadConditions, absent: bool, present: bool
+) -> None:
     for expected, there in (
         (absent, {"exists": False}),
         (present, {"exists": True, "etag": "etag", "created": CREATED}),

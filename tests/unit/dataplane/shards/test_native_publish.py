@@ -48,7 +48,9 @@ BLOB = new_blob_id()
 WRITTEN = {i: HEADER + b"%dxxxxx" % i for i in INDEXES}
 
 
-async def test_each_store_has_its_shard(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_shards_are_published_with_and_without_native_code(
+    stores: Stores, monkeypatch: pytest.MonkeyPatch
+) -> None:
     assert await write(stores) == {}
     assert contents(stores) == WRITTEN
     assert {path.stat().st_mode & 0o777 for path in stores.shard_files()} == {0o600}
@@ -62,7 +64,7 @@ async def test_each_store_has_its_shard(stores: Stores, monkeypatch: pytest.Monk
         assert {i: contents(stores)[i] for i in (0, 1)} == {0: WRITTEN[0], 1: WRITTEN[1]}
 
 
-async def test_a_store_that_fails_leaves_the_others_alone(stores: Stores) -> None:
+async def test_a_failing_store_does_not_affect_the_others(stores: Stores) -> None:
     shutil.rmtree(stores.paths[0] / "tmp")
     shutil.rmtree(stores.paths[1])
     failures = await write(stores)
@@ -73,7 +75,7 @@ async def test_a_store_that_fails_leaves_the_others_alone(stores: Stores) -> Non
     assert contents(stores) == {i: WRITTEN[i] for i in (2, 3)}
 
 
-async def test_a_shard_that_is_cut_short_is_not_published(stores: Stores) -> None:
+async def test_a_partly_written_shard_is_not_published(stores: Stores) -> None:
     usual = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (4096, usual[1]))
     try:
@@ -85,7 +87,7 @@ async def test_a_shard_that_is_cut_short_is_not_published(stores: Stores) -> Non
     assert contents(stores) == {}
 
 
-async def test_a_name_that_cannot_be_taken_at_once_is_taken_step_by_step(stores: Stores) -> None:
+async def test_a_failed_native_rename_falls_back_to_python(stores: Stores) -> None:
     assert await write(stores) == {}
     shutil.rmtree(stores.shard_files()[0].parents[1])  # the directory went since it was seen
     in_the_way = next(path for path in stores.shard_files() if path.suffix == ".1")
@@ -103,7 +105,7 @@ async def test_a_discarded_blob_leaves_nothing(stores: Stores) -> None:
     assert contents(stores) == {}
 
 
-async def test_armed_places_are_not_passed_by(stores: Stores) -> None:
+async def test_the_native_path_does_not_bypass_armed_failpoints(stores: Stores) -> None:
     with failpoints.armed("shards.renamed", failpoints.failing(5)):
         for group in stores.transport.write_groups(BLOB, {0: 1, 1: 2}, TOGETHER):
             assert await group.append({0: [b"0"], 1: [b"1"]}, {0: HEADER, 1: HEADER}) != {}

@@ -111,7 +111,7 @@ async def test_a_failing_store_does_not_hide_the_others(stores: Stores) -> None:
     assert (found[0], found[2]) == ([b"frame 0"], [b"frame 2"])
 
 
-async def test_what_the_control_plane_says_of_stores_is_obeyed(stores: Stores) -> None:
+async def test_read_only_and_leaving_stores_are_not_writable(stores: Stores) -> None:
     first, second, third = stores.records
     conditions = {
         1: StoreCondition(replace(first, read_only=True)),
@@ -124,7 +124,7 @@ async def test_what_the_control_plane_says_of_stores_is_obeyed(stores: Stores) -
     assert len(await stores.transport.writable(0)) == 3
 
 
-async def test_nothing_is_waited_for_from_a_removed_store(stores: Stores) -> None:
+async def test_deletion_skips_removed_stores(stores: Stores) -> None:
     blob_id, placed = new_blob_id(), {0: 1, 1: 2, 2: 99}
     assert await write(stores.transport, blob_id, {0: 1, 1: 2}) == {}
     stores.paths[1].rename(stores.paths[1].with_name("away"))
@@ -149,7 +149,7 @@ async def test_discarding_removes_the_group(stores: Stores) -> None:
     assert stores.shard_files() == stores.temporary_files() == []
 
 
-async def test_deleting_says_which_shards_remain(stores: Stores) -> None:
+async def test_delete_returns_the_shards_that_it_could_not_remove(stores: Stores) -> None:
     blob_id, placed = new_blob_id(), {0: 1, 1: 2, 2: 3}
     await write(stores.transport, blob_id, placed)
     stores.paths[0].rename(stores.paths[0].with_name("away"))
@@ -160,7 +160,7 @@ async def test_deleting_says_which_shards_remain(stores: Stores) -> None:
     assert await stores.transport.delete(blob_id, {1: 2, 2: 3}) == {}
 
 
-async def test_writable_stores_live_and_have_room(stores: Stores) -> None:
+async def test_writable_stores_are_reachable_and_have_free_space(stores: Stores) -> None:
     assert [store.number for store in await stores.transport.writable(100)] == [1, 2, 3]
     assert await stores.transport.writable(1 << 62) == []
     (stores.paths[2] / "store.json").unlink()
@@ -170,7 +170,7 @@ async def test_writable_stores_live_and_have_room(stores: Stores) -> None:
     assert isinstance(spaces[3], StoreFailed)
 
 
-async def test_what_is_known_of_stores_is_kept_for_a_moment(tmp_path: Path) -> None:
+async def test_store_probes_are_cached_until_they_expire_or_a_write_fails(tmp_path: Path) -> None:
     made = make_stores(tmp_path, 2)
     made.transport.close()
     clock = ManualClock()
@@ -200,7 +200,7 @@ async def test_read_only_stores_take_no_shard(tmp_path: Path) -> None:
     transport.close()
 
 
-async def test_a_fresh_look_sees_a_store_that_came_back_a_moment_ago(tmp_path: Path) -> None:
+async def test_a_fresh_probe_bypasses_the_cache(tmp_path: Path) -> None:
     stores = make_stores(tmp_path, 3, limits=LocalLimits(probe_seconds=60.0))
     away = stores.paths[1].with_name("away")
     stores.paths[1].rename(away)
@@ -236,7 +236,7 @@ class HangingStore:
     open = delete = create
 
 
-async def test_a_hanging_drive_fails_in_time_and_alone(tmp_path: Path) -> None:
+async def test_a_hanging_drive_times_out_without_affecting_others(tmp_path: Path) -> None:
     made = make_stores(tmp_path, 1)
     made.transport.close()
     hanging = HangingStore()
@@ -258,7 +258,7 @@ async def test_a_hanging_drive_fails_in_time_and_alone(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("native", [True, False])
 @pytest.mark.parametrize("blob_is_committed", [True, False])
-async def test_a_shard_that_a_hanging_drive_publishes_late(
+async def test_a_late_shard_from_a_hanging_drive_is_kept_only_if_its_blob_is_committed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, blob_is_committed: bool, native: bool
 ) -> None:
     """It may stay, and so may what was repaired under its name meanwhile; of a refused blob nothing stays."""
@@ -299,7 +299,7 @@ async def test_a_shard_that_a_hanging_drive_publishes_late(
         assert left == []
 
 
-async def test_a_lane_takes_a_bounded_number_of_jobs() -> None:
+async def test_a_drive_executor_has_a_bounded_queue() -> None:
     lane = DriveExecutor("lane", read_threads=1, write_threads=1, max_waiting_jobs=2, timeout_seconds=5.0)
     go_on = threading.Event()
     waiting = [asyncio.create_task(lane.read(go_on.wait)) for _ in range(2)]
@@ -312,7 +312,7 @@ async def test_a_lane_takes_a_bounded_number_of_jobs() -> None:
     lane.close()
 
 
-async def test_reads_side_by_side_close_their_files_once(stores: Stores) -> None:
+async def test_concurrent_reads_succeed_and_closing_is_idempotent(stores: Stores) -> None:
     blob_id, placed = new_blob_id(), {0: 1, 1: 2}
     await write(stores.transport, blob_id, placed)
     (group,) = stores.transport.read_groups(blob_id, placed)
@@ -351,7 +351,7 @@ async def test_a_hanging_drive_holds_up_the_first_caller_only(tmp_path: Path) ->
     transport.close()
 
 
-async def test_one_look_serves_all_who_wait(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_concurrent_callers_share_one_probe(stores: Stores, monkeypatch: pytest.MonkeyPatch) -> None:
     looks = 0
     space = type(stores.directories[0]).space
 

@@ -28,7 +28,7 @@ async def stores(tmp_path: Path) -> AsyncIterator[Stores]:
 
 
 @pytest.mark.parametrize("size", [0, 1, 64 << 10, len(DATA)])
-async def test_good_shards_are_good(stores: Stores, size: int) -> None:
+async def test_intact_shards_are_reported_as_good(stores: Stores, size: int) -> None:
     blob = await write_blob(stores, DATA[:size])
     whole = StripeLayout.of(blob).shard_bytes
     for index in range(6):
@@ -39,7 +39,7 @@ async def test_good_shards_are_good(stores: Stores, size: int) -> None:
 
 @pytest.mark.parametrize("kind", DAMAGE)
 @pytest.mark.parametrize("index", [0, 5])
-async def test_damage_is_seen(stores: Stores, kind: str, index: int) -> None:
+async def test_every_kind_of_damage_is_detected(stores: Stores, kind: str, index: int) -> None:
     blob = await write_blob(stores, DATA)
     DAMAGE[kind](shard_file(stores, blob, index), blob)
     for looked_at in range(6):
@@ -48,7 +48,7 @@ async def test_damage_is_seen(stores: Stores, kind: str, index: int) -> None:
         assert bool(finding.detail) == (looked_at == index)
 
 
-async def test_every_single_bit_of_a_small_shard_counts(stores: Stores) -> None:
+async def test_every_bit_flip_in_a_small_shard_is_detected(stores: Stores) -> None:
     blob = await write_blob(stores, b"a few bytes")
     file = shard_file(stores, blob, 1)
     good = file.read_bytes()
@@ -61,7 +61,7 @@ async def test_every_single_bit_of_a_small_shard_counts(stores: Stores) -> None:
             assert finding.state is ShardState.CORRUPT, (position, bit)
 
 
-async def test_swapped_shards_are_both_wrong(stores: Stores) -> None:
+async def test_swapped_shards_are_both_reported_as_corrupt(stores: Stores) -> None:
     first, second = await write_blob(stores, DATA), await write_blob(stores, DATA)
     swap(shard_file(stores, first, 0), shard_file(stores, second, 0))
     swap(shard_file(stores, first, 2), shard_file(stores, first, 3))
@@ -75,7 +75,7 @@ async def test_swapped_shards_are_both_wrong(stores: Stores) -> None:
     assert wrong == {(first.id, 0), (second.id, 0), (first.id, 2), (first.id, 3)}
 
 
-async def test_missing_is_told_from_away(stores: Stores) -> None:
+async def test_a_missing_shard_is_distinguished_from_an_unreachable_store(stores: Stores) -> None:
     blob = await write_blob(stores, DATA)
     shard_file(stores, blob, 0).unlink()
     assert (await inspect_shard(stores.transport, blob, 0, full=True)).state is ShardState.MISSING
@@ -95,7 +95,7 @@ async def test_missing_is_told_from_away(stores: Stores) -> None:
     assert (await inspect_shard(stores.transport, unknown, 3, full=True)).state is ShardState.UNREACHABLE
 
 
-async def test_a_bad_sector_is_damage(stores: Stores) -> None:
+async def test_a_read_error_is_reported_as_corruption(stores: Stores) -> None:
     blob = await write_blob(stores, DATA)
     with failpoints.armed("shards.read", failpoints.failing(errno.EIO)):
         finding = await inspect_shard(stores.transport, blob, 0, full=True)
@@ -103,7 +103,7 @@ async def test_a_bad_sector_is_damage(stores: Stores) -> None:
     assert "Input/output error" in finding.detail
 
 
-async def test_another_profile_than_the_row_says_is_wrong(stores: Stores) -> None:
+async def test_a_profile_mismatch_is_reported_as_corruption(stores: Stores) -> None:
     blob = await write_blob(stores, b"x" * 1000)
     other = replace(blob, profile=ErasureProfile(4, 1))
     assert (await inspect_shard(stores.transport, other, 0, full=False)).state is ShardState.CORRUPT

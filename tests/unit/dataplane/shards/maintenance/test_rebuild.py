@@ -83,7 +83,7 @@ async def test_rebuilt_shards_are_byte_identical(tmp_path: Path, profile: Erasur
         assert stores.temporary_files() == []
 
 
-async def test_any_two_of_six_come_back(tmp_path: Path) -> None:
+async def test_any_two_of_six_shards_can_be_rebuilt(tmp_path: Path) -> None:
     async with opened(tmp_path) as stores:
         blob = await stored(stores)
         before = contents(stores, blob)
@@ -106,7 +106,7 @@ async def test_a_corrupt_file_is_replaced(tmp_path: Path, damage: str) -> None:
         assert shard_file(stores, blob, 2).is_file() and not shard_file(stores, blob, 2).is_symlink()
 
 
-async def test_a_shard_goes_to_another_store(tmp_path: Path) -> None:
+async def test_a_shard_can_be_rebuilt_on_another_store(tmp_path: Path) -> None:
     async with opened(tmp_path, 7) as stores:
         blob = await stored(stores, profile=ErasureProfile(4, 2))
         spare = ({1, 2, 3, 4, 5, 6, 7} - set(blob.stores)).pop()
@@ -116,7 +116,7 @@ async def test_a_shard_goes_to_another_store(tmp_path: Path) -> None:
         assert contents(stores, moved) == before
 
 
-async def test_good_frames_of_bad_shards_are_used_at_last(tmp_path: Path) -> None:
+async def test_intact_frames_of_corrupt_shards_are_used_as_a_last_resort(tmp_path: Path) -> None:
     """Three shards are bad in different segments: together they still have everything."""
     async with opened(tmp_path) as stores:
         blob = await stored(stores)
@@ -130,7 +130,7 @@ async def test_good_frames_of_bad_shards_are_used_at_last(tmp_path: Path) -> Non
         assert contents(stores, blob) == before
 
 
-async def test_too_little_is_left_and_nothing_changes(tmp_path: Path) -> None:
+async def test_a_rebuild_with_too_few_fragments_fails_and_changes_nothing(tmp_path: Path) -> None:
     async with opened(tmp_path) as stores:
         blob = await stored(stores)
         for index in (0, 1):
@@ -146,7 +146,7 @@ async def test_too_little_is_left_and_nothing_changes(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("place", ["shards.opened", "shards.appended", "shards.synced"])
-async def test_a_failed_write_leaves_what_was_there(tmp_path: Path, place: str) -> None:
+async def test_a_failed_write_keeps_the_existing_shard(tmp_path: Path, place: str) -> None:
     async with opened(tmp_path) as stores:
         blob = await stored(stores, 10 * SEGMENT)
         DAMAGE["last byte"](shard_file(stores, blob, 3), blob)
@@ -168,7 +168,7 @@ async def test_a_sync_that_fails_after_the_rename_deletes_nothing(tmp_path: Path
         assert contents(stores, blob) == good
 
 
-async def test_one_store_that_fails_does_not_keep_the_other_from_being_repaired(tmp_path: Path) -> None:
+async def test_a_failing_store_does_not_block_the_rebuild_on_another(tmp_path: Path) -> None:
     async with opened(tmp_path) as stores:
         blob = await stored(stores)
         before = contents(stores, blob)
@@ -183,7 +183,7 @@ async def test_one_store_that_fails_does_not_keep_the_other_from_being_repaired(
         assert not away.exists(), "nothing was written where the drive is not mounted"
 
 
-async def test_the_pace_is_asked_for_what_is_read_and_written(tmp_path: Path) -> None:
+async def test_rate_limiting_covers_bytes_read_and_written(tmp_path: Path) -> None:
     async with opened(tmp_path) as stores:
         blob = await stored(stores)
         asked: list[int] = []

@@ -53,7 +53,7 @@ async def test_a_store_that_hangs_costs_one_hedge() -> None:
     assert asyncio.all_tasks() == {asyncio.current_task()}
 
 
-async def test_hedges_may_hang_as_well() -> None:
+async def test_a_read_succeeds_when_a_hedged_request_also_hangs() -> None:
     transport, blob = await stored()
     stall(transport, blob, 0, 5)
     assert await read(transport, blob) == DATA
@@ -84,11 +84,11 @@ async def test_a_store_that_is_slower_than_the_others_is_read_last() -> None:
     ],
     ids=["unknown", "one is slow", "all have work", "of two", "all are slow", "none"],
 )
-def test_late_is_what_takes_longer_than_most(usual_ms: tuple[int, ...], late_ms: int) -> None:
+def test_the_hedge_delay_follows_recent_latencies(usual_ms: tuple[int, ...], late_ms: int) -> None:
     assert FragmentTimeouts().hedge_delay([each / 1000 for each in usual_ms]) == pytest.approx(late_ms / 1000)
 
 
-async def test_an_answer_that_comes_late_is_taken() -> None:
+async def test_a_late_response_is_still_used() -> None:
     transport, blob = await stored()
     stall(transport, blob, 0, 4, 5)
     reading = asyncio.create_task(read(transport, blob, patience=FragmentTimeouts(0.02, 30)))
@@ -100,7 +100,7 @@ async def test_an_answer_that_comes_late_is_taken() -> None:
     assert await asyncio.wait_for(reading, 60) == DATA
 
 
-async def test_too_many_that_hang_are_a_clean_failure_in_time() -> None:
+async def test_a_read_times_out_cleanly_when_too_many_stores_hang() -> None:
     transport, blob = await stored()
     stall(transport, blob, 0, 1, 2)
     began = time.monotonic()
@@ -110,7 +110,7 @@ async def test_too_many_that_hang_are_a_clean_failure_in_time() -> None:
     assert asyncio.all_tasks() == {asyncio.current_task()}
 
 
-async def test_shards_with_one_bad_frame_each_still_make_the_whole() -> None:
+async def test_a_blob_is_readable_when_four_shards_each_have_one_corrupt_frame() -> None:
     """Four of six are bad somewhere, and no segment has more than two bad fragments."""
     transport, blob = await stored()
     stripes = StripeLayout.of(blob)
@@ -122,7 +122,7 @@ async def test_shards_with_one_bad_frame_each_still_make_the_whole() -> None:
     assert (0, RepairReason.CORRUPT) in damage.seen
 
 
-async def test_damage_is_told_and_absence_is_not() -> None:
+async def test_missing_shards_are_reported_but_unreachable_stores_are_not() -> None:
     transport, blob = await stored()
     del transport.stores[blob.stores[1]].shards[blob.id, 1]
     transport.stores[blob.stores[2]].live = False
@@ -131,7 +131,7 @@ async def test_damage_is_told_and_absence_is_not() -> None:
     assert set(damage.seen) == {(1, RepairReason.MISSING)}
 
 
-async def test_a_foreign_file_is_told_as_corrupt() -> None:
+async def test_a_shard_of_another_blob_is_reported_as_corrupt() -> None:
     transport, blob = await stored()
     other_transport, other = await stored()
     transport.stores[blob.stores[1]].shards[blob.id, 1] = other_transport.stores[other.stores[1]].shards[other.id, 1]
@@ -140,7 +140,7 @@ async def test_a_foreign_file_is_told_as_corrupt() -> None:
     assert set(damage.seen) == {(1, RepairReason.CORRUPT)}
 
 
-async def test_what_is_left_is_said() -> None:
+async def test_the_error_states_the_readable_and_required_shard_counts() -> None:
     transport, blob = await stored()
     for index in (0, 3, 5):
         del transport.stores[blob.stores[index]].shards[blob.id, index]

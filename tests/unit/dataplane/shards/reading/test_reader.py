@@ -52,7 +52,7 @@ def metric(name: str, **labels: str) -> float:
     return REGISTRY.get_sample_value(name, labels) or 0.0
 
 
-async def test_any_two_of_six_may_be_lost() -> None:
+async def test_a_read_survives_losing_any_two_of_six_stores() -> None:
     transport, blob = await stored()
     for lost in itertools.combinations(range(1, 7), 2):
         for number in lost:
@@ -62,7 +62,7 @@ async def test_any_two_of_six_may_be_lost() -> None:
             transport.stores[number].live = True
 
 
-async def test_a_third_loss_is_an_honest_failure() -> None:
+async def test_a_read_fails_when_three_of_six_shards_are_lost() -> None:
     transport, blob = await stored()
     for index in (0, 3, 5):
         del transport.stores[blob.stores[index]].shards[blob.id, index]
@@ -72,7 +72,7 @@ async def test_a_third_loss_is_an_honest_failure() -> None:
 
 @pytest.mark.parametrize("encrypt", [True, False])
 @pytest.mark.parametrize("index", [0, 3])
-async def test_wrong_bytes_count_as_missing(index: int, encrypt: bool) -> None:
+async def test_corrupt_shards_are_detected_and_their_data_reconstructed(index: int, encrypt: bool) -> None:
     stripes = StripeLayout(SIZE, SEGMENT, ErasureProfile(4, 2), encrypt)
     content = [0, 20, 63, SHARD_HEADER_BYTES + 30, stripes.frame_offset(3) + 25]
     framing = [SHARD_HEADER_BYTES, stripes.frame_offset(3) + 5, stripes.shard_bytes - 1]
@@ -97,7 +97,7 @@ async def test_different_shards_may_be_bad_in_different_segments() -> None:
     assert await read(transport, blob) == DATA
 
 
-async def test_a_shard_of_another_blob_is_not_taken() -> None:
+async def test_a_shard_of_another_blob_is_ignored() -> None:
     transport, blob = await stored()
     other_transport, other = await stored()
     foreign = other_transport.stores[other.stores[1]].shards[other.id, 1]
@@ -105,14 +105,14 @@ async def test_a_shard_of_another_blob_is_not_taken() -> None:
     assert await read(transport, blob) == DATA
 
 
-async def test_shards_that_changed_places_are_not_taken() -> None:
+async def test_swapped_shards_are_ignored() -> None:
     transport, blob = await stored()
     first, second = (transport.stores[blob.stores[i]].shards for i in (0, 1))
     first[blob.id, 0], second[blob.id, 1] = second[blob.id, 1], first[blob.id, 0]
     assert await read(transport, blob) == DATA
 
 
-async def test_cut_shards_are_not_taken() -> None:
+async def test_truncated_shards_are_ignored() -> None:
     transport, blob = await stored()
     shards = transport.stores[blob.stores[2]].shards
     shards[blob.id, 2] = shards[blob.id, 2][:-1]
@@ -137,7 +137,7 @@ async def test_a_good_read_asks_for_the_data_shards_only() -> None:
     assert [transport.stores[number].reads > 0 for number in blob.stores] == [True] * 4 + [False] * 2
 
 
-async def test_a_bad_shard_is_not_asked_twice() -> None:
+async def test_a_failed_shard_is_not_retried_within_a_read() -> None:
     transport, blob = await stored()
     transport.stores[blob.stores[0]].live = False
     reader = ShardReader(transport, ENVELOPE, ReadSettings(read_ahead_segments=0))
@@ -157,7 +157,7 @@ async def test_read_ahead_is_bounded() -> None:
             assert store.reads <= most
 
 
-async def test_memory_bound_is_given_back() -> None:
+async def test_read_ahead_memory_is_released() -> None:
     transport, blob = await stored()
     reader = ShardReader(transport, ENVELOPE)
     for stop_early in (False, True):
@@ -197,7 +197,7 @@ async def test_a_missing_server_key_is_named() -> None:
         await read(transport, strange)
 
 
-async def test_a_key_that_was_altered_is_noticed() -> None:
+async def test_an_altered_wrapped_key_is_detected() -> None:
     transport, blob = await stored()
     assert blob.encryption is not None
     altered = bytes(60)
@@ -205,14 +205,14 @@ async def test_a_key_that_was_altered_is_noticed() -> None:
         await read(transport, replace(blob, encryption=Encryption(blob.encryption.key_id, altered)))
 
 
-async def test_a_row_that_lies_about_the_size_is_noticed() -> None:
+async def test_a_size_mismatch_between_metadata_and_shards_is_detected() -> None:
     """Cut at a segment in the database: the shards say otherwise."""
     transport, blob = await stored()
     with pytest.raises(ObjectDamaged):
         await read(transport, replace(blob, size=2 * SEGMENT), 0, 2 * SEGMENT)
 
 
-async def test_stores_that_nobody_knows_are_lost_shards() -> None:
+async def test_shards_on_unknown_stores_count_as_lost() -> None:
     transport, blob = await stored()
     strange = replace(blob, stores=(99, 98, *blob.stores[2:]))
     assert await read(transport, strange) == DATA

@@ -54,7 +54,7 @@ def wait_for_users(sync: DirectorySync, path: str, users: int) -> None:
     raise AssertionError("the threads did not come")
 
 
-def test_latecomers_share_the_next_sync(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_callers_arriving_during_a_sync_share_the_next_one(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     gate, sync, failures = GatedSync(monkeypatch), DirectorySync(), []
     first = in_thread(sync, str(tmp_path), failures)
     assert gate.begun.acquire(timeout=10)
@@ -72,7 +72,7 @@ def test_latecomers_share_the_next_sync(monkeypatch: pytest.MonkeyPatch, tmp_pat
     assert sync._states == {}
 
 
-def test_a_failure_reaches_those_it_concerns(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_a_failed_sync_raises_only_for_its_own_waiters(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     gate, sync = GatedSync(monkeypatch), DirectorySync()
     gate.failures[2] = OSError(5, "Input/output error")
     first_failures: list[OSError] = []
@@ -87,7 +87,9 @@ def test_a_failure_reaches_those_it_concerns(monkeypatch: pytest.MonkeyPatch, tm
     assert (len(first_failures), len(late_failures)) == (0, 3)
 
 
-def test_a_failure_is_not_made_good_by_the_next_sync(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_a_later_successful_sync_does_not_hide_an_earlier_failure(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     """What was changed before a sync failed may be lost, though a later sync finds nothing to do and succeeds."""
     gate, sync = GatedSync(monkeypatch), DirectorySync()
     gate.failures[1] = OSError(5, "Input/output error")
@@ -104,7 +106,7 @@ def test_a_failure_is_not_made_good_by_the_next_sync(monkeypatch: pytest.MonkeyP
     assert sync._states == {}
 
 
-def test_a_directory_made_anew_is_not_taken_for_the_old_one(tmp_path: Path) -> None:
+def test_a_recreated_directory_gets_a_new_descriptor(tmp_path: Path) -> None:
     sync, leaf = DirectorySync(), tmp_path / "leaf"
     leaf.mkdir()
     with sync.changing(str(leaf)) as old:
@@ -122,7 +124,7 @@ def test_a_directory_made_anew_is_not_taken_for_the_old_one(tmp_path: Path) -> N
     assert sync._states == {}
 
 
-def test_writers_of_a_moment_share_one_open_directory(tmp_path: Path) -> None:
+def test_concurrent_writers_share_one_directory_descriptor(tmp_path: Path) -> None:
     sync = DirectorySync()
     with sync.changing(str(tmp_path)) as one, sync.changing(str(tmp_path)) as other:
         assert one.descriptor == other.descriptor

@@ -39,13 +39,13 @@ def test_each_level_is_synced_before_the_next_is_made(tmp_path: Path, events: li
     assert (tmp_path / "a" / "b").stat().st_mode & 0o777 == 0o700
 
 
-def test_one_that_somebody_made_before_is_synced_too(tmp_path: Path, events: list[tuple[str, str]]) -> None:
+def test_an_existing_directory_is_synced_into_its_parent(tmp_path: Path, events: list[tuple[str, str]]) -> None:
     """He may have been killed before he could."""
     make_durable_directory(tmp_path)
     assert events == [("synced", str(tmp_path.parent))]
 
 
-def test_a_parent_of_others_may_refuse(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_einval_from_syncing_an_existing_parent_is_ignored(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse(_: int) -> None:
         raise OSError(errno.EINVAL, "Invalid argument")
 
@@ -53,7 +53,7 @@ def test_a_parent_of_others_may_refuse(tmp_path: Path, monkeypatch: pytest.Monke
     make_durable_directory(tmp_path)
 
 
-def test_a_failing_drive_is_told(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_io_error_during_sync_is_raised(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def fail(_: int) -> None:
         raise OSError(errno.EIO, "Input/output error")
 
@@ -62,7 +62,7 @@ def test_a_failing_drive_is_told(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
         make_durable_directory(tmp_path / "new")
 
 
-def test_a_file_in_its_place_is_refused(tmp_path: Path) -> None:
+def test_a_file_at_the_directory_path_is_refused(tmp_path: Path) -> None:
     (tmp_path / "taken").write_text("")
     with pytest.raises(OSError, match="taken"):
         make_durable_directory(tmp_path / "taken")

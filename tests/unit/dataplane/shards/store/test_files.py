@@ -63,7 +63,7 @@ def test_extents_are_read(store: StoreDirectory) -> None:
     shard.close()
 
 
-def test_a_missing_shard_is_told_from_a_missing_store(store: StoreDirectory) -> None:
+def test_a_missing_shard_is_distinguished_from_a_missing_store(store: StoreDirectory) -> None:
     with pytest.raises(ShardMissing, match="store 1"):
         store.open(BLOB, 0)
     with pytest.raises(StoreFailed, match=r"no store\.json"):
@@ -89,7 +89,7 @@ def test_deleting_is_idempotent(store: StoreDirectory) -> None:
     assert published(store) == []
 
 
-def test_deleting_in_a_store_that_is_away_is_a_failure(store: StoreDirectory, tmp_path: Path) -> None:
+def test_deleting_from_an_unreachable_store_fails(store: StoreDirectory, tmp_path: Path) -> None:
     tmp_path.rename(tmp_path.with_name("away"))
     with pytest.raises(StoreFailed):
         store.delete(BLOB, 0)
@@ -105,7 +105,7 @@ def test_an_unmounted_drive_is_not_written(store: StoreDirectory, tmp_path: Path
     assert list(tmp_path.iterdir()) == []
 
 
-def test_another_drive_in_its_place_is_not_used(store: StoreDirectory, tmp_path: Path) -> None:
+def test_a_store_with_another_identity_is_refused(store: StoreDirectory, tmp_path: Path) -> None:
     (tmp_path / "store.json").write_text('{"format": 1, "id": "another"}')
     with pytest.raises(StoreFailed, match="is the store another"):
         store.space()
@@ -121,7 +121,9 @@ def test_space_is_checked_before_writing(tmp_path: Path) -> None:
     assert 0 < roomy.free_bytes <= roomy.total_bytes
 
 
-def test_the_reserve_is_that_of_the_drive_which_is_there_now(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_space_reserve_follows_the_currently_mounted_device(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     shared = {tmp_path.stat().st_dev: 1 << 60}
     store = StoreDirectory(1, tmp_path, prepare_store(tmp_path).id, reserve_bytes=0, reserve_by_device=shared)
     assert store.space().free_bytes == 0
@@ -129,7 +131,7 @@ def test_the_reserve_is_that_of_the_drive_which_is_there_now(tmp_path: Path, mon
     assert store.space().free_bytes > 0
 
 
-def test_a_growing_shard_does_not_take_what_is_kept_free(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_growing_shard_does_not_use_the_space_reserve(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     store = StoreDirectory(1, tmp_path, prepare_store(tmp_path).id, reserve_bytes=1)
     pending = store.create(BLOB, 0, 0)
     pending.append([bytes(files_module.WRITEBACK_BYTES)])
@@ -159,7 +161,7 @@ def test_a_late_writer_that_fails_leaves_the_repaired_shard(store: StoreDirector
 
 
 @pytest.mark.parametrize("error", [errno.ENOSPC, errno.EDQUOT])
-def test_a_full_drive_is_told_from_a_broken_one(store: StoreDirectory, error: int) -> None:
+def test_a_full_drive_raises_store_full(store: StoreDirectory, error: int) -> None:
     pending = store.create(BLOB, 0, 100)
     with failpoints.armed("shards.appended", failpoints.failing(error)), pytest.raises(StoreFull):
         pending.append([b"bytes"])
@@ -176,14 +178,16 @@ def test_short_writes_are_continued(store: StoreDirectory, monkeypatch: pytest.M
     assert published(store)[0].read_bytes() == HEADER + b"first second"
 
 
-def test_a_leaf_that_vanished_is_made_again(store: StoreDirectory) -> None:
+def test_a_deleted_leaf_directory_is_recreated(store: StoreDirectory) -> None:
     store.create(BLOB, 0, 100).publish(HEADER)
     shutil.rmtree(store.path / "shards/0a")
     store.create(BLOB, 1, 100).publish(HEADER)
     assert [file.name for file in published(store)] == [f"{BLOB}.1"]
 
 
-def test_file_and_directory_are_synced_before_it_counts(store: StoreDirectory, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_publishing_syncs_the_file_then_renames_then_syncs_the_directory(
+    store: StoreDirectory, monkeypatch: pytest.MonkeyPatch
+) -> None:
     order: list[str] = []
 
     def recorded(name: str, call: Callable[..., None]) -> Callable[..., None]:
@@ -201,7 +205,7 @@ def test_file_and_directory_are_synced_before_it_counts(store: StoreDirectory, m
 
 
 @pytest.mark.parametrize("instead", [OSError(errno.ENOENT, "gone"), OSError(errno.EXDEV, "other drive")])
-def test_a_leaf_that_is_not_the_one_it_was_is_opened_again(
+def test_a_stale_leaf_directory_is_reopened(
     store: StoreDirectory, monkeypatch: pytest.MonkeyPatch, instead: OSError
 ) -> None:
     """Removed under a writer, or another drive mounted over the path: the open directory leads nowhere."""
@@ -227,7 +231,7 @@ def test_a_new_directory_is_synced_into_its_parent(store: StoreDirectory, monkey
     assert synced[3:] == [f"{shards}/0a/5d"]
 
 
-def test_a_directory_whose_sync_failed_is_not_taken_for_durable(
+def test_a_directory_whose_sync_failed_is_not_treated_as_durable(
     store: StoreDirectory, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     pending = store.create(BLOB, 0, 100)
@@ -248,7 +252,7 @@ def test_a_directory_whose_sync_failed_is_not_taken_for_durable(
     assert len(published(store)) == 1
 
 
-def test_large_shards_are_pushed_out_early(store: StoreDirectory, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_large_shards_start_writeback_early(store: StoreDirectory, monkeypatch: pytest.MonkeyPatch) -> None:
     pushed: list[tuple[int, int]] = []
     monkeypatch.setattr(files_module, "_start_writeback", lambda _fd, offset, length: pushed.append((offset, length)))
     pending = store.create(BLOB, 0, 100)
@@ -287,7 +291,7 @@ def test_an_unreadable_identity_is_refused(tmp_path: Path, content: str) -> None
         prepare_store(tmp_path)
 
 
-def test_blobs_of_a_moment_share_a_directory() -> None:
+def test_shards_of_a_blob_share_a_leaf_directory() -> None:
     first, second = new_blob_id(), new_blob_id()
     assert first.version == second.version == 7
     assert first != second

@@ -40,7 +40,9 @@ def make_unreadable(path: Path) -> None:
         (make_unreadable, FaultReason.IO_ERROR),
     ],
 )
-def test_the_reason_is_found(tmp_path: Path, harm: Callable[[Path], object], reason: FaultReason) -> None:
+def test_a_probe_reports_the_reason_for_a_fault(
+    tmp_path: Path, harm: Callable[[Path], object], reason: FaultReason
+) -> None:
     store = make_store(tmp_path, 1)
     harm(Path(store.path))
     fault = probe_store(store)

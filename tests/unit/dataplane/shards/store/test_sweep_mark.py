@@ -9,7 +9,7 @@ import pytest
 from dataplane.shards.store.sweep_mark import MARK_FILE, advance_mark, read_mark
 
 
-def test_a_mark_only_rises(tmp_path: Path) -> None:
+def test_the_mark_never_decreases(tmp_path: Path) -> None:
     assert read_mark(tmp_path) is None
     advance_mark(tmp_path, 100.5)
     assert read_mark(tmp_path) == 100.5
@@ -21,13 +21,13 @@ def test_a_mark_only_rises(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("content", [b"", b"{}", b"[]", b"null", b'{"ended": "never"}', b"\xff"])
-def test_what_cannot_be_read_is_no_mark(tmp_path: Path, content: bytes) -> None:
+def test_an_unreadable_mark_is_treated_as_absent(tmp_path: Path, content: bytes) -> None:
     (tmp_path / MARK_FILE).write_bytes(content)
     assert read_mark(tmp_path) is None
     advance_mark(tmp_path, 7.0)
     assert read_mark(tmp_path) == 7.0
 
 
-def test_a_store_that_is_away_is_told(tmp_path: Path) -> None:
+def test_advancing_the_mark_of_a_missing_store_fails(tmp_path: Path) -> None:
     with pytest.raises(OSError, match="away"):
         advance_mark(tmp_path / "away", 7.0)

@@ -45,20 +45,20 @@ def walked(walk: StoreWalk, limit: int) -> list[str]:
 
 
 @pytest.mark.parametrize("limit", [1, 7, 1000])
-def test_every_file_comes_once_and_in_order(store: Path, limit: int) -> None:
+def test_every_file_is_listed_once_and_in_order(store: Path, limit: int) -> None:
     chance = random.Random(limit)
     files = {put(store, some_id(chance, chance.choice([0, 1, 0xFF00, 0xFFFF])), chance.randrange(6)) for _ in range(90)}
     root = store / "shards"
     assert walked(StoreWalk(store), limit) == sorted(str(file.relative_to(root)) for file in files)
 
 
-def test_an_empty_store_and_none_at_all_have_no_leaves(store: Path, tmp_path: Path) -> None:
+def test_empty_and_missing_stores_have_no_leaf_directories(store: Path, tmp_path: Path) -> None:
     assert StoreWalk(store).leaves() == []
     assert StoreWalk(tmp_path / "away").leaves() == []
     assert StoreWalk(store).names("0a/5d", "", 10) == []
 
 
-def test_what_is_not_laid_out_by_us_is_left_out(store: Path) -> None:
+def test_entries_outside_the_shard_layout_are_skipped(store: Path) -> None:
     for strange in ("lost+found", "0A", "0a/5dx", "0a/zz", "ab"):
         (store / "shards" / strange).mkdir(parents=True)
     (store / "shards" / "cd").write_text("a file")
@@ -67,7 +67,7 @@ def test_what_is_not_laid_out_by_us_is_left_out(store: Path) -> None:
     assert StoreWalk(store).leaves() == []
 
 
-def test_names_of_shards() -> None:
+def test_only_canonical_shard_names_are_parsed() -> None:
     assert parse_shard("0a/5d", f"{BLOB}.3") == FoundShard(f"{BLOB}.3", UUID(BLOB), 3)
     strange = ["", BLOB, f"{BLOB}.", f"{BLOB}.03", f"{BLOB}.32", f"{BLOB}.-1", f"{BLOB}.3.tmp", f"{BLOB.upper()}.3"]
     assert [parse_shard("0a/5d", name) for name in strange] == [None] * len(strange)
@@ -76,7 +76,7 @@ def test_names_of_shards() -> None:
     assert parse_shard("0a/5d", f"{BLOB.replace('-', '')}.3") is None
 
 
-def test_change_times_are_those_of_the_name(store: Path) -> None:
+def test_file_age_uses_the_change_time_not_the_modification_time(store: Path) -> None:
     file = put(store, UUID(BLOB), 0)
     os.utime(file, (0, 0))
     (store / "shards/0a/5d" / f"{BLOB}.1").mkdir()
@@ -86,7 +86,7 @@ def test_change_times_are_those_of_the_name(store: Path) -> None:
     assert abs((found[f"{BLOB}.0"] or 0) - time.time()) < 60, "an old file that has just come is young"
 
 
-def test_removing(store: Path) -> None:
+def test_remove_returns_the_size_or_none_for_a_missing_file(store: Path) -> None:
     blob_id = new_blob_id()
     file = put(store, blob_id, 2)
     walk = StoreWalk(store)

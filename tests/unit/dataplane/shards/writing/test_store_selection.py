@@ -35,11 +35,11 @@ def best(present: str, stores: int, *, wanted: str = "", floor: str = "", cells:
         ("3+1", 6, "4+2"),
     ],
 )
-def test_more_stores_make_it_better_and_fewer_never_worse(present: str, stores: int, expected: str) -> None:
+def test_more_stores_upgrade_the_profile_and_fewer_never_downgrade_it(present: str, stores: int, expected: str) -> None:
     assert best(present, stores) == expected
 
 
-def test_what_a_bucket_asks_for() -> None:
+def test_a_bucket_profile_is_chosen_if_it_fits_and_keeps_redundancy() -> None:
     assert best("4+2", 6, wanted="2+2") == "2+2"
     assert best("4+2", 6, wanted="3+3") == "3+3"
     assert best("4+2", 6, wanted="2+1") == "", "it would survive less than before"
@@ -47,6 +47,6 @@ def test_what_a_bucket_asks_for() -> None:
     assert best("1+0", 5, wanted="3+3") == "2+2"
 
 
-def test_the_floor_and_cells_count_as_they_do_for_new_objects() -> None:
+def test_re_encoding_respects_the_minimum_profile_and_cells() -> None:
     assert best("2+1", 3, floor="2+2") == ""
     assert best("4+2", 6, cells=2) == "2+2", "4+2 does not survive the loss of one of two cells"

@@ -50,7 +50,7 @@ async def read(transport: MemoryTransport, written: WrittenBlob) -> bytes:
     ("stores", "profile"), [(1, "1+0"), (2, "1+1"), (3, "2+1"), (4, "2+2"), (6, "4+2"), (9, "6+3"), (12, "8+4")]
 )
 @pytest.mark.parametrize("size", [0, 1, SEGMENT, 3 * SEGMENT + 5])
-async def test_profiles_follow_the_stores(stores: int, profile: str, size: int) -> None:
+async def test_the_profile_depends_on_the_number_of_stores(stores: int, profile: str, size: int) -> None:
     transport, data = MemoryTransport(stores), data_of(size)
     written = await write(writer_over(transport), data)
     assert (str(written.blob.profile), written.owed, written.blob.size) == (profile, (), size)
@@ -59,7 +59,7 @@ async def test_profiles_follow_the_stores(stores: int, profile: str, size: int) 
     assert await read(transport, written) == data
 
 
-async def test_every_shard_says_what_it_is() -> None:
+async def test_every_shard_header_has_its_blob_index_and_size() -> None:
     transport = MemoryTransport(6)
     written = await write(writer_over(transport), data_of(10_000), size_known=False)
     for number, blob_id, index in transport.kept():
@@ -68,7 +68,7 @@ async def test_every_shard_says_what_it_is() -> None:
         assert written.blob.stores[index] == number
 
 
-async def test_a_store_that_fails_at_first_is_replaced() -> None:
+async def test_a_store_that_fails_on_the_first_segment_is_replaced() -> None:
     transport, data = MemoryTransport(8), data_of(3 * SEGMENT)
     for number in (1, 2):
         transport.stores[number].fails_from = 0
@@ -78,7 +78,7 @@ async def test_a_store_that_fails_at_first_is_replaced() -> None:
     assert await read(transport, written) == data
 
 
-async def test_a_store_that_fails_later_is_owed() -> None:
+async def test_a_shard_that_fails_after_the_first_segment_is_marked_for_repair() -> None:
     transport, data = MemoryTransport(6), data_of(3 * SEGMENT)
     transport.stores[4].fails_from = 1
     written = await write(writer_over(transport), data)
@@ -115,7 +115,7 @@ async def test_all_stores_failing_is_refused() -> None:
         await write(writer_over(transport), b"data")
 
 
-async def test_the_floor_refuses_weaker_writes() -> None:
+async def test_the_minimum_profile_refuses_weaker_writes() -> None:
     transport = MemoryTransport(3)
     writer = writer_over(transport, floor_profile=ErasureProfile(2, 2))
     with pytest.raises(QuorumNotReached, match=r"MIN_PROFILE is 2\+2 and 3 stores are available"):
@@ -131,7 +131,7 @@ async def test_full_stores_take_no_shard() -> None:
     assert await read(transport, written) == data
 
 
-async def test_no_spare_is_not_given_up_because_stores_are_full() -> None:
+async def test_full_stores_do_not_cause_a_write_without_redundancy() -> None:
     """One of two stores is full: a blob without a spare would be written although two stores live."""
     transport = MemoryTransport(2)
     transport.stores[1].free_bytes = 0
@@ -139,7 +139,7 @@ async def test_no_spare_is_not_given_up_because_stores_are_full() -> None:
         await write(writer_over(transport), data_of(SEGMENT))
 
 
-async def test_stores_that_turn_out_full_say_so() -> None:
+async def test_stores_that_fill_up_during_a_write_raise_storage_full() -> None:
     transport = MemoryTransport(6)
     for store in transport.stores.values():
         store.fails_from, store.failure = 1, StoreFull("full")
@@ -176,7 +176,7 @@ async def test_shards_are_spread_over_nodes() -> None:
     assert len({transport.stores[number].record.node_id for number in written.blob.stores}) == 3
 
 
-async def test_a_straggler_at_the_end_is_owed_and_still_finishes() -> None:
+async def test_a_straggler_on_the_last_segment_is_marked_for_repair_and_still_finishes() -> None:
     transport, data = MemoryTransport(6), data_of(SEGMENT // 2)
     writer = writer_over(transport, straggler_grace_seconds=0.01)
     slow = transport.stores[3]
@@ -199,7 +199,7 @@ async def read_without(transport: MemoryTransport, written: WrittenBlob, number:
         transport.stores[number].live, transport.stores[number].stalled = True, stalled
 
 
-async def test_a_straggler_in_the_middle_is_given_up() -> None:
+async def test_a_straggler_before_the_last_segment_is_abandoned() -> None:
     transport, data = MemoryTransport(6), data_of(3 * SEGMENT)
     writer = writer_over(transport, straggler_grace_seconds=0.01)
     transport.stores[3].stalled = asyncio.Event()
@@ -223,7 +223,7 @@ async def test_without_quorum_stragglers_are_waited_for() -> None:
     assert (await task).owed == ()
 
 
-async def test_discarding_removes_what_was_finished() -> None:
+async def test_discarding_a_finished_blob_removes_its_shards() -> None:
     transport = MemoryTransport(6)
     blob = writer_over(transport).begin(10)
     await blob.write(b"0123456789", last=True)
@@ -249,7 +249,7 @@ async def test_segments_in_flight_are_bounded() -> None:
         assert (await blob.finish()).owed == ()
 
 
-async def test_segments_out_of_shape_are_refused() -> None:
+async def test_segments_of_the_wrong_size_or_order_are_refused() -> None:
     blob = writer_over(MemoryTransport(1)).begin(None)
     with pytest.raises(ValueError, match="only the last"):
         await blob.write(b"short", last=False)
@@ -274,7 +274,7 @@ async def test_plain_blobs_have_no_key() -> None:
     assert await read(transport, written) == data
 
 
-async def test_the_floor_counts_nodes_in_a_cluster_and_stores_on_a_single_node() -> None:
+async def test_the_minimum_profile_counts_nodes_in_a_cluster_and_stores_on_a_single_node() -> None:
     floor, cluster = ErasureProfile(1, 1), MemoryTransport(12, nodes=3)
     remote = [store for store in cluster.stores.values() if store.record.node_id != "node-0"]
     for store in remote:
