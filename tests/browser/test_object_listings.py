@@ -55,7 +55,7 @@ def past(s3: Any) -> datetime:
 
 
 @pytest.mark.parametrize("budget", [1, 2, 3, 1000])
-def test_past_listing_has_each_entry_once(node: RunningNode, past: datetime, budget: int) -> None:
+def test_a_point_in_time_listing_has_each_entry_once(node: RunningNode, past: datetime, budget: int) -> None:
     selection = parse_selection([{"folder": ""}, {"key": "dog"}, {"folder": "a/"}])
     top = ["Bobcat.jpg", "a/", "cat.jpg", "cats/", "dog", "gone/"]
     for expected in (top, list(KEYS)):

@@ -97,7 +97,9 @@ def invite(browser: WebDriver, company: Company, bucket: str, folder: str) -> st
     return find(browser, "#invitation-link").text
 
 
-def test_a_colleague_gets_one_folder(browser: WebDriver, company: Company, tmp_path: Path) -> None:
+def test_an_invited_user_can_access_only_the_shared_folder(
+    browser: WebDriver, company: Company, tmp_path: Path
+) -> None:
     s3, bucket, other = company.node.s3(), f"team-{uuid.uuid4().hex[:6]}", f"board-{uuid.uuid4().hex[:6]}"
     for name in (bucket, other):
         s3.create_bucket(Bucket=name)
@@ -151,7 +153,7 @@ def assert_unreachable(browser: WebDriver, bucket: str, key: str) -> None:
 
 
 @pytest.mark.long
-def test_three_people_get_three_roles(browser: WebDriver, company: Company) -> None:
+def test_provider_groups_map_to_console_roles(browser: WebDriver, company: Company) -> None:
     def statuses() -> list[int]:
         return [fetch(browser, f"/admin/control/{page}/")[0] for page in ("adminuser", "app")]
 

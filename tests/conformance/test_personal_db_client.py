@@ -68,7 +68,9 @@ def laptop(s3_node: S3Node, bucket: str, tmp_path: Path, monkeypatch: pytest.Mon
 
 
 @pytest.mark.slow
-def test_the_wheel_alone_does_everything(s3_node: S3Node, s3: Any, bucket: str, tmp_path: Path) -> None:
+def test_the_client_wheel_works_without_the_server_package(
+    s3_node: S3Node, s3: Any, bucket: str, tmp_path: Path
+) -> None:
     installed, app = InstalledClient(tmp_path, "personaldb"), s3_node.main
     laptop, phone = (Device(tmp_path / name, app) for name in ("laptop", "phone"))
     variables = {name: value for name, value in laptop.environment.items() if name.startswith("AWS_")}
@@ -106,7 +108,7 @@ def test_the_wheel_alone_does_everything(s3_node: S3Node, s3: Any, bucket: str, 
     assert call(phone, "verify") == []
 
 
-def test_a_call_leaves_the_locks_of_the_program_alone(laptop: Device) -> None:
+def test_a_call_does_not_release_the_callers_sqlite_locks(laptop: Device) -> None:
     with closing(sqlite3.connect(laptop.file)) as reader:
         reader.execute("BEGIN")
         reader.execute("SELECT * FROM notes").fetchall()
@@ -132,7 +134,7 @@ def test_conflicts_stay_until_they_are_cleared(laptop: Device, s3_node: S3Node, 
 
 
 @pytest.mark.slow
-def test_each_failure_has_its_class(
+def test_each_failure_raises_its_own_exception_class(
     laptop: Device, s3_node: S3Node, bucket: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     new = tmp_path / "new.db"
@@ -167,7 +169,7 @@ def test_each_failure_has_its_class(
 
 
 @pytest.mark.slow
-def test_a_program_answers_the_questions_of_a_sync(laptop: Device) -> None:
+def test_sync_accepts_declared_references_and_confirmed_deletions(laptop: Device) -> None:
     shared = PersonalDB(laptop.file)
     laptop.sql("INSERT INTO notes (title) SELECT value FROM json_each('[1, 2, 3, 4, 5, 6, 7, 8, 9]')")
     shared.sync(reference={"notes.body": "notes"})

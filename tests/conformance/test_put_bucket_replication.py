@@ -14,7 +14,7 @@ from tests.support.s3_node import S3Node, refusal
 from tests.support.waiting import wait_until
 
 
-def test_an_object_arrives_with_all_that_belongs_to_it(s3: Any, versioned: str, target: str) -> None:
+def test_an_object_is_replicated_with_its_metadata_tags_and_version_id(s3: Any, versioned: str, target: str) -> None:
     s3.put_object(Bucket=versioned, Key="before", Body=b"old")
     replicate(s3, versioned, rule(target))
     body = bytes(300_000)
@@ -43,7 +43,7 @@ def test_rules_choose_by_prefix_and_tags(s3: Any, versioned: str, target: str) -
 
 
 @pytest.mark.parametrize("markers", ["Enabled", "Disabled"])
-def test_delete_markers_come_along_where_asked(s3: Any, versioned: str, target: str, markers: str) -> None:
+def test_delete_markers_are_replicated_only_if_enabled(s3: Any, versioned: str, target: str, markers: str) -> None:
     replicate(s3, versioned, rule(target, DeleteMarkerReplication={"Status": markers}))
     s3.put_object(Bucket=versioned, Key="a")
     s3.delete_object(Bucket=versioned, Key="a")
@@ -75,7 +75,7 @@ def test_two_buckets_replicate_to_each_other(s3: Any, versioned: str, target: st
         assert [each["Key"] for each in s3.list_object_versions(Bucket=bucket)["Versions"]] == ["here", "there"]
 
 
-def test_a_failure_is_shown_and_tried_again(s3: Any, versioned: str, target: str) -> None:
+def test_a_failed_replication_is_reported_and_retried(s3: Any, versioned: str, target: str) -> None:
     replicate(s3, versioned, rule(target))
     s3.put_bucket_versioning(Bucket=target, VersioningConfiguration={"Status": "Suspended"})
     s3.put_object(Bucket=versioned, Key="a")
@@ -85,7 +85,7 @@ def test_a_failure_is_shown_and_tried_again(s3: Any, versioned: str, target: str
 
 
 @pytest.mark.slow
-def test_existing_objects_and_changed_tags_follow(s3_node: S3Node, s3: Any, bucket: str, target: str) -> None:
+def test_existing_objects_and_tag_changes_are_replicated(s3_node: S3Node, s3: Any, bucket: str, target: str) -> None:
     s3.put_object(Bucket=bucket, Key="a", Body=b"without an id")
     s3.put_object(Bucket=bucket, Key="b", Body=b"without an id")
     s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
@@ -112,7 +112,7 @@ def test_existing_objects_and_changed_tags_follow(s3_node: S3Node, s3: Any, buck
     wait_until(lambda: s3_node.manage("replication_status", "--bucket", bucket).items() >= done.items(), "the end")
 
 
-def test_a_replica_takes_its_place_by_age(s3_node: S3Node, s3: Any, versioned: str) -> None:
+def test_replicas_are_ordered_by_their_source_timestamp(s3_node: S3Node, s3: Any, versioned: str) -> None:
     """As another cluster sends it, which may come late."""
 
     def replicate_as(version_id: str, method: str = "PUT") -> int:
@@ -138,7 +138,7 @@ def test_a_replica_takes_its_place_by_age(s3_node: S3Node, s3: Any, versioned: s
     assert replicate_as(between, "DELETE") == 403
 
 
-def test_rules_of_the_old_form_share_a_destination(s3: Any, versioned: str, target: str) -> None:
+def test_legacy_prefix_rules_may_share_a_destination_unless_they_overlap(s3: Any, versioned: str, target: str) -> None:
     def configuration(*prefixes: str) -> dict[str, Any]:
         destination = {"Bucket": f"arn:aws:s3:::{target}"}
         rules = [{"Status": "Enabled", "Prefix": prefix, "Destination": destination} for prefix in prefixes]
@@ -172,7 +172,7 @@ def test_the_checksum_that_a_replica_announces_is_verified(s3_node: S3Node, s3: 
     assert s3.head_object(Bucket=versioned, Key="a", ChecksumMode="ENABLED")["ChecksumCRC32"] == "jNwWgw=="
 
 
-def test_what_is_refused(s3: Any, bucket: str, versioned: str, target: str) -> None:
+def test_invalid_replication_configurations_are_refused(s3: Any, bucket: str, versioned: str, target: str) -> None:
     def refused(source: str, *rules: dict[str, Any]) -> tuple[int, str]:
         given = {"Role": ROLE, "Rules": list(rules)}
         return refusal(s3.put_bucket_replication, Bucket=source, ReplicationConfiguration=given)

@@ -27,7 +27,7 @@ def keys(s3: Any, bucket: str) -> list[str]:
     return [each["Key"] for each in s3.list_objects_v2(Bucket=bucket).get("Contents", ())]
 
 
-def test_a_reused_name_is_not_the_destination(
+def test_a_recreated_bucket_or_remote_does_not_inherit_replication(
     s3_node: S3Node, s3: Any, versioned: str, target: str, locked: str
 ) -> None:
     stranger, remote, far = s3_node.other.s3(), Remote(s3_node, s3_node.main), f"far-{target}"
@@ -145,7 +145,7 @@ def test_a_paused_remote_holds_back_only_its_own_replicas(
     assert keys(s3, locked) == ["a"]
 
 
-def test_a_rule_is_no_way_around_a_deny_or_to_other_objects(
+def test_replication_cannot_bypass_a_deny_or_expose_other_objects(
     s3_node: S3Node, s3: Any, versioned: str, target: str, locked: str
 ) -> None:
     copies = f"copies-{target}"

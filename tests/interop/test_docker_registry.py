@@ -72,7 +72,9 @@ def registry(clients: Clients, bucket: str, tmp_path: Path) -> Iterator[str]:
         yield f"127.0.0.1:{port}"
 
 
-def test_an_image_pushed_pulled_and_deleted(clients: Clients, bucket: str, registry: str, tmp_path: Path) -> None:
+def test_an_image_can_be_pushed_pulled_and_deleted(
+    clients: Clients, bucket: str, registry: str, tmp_path: Path
+) -> None:
     installed("skopeo", "skopeo")
     make_image(tmp_path / "image")
     image = f"docker://{registry}/photos/app:1"

@@ -46,7 +46,7 @@ def bucket_name() -> str:
     return f"import-{uuid.uuid4().hex[:12]}"
 
 
-def test_links_ids_and_the_public_access_block_of_another_anvil(s3_node: S3Node, tmp_path: Path) -> None:
+def test_import_from_anvil_keeps_links_ids_and_the_public_access_block(s3_node: S3Node, tmp_path: Path) -> None:
     new = s3_node.main.s3()
     with running_node(tmp_path / "old", workers=1) as node:
         source = App(node.url, node.region, node.access_key, node.secret_key)
@@ -100,7 +100,9 @@ def test_buckets_in_several_regions_keep_ids_and_etags(importer: Importer, aws: 
 
 
 @pytest.mark.parametrize("product", ["seaweedfs", "garage"])
-def test_other_stores(product: str, request: pytest.FixtureRequest, s3_node: S3Node, tmp_path: Path) -> None:
+def test_import_from_other_stores_keeps_etags(
+    product: str, request: pytest.FixtureRequest, s3_node: S3Node, tmp_path: Path
+) -> None:
     store = request.getfixturevalue(product)
     old, new = store.s3(), s3_node.main.s3()
     bucket = make_bucket(old)
@@ -131,7 +133,9 @@ def test_access_is_never_wider_than_at_the_source(importer: Importer, aws: Impor
     assert ([key for key, *_ in history(new, blocked)], history(new, denied)) == (["k"], [])
 
 
-def test_writes_during_the_import_and_damaged_objects(importer: Importer, aws: ImportSource, s3_node: S3Node) -> None:
+def test_import_keeps_concurrent_writes_and_rejects_damaged_objects(
+    importer: Importer, aws: ImportSource, s3_node: S3Node
+) -> None:
     plain, versioned, new = bucket_name(), bucket_name(), s3_node.main.s3()
     racing = [
         SourceObject(key, parts, on_read=partial(new.put_object, Bucket=plain, Key=key, Body=b"newer"))

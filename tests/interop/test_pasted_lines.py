@@ -68,7 +68,7 @@ def paste(text: str, home: Path, *, into: tuple[str, ...] = ("bash", "-e")) -> s
 
 
 @pytest.mark.parametrize("client", ["aws", "boto3", "rclone", "mc"])
-def test_lines_of_a_new_key_find_its_buckets(
+def test_the_snippets_for_a_new_key_list_its_buckets(
     client: str, of_a_new_key: dict[str, str], bucket: str, tmp_path: Path
 ) -> None:
     if client == "mc" and "minio" not in _version_of_mc():
@@ -83,7 +83,7 @@ def _version_of_mc() -> str:
     return subprocess.run([program, "--version"], capture_output=True, text=True, check=False).stdout.lower()
 
 
-def test_lines_of_the_first_page_take_the_first_key(console: httpx.Client, bucket: str, tmp_path: Path) -> None:
+def test_the_dashboard_snippets_work_with_the_initial_key(console: httpx.Client, bucket: str, tmp_path: Path) -> None:
     found = blocks(console.get("").text)
     for client in ("aws", "rclone"):
         assert bucket in paste(f"{found['key']}\n{found[client]}", tmp_path)

@@ -95,7 +95,7 @@ def test_alerts_are_evaluated(prometheus: Prometheus) -> None:
     assert set(health().values()) == {"ok"}
 
 
-def test_variables_offer_the_node(prometheus: Prometheus, node: RunningNode) -> None:
+def test_dashboard_variables_resolve_to_the_node(prometheus: Prometheus, node: RunningNode) -> None:
     """Each is asked with what the ones before it offered."""
     chosen: dict[str, str] = {}
     for variable in dashboard()["templating"]["list"]:
@@ -106,7 +106,7 @@ def test_variables_offer_the_node(prometheus: Prometheus, node: RunningNode) -> 
     assert chosen == {"job": "anvil", "region": node.region, "instance": f"127.0.0.1:{node.port}"}
 
 
-def test_each_panel_is_answered(prometheus: Prometheus) -> None:
+def test_every_dashboard_query_is_valid(prometheus: Prometheus) -> None:
     for query in queries():
         prometheus.values(query.sent())
 

@@ -158,12 +158,12 @@ def bucket(proxy: Proxy, node: RunningNode, request: pytest.FixtureRequest) -> I
 
 
 @pytest.mark.parametrize("path", ["/", "/ready", "/health", "/health/live", "/health/ready", "/metrics"])
-def test_the_node_s_own_pages(proxy: Proxy, path: str) -> None:
+def test_the_nodes_own_endpoints_are_reachable_through_the_proxy(proxy: Proxy, path: str) -> None:
     assert proxy.get(path) == 200
 
 
 @pytest.mark.parametrize("size", [0, 1, 65_536, 65_537, 20 << 20])
-def test_bytes_come_back_as_they_went(proxy: Proxy, node: RunningNode, bucket: str, size: int) -> None:
+def test_objects_round_trip_through_the_proxy(proxy: Proxy, node: RunningNode, bucket: str, size: int) -> None:
     s3 = proxy.s3(node)
     body = os.urandom(size)
     s3.put_object(Bucket=bucket, Key="k", Body=body)
@@ -173,14 +173,14 @@ def test_bytes_come_back_as_they_went(proxy: Proxy, node: RunningNode, bucket: s
 
 
 @pytest.mark.parametrize("key", AWKWARD_KEYS)
-def test_keys_are_not_tidied_up_on_the_way(proxy: Proxy, node: RunningNode, bucket: str, key: str) -> None:
+def test_the_proxy_does_not_normalize_keys(proxy: Proxy, node: RunningNode, bucket: str, key: str) -> None:
     s3 = proxy.s3(node)
     s3.put_object(Bucket=bucket, Key=key, Body=key.encode())
     assert [item["Key"] for item in s3.list_objects_v2(Bucket=bucket)["Contents"]] == [key]
     assert s3.get_object(Bucket=bucket, Key=key)["Body"].read() == key.encode()
 
 
-def test_packed_objects_stay_packed(proxy: Proxy, node: RunningNode, bucket: str) -> None:
+def test_the_proxy_does_not_decompress_gzip_objects(proxy: Proxy, node: RunningNode, bucket: str) -> None:
     """Also for a client that says nothing of encodings, where Caddy would like to ask for gzip and unpack."""
     s3, packed = proxy.s3(node), gzip.compress(b"hello" * 100)
     s3.put_object(Bucket=bucket, Key="k", Body=packed, ContentEncoding="gzip")
@@ -193,7 +193,7 @@ def test_packed_objects_stay_packed(proxy: Proxy, node: RunningNode, bucket: str
     connection.close()
 
 
-def test_metadata_with_odd_names_and_much_of_it(proxy: Proxy, node: RunningNode, bucket: str) -> None:
+def test_unusual_and_large_metadata_passes_through_the_proxy(proxy: Proxy, node: RunningNode, bucket: str) -> None:
     s3, metadata = proxy.s3(node), {**ODD_METADATA, "much": "x" * 1_900}
     s3.put_object(Bucket=bucket, Key="k", Metadata=metadata, ContentDisposition="y" * 6_000)
     found = s3.head_object(Bucket=bucket, Key="k")["Metadata"]
@@ -201,7 +201,7 @@ def test_metadata_with_odd_names_and_much_of_it(proxy: Proxy, node: RunningNode,
 
 
 @pytest.mark.parametrize("characters", [9_000, 40_000])
-def test_long_urls(proxy: Proxy, characters: int) -> None:
+def test_long_urls_pass_through_the_proxy(proxy: Proxy, characters: int) -> None:
     assert proxy.get(f"/ready?x={'y' * characters}") == 200
 
 
@@ -258,7 +258,7 @@ def test_s3_and_grpc_at_the_same_time(proxy: Proxy, node: RunningNode, bucket: s
         assert {one.result().status for one in checked} == {health_pb2.HealthCheckResponse.SERVING}
 
 
-def test_the_console_says_https_and_the_public_names(tmp_path: Path) -> None:
+def test_the_console_uses_https_and_the_public_addresses(tmp_path: Path) -> None:
     """Signing in, cookies, links of the REST API, shared URLs, and what there is to paste."""
     console, api = (f"https://localhost:{port}" for port in free_ports(2))
     options = {"ADMIN_TRUSTED_ORIGINS": console, "PUBLIC_API_ADDR": api}
@@ -304,7 +304,7 @@ def test_the_console_says_https_and_the_public_names(tmp_path: Path) -> None:
             assert s3.complete_multipart_upload(**upload, MultipartUpload=parts)["Location"] == f"{api}/photos/large"
 
 
-def test_a_single_node_that_was_away_is_used_at_once(node: RunningNode, tmp_path: Path) -> None:
+def test_the_proxy_uses_a_single_node_as_soon_as_it_returns(node: RunningNode, tmp_path: Path) -> None:
     """What waits for it is answered, and not turned away for longer than the node was away."""
     (upstream,) = free_ports(1)
     with caddy_with(ROOT / "deploy" / "caddy" / "Caddyfile", upstream, tmp_path) as proxy:

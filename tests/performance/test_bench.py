@@ -111,14 +111,14 @@ def replay(
 
 
 @pytest.mark.parametrize("key", ["sized", "chunked", "closing", "until-end", "continued"])
-def test_every_framing_is_counted_whole(program: Path, tmp_path: Path, key: str) -> None:
+def test_responses_are_counted_in_full_with_every_framing(program: Path, tmp_path: Path, key: str) -> None:
     template = Request(b"", reply_bytes=5)
     outcome, _ = replay(program, tmp_path, [("GET", key, template)] * 3, clients=2)
     assert (outcome.requests, outcome.errors, outcome.bytes) == (3, 0, 15), outcome
     assert 0 < outcome.p50_ms <= outcome.p99_ms
 
 
-def test_a_reply_without_a_body_is_a_reply(program: Path, tmp_path: Path) -> None:
+def test_a_response_without_a_body_counts_as_a_success(program: Path, tmp_path: Path) -> None:
     outcome, _ = replay(program, tmp_path, [("DELETE", "bodiless", None), ("GET", "sized", None)])
     assert (outcome.requests, outcome.errors, outcome.bytes) == (2, 0, 5)
 
@@ -136,7 +136,7 @@ def test_a_refusal_is_an_error_with_its_text(program: Path, tmp_path: Path) -> N
 
 
 @pytest.mark.parametrize("size", [0, 1, 65536, 65537, 1 << 20])
-def test_bodies_arrive_as_they_are(program: Path, tmp_path: Path, size: int) -> None:
+def test_request_bodies_are_sent_unchanged(program: Path, tmp_path: Path, size: int) -> None:
     template = Request(b"", body_bytes=size)
     outcome, received = replay(program, tmp_path, [("PUT", "stored", template)] * 3)
     assert (outcome.requests, outcome.errors, outcome.bytes) == (3, 0, 3 * size)
@@ -195,7 +195,7 @@ def test_a_row_holds_medians_and_the_ratio_round_by_round() -> None:
     assert second[-1] == "0.25"
 
 
-def test_a_comparison_has_a_line_a_cell_and_the_ratios_of_each_node() -> None:
+def test_a_comparison_has_one_line_per_cell_with_each_nodes_ratio() -> None:
     cell = Cell("put", 1 << 20, 1, {"1 store": [sample(100)], "6 stores": [sample(50)], "minio": [sample(200)]})
     head, _, line = comparison.table([cell], ["1 store", "6 stores"], ["minio"])
     fields = dict(zip(head.split(" | "), line.split(" | "), strict=True))
@@ -207,7 +207,7 @@ def test_a_comparison_has_a_line_a_cell_and_the_ratios_of_each_node() -> None:
 
 
 @pytest.mark.long
-def test_a_target_that_fails_leaves_the_others_their_turns(program: Path, tmp_path: Path) -> None:
+def test_a_failing_target_does_not_stop_the_others(program: Path, tmp_path: Path) -> None:
     received: list[bytes] = []
     with canned_server(received) as port:
         good, gone = (
@@ -286,7 +286,7 @@ def test_a_peer_is_started_from_its_program_and_ended(tmp_path: Path) -> None:
     assert not (tmp_path / "data").exists()
 
 
-def test_a_peer_that_cannot_be_had_says_why(tmp_path: Path) -> None:
+def test_a_missing_or_failing_peer_program_is_explained(tmp_path: Path) -> None:
     with (
         pytest.raises(PeerMissing, match=r"no command '/nowhere/weed'.*seaweedfs=/path/to/program"),
         running_peer(PEERS["seaweedfs"], "/nowhere/weed", tmp_path / "absent"),
@@ -300,7 +300,7 @@ def test_a_peer_that_cannot_be_had_says_why(tmp_path: Path) -> None:
         pass
 
 
-def test_options_win_over_a_quick_run_and_that_over_the_cells_beside_peers() -> None:
+def test_explicit_options_override_quick_mode_which_overrides_peer_defaults() -> None:
     _, options = command.parsed(["--peers", "minio,seaweedfs=/x/weed", "--quick", "--seconds", "9"])
     assert [peer.name for peer in options.peers] == ["minio", "seaweedfs"]
     assert list(options.peers.values()) == ["minio", "/x/weed"]

@@ -109,7 +109,7 @@ def test_migrations_since_each_release_are_safe_under_its_load() -> None:
     ],
     ids=lambda value: value.describe() if isinstance(value, Operation) else None,
 )
-def test_what_is_objected_to(operation: Operation, is_safe: bool) -> None:
+def test_unsafe_migration_operations_are_flagged(operation: Operation, is_safe: bool) -> None:
     assert (not list(dangers(operation, {"old": "old_rows"}))) == is_safe
 
 

@@ -109,7 +109,7 @@ def test_a_stuck_group_is_repaired(groups: Groups, node: DriveNode, tmp_path: Pa
 
 
 @pytest.mark.usefixtures("groups")
-def test_an_old_device_can_no_longer_stop_a_group(node: DriveNode, tmp_path: Path) -> None:
+def test_an_old_device_cannot_push_a_change_that_blocks_its_group(node: DriveNode, tmp_path: Path) -> None:
     author, phone = share(node, tmp_path, "guarded", software_or_skip(WITHOUT_MIGRATIONS))
     add_views(author)
     assert "Update Anvil on this device" in author.refusal("sync", "notes.db")

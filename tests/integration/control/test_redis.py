@@ -12,7 +12,7 @@ from tests.support.ports import free_ports
 from tests.support.programs.redis_server import redis_server
 
 
-def test_failed_sign_ins_count_over_all_workers_but_while_redis_is_dead(
+def test_sign_in_counts_are_shared_through_redis_and_local_during_an_outage(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     pytest.importorskip("redis", reason="make install-dev installs it")

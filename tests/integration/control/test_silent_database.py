@@ -43,7 +43,7 @@ async def relay(control_databases: Databases, credential: IssuedCredential) -> A
         await asyncio.to_thread(connections["default"].close_pool)  # type: ignore[attr-defined]
 
 
-async def test_credentials_are_found_again(
+async def test_credential_lookups_recover_after_connections_hang(
     credential: IssuedCredential,
     relay: SilentRelay,
     key_ring: KeyRing,
@@ -64,7 +64,7 @@ async def test_credentials_are_found_again(
         directory.close()
 
 
-async def test_a_restart_of_the_database_is_not_told_to_who_looks_up(
+async def test_a_credential_lookup_survives_terminated_connections(
     control_databases: Databases,
     credential: IssuedCredential,
     relay: SilentRelay,
@@ -101,7 +101,7 @@ def test_a_write_does_not_get_a_connection_that_was_closed_while_idle(control_da
         connections["default"].close_pool()  # type: ignore[attr-defined]
 
 
-def test_who_waits_in_line_is_served_when_the_database_is_back(
+def test_a_queued_query_succeeds_when_the_database_returns(
     control_databases: Databases, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     """The pool gives up connecting before that, and nobody new comes to make it try again."""

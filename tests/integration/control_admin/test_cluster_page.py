@@ -47,7 +47,7 @@ def after(client: Client, url: str, **given: str) -> str:
     return response.content.decode()
 
 
-def test_a_node_goes_and_comes_back(client: Client, url: str) -> None:
+def test_a_node_can_be_drained_kept_and_removed(client: Client, url: str) -> None:
     assert "The cluster is healthy" in client.get(url).content.decode()
     assert "anvil1 is draining" in after(client, url, action="drain", node="node-1")
     after(client, url, action="keep", node="node-1")
@@ -61,7 +61,7 @@ def test_a_node_goes_and_comes_back(client: Client, url: str) -> None:
     assert "node-1" not in client.get(url).content.decode()
 
 
-def test_a_pause_is_seen_on_every_page_about_healing(client: Client, url: str) -> None:
+def test_paused_repairs_are_shown_on_every_related_page(client: Client, url: str) -> None:
     assert "paused since" in after(client, url, action="pause", reason="a <new> switch")
     for page in ("index", "control_cluster", "control_repair"):
         assert "Repairs are paused" in client.get(reverse(f"admin:{page}")).content.decode()
@@ -69,7 +69,7 @@ def test_a_pause_is_seen_on_every_page_about_healing(client: Client, url: str) -
     assert "Repairs are paused" not in after(client, url, action="resume")
 
 
-def test_what_stops_or_moves_everything_is_asked_before(client: Client, url: str) -> None:
+def test_pause_drain_and_remove_ask_for_confirmation(client: Client, url: str) -> None:
     for action, question in (
         ("pause", "Pause all repairs"),
         ("drain", "Drain anvil1?"),
@@ -82,7 +82,7 @@ def test_what_stops_or_moves_everything_is_asked_before(client: Client, url: str
     assert Node.objects.get(node_id="node-1").state == "active"
 
 
-def test_degraded_objects_and_full_stores_are_seen_at_once(client: Client, url: str) -> None:
+def test_degraded_objects_and_full_stores_are_shown(client: Client, url: str) -> None:
     for size in (1 << 20, 2 << 20):
         BlobRow.objects.create(id=uuid4(), size=size, segment_bytes=1 << 20, k=2, m=1, stores=[1, 2, 3])
     shard_counts.refresh()
@@ -110,7 +110,7 @@ def test_capacity_is_known_before_the_first_heartbeat(tmp_path: Path) -> None:
     assert capacity.free_bytes == pytest.approx(drive.free, rel=0.2)
 
 
-def test_a_viewer_only_looks(viewer_client: Client, url: str) -> None:
+def test_a_viewer_cannot_perform_cluster_actions(viewer_client: Client, url: str) -> None:
     shown = viewer_client.get(url).content.decode()
     assert "anvil1" in shown
     assert 'aria-label="Drain anvil1"' not in shown

@@ -162,7 +162,7 @@ def test_the_account_of_a_key_cannot_be_promoted_and_does_not_own_the_app(key: I
     assert Credential.objects.filter(pk=key.credential.pk, app__enabled=True).exists()
 
 
-def test_names_and_addresses_never_join_accounts() -> None:
+def test_accounts_are_not_linked_by_username_or_email() -> None:
     ann = member()
     give("user", "ann")
     assert member(replace(ANN, username="renamed")) == ann
@@ -221,7 +221,7 @@ def test_only_ldap_groups_ignore_case() -> None:
     assert not may(member(replace(ANN, groups=("Ärzte",))))
 
 
-def test_commands_give_change_list_and_remove() -> None:
+def test_commands_grant_change_list_and_remove_access() -> None:
     folder = ("--bucket", "s3://ours-bucket/team")
     assert command("access_give", *folder, "--new-user", "bea", "--access", "read-write")["password"]
     bea = AdminUser.objects.get()
@@ -238,7 +238,7 @@ def test_commands_give_change_list_and_remove() -> None:
     assert not may(bea)
 
 
-def test_rest_gives_lists_and_removes(client: Client) -> None:
+def test_the_rest_api_grants_lists_and_removes_access(client: Client) -> None:
     body = {"bucket": "ours-bucket", "recipient_type": "invitation", "recipient": "Ann", "access": "read"}
     given, ann = client.post("/api/v1/access/", body, "application/json").json(), member()
     session(ann).post(given["invitation_url"])

@@ -64,7 +64,7 @@ def page(client: Client, name: str) -> str:
     return client.get(reverse(f"admin:{name}")).content.decode()
 
 
-def test_a_lost_store_is_named_everywhere_and_its_path_stays_text(client: Client, rest: APIClient) -> None:
+def test_a_lost_store_is_reported_everywhere_with_its_path_escaped(client: Client, rest: APIClient) -> None:
     store_faults.record("n", PROBED, {3: MISSING})
     for name in ("index", "control_cluster", "control_repair"):
         assert "Store 3 at /data/&lt;b&gt;d3" in page(client, name)
@@ -101,13 +101,13 @@ def test_pages_and_commands_use_the_same_words_for_stores(client: Client) -> Non
         assert not {"away", "works", "ok"} & set(words)
 
 
-def test_a_read_only_drive_is_a_trouble_but_degrades_nothing(rest: APIClient) -> None:
+def test_a_read_only_drive_is_reported_but_not_counted_as_lost(rest: APIClient) -> None:
     store_faults.record("n", PROBED, {2: StoreFault(FaultReason.READ_ONLY, "its file system is read-only")})
     status = rest.get("/api/v1/cluster/").json()
     assert (status["well"], status["stores"]["read_only"], lost_stores(REGION)) == (False, [2], frozenset())
 
 
-def test_a_store_that_its_node_no_longer_has_is_lost_under_its_last_path() -> None:
+def test_a_detached_store_is_reported_as_lost_under_its_last_path() -> None:
     store_faults.record("n", [PROBED[0], PROBED[2]], {})
     assert [(lost.path, lost.reason) for lost in find_lost(REGION)] == [("/d2", "detached")]
 
@@ -126,7 +126,7 @@ def test_a_fault_survives_a_restart_until_a_node_without_reports_sees_the_store(
     assert lost_stores(REGION) == frozenset()
 
 
-def test_mirrors_are_shown_and_only_their_problems_are_troubles(
+def test_mirrors_are_shown_and_only_their_problems_affect_health(
     client: Client, rest: APIClient, layout: StorageLayout
 ) -> None:
     assert rest.get("/api/v1/cluster/").json()["database"] is None

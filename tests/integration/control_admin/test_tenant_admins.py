@@ -144,7 +144,7 @@ def row_of(route: str) -> str:
     return "1" if newest is None else str(newest.pk)
 
 
-def test_no_address_names_another_tenant(tenant_client: Client, theirs: IssuedCredential) -> None:
+def test_no_console_url_reveals_another_tenant(tenant_client: Client, theirs: IssuedCredential) -> None:
     opened = set()
     for route in (*APP_PAGES, *routes(get_resolver())):
         if not route.startswith("/admin/") or "(" in route:
@@ -163,7 +163,7 @@ def test_no_address_names_another_tenant(tenant_client: Client, theirs: IssuedCr
     assert "theirs" not in said
 
 
-def test_links_lead_through_the_tenant_and_never_out_of_it(tenant_client: Client, theirs: IssuedCredential) -> None:
+def test_console_links_stay_within_the_tenant(tenant_client: Client, theirs: IssuedCredential) -> None:
     waiting, seen = deque([reverse("admin:index")]), set()
     while waiting:
         path = waiting.popleft().replace("&amp;", "&")
@@ -180,7 +180,7 @@ def test_links_lead_through_the_tenant_and_never_out_of_it(tenant_client: Client
         assert reverse(f"admin:control_{model._meta.model_name}_changelist") in seen
 
 
-def test_rows_of_others_can_be_neither_changed_nor_named(tenant_client: Client, theirs: IssuedCredential) -> None:
+def test_rows_of_other_tenants_cannot_be_changed_or_referenced(tenant_client: Client, theirs: IssuedCredential) -> None:
     app, tenant = theirs.credential.app, theirs.credential.app.tenant
     before = {model: set(model._default_manager.values_list("pk", flat=True)) for model in (*CHANGED, *READ)}
     of_tenant = {"tenant": tenant.pk, "name": "new"}
@@ -209,7 +209,7 @@ def test_rows_of_others_can_be_neither_changed_nor_named(tenant_client: Client, 
     assert Credential.objects.get(pk=theirs.credential.pk).rotated_at == theirs.credential.rotated_at
 
 
-def test_administrator_looks_after_the_tenant(tenant_client: Client, ours: IssuedCredential) -> None:
+def test_a_tenant_admin_can_create_apps_but_not_raise_limits(tenant_client: Client, ours: IssuedCredential) -> None:
     tenant = ours.credential.app.tenant
     response = tenant_client.post(reverse("admin:control_app_add"), {"tenant": tenant.pk, "name": "web"})
     assert 'id="client-secret"' in response.content.decode()
@@ -221,7 +221,7 @@ def test_administrator_looks_after_the_tenant(tenant_client: Client, ours: Issue
     assert "A SuperAdmin can change it" in bucket.content.decode()
 
 
-def test_events_tab_offers_a_new_webhook_only_to_who_may_add_it(
+def test_the_events_tab_offers_a_new_webhook_only_to_super_admins(
     tenant_client: Client, client: Client, installed: Deployment
 ) -> None:
     def nothing_set(request: StoreRequest) -> StoreResponse:
@@ -253,9 +253,7 @@ def test_access_check_explains_the_tenants_own_buckets(tenant_client: Client, th
     assert "There is no app" in answer("app theirs/theirs-app", "ours-bucket")
 
 
-def test_identities_of_others_cannot_be_taken_in_ones_own_bucket(
-    tenant_client: Client, theirs: IssuedCredential
-) -> None:
+def test_identities_of_other_tenants_cannot_be_assumed(tenant_client: Client, theirs: IssuedCredential) -> None:
     pages = [
         route.replace("<str:bucket>", "ours-bucket") for route in routes(get_resolver()) if "<str:bucket>" in route
     ]
@@ -267,7 +265,7 @@ def test_identities_of_others_cannot_be_taken_in_ones_own_bucket(
             assert tenant_client.get(page, {"as": "app:ours-app", "key": "a"}).status_code != 404, page
 
 
-def test_rest_is_closed_and_says_so(tenant_client: Client) -> None:
+def test_the_rest_api_refuses_tenant_admins_with_an_explanation(tenant_client: Client) -> None:
     asked = 0
     for route in routes(get_resolver()):
         path = PARAMETER.sub("1", route)

@@ -108,7 +108,7 @@ def enrolled(person: Person) -> Person:
     return person
 
 
-def test_the_password_alone_opens_nothing(enrolled: Person) -> None:
+def test_the_password_alone_grants_no_access(enrolled: Person) -> None:
     browser = enrolled.after_password()
     for path in ("/admin/", "/admin/password_change/", "/admin/control/adminuser/", SETUP):
         assert browser.get(path)["Location"].startswith(FORM)
@@ -135,7 +135,7 @@ def test_a_code_needs_a_recent_and_current_password(enrolled: Person) -> None:
     assert enrolled.token(enrolled.next_code()).status_code == 400
 
 
-def test_enrolment_ends_other_sessions_and_the_token_for_good(person: Person) -> None:
+def test_enrolment_permanently_revokes_other_sessions_and_the_token(person: Person) -> None:
     other, idle, token = person.after_password(), person.after_password(), "Token " + person.token().json()["token"]
     assert (is_signed_in(other), opens_api(token)) == (True, True)
     person.enrol()
@@ -218,7 +218,7 @@ def test_recovery_codes_work_once_and_can_be_replaced(enrolled: Person) -> None:
     assert AuditEntry.objects.filter(action="user.use_recovery_code", actor="user:vic").count() == 3
 
 
-def test_turning_it_off_needs_both_factors(enrolled: Person) -> None:
+def test_disabling_the_second_factor_needs_both_factors(enrolled: Person) -> None:
     enrolled.confirm("disable", enrolled.code(900))
     enrolled.confirm("disable", enrolled.next_code(), "guess")
     assert enrolled.token().status_code == 400
@@ -228,7 +228,9 @@ def test_turning_it_off_needs_both_factors(enrolled: Person) -> None:
 
 
 @pytest.mark.parametrize("interface", ["command", "rest", "console"])
-def test_an_administrator_resets_it(enrolled: Person, admin: AdminUser, client: APIClient, interface: str) -> None:
+def test_an_administrator_can_reset_the_second_factor(
+    enrolled: Person, admin: AdminUser, client: APIClient, interface: str
+) -> None:
     token = "Token " + enrolled.token(enrolled.next_code()).json()["token"]
     assert enrolled.browser.post(f"{USERS}vic/reset-otp/").status_code == 403
     assert client.get(f"{USERS}vic/").json()["second_factor"] is True
@@ -269,7 +271,9 @@ def test_earlier_versions_can_neither_accept_nor_replace_the_password() -> None:
         AdminUser.objects.update(password=hashers.make_password(PASSWORD))
 
 
-def test_the_secret_follows_a_new_server_key(enrolled: Person, installed: deployment.Deployment) -> None:
+def test_the_otp_secret_is_re_encrypted_with_a_new_server_key(
+    enrolled: Person, installed: deployment.Deployment
+) -> None:
     def use_keys(**previous: bytes) -> None:
         deployment.install(replace(installed, server_keys=KeyRing("new", {"new": b"n" * 32, **previous})))
 
@@ -284,7 +288,7 @@ def test_the_secret_follows_a_new_server_key(enrolled: Person, installed: deploy
     assert enrolled.can_sign_in(enrolled.next_code())
 
 
-def test_backups_hold_it_encrypted_and_older_backups_restore_without_it(person: Person) -> None:
+def test_backups_encrypt_the_otp_secret_and_older_backups_restore_without_it(person: Person) -> None:
     database, table = connection.connection, AdminUser._meta.db_table
     columns = tables.columns_of(database, table)
     older_columns = [name for name in columns if not name.startswith("otp_")]

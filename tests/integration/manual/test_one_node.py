@@ -49,17 +49,17 @@ def app(node: Machine) -> App:
     return node.app(PRIMARY_STORE)
 
 
-def test_configure(node: Machine) -> None:
+def test_the_configure_page_commands_work(node: Machine) -> None:
     assert "mnt/hdd3" in node.run(inline_command("deploy/configure.md", "anvil config"))
     assert sorted(path.parent.name for path in node.root.glob("mnt/*/mirror")) == ["ssd2", "ssd3"]
 
 
-def test_run(node: Machine) -> None:
+def test_the_run_page_commands_work(node: Machine) -> None:
     node.run(inline_command("deploy/run.md", "anvil healthcheck"))
     assert " pass " in node.run(shell_block("deploy/run.md", "anvil smoke"))
 
 
-def test_reverse_proxy(node: Machine, app: App, machine: Machine) -> None:
+def test_the_reverse_proxy_page_commands_work(node: Machine, app: App, machine: Machine) -> None:
     https_port, http_port = free_ports(2)
     site = f"localhost:{https_port}"
     caddyfile = shutil.copytree(ROOT / "deploy/caddy", machine.root / "deploy/caddy") / "Caddyfile"
@@ -87,7 +87,7 @@ def upload_slowly(node: Machine, app: App) -> None:
         assert connection.getresponse().status == 200
 
 
-def test_monitor(node: Machine, app: App, traces: Receiver) -> None:
+def test_the_monitor_page_commands_work(node: Machine, app: App, traces: Receiver) -> None:
     node.run(
         inline_command("operate/monitor.md", "anvil admin statistics show --bucket photos --span month --format json")
     )
@@ -108,7 +108,7 @@ def test_monitor(node: Machine, app: App, traces: Receiver) -> None:
     wait_until(lambda: any("PutObject" in span.name for span in spans(traces)), "the collector has the upload's span")
 
 
-def test_quotas(node: Machine) -> None:
+def test_the_quotas_page_commands_work(node: Machine) -> None:
     node.run("anvil admin tenants create --name acme")
     bucket, tenant, removed = node.run_lines(shell_block("operate/quotas.md", "set-quota"))
     assert str(10 << 30) in bucket
@@ -118,7 +118,7 @@ def test_quotas(node: Machine) -> None:
     assert {"500", "2000", "100", str(100 << 20), str(200 << 20)} <= set(rates.split())
 
 
-def test_repair(node: Machine) -> None:
+def test_the_repair_page_commands_work(node: Machine) -> None:
     status = inline_command("operate/repair.md", "anvil repair status")
     verify = shell_block("operate/repair.md", "anvil verify")
     for shard in node.root.glob("mnt/hdd[12]/shards/*/*/*"):
@@ -133,7 +133,7 @@ def test_repair(node: Machine) -> None:
     assert "replacing the switch" not in node.run(status)
 
 
-def test_troubleshoot(node: Machine) -> None:
+def test_the_troubleshoot_page_commands_work(node: Machine) -> None:
     create_user = inline_command("operate/troubleshoot.md", "anvil admin users create --username ops --role SuperAdmin")
     assert "password" in node.run(create_user)
     reset = inline_command("operate/troubleshoot.md", "anvil admin users reset-password --username admin")
@@ -153,7 +153,7 @@ def test_troubleshoot(node: Machine) -> None:
     assert not rows(database, "SELECT id FROM task WHERE dead")
 
 
-def test_drives(node: Machine, app: App) -> None:
+def test_the_drives_page_commands_work(node: Machine, app: App) -> None:
     """Remove the store last, because the page uses the same store to show weights."""
     assert "0.5" in node.run(shell_block("operate/drives.md", "stores reweight"))
     read_only = shell_block("operate/drives.md", "set-read-only")

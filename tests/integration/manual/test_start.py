@@ -28,7 +28,7 @@ def checkout(machine: Machine) -> Machine:
     return machine
 
 
-def test_quickstart(checkout: Machine) -> None:
+def test_the_quickstart_page_commands_work(checkout: Machine) -> None:
     substitutions = {
         "127.0.0.1:50051": checkout.address,
         "0.0.0.0:50051": checkout.address,

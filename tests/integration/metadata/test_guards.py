@@ -23,7 +23,7 @@ def described(bucket: BucketRecord, key: str, metadata: Mapping[str, str]) -> Ne
     return replace(new, attributes=replace(new.attributes, user_metadata=metadata))
 
 
-async def test_guards_on_version_and_metadata(store: MetadataStore, regional_url: str) -> None:
+async def test_version_and_metadata_guards_are_enforced(store: MetadataStore, regional_url: str) -> None:
     bucket = make_bucket(regional_url)
     await store.set_versioning(bucket.id, Versioning.ENABLED)
     first = await store.put(bucket, described(bucket, "a", {"lease": "1", "by": "ann"}))
@@ -41,7 +41,7 @@ async def test_guards_on_version_and_metadata(store: MetadataStore, regional_url
     assert_consistent(regional_url)
 
 
-async def test_of_many_tries_one_puts(store: MetadataStore, regional_url: str) -> None:
+async def test_concurrent_puts_with_one_token_commit_once(store: MetadataStore, regional_url: str) -> None:
     bucket = make_bucket(regional_url)
     once = WriteGuards(if_none_match=True, token=PutToken("t", b"request"))
     tries = [store.put(bucket, make_inline(bucket, "a"), once) for _ in range(8)]
@@ -71,7 +71,7 @@ async def test_a_token_with_two_keys_at_once_is_refused(store: MetadataStore, re
     assert len((await store.list_objects(bucket)).objects) == 1
 
 
-async def test_old_tokens_go_with_later_puts(
+async def test_later_puts_remove_expired_tokens(
     store: MetadataStore, regional_url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(guards, "TOKEN_SECONDS", 0.0)

@@ -66,7 +66,7 @@ async def answers(store: MetadataStore, bucket: BucketRecord) -> None:
     await until(once_more, "the replica answers")
 
 
-async def test_every_listing_has_what_was_written_before(store: MetadataStore, bucket: BucketRecord) -> None:
+async def test_listings_include_all_earlier_writes(store: MetadataStore, bucket: BucketRecord) -> None:
     await answers(store, bucket)
     before = answered("replica")
 
@@ -80,7 +80,7 @@ async def test_every_listing_has_what_was_written_before(store: MetadataStore, b
     assert answered("replica") > before
 
 
-async def test_what_does_not_wait_for_the_disk_is_there_too(
+async def test_listings_include_asynchronous_commits(
     store: MetadataStore, bucket: BucketRecord, pair: ServerPair
 ) -> None:
     """So text indexes are written: a search must not miss what the primary already shows."""
@@ -93,7 +93,7 @@ async def test_what_does_not_wait_for_the_disk_is_there_too(
             assert [each.size for each in (await store.list_objects(bucket)).objects] == [size]
 
 
-async def test_a_replica_that_stands_still_is_not_asked(
+async def test_a_replica_with_paused_replay_is_not_used(
     store: MetadataStore, bucket: BucketRecord, pair: ServerPair
 ) -> None:
     await answers(store, bucket)
@@ -108,7 +108,7 @@ async def test_a_replica_that_stands_still_is_not_asked(
     assert await listed(store, bucket) == ["new"]
 
 
-async def test_a_replica_that_restarts_between_the_look_and_the_listing_is_not_believed(
+async def test_a_replica_that_restarts_after_the_freshness_check_is_not_trusted(
     store: MetadataStore, bucket: BucketRecord, pair: ServerPair, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """After a crash it answers before it has replayed all that it had. Here it takes its time for the rest."""
@@ -136,7 +136,7 @@ async def test_a_replica_that_restarts_between_the_look_and_the_listing_is_not_b
     await answers(store, bucket)
 
 
-async def test_a_replica_that_hangs_is_not_waited_for(
+async def test_listings_fall_back_to_the_primary_when_the_replica_hangs(
     store: MetadataStore, bucket: BucketRecord, pair: ServerPair, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await store.put(bucket, make_inline(bucket, "new"))
@@ -156,7 +156,7 @@ async def test_a_replica_that_hangs_is_not_waited_for(
     await answers(store, bucket)
 
 
-async def test_listings_that_fail_together_let_it_rest_as_long_as_one(
+async def test_concurrent_replica_failures_count_once_for_the_backoff(
     store: MetadataStore, bucket: BucketRecord, pair: ServerPair, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await answers(store, bucket)
@@ -201,7 +201,7 @@ def urls(pair: ServerPair, tmp_path_factory: pytest.TempPathFactory) -> Iterator
     ("which", "reason"),
     [("away", "get a connection"), ("another", "it is of another server"), ("primary", "it is no replica")],
 )
-async def test_what_is_no_replica_is_not_asked(
+async def test_a_server_that_is_not_a_replica_of_the_primary_is_not_used(
     urls: dict[str, str], bucket: BucketRecord, caplog: pytest.LogCaptureFixture, which: str, reason: str
 ) -> None:
     store = MetadataStore(urls["primary"], replica=urls[which])
@@ -216,7 +216,7 @@ async def test_what_is_no_replica_is_not_asked(
     assert reason in warning.__dict__["reason"]
 
 
-async def test_a_replica_that_did_not_follow_a_failover_is_not_asked(
+async def test_a_replica_that_did_not_follow_a_failover_is_not_used(
     store: MetadataStore, bucket: BucketRecord, pair: ServerPair
 ) -> None:
     """Here it took over itself: its own positions go on, those that it replayed do not."""

@@ -61,7 +61,7 @@ async def large(vectors: VectorStore) -> AsyncIterator[VectorIndex]:
     await vectors.buckets.delete_bucket(bucket)
 
 
-async def test_a_graph_finds_what_comparing_all_finds(
+async def test_graph_search_closely_matches_exact_search(
     store: MetadataStore, vectors: VectorStore, large: VectorIndex, regional_url: str
 ) -> None:
     chance = random.Random(8)
@@ -87,7 +87,7 @@ async def test_a_graph_finds_what_comparing_all_finds(
         await until(lambda: connection.execute(asked).fetchone() == (True,), "the graph was asked")
 
 
-async def test_what_a_deleted_index_held_goes(
+async def test_deleting_an_index_removes_its_vectors(
     store: MetadataStore, vectors: VectorStore, large: VectorIndex, regional_url: str
 ) -> None:
     await vectors.buckets.delete_index(large)
@@ -100,7 +100,7 @@ async def test_what_a_deleted_index_held_goes(
         assert connection.execute(left, {"id": large.id}).fetchone() == (0, 0)
 
 
-async def test_the_nearest_within_ranges_of_keys(
+async def test_nearest_neighbor_search_respects_key_ranges(
     store: MetadataStore, vectors: VectorStore, large: VectorIndex
 ) -> None:
     question = NearestQuery(embedding(random.Random(9)), 100)

@@ -63,7 +63,7 @@ async def far_node(headers: dict[str, str], heard: list[bytes]) -> AsyncIterator
     await runner.cleanup()
 
 
-async def test_a_node_that_drops_packets_does_not_stand_for_its_region(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_relay_fails_over_from_a_node_that_drops_packets(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(relay_module, "CONNECT_SECONDS", 0.3)
     headers = {f"x-amz-meta-{number}": "v" for number in range(600)}
     heard: list[bytes] = []
@@ -77,7 +77,7 @@ async def test_a_node_that_drops_packets_does_not_stand_for_its_region(monkeypat
     assert heard == [b"body", b"body"]
 
 
-async def test_a_region_that_is_away_is_said_to_be_so() -> None:
+async def test_an_unreachable_region_returns_503_with_its_name() -> None:
     async with gateway_to(free_ports(1)[0]) as gateway:
         reply = await exchange(gateway, signed("PUT", "/abroad/k", b"body"), [b"body"])
     assert (reply.status, reply.error) == (503, "ServiceUnavailable")

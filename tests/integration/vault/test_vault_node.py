@@ -216,7 +216,7 @@ def test_an_outage_under_load_affects_only_objects_under_the_key(site: Site, vau
 
 
 @pytest.mark.long
-def test_workers_restart_and_commands_explain_themselves_while_sealed(site: Site, vault: VaultServer) -> None:
+def test_workers_restart_and_commands_give_clear_errors_while_sealed(site: Site, vault: VaultServer) -> None:
     node = site.node
     with vault.sealed():
         worker = node.children()["anvil-worker-1"]

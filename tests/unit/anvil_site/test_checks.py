@@ -92,7 +92,7 @@ def test_e007_redis_without_its_client(settings: Any, monkeypatch: pytest.Monkey
     assert ids(checks.check_redis()) == ["anvil.E007"]
 
 
-def test_the_router_sends_each_app_to_its_database_and_refuses_strangers() -> None:
+def test_the_router_sends_each_app_to_its_database_and_refuses_unknown_apps() -> None:
     router = DatabaseRouter()
     tenant, version = apps.get_model("control", "Tenant"), apps.get_model("metadata", "ObjectVersionRow")
     assert router.db_for_read(tenant) == router.db_for_write(tenant) == "default"

@@ -69,7 +69,7 @@ def test_every_command_prints_its_help_before_django_is_set_up() -> None:
     assert sum(line.startswith("usage: ") for line in output.splitlines()) == len(names)
 
 
-def test_arguments_name_what_the_models_have() -> None:
+def test_command_argument_constants_match_the_models() -> None:
     assert tuple(state.value for state in TaskDisplayState) == tasks_list.STATES
     assert tuple(Role.values) == users_create.ROLES
     assert tenants_create.BUCKET_LIMIT == DEFAULT_BUCKET_LIMIT
@@ -107,7 +107,7 @@ def test_arguments_name_what_the_models_have() -> None:
         ("", ""),
     ],
 )
-def test_spellings(typed: str, command: str) -> None:
+def test_typed_commands_translate_to_management_commands(typed: str, command: str) -> None:
     assert translate(typed.split()) == command.split()
 
 
@@ -123,21 +123,21 @@ def test_spellings(typed: str, command: str) -> None:
         ("migrate control", "migrate control"),
     ],
 )
-def test_what_a_command_is_about_may_stand_first(typed: str, command: str) -> None:
+def test_a_positional_name_expands_to_its_flag(typed: str, command: str) -> None:
     assert expand_positional_name(typed.split()) == command.split()
 
 
 @pytest.mark.parametrize(
     "command", ["regions_create --name R", "migrate", "shell", "createsuperuser", "backup_verify --rep"]
 )
-def test_commands_on_the_database(command: str) -> None:
+def test_database_commands_need_the_database(command: str) -> None:
     assert needs_database(command.split())
 
 
 @pytest.mark.parametrize(
     "command", ["", "--help", "help", "check", "anvil_serve", "config", "regions_create --help", "region_create"]
 )
-def test_commands_without(command: str) -> None:
+def test_other_commands_do_not_need_the_database(command: str) -> None:
     assert not needs_database(command.split())
 
 
@@ -162,7 +162,7 @@ def test_help_lists_what_an_operator_types(capsys: pytest.CaptureFixture[str]) -
         ("admin region", 2, "There is no command 'anvil admin region'"),
     ],
 )
-def test_half_a_command_is_explained(
+def test_an_incomplete_command_is_explained(
     capsys: pytest.CaptureFixture[str], typed: str, status: int, said: str, request: pytest.FixtureRequest
 ) -> None:
     request.addfinalizer(gc.enable)  # `main` disables garbage collection until it runs a command.

@@ -63,7 +63,7 @@ def test_groups_may_be_paths_names_with_spaces_or_dns() -> None:
         ({**LDAP, "LDAP_STS_ROLES": "staff=reader"}, "write staff=reader:TENANT"),
     ],
 )
-def test_a_mistake_is_explained(options: dict[str, str], message: str) -> None:
+def test_invalid_sign_in_options_are_explained(options: dict[str, str], message: str) -> None:
     with pytest.raises(InvalidOptions, match=re.escape(message)):
         load_options(options)
 

@@ -56,7 +56,7 @@ def nodes(region: Region, origin: AuditOrigin) -> None:
 
 
 @pytest.mark.usefixtures("nodes")
-async def test_nodes_that_live_and_are_no_members_are_tried(region: Region) -> None:
+async def test_registered_nodes_outside_the_membership_are_offered_as_peers(region: Region) -> None:
     registered, found = RegisteredNodes(region.name, "me", lambda _: None), list[int]()
     for _ in range(3):
         await registered.look(lambda: found.append(len(registered())))
@@ -67,7 +67,7 @@ async def test_nodes_that_live_and_are_no_members_are_tried(region: Region) -> N
 
 
 @pytest.mark.usefixtures("nodes")
-async def test_who_lives_and_is_not_reached_is_said(region: Region, caplog: pytest.LogCaptureFixture) -> None:
+async def test_a_live_but_unreachable_node_is_reported(region: Region, caplog: pytest.LogCaptureFixture) -> None:
     shown: list[MembershipView] = []
     registered = RegisteredNodes(region.name, "me", shown.append)
     registered.show(view("me"))

@@ -34,7 +34,7 @@ async def writable(stores: Stores) -> list[int]:
     return [record.number for record in await stores.transport.writable(0)]
 
 
-async def test_states_reach_the_transport(stores: Stores, region: Region, origin: AuditOrigin) -> None:
+async def test_store_state_changes_reach_the_transport(stores: Stores, region: Region, origin: AuditOrigin) -> None:
     watch = StoreStateCache(region.name, stores.transport, grace_seconds=600)
     await watch.refresh()
     assert await writable(stores) == [1, 2, 3]
@@ -50,7 +50,7 @@ async def test_states_reach_the_transport(stores: Stores, region: Region, origin
     assert await writable(stores) == [1, 2, 3]
 
 
-async def test_what_works_is_seen_and_what_does_not_is_away_after_the_grace(stores: Stores, region: Region) -> None:
+async def test_a_store_without_heartbeats_is_marked_away_after_the_grace_period(stores: Stores, region: Region) -> None:
     stores.paths[1].rename(stores.paths[1].with_name("away"))
     clock = ManualClock()
     watch = StoreStateCache(region.name, stores.transport, grace_seconds=600, clock=clock)
@@ -69,7 +69,7 @@ async def test_what_works_is_seen_and_what_does_not_is_away_after_the_grace(stor
     assert not watch.conditions()[1].away
 
 
-async def test_a_database_that_is_away_leaves_what_was_heard(
+async def test_cached_store_states_survive_a_database_outage(
     stores: Stores, region: Region, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     watch = StoreStateCache(region.name, stores.transport, grace_seconds=600)

@@ -30,7 +30,7 @@ def test_only_a_node_that_serves_calls_itself_ready(environ: dict[str, str], is_
     assert ("anvil healthcheck" in shown) != is_ready
 
 
-def test_the_database_is_the_one_in_use(tmp_path: Path) -> None:
+def test_the_banner_omits_an_unused_embedded_database(tmp_path: Path) -> None:
     """Also where the files of an embedded one are still there."""
     StorageLayout(tmp_path).postgres.mkdir()
     assert "embedded" not in format_banner(running_node(), StorageLayout(tmp_path), load_options(SHARED))

@@ -25,7 +25,7 @@ def layout(tmp_path: Path) -> StorageLayout:
     return layout
 
 
-async def test_changes_are_told_at_once_and_those_that_come_together_together(
+async def test_invalidations_are_broadcast_in_batches_of_bounded_size(
     layout: StorageLayout, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(invalidation_broadcast, "PAUSE_SECONDS", 0.01)
@@ -43,7 +43,7 @@ async def test_changes_are_told_at_once_and_those_that_come_together_together(
     tell("bucket:nobody-listens-any-more")
 
 
-async def test_a_flood_is_cut_off(layout: StorageLayout, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_flood_of_invalidations_is_rate_limited(layout: StorageLayout, monkeypatch: pytest.MonkeyPatch) -> None:
     """The database tells what is left out here."""
     monkeypatch.setattr(invalidation_broadcast, "MAX_PENDING", 8)
     told: list[bytes] = []

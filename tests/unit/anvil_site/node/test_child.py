@@ -40,7 +40,7 @@ def wait_for_exit(child: ChildProcess) -> int:
     return int(told[0])
 
 
-def test_a_child_says_that_it_is_ready_and_is_reported_once_when_it_ends() -> None:
+def test_a_child_signals_readiness_and_its_exit_is_reported_once() -> None:
     child = child_of(READY_THEN_SLEEP)
     child.start(os.environ)
     wait_for_word(child)
@@ -53,7 +53,7 @@ def test_a_child_says_that_it_is_ready_and_is_reported_once_when_it_ends() -> No
     assert child.was_ready
 
 
-def test_a_child_that_ends_before_its_word_is_not_ready() -> None:
+def test_a_child_that_exits_before_signalling_is_not_ready() -> None:
     child = child_of("raise SystemExit(3)")
     child.start(os.environ)
     wait_for_word(child)
@@ -62,7 +62,7 @@ def test_a_child_that_ends_before_its_word_is_not_ready() -> None:
     assert not child.was_ready
 
 
-def test_a_child_that_keeps_ending_is_due_later_each_time_and_within_a_bound() -> None:
+def test_the_restart_delay_grows_after_repeated_exits() -> None:
     child = child_of("raise SystemExit(1)")
     delays = []
     for _ in range(3):
@@ -89,7 +89,7 @@ def test_a_child_dies_with_its_parent(tmp_path: Path) -> None:
     wait_until(lambda: not is_alive(pid), "the child ends with its parent")
 
 
-def test_a_bound_socket_refuses_until_somebody_listens() -> None:
+def test_a_bound_socket_refuses_connections_until_it_listens() -> None:
     bound = bind(ListenAddress("127.0.0.1", 0), "API_LISTEN_ADDR")
     with bound.socket:
         assert bound.address.port > 0
@@ -101,7 +101,7 @@ def test_a_bound_socket_refuses_until_somebody_listens() -> None:
             bind(bound.address, "API_LISTEN_ADDR")
 
 
-def test_the_url_of_every_interface_is_loopback() -> None:
+def test_a_wildcard_address_is_shown_as_a_loopback_url() -> None:
     with bind(ListenAddress("0.0.0.0", 0), "API_LISTEN_ADDR").socket as everywhere:
         port = everywhere.getsockname()[1]
     bound = bind(ListenAddress("0.0.0.0", port), "API_LISTEN_ADDR")
@@ -114,7 +114,7 @@ def test_a_host_that_does_not_exist_cannot_be_bound() -> None:
         bind(ListenAddress("203.0.113.1", 0), "ADMIN_LISTEN_ADDR")
 
 
-def test_whether_an_account_passes_by_the_mode_bits(tmp_path: Path) -> None:
+def test_directory_traversal_is_checked_by_mode_bits(tmp_path: Path) -> None:
     stranger = UnixAccount("stranger", 54321, 54321)
     (tmp_path / "open").mkdir(mode=0o755)
     (tmp_path / "closed").mkdir(mode=0o700)

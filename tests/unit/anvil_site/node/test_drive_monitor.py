@@ -69,7 +69,7 @@ async def test_a_removed_shards_directory_is_recreated_and_scanned(watched: Watc
     assert watched.to_scan == [2]
 
 
-async def test_a_store_that_is_back_is_told_once(watched: Watched) -> None:
+async def test_a_returning_store_is_reported_once(watched: Watched) -> None:
     await watched.watch.run()
     assert watched.backs == 1, "whatever waited before this process began may go on"
     await watched.watch.run()
@@ -87,7 +87,9 @@ async def test_a_store_that_is_back_is_told_once(watched: Watched) -> None:
     assert watched.reports == [{}, {2: "missing"}, {}], "only changes are reported"
 
 
-async def test_an_empty_drive_is_taken_where_one_was_mounted(watched: Watched, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_an_empty_drive_at_a_known_mount_point_is_adopted(
+    watched: Watched, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(drive_replacement, "_is_mount", lambda path: path == watched.paths[1])
     await watched.watch.run()
     assert json.loads(watched.layout.known_mounts.read_bytes()) == [str(watched.paths[1])]

@@ -33,7 +33,7 @@ def provision(layout: StorageLayout, endpoints: NodeEndpoints = ENDPOINTS) -> No
     provisioning.provision(layout, endpoints=endpoints, key_ring=KEYS, origin=ORIGIN)
 
 
-def test_a_first_start_writes_what_it_made(tmp_path: Path) -> None:
+def test_a_first_start_writes_the_generated_credentials(tmp_path: Path) -> None:
     layout = StorageLayout(tmp_path)
     provision(layout)
     values = values_of(layout)
@@ -84,7 +84,7 @@ def test_a_removed_file_stays_removed(tmp_path: Path) -> None:
     assert Tenant.objects.count() == 1
 
 
-def test_stores_are_registered_with_numbers_that_stay(tmp_path: Path) -> None:
+def test_store_numbers_are_stable_across_registrations(tmp_path: Path) -> None:
     stores = [LocalStore(tmp_path, "s1"), LocalStore(tmp_path / "unmounted", "s2")]
     (tmp_path / "unmounted").mkdir()
 

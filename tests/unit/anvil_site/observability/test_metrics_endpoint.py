@@ -80,7 +80,7 @@ def test_counts_of_all_processes_are_added_and_start_at_zero(tmp_path: Path) -> 
     assert "anvil_s3_received_bytes_total 15.0" not in run(SCRAPE, directory)
 
 
-def test_what_a_busy_process_counts_is_written_whole(tmp_path: Path) -> None:
+def test_metrics_of_a_busy_process_are_fully_flushed(tmp_path: Path) -> None:
     prepare_directory(tmp_path / "metrics")
     run(COUNT_BUSILY, tmp_path / "metrics")
     page = run(SCRAPE, tmp_path / "metrics")
@@ -130,7 +130,7 @@ def node_registry(directory: Path) -> CollectorRegistry:
     return registry
 
 
-def test_the_node_collector_yields_what_its_table_says(tmp_path: Path) -> None:
+def test_the_node_collector_exports_exactly_the_declared_metrics(tmp_path: Path) -> None:
     registry = node_registry(tmp_path)
     families = {family.name: family for family in registry.collect()}
     assert sorted(families) == sorted(metric.name.removesuffix("_total") for metric in NODE_METRICS)
@@ -140,13 +140,13 @@ def test_the_node_collector_yields_what_its_table_says(tmp_path: Path) -> None:
     assert not {metric.name for metric in NODE_METRICS} & {definition.name for definition in DEFINITIONS}
 
 
-def test_members_are_as_many_as_the_node_knows(tmp_path: Path) -> None:
+def test_gossip_members_are_counted_by_state(tmp_path: Path) -> None:
     registry = node_registry(tmp_path)
     assert registry.get_sample_value("anvil_gossip_members", {"state": "alive"}) == 3
     assert registry.get_sample_value("anvil_gossip_members", {"state": "left"}) == 1
 
 
-def test_usage_is_what_the_last_table_says(tmp_path: Path) -> None:
+def test_usage_metrics_follow_the_latest_usage_table(tmp_path: Path) -> None:
     prepare_directory(tmp_path / "metrics")
     registry = node_registry(tmp_path / "metrics")
     photos = {"tenant": "acme", "bucket": "photos"}

@@ -59,7 +59,7 @@ async def broken() -> str:
     raise HealthCheckFailed("cannot connect to postgresql://anvil:hunter2@db/x\nsecond line")
 
 
-async def test_alive_whatever_the_checks_say() -> None:
+async def test_liveness_ignores_failing_checks() -> None:
     for path in ("/", "/health/live"):
         status, headers, body = await ask(application({"a": broken}), path)
         assert (status, json.loads(body)) == (200, {"status": "alive"})
@@ -78,7 +78,7 @@ async def test_ready_only_if_every_check_is_fine() -> None:
     assert "\n" not in document["checks"]["b"]["detail"]
 
 
-async def test_the_summary_is_200_and_says_both() -> None:
+async def test_the_summary_returns_200_even_if_the_node_is_not_ready() -> None:
     status, _, body = await ask(application({"b": broken}), "/health")
     document = json.loads(body)
     assert (status, document["status"], document["node_id"]) == (200, "not ready", "n")
@@ -141,7 +141,7 @@ async def test_a_draining_node_is_not_ready() -> None:
     assert [name for name, result in results.items() if not result.ok] == ["serving"]
 
 
-async def test_the_database_check(databases: Databases) -> None:
+async def test_the_database_check_detects_missing_migrations_and_connection_failures(databases: Databases) -> None:
     expected = expected_migrations("regional")
     assert ("metadata", "0001_initial") in expected
     assert await database_check(databases.regional_url, expected)() == "answers; migrations applied"
@@ -156,7 +156,7 @@ async def test_the_database_check(databases: Databases) -> None:
         await database_check("postgresql://nobody@/nothing?host=/nonexistent", expected)()
 
 
-async def test_the_storage_check(tmp_path: Path) -> None:
+async def test_the_storage_check_fails_only_without_a_writable_store(tmp_path: Path) -> None:
     good, bad = make_store(tmp_path, 1), make_store(tmp_path, 2)
     shutil.rmtree(bad.path)
     assert await storage_check([good])() == "1 of 1 stores writable"
@@ -177,7 +177,7 @@ async def test_a_hanging_drive_neither_fails_readiness_nor_piles_up_threads(tmp_
         assert sum(thread.name == "probe-902" for thread in threading.enumerate()) == 1
 
 
-async def test_the_members_check() -> None:
+async def test_the_members_check_fails_only_while_the_node_waits_to_join() -> None:
     assert await members_check(lambda: 1, lambda: "", lambda: 0)() == "1 member"
     assert await members_check(lambda: 2, lambda: "", lambda: 1)() == (
         "2 members; unreachable: 1 more (anvil cluster status)"
