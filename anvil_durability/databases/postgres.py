@@ -28,7 +28,13 @@ from urllib.parse import quote
 
 from anvil_durability.child_process import UnixAccount, can_traverse, make_preexec_fn, unprivileged_account
 from anvil_durability.databases.ballast import BALLAST_BYTES, free_ballast_if_needed
-from anvil_durability.databases.binaries import MAJOR_VERSION, EmbeddedPostgresError, find_binaries, program_environment
+from anvil_durability.databases.binaries import (
+    MAJOR_VERSION,
+    EmbeddedPostgresError,
+    ProgramUnusable,
+    find_binaries,
+    program_environment,
+)
 from anvil_durability.drive_calls import free_bytes
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.store.durable_directory import make_durable_directory, sync_directory
@@ -173,6 +179,8 @@ class EmbeddedPostgres:
             self._wait_until_ready(timeout_seconds)
         except OSError as error:
             self.stop(timeout_seconds=5.0)
+            if isinstance(error, ProgramUnusable):  # PostgresStartFailed would begin a recovery of intact data.
+                raise EmbeddedPostgresError(f"{error}. Repair the installation in {binaries}.") from error
             raise self._failure(f"cannot use its files in {self._directory}: {error}.") from error
         except BaseException:
             self.stop(timeout_seconds=5.0)

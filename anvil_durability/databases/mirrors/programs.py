@@ -9,9 +9,11 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from anvil_durability.child_process import UnixAccount, make_preexec_fn
-from anvil_durability.databases.binaries import find_binaries, program_environment
+from anvil_durability.databases.binaries import ProgramUnusable, find_binaries, program_environment
 
 _MAX_MESSAGE_BYTES = 4096
+_LOADER_FAILED = 127
+"""The exit status of a program whose shared library or symbol is missing."""
 
 
 class ProgramFailed(Exception):
@@ -63,9 +65,13 @@ class PostgresProgram:
         wanted = [line.removeprefix(f"{self._name}: ") for line in lines[bool(start) :] if "NOTICE:" not in line]
         return "; ".join(" ".join(line.split()) for line in wanted[-4:])
 
+    def wait(self) -> int:
+        """Wait for the program to exit, and return its status."""
+        return self._process.wait()
+
     def finish(self) -> None:
         """Wait for the program to exit. Raises `ProgramFailed`."""
-        if status := self._process.wait():
+        if status := self.wait():
             raise ProgramFailed(f"{self._name}: {self.messages() or f'exited with status {status}'}")
 
     def kill(self) -> None:
@@ -86,9 +92,15 @@ class PostgresProgram:
 
 
 def capture_output(name: str, *arguments: str | Path) -> str:
-    """Run a program and return its standard output, whatever its exit status. Raises OSError."""
+    """Run a program and return its standard output, even if it reports an error in the data.
+
+    Raises OSError if the program cannot run, so that a broken installation is not mistaken for damaged data.
+    """
     program = PostgresProgram(name, arguments, read_output=True)
     try:
-        return program.read().decode(errors="replace")
+        output = program.read()
+        if program.wait() == _LOADER_FAILED:
+            raise ProgramUnusable(f"{name} cannot run: {program.messages()}")
+        return output.decode(errors="replace")
     finally:
         program.close()

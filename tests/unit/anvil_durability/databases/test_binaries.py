@@ -11,6 +11,8 @@ from pathlib import Path
 import pytest
 
 from anvil_durability.databases.binaries import PROGRAMS, EmbeddedPostgresError, find_binaries, select_binaries
+from anvil_durability.databases.mirrors.wal import read_control_data
+from anvil_durability.databases.postgres import EmbeddedPostgres, PostgresStartFailed
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 
@@ -87,7 +89,31 @@ def test_a_missing_library_is_named(binaries: Path) -> None:
     assert "error while loading shared libraries: libpq" in refusal()
 
 
+def test_a_library_that_disappears_later_is_not_reported_as_damaged_data(binaries: Path, tmp_path: Path) -> None:
+    assert read_control_data(tmp_path) is None
+    program = binaries / "pg_controldata"
+    program.write_bytes(program.read_bytes().replace(b"libc.so.6\0", b"gone.so.6\0"))
+    with pytest.raises(OSError, match=r"pg_controldata cannot run: .*gone\.so\.6"):
+        read_control_data(tmp_path)
+    (tmp_path / "pg" / "data").mkdir(parents=True)
+    (tmp_path / "pg" / "data" / "PG_VERSION").write_text("18\n")
+    with pytest.raises(EmbeddedPostgresError, match="Repair the installation") as caught:
+        EmbeddedPostgres(tmp_path / "pg").start(before_launch=lambda: read_control_data(tmp_path))
+    assert not isinstance(caught.value, PostgresStartFailed)
+
+
 @pytest.mark.parametrize("method", ["lz4", "ZSTD"])
 def test_wal_compression_that_depends_on_the_build_is_refused(method: str) -> None:
     with pytest.raises(InvalidOptions, match="use wal_compression=pglz"):
         load_options({"EMBEDDED_DATABASE_SETTINGS": f"wal_compression={method}"})
+
+
+def test_a_node_with_its_own_postgresql_ignores_wal_compression() -> None:
+    environ = {
+        "EMBEDDED_DATABASE_SETTINGS": "wal_compression=lz4",
+        "GLOBAL_DATABASE_URL": "postgresql://127.0.0.1/global",
+        "REGIONAL_DATABASE_URL": "postgresql://127.0.0.1/regional",
+        "JWT_SECRET": "j" * 32,
+        "ANVIL_SECRET_ENCRYPTION_KEY": "5e" * 32,
+    }
+    assert not load_options(environ).embedded_database
