@@ -49,6 +49,7 @@ def find_option_conflicts(options: Options) -> list[str]:
     ]
     problems += options.vault_problems() + _server_key_problems(options)
     problems += _cluster_problems(options) + _model_problems(options) + _tls_problems(options)
+    problems += _wal_compression_problems(options)
     if options.cache_backend == "redis" and options.redis_url is None:
         problems.append("REDIS_URL is missing: CACHE_BACKEND is redis")
     if options.api_listen.port != 0 and options.api_listen.port == options.admin_listen.port:
@@ -76,6 +77,15 @@ def variables_with_comments(options: Options) -> list[str]:
         field.metadata["variable"]
         for field in dataclasses.fields(options)
         if has_comment(str(getattr(options, field.name)))
+    ]
+
+
+def _wal_compression_problems(options: Options) -> list[str]:
+    return [
+        f"EMBEDDED_DATABASE_SETTINGS: {setting} writes WAL that some builds of PostgreSQL cannot replay; "
+        "use wal_compression=pglz"
+        for setting in options.embedded_database_settings
+        if options.embedded_database and setting.lower() in ("wal_compression=lz4", "wal_compression=zstd")
     ]
 
 

@@ -291,8 +291,6 @@ def _server_setting(text: str) -> str:
         raise ValueError("is not NAME=VALUE, such as shared_buffers=1GB")
     if match[1] not in TUNABLE_SETTINGS:
         raise ValueError(f"is not a tunable setting; choose from {', '.join(TUNABLE_SETTINGS)}")
-    if match[1] == "wal_compression" and match[2].lower() in ("lz4", "zstd"):
-        raise ValueError("writes WAL that some builds of PostgreSQL cannot replay; use wal_compression=pglz")
     return f"{match[1]}={match[2]}"
 
 
