@@ -56,14 +56,19 @@ def release_image(source: Source, work: Path, output: Path) -> str:
 
 
 def _use_container(source: Source, container: str) -> None:
+    def read_log() -> str:
+        return subprocess.check_output(["docker", "logs", container], stderr=subprocess.STDOUT, text=True)
+
     anvil = ("docker", "exec", container, "anvil")
     wait_until_ready(
         lambda: succeeds(*anvil, "healthcheck"),
         lambda: run("docker", "inspect", "--format={{.State.Running}}", container).strip() == "true",
-        lambda: subprocess.check_output(["docker", "logs", container], stderr=subprocess.STDOUT, text=True),
+        read_log,
     )
     source.check_version("The image", run(*anvil, "--version"))
     run(*anvil, "smoke")
+    if "without native code" in read_log():
+        raise ReleaseError("The image runs without native code. Check that its build stage has a C compiler.")
     run("docker", "stop", "-t", str(NODE_TIMEOUT_SECONDS), container)
     if (status := run("docker", "wait", container).strip()) != "0":
         raise ReleaseError(f"The container exited with status {status} when it was stopped.")
