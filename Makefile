@@ -145,9 +145,13 @@ $(OTHER_STORES_STAMP):
 	fi
 
 # A distribution's PostgreSQL, for the test that moves a node's data between builds.
-.cache/postgresql:
+POSTGRES_STAMP := .cache/postgresql/.made
+
+$(POSTGRES_STAMP):
 	@if command -v micromamba >/dev/null; then \
-		micromamba create --quiet --yes --prefix $(CURDIR)/$@ --override-channels --channel conda-forge postgresql=18 pgvector; \
+		rm -rf $(@D); \
+		micromamba create --quiet --yes --prefix $(CURDIR)/$(@D) --override-channels --channel conda-forge postgresql=18 pgvector; \
+		touch $@; \
 	else \
 		echo "micromamba is not installed: tests skip other builds of PostgreSQL unless DISTRIBUTION_POSTGRES names one." >&2; \
 	fi
@@ -164,7 +168,7 @@ SLOW_IN_PARALLEL := -n 3 $(BY_FILE)
 # tests/support/tiers.py marks every test outside these directories as slow. Naming them saves importing the other tiers.
 # `make test` leaves tests/tidy to `make check`.
 QUICK_TIERS := tests/conformance tests/property tests/tidy tests/unit
-SLOW_TEST_TOOLS := $(INTEROP_STAMP) $(NPM_STAMP) $(OTHER_STORES_STAMP) $(LDAP_STAMP) .cache/postgresql system-packages
+SLOW_TEST_TOOLS := $(INTEROP_STAMP) $(NPM_STAMP) $(OTHER_STORES_STAMP) $(LDAP_STAMP) $(POSTGRES_STAMP) system-packages
 SLOW_PATHS_IN_ARGS := $(filter-out $(addsuffix %,$(QUICK_TIERS)),$(filter tests tests/%,$(ARGS:./%=%)))
 
 .PHONY: test
@@ -313,7 +317,7 @@ lifecycle-proof: $(DEV_STAMP) system-packages ## Upgrade, grow, shrink and resto
 # A commit, tag or branch; by default `upgrade` takes all of tests/upgrade/releases.txt, and the others the latest.
 FROM ?=
 .PHONY: upgrade
-upgrade: $(DEV_STAMP) ## Fill a node of each released version, upgrade it, compare everything; of one: FROM=cf1e570
+upgrade: $(DEV_STAMP) $(POSTGRES_STAMP) ## Fill a node of each released version, upgrade it, compare everything; of one: FROM=cf1e570
 	for release in $(or $(FROM),$$(awk '/^[0-9a-f]/ {print $$1}' tests/upgrade/releases.txt)); do \
 		UPGRADE_FROM=$$release UPGRADE_STORES=6,1 $(BIN)/pytest -q tests/upgrade $(ARGS); done
 
@@ -322,7 +326,9 @@ rolling-upgrade: $(DEV_STAMP) system-packages ## Upgrade three nodes of a releas
 	@UPGRADE_FROM=$(FROM) $(BIN)/pytest -q -s tests/upgrade/proof_of_rolling_upgrade.py $(ARGS)
 
 .PHONY: postgres-builds
-postgres-builds: $(DEV_STAMP) .cache/postgresql ## Move a node's data between the wheel's PostgreSQL and conda-forge's (needs micromamba)
+postgres-builds: $(DEV_STAMP) $(POSTGRES_STAMP) ## Move a node's data between the wheel's PostgreSQL and conda-forge's (needs micromamba)
+	@test -d "$${DISTRIBUTION_POSTGRES:-.cache/postgresql/bin}" \
+		|| { echo "Install micromamba, or name PostgreSQL's bin directory in DISTRIBUTION_POSTGRES." >&2; exit 2; }
 	$(BIN)/pytest -q tests/upgrade/test_postgres_builds.py $(ARGS)
 
 # A virtual environment with Wagtail, made where there is none.
