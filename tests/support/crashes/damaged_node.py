@@ -28,7 +28,7 @@ from botocore.exceptions import ClientError
 from prometheus_client.parser import text_string_to_metric_families
 
 from anvil_durability.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
-from tests.support.node_process import ROOT, RunningNode, running_node
+from tests.support.node_process import ROOT, RunningNode, is_alive, running_node
 from tests.support.waiting import wait_until
 
 STORES = 6
@@ -215,13 +215,13 @@ class DamagedNode:
         return not standing
 
     def child(self, name: str) -> int:
-        """Its pid; a node is ready before all its children are started."""
+        """Wait for a living child of this name, and return its PID. A hung drive can keep a killed one listed."""
 
         def find() -> int:
             pid = self.process.pid
             for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split():
                 with contextlib.suppress(OSError):
-                    if Path(f"/proc/{child}/comm").read_text().startswith(f"anvil-{name}"):
+                    if Path(f"/proc/{child}/comm").read_text().startswith(f"anvil-{name}") and is_alive(int(child)):
                         return int(child)
             return 0
 
