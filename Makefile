@@ -160,10 +160,7 @@ $(POSTGRES_STAMP):
 other-stores: $(OTHER_STORES_STAMP) ## Install MinIO, SeaweedFS, Garage and Vault from conda-forge for the tests (needs micromamba)
 
 # A file's tests stay together, and the files keep their order. Both suites end with short files, so no process idles long.
-BY_FILE := --dist loadfile --no-loadscope-reorder
-IN_PARALLEL := -n 2 $(BY_FILE)
-# Slow tests also wait for nodes to start, fail and heal, so it takes three of them to keep two cores busy.
-SLOW_IN_PARALLEL := -n 3 $(BY_FILE)
+IN_PARALLEL := -n 2 --dist loadfile --no-loadscope-reorder
 
 # tests/support/tiers.py marks every test outside these directories as slow. Naming them saves importing the other tiers.
 # `make test` leaves tests/tidy to `make check`.
@@ -192,7 +189,7 @@ test-slow: $(DEV_STAMP) test-tools ## Run the slow tests and a slice of the long
 ifdef ARGS
 	$(BIN)/pytest -m "slow and not long" $(ARGS)
 else
-	$(BIN)/pytest $(SLOW_IN_PARALLEL) $(WITH_PROOFS) -m slow --slice $(SLICE) --durations=40 --durations-min=5
+	$(BIN)/pytest $(IN_PARALLEL) $(WITH_PROOFS) -m slow --slice $(SLICE) --durations=40 --durations-min=5
 endif
 
 .PHONY: test-long
