@@ -90,6 +90,7 @@ nav:
       - operate/monitor.md
       - operate/drives.md
       - operate/nodes.md
+      - operate/tolerance.md
       - operate/repair.md
       - operate/quotas.md
       - operate/limits.md
@@ -140,6 +141,7 @@ nav:
           - decisions/direct-statements.md
           - decisions/native-modules.md
           - decisions/large-writes.md
+          - decisions/wide-stripes.md
           - decisions/cli-transport.md
           - decisions/launcher.md
           - decisions/fast-start.md

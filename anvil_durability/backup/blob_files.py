@@ -17,7 +17,7 @@ from anvil_durability.backup.manifest import blob_file
 from anvil_durability.backup.targets.base import BackupTarget, DamagedFile
 from dataplane.contracts.storage import BlobRecord
 from dataplane.erasure.stripes import StripeLayout
-from dataplane.shards.maintenance.coded_content import read_content
+from dataplane.shards.reading.coded_segments import read_content
 from dataplane.transport.base import ShardTransport
 
 _ID_BYTES: Final = 16

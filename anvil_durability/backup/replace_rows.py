@@ -21,6 +21,8 @@ TableDumps = Iterable[tuple[str, Sequence[str], Iterator[bytes]]]
 """The tables to load, each given as its name, its columns and its rows in COPY format."""
 
 _REGION: Final = "control_region"
+_HARDWARE_COLUMNS: Final = "next_store_number, tolerated_nodes, tolerated_drives"
+"""The columns of a region that describe this cluster's machines, and are therefore not restored."""
 _RESET_DERIVED_STATE: Final = (
     # Indexes are not backed up, so they must be rebuilt before they can serve searches.
     f"UPDATE {TEXT_INDEX} SET building = greatest(generation, building) + 1, generation = 0, active = 0, reached = ''",
@@ -66,14 +68,16 @@ def load_global(connection: Connection, region: str, dumps: TableDumps) -> None:
 
     This cluster's own schedules are paused too. They, the nodes and the drives are moved to the region's new id.
     """
-    of_region = f"SELECT id, next_store_number FROM {_REGION} WHERE name = %s"
+    of_region = f"SELECT id, {_HARDWARE_COLUMNS} FROM {_REGION} WHERE name = %s"
     before: Any = connection.execute(of_region, [region]).fetchone()
     connection.execute(f"CREATE TEMPORARY TABLE own_schedule (LIKE {SCHEDULE}) ON COMMIT DROP")
     connection.execute(f"INSERT INTO own_schedule SELECT * FROM {SCHEDULE} WHERE region_id = %s", [before[0]])
     connection.execute(f"DELETE FROM {SCHEDULE}")  # Backups of older versions lack this table.
     replace_rows(connection, dumps)
     after: Any = connection.execute(of_region, [region]).fetchone()
-    connection.execute(f"UPDATE {_REGION} SET next_store_number = %s WHERE id = %s", [before[1], after[0]])
+    connection.execute(
+        f"UPDATE {_REGION} SET ({_HARDWARE_COLUMNS}) = (%s, %s, %s) WHERE id = %s", [*before[1:], after[0]]
+    )
     for table in (*TOPOLOGY_TABLES, "own_schedule"):
         connection.execute(f"UPDATE {table} SET region_id = %s WHERE region_id = %s", [after[0], before[0]])
     for change in _PAUSE:

@@ -10,12 +10,10 @@ from anvil_durability.backup.targets.base import BackupFailed
 from anvil_durability.snapshots.layout import DESCRIPTOR_PIECE, PIECE_BYTES, SnapshotLayout
 from dataplane.contracts.storage import BlobRecord, ErasureProfile
 from dataplane.erasure.codec import codec_for
-from dataplane.placement.domains import domain_count, spread
-from dataplane.placement.rendezvous import rank_stores
+from dataplane.placement.stripe import Topology
 from dataplane.shards.maintenance.inspect import ShardState, inspect_shard
 from dataplane.shards.maintenance.rebuild import ShardSetWriter
 from dataplane.shards.snapshot_ids import piece_id
-from dataplane.shards.writing.store_selection import supported_profiles
 from dataplane.transport.base import ShardFailure, ShardTransport
 
 _CONCURRENT_COPIES = 16
@@ -39,16 +37,18 @@ async def place_snapshot(
 ) -> SnapshotLayout:
     """Choose the profile and the stores as for an object of the expected size. Raise `BackupFailed` if none fit."""
     live = [store for store in await transport.writable(0) if store.number not in avoided]
-    profiles = supported_profiles(live, floor=floor)
-    for profile in profiles:
+    stripes = list(transport.policy.stripes(Topology(live), floor=floor))
+    for stripe in stripes:
+        profile = stripe.profile
         needed_bytes = max(expected_bytes, PIECE_BYTES) // profile.k
-        with_space = [store for store in await transport.writable(needed_bytes) if store.number not in avoided]
-        chosen = spread(rank_stores(prefix.encode(), with_space), profile.shards)
-        if domain_count(with_space) >= profile.shards and len(chosen) == profile.shards:
-            stores = tuple(store.number for store in chosen)
+        with_space = Topology(
+            [store for store in await transport.writable(needed_bytes) if store.number not in avoided]
+        )
+        if stripe.fits(with_space):
+            stores = tuple(store.number for store in stripe.place(prefix.encode(), with_space))
             copies = tuple(sorted({*stores, *(store.number for store in live)}))
             return SnapshotLayout(prefix, profile.k, profile.m, stores, copies)
-    if profiles:
+    if stripes:
         raise BackupFailed(f"too few stores have room for a snapshot of about {expected_bytes:,} bytes: add drives")
     raise BackupFailed(
         f"{len(live)} stores are writable, which is too few for MIN_PROFILE ({floor or '1+0'}): bring stores back"

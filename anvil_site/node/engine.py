@@ -84,7 +84,9 @@ async def open_engine(
     own_stores = LocalTransport(_directories(options, node))
     region = region_transport(options, node, own_stores)
     transport = region or own_stores
-    watch = StoreStateCache(options.region, transport, grace_seconds=options.repair_grace_seconds)
+    watch = StoreStateCache(
+        options.region, transport, grace_seconds=options.repair_grace_seconds, floor=options.min_profile
+    )
     repairs = RepairQueue(RepairRows(metadata.pool))
     envelope = Envelope(KeyRing(*options.secret_keys))
     writer = ShardWriter(

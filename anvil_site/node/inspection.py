@@ -24,6 +24,7 @@ from anvil_site.node.cluster.peers import region_transport
 from anvil_site.node.processes.running_node import read_running_node
 from control.services.topology import nodes
 from control.services.topology import stores as stores_service
+from control.services.topology.failure_tolerance import stripe_policy
 from dataplane.contracts.storage import StoreRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
@@ -88,6 +89,7 @@ async def _region(options: Options, own: LocalTransport) -> RegionTransport | No
         region.apply_store_states(
             await in_thread(lambda: stores_service.conditions(options.region, grace_seconds=grace_seconds))
         )
+        region.policy = await in_thread(stripe_policy, options.region, options.min_profile)
         membership = Membership()
         membership.subscribe(region.set_peers)
         membership.show(view)

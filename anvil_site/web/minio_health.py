@@ -15,7 +15,8 @@ from anvil_site.web.health import CACHE_SECONDS, HealthCheckFailed, Readiness, r
 from control.services.topology import shard_counts
 from control.services.topology.lost_stores import NODE_DOWN, find_lost, lost_stores
 from dataplane.metadata.redundancy.shard_counts import count_shards, degraded_awaiting_repair
-from dataplane.shards.writing.store_selection import WriteSettings, choose_stores, supported_profiles
+from dataplane.placement.stripe import Topology
+from dataplane.shards.writing.store_selection import WriteSettings, choose_stores
 from dataplane.transport.base import ShardTransport
 
 
@@ -85,8 +86,8 @@ class ClusterHealth:
         return readiness_response(results, failure_status=status)
 
     async def _check_writes(self) -> str:
-        _, profile = await choose_stores(self._stores.transport, None, self._stores.settings)
-        return f"new objects are written with the profile {profile}"
+        _, stripe = await choose_stores(self._stores.transport, None, self._stores.settings)
+        return f"new objects are written with the profile {stripe.profile}"
 
     async def _check_reads(self) -> str:
         if lost := await in_thread(lost_stores, self._stores.region):
@@ -96,7 +97,7 @@ class ClusterHealth:
     async def _check_maintenance(self) -> str:
         stores = self._stores
         others = [store for store in await stores.transport.writable(0) if store.number not in stores.local]
-        if not supported_profiles(others, floor=stores.settings.floor_profile):
+        if not any(stores.transport.policy.stripes(Topology(others), floor=stores.settings.floor_profile)):
             raise HealthCheckFailed("too few stores would accept writes without this node")
         lost = await in_thread(find_lost, stores.region)
         if any(store.reason == NODE_DOWN for store in lost):  # The database's quorum may then depend on this node.

@@ -23,7 +23,7 @@ from control.admin.confirmation import (
 )
 from control.admin.repair import is_super_admin
 from control.deployment import get_deployment
-from control.management.cluster_rows import healing_row, redundancy_row
+from control.management.cluster_rows import healing_row, redundancy_row, striping_row, striping_table
 from control.services import cluster_status
 from control.services.cluster_status import ClusterStatus, NodeStatus
 from control.services.origin import AuditOrigin
@@ -152,11 +152,14 @@ def _status_context(status: ClusterStatus) -> dict[str, Any]:
         # The pause is displayed separately.
         "troubles": [trouble for trouble in status.troubles if trouble != f"{status.healing.pause}."],
         "healing": healing,
+        "striping": striping_table(striping_row(status.striping)),
         "database": status.database,
         "cluster_database": status.cluster_database,
         "redundancy": redundancy_row(status.redundancy),
         "to_repair": healing["missing"] + healing["corrupt"] + healing["unreachable"],
-        "left": format_duration(status.healing.left_seconds) if left.shards else "None",
+        "left": format_duration(status.healing.left_seconds)
+        if left.shards or status.healing.left_seconds
+        else "Nothing to do",
         "nodes": [_node_row(node, status) for node in status.nodes],
         "room_note": count_label(status.room.drives, "drive"),
     }

@@ -21,6 +21,7 @@ from control.deployment import get_deployment
 from control.management.repair_rows import scan_progress
 from control.models import AdminUser, Role
 from control.services.repair import repair, repair_status
+from control.services.repair.protection import current_protection
 from control.services.repair.repair_status import format_blob_count
 from control.statistics.number_format import format_duration
 from dataplane.errors import DomainError
@@ -98,6 +99,7 @@ def repair_card() -> dict[str, Any]:
     url = reverse(f"admin:{NAME}")
     try:
         summary = repair_status.summarize(get_deployment().regional.region)
+        protection = current_protection(get_deployment().regional.region)
     except (DatabaseError, InterfaceError):
         return {"kind": "danger", "url": url, "text": "The regional database is unreachable."}
     idle = "Objects may have less redundancy." if summary.lost else "No objects need repair."
@@ -118,10 +120,10 @@ def repair_card() -> dict[str, Any]:
         "danger"
         if summary.without_spare or summary.unreadable
         else "warning"
-        if summary.waiting or summary.lost or summary.full or summary.paused or summary.single_store
+        if summary.waiting or summary.lost or summary.full or summary.paused or not protection.overall.drives
         else "success"
     )
-    return {"kind": kind, "url": url, "text": text, "lost": summary.lost}
+    return {"kind": kind, "url": url, "text": text, "protection": protection, "lost": summary.lost}
 
 
 class RepairView(View):

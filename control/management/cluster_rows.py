@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
+from dataclasses import asdict
 from typing import Any
 
 from control.embedded_database import ClusterDatabase
 from control.management.store_rows import database_row, lost_store_row
 from control.services.cluster_status import ClusterStatus, HealingProgress, NodeStatus
+from control.services.repair.protection import Protection
 from control.services.repair.redundancy import Redundancy
 from control.services.repair.repair_pause import RepairPauseInfo
+from control.services.topology.striping import Striping
+from control.sizes import in_units
 from dataplane.contracts.storage import RepairReason
+from dataplane.placement.survival import Survival
+from dataplane.placement.tolerance import Tolerance
 
 NODE_COLUMNS = ("name", "node_id", "region", "cell", "state", "member", "stores", "held_bytes", "free_bytes", "version")
 
@@ -65,10 +71,51 @@ def redundancy_row(found: Redundancy) -> dict[str, Any]:
     }
 
 
+def survival_row(survival: Survival) -> dict[str, int]:
+    return asdict(survival)
+
+
+def protection_row(protection: Protection) -> dict[str, Any]:
+    return {
+        "summary": str(protection),
+        **survival_row(protection.overall),
+        "shards": survival_row(protection.shards),
+        "metadata": None if protection.metadata is None else survival_row(protection.metadata),
+    }
+
+
+def striping_row(striping: Striping) -> dict[str, Any]:
+    policy, sizing = striping.policy, striping.sizing
+    return {
+        "profile": str(sizing.profile) if sizing else None,
+        "tolerated_machines": policy.goal.nodes,
+        "tolerated_drives": policy.goal.drives,
+        "is_default": policy.configured is None,
+        "usable_bytes": sizing.usable_bytes if sizing else 0,
+        "stranded_bytes": sizing.stranded_bytes if sizing else 0,
+        "objects_by_profile": striping.blobs_by_profile,
+        "notices": striping.notices,
+    }
+
+
+def striping_table(row: dict[str, Any]) -> dict[str, Any]:
+    """Return the result of `striping_row` with labels and units for people."""
+    tolerance = Tolerance(row["tolerated_machines"], row["tolerated_drives"])
+    return {
+        "profile": row["profile"],
+        "tolerance": f"{tolerance}{' (default)' if row['is_default'] else ''}" if tolerance.nodes else None,
+        "usable capacity": in_units(row["usable_bytes"]),
+        "objects by profile": "; ".join(f"{name}: {count:,}" for name, count in row["objects_by_profile"].items())
+        or None,
+    }
+
+
 def cluster_document(status: ClusterStatus) -> dict[str, Any]:
     return {
         "well": not status.troubles,
         "troubles": status.troubles,
+        "protection": protection_row(status.protection),
+        "striping": striping_row(status.striping),
         "room": {"capacity_bytes": status.room.capacity_bytes, "free_bytes": status.room.free_bytes},
         "redundancy": redundancy_row(status.redundancy),
         "healing": healing_row(status.healing),

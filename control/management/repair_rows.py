@@ -51,7 +51,7 @@ def summary_table(status: RepairStatus) -> dict[str, Any]:
     return {
         "Objects awaiting repair": status.repairs_waiting,
         "Of these, with no redundancy left": status.without_spare,
-        "Of these, unreadable": status.unreadable,
+        "Unreadable objects": status.unreadable,
         "Unreachable shards": status.unreachable,
         "Repairs per second": _rounded(status.repairs_per_second),
         "Repair time left": format_duration(status.left_seconds) if status.repairs_waiting else None,

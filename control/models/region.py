@@ -18,6 +18,10 @@ class Region(models.Model):
     """The time at which shard repairs and moves were paused, or null if they are not paused."""
     healing_paused_by = models.CharField(max_length=255, default="", db_default="", editable=False)
     healing_pause_reason = models.TextField(default="", db_default="", editable=False)
+    tolerated_nodes = models.SmallIntegerField(null=True, editable=False)
+    """The number of nodes whose loss objects should survive, or null for the default."""
+    tolerated_drives = models.SmallIntegerField(default=0, db_default=0, editable=False)
+    """The number of drives that may fail in addition to those nodes."""
     created_at = models.DateTimeField(db_default=Now(), editable=False)
 
     class Meta:

@@ -41,6 +41,8 @@ class Store(models.Model):
 
     It is "" if not reported.
     """
+    disk = models.TextField(default="", db_default="", editable=False)
+    """The kernel's name of the physical disk below the file system, or "" if it is unknown."""
     path = models.TextField(default="", db_default="", editable=False)
     """The storage path on the node, or an empty string until the node reports it."""
     fault = models.CharField(max_length=32, default="", db_default="", editable=False)

@@ -13,13 +13,15 @@ from control.deployment import get_deployment
 from control.embedded_database import ClusterDatabase, EmbeddedDatabase
 from control.models import Node, NodeState, Store
 from control.services.repair import repair_status, repair_totals
-from control.services.repair.redundancy import Redundancy, redundancy
+from control.services.repair.protection import Protection, protection
+from control.services.repair.redundancy import Redundancy
 from control.services.repair.repair_pause import RepairPauseInfo
 from control.services.repair.repair_status import RepairStatus, StoreStatus
 from control.services.repair.repair_totals import RepairTotals
-from control.services.topology import shard_counts
+from control.services.topology import shard_counts, striping
 from control.services.topology.capacity import Capacity, total_capacity
 from control.services.topology.shard_counts import ShardCount
+from control.services.topology.striping import Striping
 from dataplane.contracts.storage import RepairReason, StoreState
 from dataplane.metadata.redundancy import shard_counts as counting
 from dataplane.metadata.redundancy.shard_counts import ShardTotal
@@ -96,6 +98,8 @@ class ClusterStatus:
     redundancy: Redundancy
     database: EmbeddedDatabase | None
     cluster_database: ClusterDatabase | None
+    striping: Striping
+    protection: Protection
 
     @property
     def stores(self) -> Mapping[str, Sequence[int]]:
@@ -113,7 +117,7 @@ class ClusterStatus:
         reported = {
             store.number for node, trouble in zip(self.nodes, found, strict=True) if trouble for store in node.stores
         }
-        # Failed repairs account for only some of the unreadable objects.
+        # The description of the redundancy below includes the unreadable objects.
         known = self.repair.unreadable_issue if self.redundancy.short.unreadable else None
         concerns = [concern for concern in self.repair.concerns if concern.away not in reported and concern != known]
         found += [each.text if each.away is None else f"{each.text} {each.advice}" for each in concerns]
@@ -121,6 +125,7 @@ class ClusterStatus:
             found += self.database.problems
         if self.cluster_database is not None:
             found += self.cluster_database.problems
+        found += self.striping.problems
         if shards := self.healing.short.shards:
             found.append(f"{shards:,} {'shard is' if shards == 1 else 'shards are'} missing, corrupt or unreachable.")
         active_nodes = sum(node.state == NodeState.ACTIVE for node in self.nodes)
@@ -178,16 +183,19 @@ def status() -> ClusterStatus:
     repair = repair_status.status(region)
     found = [node for node in nodes(region) if node.state != "removed" or node.member in ("alive", "suspect")]
     active_stores = [store for node in found for store in node.stores if store.state == StoreState.ACTIVE]
-    lost, count = [store.number for store in repair.away], shard_counts.last()
+    lost, count = [store.number for store in repair.away], repair.count
+    stripes = striping.describe(region, count)
     healing = _healing(repair, count, lost)
     return ClusterStatus(
         found,
         total_capacity(active_stores),
         healing,
         repair,
-        redundancy(lost, count),
+        repair.redundancy,
         get_deployment().database(),
         get_deployment().cluster_database(),
+        stripes,
+        protection(stripes.policy, lost, count),
     )
 
 
@@ -225,7 +233,7 @@ def _rebalancing(repair: RepairStatus, count: ShardCount | None) -> tuple[ShardT
     scan, total = repair.rebalance, count.all if count is not None else ShardTotal()
     if scan.began is None or scan.state not in ("running", "waiting") or not total.shards:
         return ShardTotal(), 0.0
-    share = min(1.0, scan.count("shards") / total.shards)
+    share = scan.share if scan.count("blobs") else min(1.0, scan.count("shards") / total.shards)
     if not share:
         return ShardTotal(), None
     shards = round(scan.count("moved") * (1 - share) / share)

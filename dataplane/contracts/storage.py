@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import enum
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from uuid import UUID
 
@@ -65,6 +66,10 @@ class BlobRecord:
         """The location of the blob's shards, which changes when they are moved or re-encoded."""
         return self.shards_id, self.stores
 
+    def stores_after(self, moves: Mapping[int, int]) -> tuple[int, ...]:
+        """Return `stores` with the given shards (index -> store number) moved."""
+        return tuple(moves.get(index, number) for index, number in enumerate(self.stores))
+
 
 class RepairReason(enum.StrEnum):
     """The reason why a shard must be rebuilt. The values are stored in tasks and must not be renamed."""
@@ -125,7 +130,7 @@ class StoreCondition:
     away: bool = False
     """Whether the store has been unavailable beyond the grace period, so that its shards are rebuilt elsewhere."""
     free_bytes: int = -1
-    """The free space for shards at the node's last report, or -1 if there has been none."""
+    """The free space for shards at the node's last report, or -1 if there is none or the drive has a fault."""
 
     @property
     def accepts_shards(self) -> bool:

@@ -17,13 +17,15 @@ _DRAW_BITS = 53
 """The number of hash bits used for a score, which is as many as a float represents exactly."""
 
 
+def draw(blob_id: bytes, name: str) -> float:
+    """Return an exponential variate with mean 1 that depends only on the blob and the name."""
+    digest = hashlib.blake2b(blob_id + name.encode(), digest_size=8).digest()
+    return -math.log(((int.from_bytes(digest, "big") >> (64 - _DRAW_BITS)) + 0.5) / (1 << _DRAW_BITS))
+
+
 def score(blob_id: bytes, store: StoreRecord) -> float:
     """Return the store's score for a blob. Higher is better, and a store of weight 0 scores -inf."""
-    if store.weight <= 0:
-        return -math.inf
-    digest = hashlib.blake2b(blob_id + store.id.encode(), digest_size=8).digest()
-    draw = (int.from_bytes(digest, "big") >> (64 - _DRAW_BITS)) + 0.5
-    return -store.weight / math.log(draw / (1 << _DRAW_BITS))
+    return store.weight / draw(blob_id, store.id) if store.weight > 0 else -math.inf
 
 
 def rank_stores(blob_id: bytes, stores: Iterable[StoreRecord]) -> list[StoreRecord]:

@@ -22,6 +22,7 @@ class WritePlan:
 
     def __init__(self, profile: ErasureProfile) -> None:
         self.profile = profile
+        self.quorum = profile.write_quorum
         self._durable: set[int] = set()
         self._failed: set[int] = set()
 
@@ -48,10 +49,9 @@ class WritePlan:
 
     @property
     def verdict(self) -> QuorumDecision:
-        quorum = self.profile.write_quorum
-        if len(self._durable) >= quorum:
+        if len(self._durable) >= self.quorum:
             return QuorumDecision.COMMIT
-        if self.profile.shards - len(self._failed) < quorum:
+        if self.profile.shards - len(self._failed) < self.quorum:
             return QuorumDecision.ABORT
         return QuorumDecision.WAIT
 

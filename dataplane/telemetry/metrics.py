@@ -260,6 +260,12 @@ DEGRADED_OBJECTS = _gauge(
     ("redundancy",),
     mode="livemostrecent",
 )
+TOLERATED_FAILURES = _gauge(
+    "anvil_tolerated_failures",
+    "Machines or physical drives (kind) that may fail now without the loss of shards or of a database that Anvil runs.",
+    ("kind",),
+    mode="livemostrecent",
+)
 HEALING_PAUSED = _gauge(
     "anvil_healing_paused",
     "1 while repairs and rebalancing are paused in the node's region, else 0.",

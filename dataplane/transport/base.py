@@ -16,6 +16,7 @@ from typing import Protocol
 from uuid import UUID
 
 from dataplane.contracts.storage import StoreRecord
+from dataplane.placement.policy import StripePolicy
 
 Buffer = bytes | bytearray | memoryview
 
@@ -224,6 +225,9 @@ class ReadGroup(Protocol):
 
 class ShardTransport(Protocol):
     """Reads, writes and deletes shards on a set of stores, which are addressed by number."""
+
+    policy: StripePolicy
+    """The region's rules for placing shards on these stores. It is replaced whenever the stores change."""
 
     @property
     def spans_nodes(self) -> bool:

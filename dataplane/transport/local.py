@@ -19,6 +19,7 @@ from typing import TypeVar
 from uuid import UUID
 
 from dataplane.contracts.storage import StoreCondition, StoreRecord, StoreState
+from dataplane.placement.policy import StripePolicy
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.runtime.drive_thread import start_drive_call
 from dataplane.runtime.tracebacks import drop_tracebacks
@@ -84,6 +85,7 @@ class LocalTransport:
         limits: LocalLimits | None = None,
         clock: Clock = SYSTEM_CLOCK,
     ) -> None:
+        self.policy = StripePolicy()
         self._limits = limits or LocalLimits()
         self._records = {record.number: record for record, _ in stores}
         self._files = {record.number: files for record, files in stores}

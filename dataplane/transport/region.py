@@ -17,6 +17,7 @@ from uuid import UUID
 
 from dataplane.contracts.storage import Peer, StoreCondition, StoreRecord, StoreState
 from dataplane.placement.domains import node_count
+from dataplane.placement.policy import StripePolicy
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.transport.base import (
     Buffer,
@@ -65,6 +66,7 @@ class RegionTransport:
         self._membership_wait_seconds = membership_wait_seconds
         self._clock = clock
         self._conditions: Mapping[int, StoreCondition] = {}
+        self.policy = StripePolicy()
         self.spans_nodes = False
         self._links: dict[str, PeerLink] = {}
         self._membership_known = asyncio.Event()

@@ -6144,6 +6144,10 @@ components:
           type: array
           items:
             type: string
+        protection:
+          $ref: '#/components/schemas/Protection'
+        striping:
+          $ref: '#/components/schemas/Striping'
         room:
           $ref: '#/components/schemas/Room'
         redundancy:
@@ -6176,14 +6180,39 @@ components:
       - healing
       - lost_stores
       - nodes
+      - protection
       - redundancy
       - room
       - stores
+      - striping
       - troubles
       - well
       example:
         well: true
         troubles: []
+        protection:
+          machines: 0
+          more_drives: 0
+          drives: 0
+          summary: ''
+          shards:
+            machines: 0
+            more_drives: 0
+            drives: 0
+          metadata:
+            machines: 0
+            more_drives: 0
+            drives: 0
+        striping:
+          profile: 4+2
+          tolerated_machines: 0
+          tolerated_drives: 0
+          is_default: false
+          usable_bytes: 0
+          stranded_bytes: 0
+          objects_by_profile: {}
+          notices:
+          - ''
         room:
           capacity_bytes: 4000787030016
           free_bytes: 3100000000000
@@ -8973,6 +9002,47 @@ components:
         fields:
           nmae:
           - Unknown field; choose from name.
+    Protection:
+      type: object
+      properties:
+        machines:
+          type: integer
+          description: The machines that may fail now without data loss.
+        more_drives:
+          type: integer
+          description: The drives that may fail in addition to those machines.
+        drives:
+          type: integer
+          description: The physical drives that may fail instead, on any machines.
+        summary:
+          type: string
+        shards:
+          $ref: '#/components/schemas/Survival'
+        metadata:
+          allOf:
+          - $ref: '#/components/schemas/Survival'
+          nullable: true
+          description: 'null: Anvil does not run the database.'
+      required:
+      - drives
+      - machines
+      - metadata
+      - more_drives
+      - shards
+      - summary
+      example:
+        machines: 0
+        more_drives: 0
+        drives: 0
+        summary: ''
+        shards:
+          machines: 0
+          more_drives: 0
+          drives: 0
+        metadata:
+          machines: 0
+          more_drives: 0
+          drives: 0
     QueueLine:
       type: object
       properties:
@@ -9044,8 +9114,9 @@ components:
             now.'
         exact:
           type: boolean
-          description: 'false: the counts are upper bounds, because several stores
-            were just lost and the objects are being counted.'
+          description: 'false: stores were just lost and the objects are being counted.
+            Meanwhile, unreadable is a lower bound and the other counts are upper
+            bounds.'
       required:
       - degraded
       - exact
@@ -9824,6 +9895,54 @@ components:
         * `active` - active
         * `leaving` - leaving
         * `removed` - removed
+    Striping:
+      type: object
+      properties:
+        profile:
+          type: string
+          nullable: true
+          description: The profile of new objects while all stores work.
+        tolerated_machines:
+          type: integer
+          description: The machines whose loss shards should survive.
+        tolerated_drives:
+          type: integer
+          description: The drives whose loss they should survive in addition.
+        is_default:
+          type: boolean
+        usable_bytes:
+          type: integer
+          description: The object data that fits on the empty drives.
+        stranded_bytes:
+          type: integer
+          description: The raw space that the profile cannot use.
+        objects_by_profile:
+          type: object
+          additionalProperties:
+            type: integer
+        notices:
+          type: array
+          items:
+            type: string
+      required:
+      - is_default
+      - notices
+      - objects_by_profile
+      - profile
+      - stranded_bytes
+      - tolerated_drives
+      - tolerated_machines
+      - usable_bytes
+      example:
+        profile: 4+2
+        tolerated_machines: 0
+        tolerated_drives: 0
+        is_default: false
+        usable_bytes: 0
+        stranded_bytes: 0
+        objects_by_profile: {}
+        notices:
+        - ''
     Summary:
       type: object
       properties:
@@ -9902,6 +10021,26 @@ components:
         rebalance_seconds_left: null
         coded_anew: 0
         needs_a_person: 0
+    Survival:
+      type: object
+      properties:
+        machines:
+          type: integer
+          description: The machines that may fail now without data loss.
+        more_drives:
+          type: integer
+          description: The drives that may fail in addition to those machines.
+        drives:
+          type: integer
+          description: The physical drives that may fail instead, on any machines.
+      required:
+      - drives
+      - machines
+      - more_drives
+      example:
+        machines: 0
+        more_drives: 0
+        drives: 0
     Task:
       type: object
       properties:

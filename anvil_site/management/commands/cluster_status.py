@@ -40,8 +40,8 @@ class Command(ControlCommand):
         "Show the members of the cluster as seen by the node on STORAGE_PATH, itself first: alive, suspect (not "
         "answering), dead or left (both for a day). A single node is its only member. Then the number of degraded "
         "objects and of those without redundancy left, the progress of repairs and rebalancing, the embedded database "
-        "and its mirrors, the primary and standbys of the cluster's database, and problems such as lost stores. "
-        "Exit 0: healthy; 1: there are problems, or no node answers."
+        "and its mirrors, the primary and standbys of the cluster's database, what may fail now without data loss, "
+        "and problems such as lost stores. Exit 0: healthy; 1: there are problems, or no node answers."
     )
 
     def run(self, **options: Any) -> None:
@@ -87,18 +87,26 @@ class Command(ControlCommand):
             self.stdout.write(f"The {each['name']} certificate is valid until {each['expires_at']:%Y-%m-%d}.")
 
     def _write_details(self, document: dict[str, Any]) -> None:
+        from control.management.cluster_rows import striping_table
+
+        notices = []
         if "healing" in document:
             self.stdout.write("")
             stores = {
                 f"stores {'lost' if state == 'away' else state}": numbers
                 for state, numbers in document["stores"].items()
             }
-            self.show({**document["redundancy"], **document["healing"], **stores})
-        notices = []
+            self.show(
+                {**striping_table(document["striping"]), **document["redundancy"], **document["healing"], **stores}
+            )
+            notices = [
+                document["protection"]["summary"],
+                *(f"Notice: {text}" for text in document["striping"]["notices"]),
+            ]
         if (database := document["database"]) is not None:
             self.stdout.write("")
             self.list(_database_lines(database), columns=DATABASE_COLUMNS)
-            notices = [f"Notice: {notice}" for notice in database["notices"]]
+            notices += [f"Notice: {notice}" for notice in database["notices"]]
         if (replicated := document["cluster_database"]) is not None:
             self._write_cluster_database(replicated)
             notices += [f"Notice: {sentence}" for sentence in replicated["not_survived"]]

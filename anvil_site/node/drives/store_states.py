@@ -15,8 +15,11 @@ from django.db import Error
 
 from anvil_durability.databases.in_thread import in_thread
 from anvil_durability.node_state.stores import boot_id
+from anvil_site.node.drives.block_devices import disk_of
 from control.services.topology import stores
-from dataplane.contracts.storage import StoreCondition
+from control.services.topology.failure_tolerance import stripe_policy
+from dataplane.contracts.storage import ErasureProfile, StoreCondition
+from dataplane.placement.policy import StripePolicy
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.tasks.changes import CommitWatcher
 from dataplane.tasks.periodic import wait_for_change
@@ -32,18 +35,27 @@ HEARTBEAT_INTERVAL_SECONDS = 60.0
 
 
 class StoreStateListener(Protocol):
+    policy: StripePolicy
+
     def apply_store_states(self, conditions: Mapping[int, StoreCondition]) -> None: ...
 
 
 class StoreStateCache:
-    """A per-process cache of the region's store states, which it applies to the shard transport."""
+    """A per-process cache of the region's store states and stripe policy, which it applies to the shard transport."""
 
     def __init__(
-        self, region: str, transport: StoreStateListener, *, grace_seconds: float, clock: Clock = SYSTEM_CLOCK
+        self,
+        region: str,
+        transport: StoreStateListener,
+        *,
+        grace_seconds: float,
+        floor: ErasureProfile | None = None,
+        clock: Clock = SYSTEM_CLOCK,
     ) -> None:
         self._region = region
         self._transport = transport
         self._grace_seconds = grace_seconds
+        self._floor = floor
         self._clock = clock
         # A store becomes unavailable through elapsed time alone, without a database change.
         self._rest_seconds = min(IDLE_INTERVAL_SECONDS, grace_seconds / 10)
@@ -70,7 +82,14 @@ class StoreStateCache:
 
         If the database is unavailable, raise django.db.Error and retain the cached states.
         """
-        self._conditions = await in_thread(lambda: stores.conditions(self._region, grace_seconds=self._grace_seconds))
+        self._conditions, policy = await in_thread(
+            lambda: (
+                stores.conditions(self._region, grace_seconds=self._grace_seconds),
+                stripe_policy(self._region, self._floor),
+            )
+        )
+        if policy != self._transport.policy:  # An unchanged policy keeps its cached stripes.
+            self._transport.policy = policy
         self._transport.apply_store_states(self.conditions())
 
     async def look(self) -> None:
@@ -111,4 +130,6 @@ class StoreHeartbeat:
 
     async def run(self) -> None:
         spaces = known_spaces(await self._transport.spaces())
-        await in_thread(lambda: stores.record_heartbeat(spaces, region=self._region, machine=self._machine))
+        await in_thread(
+            lambda: stores.record_heartbeat(spaces, region=self._region, machine=self._machine, disk_of=disk_of)
+        )

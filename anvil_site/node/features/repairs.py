@@ -133,7 +133,7 @@ def _rebalance(options: Options, engine: Engine, throttle: Throttle, passes: Pas
         engine.stores.conditions,
         throttle,
         passes=passes,
-        recode=BlobRecoder(RecodeRows(pool), transport, envelope, throttle, floor=options.min_profile),
+        recode=BlobRecoder(RecodeRows(pool), transport, envelope, throttle),
         bucket_profiles=BucketProfileTracker(
             lambda: in_thread(lambda: erasure_profiles.bucket_profiles(options.region)),
             ProfileMarks(pool, [name for name, _ in options.storage_class_profiles]),

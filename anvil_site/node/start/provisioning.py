@@ -34,6 +34,7 @@ from control.services.origin import AuditOrigin
 from control.services.provisioning import DEFAULT_TENANT, InitialSecrets, new_initial_secrets, provision_defaults
 from control.services.root_user import set_root_user
 from control.services.topology import nodes, regions, store_faults
+from control.services.topology.failure_tolerance import keeping_tolerance
 from control.services.topology.stores import record_initial_space
 from dataplane.contracts.storage import StoreRecord
 from dataplane.crypto.keys import KeyRing
@@ -167,21 +168,21 @@ def register(
 ) -> tuple[StoreRecord, ...]:
     """Register this node and its stores in the database, and return the stores with their regional numbers."""
     regions.ensure(region, origin=origin)
-    node = nodes.register_node(
-        node_id,
-        region=region,
-        origin=origin,
-        cell=cell,
-        hostname=socket.gethostname(),
-        api_address=api_url,
-        cluster_addresses=cluster_addresses,
-        version=__version__,
-    )
-    for store in stores:
-        if not store.fault:
-            space = _drive_space(store.path)
-            nodes.register_store(store.store_id, node=node, origin=origin, capacity_bytes=space.total_bytes)
-            record_initial_space(store.store_id, space, machine=boot_id())
+    spaces = {store.store_id: _drive_space(store.path) for store in stores if not store.fault}
+    with keeping_tolerance(region, origin=origin):
+        node = nodes.register_node(
+            node_id,
+            region=region,
+            origin=origin,
+            cell=cell,
+            hostname=socket.gethostname(),
+            api_address=api_url,
+            cluster_addresses=cluster_addresses,
+            version=__version__,
+        )
+        for store_id, space in spaces.items():
+            nodes.register_store(store_id, node=node, origin=origin, capacity_bytes=space.total_bytes)
+            record_initial_space(store_id, space, machine=boot_id())
     paths = {store.store_id: str(store.path) for store in stores}
     return tuple(
         StoreRecord(record.number, record.id, record.node_id, paths[record.id], record.weight, record.read_only)

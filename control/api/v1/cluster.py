@@ -54,8 +54,8 @@ class RedundancySerializer(serializers.Serializer[Any]):
     unreadable = serializers.IntegerField(help_text="Of these: unreadable, because too few shards are reachable now.")
     exact = serializers.BooleanField(
         help_text=(
-            "false: the counts are upper bounds, because several stores were just lost and the objects are being "
-            "counted."
+            "false: stores were just lost and the objects are being counted. Meanwhile, unreadable is a lower "
+            "bound and the other counts are upper bounds."
         )
     )
 
@@ -145,9 +145,34 @@ class ClusterDatabaseSerializer(serializers.Serializer[Any]):
     certificates = ClusterCertificateSerializer(many=True)
 
 
+class SurvivalSerializer(serializers.Serializer[Any]):
+    machines = serializers.IntegerField(help_text="The machines that may fail now without data loss.")
+    more_drives = serializers.IntegerField(help_text="The drives that may fail in addition to those machines.")
+    drives = serializers.IntegerField(help_text="The physical drives that may fail instead, on any machines.")
+
+
+class ProtectionSerializer(SurvivalSerializer):
+    summary = serializers.CharField()
+    shards = SurvivalSerializer()
+    metadata = SurvivalSerializer(allow_null=True, help_text="null: Anvil does not run the database.")
+
+
+class StripingSerializer(serializers.Serializer[Any]):
+    profile = serializers.CharField(allow_null=True, help_text="The profile of new objects while all stores work.")
+    tolerated_machines = serializers.IntegerField(help_text="The machines whose loss shards should survive.")
+    tolerated_drives = serializers.IntegerField(help_text="The drives whose loss they should survive in addition.")
+    is_default = serializers.BooleanField()
+    usable_bytes = serializers.IntegerField(help_text="The object data that fits on the empty drives.")
+    stranded_bytes = serializers.IntegerField(help_text="The raw space that the profile cannot use.")
+    objects_by_profile = serializers.DictField(child=serializers.IntegerField())
+    notices = serializers.ListField(child=serializers.CharField())
+
+
 class ClusterStatusSerializer(serializers.Serializer[Any]):
     well = serializers.BooleanField()
     troubles = serializers.ListField(child=serializers.CharField())
+    protection = ProtectionSerializer()
+    striping = StripingSerializer()
     room = RoomSerializer()
     redundancy = RedundancySerializer()
     healing = HealingSerializer()

@@ -2,15 +2,18 @@
 
 When a store (a node's data directory) is lost, the figures are available immediately from its saved shard counts, which
 are grouped by the objects' number of parity shards. With several lost stores they are an upper bound until
-`shard_counts.refresh` has examined each object again. Objects awaiting repair for other reasons are added.
+`shard_counts.refresh` has examined each object again. An object counts as unreadable only when that is certain.
+Objects awaiting repair for other reasons are added.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection
-from dataclasses import dataclass
+from dataclasses import astuple, dataclass
 
+from control.services.repair.protection import protection
 from control.services.topology import shard_counts
+from control.services.topology.failure_tolerance import current_policy
 from control.services.topology.lost_stores import lost_stores
 from control.services.topology.shard_counts import ShardCount
 from dataplane.metadata.redundancy import shard_counts as counting
@@ -22,7 +25,11 @@ from dataplane.telemetry import metrics
 class Redundancy:
     short: DegradedCounts = NONE_DEGRADED
     is_exact: bool = True
-    """Whether the counts are exact rather than upper bounds."""
+    """Whether the counts are exact. Otherwise `unreadable` is a lower bound, and the others are upper bounds."""
+
+    def with_failed_repairs(self, unreadable: int) -> Redundancy:
+        """Account for repairs that found too few good shards, which may be damage that nobody has reported."""
+        return Redundancy(DegradedCounts(*(max(each, unreadable) for each in astuple(self.short))), self.is_exact)
 
     def __str__(self) -> str:
         """Describe the degraded objects, or return "" if there are none."""
@@ -34,7 +41,7 @@ class Redundancy:
             f"{qualifier}{self.short.degraded:,} {'object or part is' if singular else 'objects or parts are'} degraded"
         )
         if self.short.unreadable:
-            return f"{text}; {qualifier}{self.short.unreadable:,} of them cannot be read now"
+            return f"{text}; {'' if self.is_exact else 'at least '}{self.short.unreadable:,} of them cannot be read now"
         if self.short.no_redundancy:
             return f"{text}; {qualifier}{self.short.no_redundancy:,} of them have no redundancy left"
         return f"{text}; all have redundancy left"
@@ -47,7 +54,7 @@ def redundancy(lost: Collection[int], count: ShardCount | None) -> Redundancy:
         return Redundancy(waiting, is_exact=not lost)
     if count.lost == frozenset(lost):
         return Redundancy(waiting + count.short)
-    bound = waiting + _upper_bound(lost, count)
+    bound = waiting + _estimate(lost, count)
     no_redundancy = min(bound.degraded, bound.no_redundancy)
     return Redundancy(
         DegradedCounts(bound.degraded, no_redundancy, min(no_redundancy, bound.unreadable)), is_exact=len(lost) == 1
@@ -60,20 +67,26 @@ def refresh_metrics(region: str) -> None:
     Each node's background process calls this every `repair_rate.INTERVAL_SECONDS`, or less often while it is idle.
     """
     lost = lost_stores(region)
-    short = redundancy(lost, shard_counts.refresh(lost)).short
+    count = shard_counts.refresh(lost)
+    short, survival = redundancy(lost, count).short, protection(current_policy(region), lost, count).overall
+    metrics.TOLERATED_FAILURES.labels("machine").set(survival.machines)
+    metrics.TOLERATED_FAILURES.labels("drive").set(survival.drives)
     metrics.DEGRADED_OBJECTS.labels("some").set(short.degraded - short.no_redundancy)
     metrics.DEGRADED_OBJECTS.labels("none").set(short.no_redundancy - short.unreadable)
     metrics.DEGRADED_OBJECTS.labels("unreadable").set(short.unreadable)
 
 
-def _upper_bound(lost: Collection[int], count: ShardCount) -> DegradedCounts:
-    """Return an upper bound on the objects affected by the lost stores.
+def _estimate(lost: Collection[int], count: ShardCount) -> DegradedCounts:
+    """Return bounds on the objects affected by the lost stores.
 
-    It is exact for one lost store, because an object has one shard on each of its stores.
+    They are exact for one lost store, because an object has one shard on each of its stores.
     """
     held = [(parity, shards) for number in lost for parity, shards in count.parity.get(number, {}).items()]
     return DegradedCounts(
         degraded=sum(shards for _, shards in held),
         no_redundancy=sum(shards for parity, shards in held if parity <= len(lost)),
-        unreadable=sum(shards for parity, shards in held if parity < len(lost)),
+        unreadable=max(
+            sum(shards for parity, shards in held if not parity),
+            count.short.unreadable if count.lost.issubset(lost) else 0,
+        ),
     )

@@ -46,10 +46,13 @@ def sample(now: datetime | None = None) -> None:
     if not newest and (before is None or not (before.waiting or before.per_second >= MIN_RATE)):
         return  # Avoid writing to an idle database.
     rate = 0.0
-    if before is not None and 0 < at - before.at < STALE_SECONDS:
-        done = max(0, before.waiting - _live_tasks().filter(id__lte=before.last_id).count())
-        rate = done / (at - before.at)
-        if before.per_second:
+    if newest and before is not None and 0 < at - before.at < STALE_SECONDS:
+        left = _live_tasks().filter(id__lte=before.last_id).count()
+        rate = max(0, before.waiting - left) / (at - before.at)
+        if not left:
+            # The sampled tasks ran out at an unknown time, so the real rate may be far higher.
+            rate = max(rate, before.per_second) if before.per_second else 0.0
+        elif before.per_second:
             rate = SMOOTHING_FACTOR * rate + (1 - SMOOTHING_FACTOR) * before.per_second
     latest = _QueueSample(at, newest, _live_tasks().filter(id__lte=newest).count(), rate)
     LeaseRow.objects.update_or_create(

@@ -14,8 +14,11 @@ from django.db.models import Count, Min, Q
 
 from control.models import Store
 from control.services.repair import repair, repair_pause, repair_rate
+from control.services.repair.redundancy import Redundancy, redundancy
 from control.services.repair.repair_pause import RepairPauseInfo
+from control.services.topology import shard_counts
 from control.services.topology.lost_stores import LostStore, find_lost
+from control.services.topology.shard_counts import ShardCount
 from control.services.topology.store_labels import store_label
 from dataplane.contracts.storage import StoreState
 from dataplane.jobs.redundancy.repair_plan import RepairFailureReason
@@ -141,6 +144,8 @@ class RepairStatus:
     repairs_per_second: float | None = None
     """The recent repair rate, or None if unknown."""
     pause: RepairPauseInfo | None = None
+    count: ShardCount | None = None
+    redundancy: Redundancy = field(default_factory=Redundancy)
 
     @property
     def left_seconds(self) -> float | None:
@@ -158,8 +163,8 @@ class RepairStatus:
 
     @property
     def unreadable(self) -> int:
-        """The number of blobs awaiting repair that have too few reachable shards to be read."""
-        return sum(line.unreadable for line in self.queue)
+        """The number of blobs that have too few reachable shards to be read."""
+        return self.redundancy.short.unreadable
 
     @property
     def without_spare(self) -> int:
@@ -269,8 +274,11 @@ def status(region: str) -> RepairStatus:
     now = datetime.now(UTC)
     stores = list(Store.objects.select_related("node").filter(region__name=region).order_by("number"))
     names = [LOSSES, REBALANCE, *(name(store.number) for store in stores for name in (scrub_name, orphans_name))]
-    passes = _scan_statuses(names, now)
-    losses, lost = passes[LOSSES], {each.number: each for each in find_lost(region)}
+    lost = {each.number: each for each in find_lost(region)}
+    unreachable = [number for number, each in lost.items() if not each.is_readable]
+    queue, count = _queue(), shard_counts.current(unreachable)
+    passes = _scan_statuses(names, now, blobs=sum(each.blobs for each in count.layouts) if count else 0)
+    losses = passes[LOSSES]
     return RepairStatus(
         stores=[
             _store_status(
@@ -285,7 +293,9 @@ def status(region: str) -> RepairStatus:
         ],
         losses=losses,
         rebalance=passes[REBALANCE],
-        queue=_queue(),
+        queue=queue,
+        count=count,
+        redundancy=redundancy(unreachable, count).with_failed_repairs(sum(line.unreadable for line in queue)),
         failing=_failing(),
         repairs_per_second=repair_rate.per_second(now),
         pause=repair_pause.current(region),
@@ -324,14 +334,14 @@ def summarize(region: str) -> RepairSummary:
     )
 
 
-def _scan_statuses(names: Iterable[str], now: datetime) -> dict[str, ScanStatus]:
+def _scan_statuses(names: Iterable[str], now: datetime, *, blobs: int) -> dict[str, ScanStatus]:
     return {
-        name: _scan_status(name, state, held=held, now=now)
+        name: _scan_status(name, state, held=held, now=now, blobs=blobs)
         for name, (state, held) in repair.pass_states(list(names)).items()
     }
 
 
-def _scan_status(name: str, state: PassState, *, held: bool, now: datetime) -> ScanStatus:
+def _scan_status(name: str, state: PassState, *, held: bool, now: datetime, blobs: int) -> ScanStatus:
     last = state.last
     share = left_seconds = None
     if state.began is None:
@@ -339,6 +349,8 @@ def _scan_status(name: str, state: PassState, *, held: bool, now: datetime) -> S
     else:
         phase = "running" if held else "waiting"
         share = _progress(state.counts, last.counts if last else {})
+        if blobs and "blobs" in state.counts:  # Re-encoding changes the number of shards, but not that of blobs.
+            share = min(0.99, state.counts["blobs"] / blobs)
         if share:
             left_seconds = (now.timestamp() - state.began) * (1 - share) / share
     return ScanStatus(

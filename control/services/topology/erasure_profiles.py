@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from control.models import Bucket, Store
-from control.services.topology.stores import record_of
-from dataplane.contracts.storage import ErasureProfile, StoreState
+from control.models import Bucket
+from control.services.topology.failure_tolerance import stripe_policy
+from dataplane.contracts.storage import ErasureProfile
 from dataplane.erasure.profile import parse_profile
 from dataplane.errors import InvalidArgument
-from dataplane.placement.domains import domain_count
 
 
 def validate_profile(text: str, *, region: str) -> ErasureProfile:
@@ -23,14 +22,20 @@ def validate_profile(text: str, *, region: str) -> ErasureProfile:
         raise InvalidArgument(
             "profile", text, "no redundancy: the loss of one drive would lose objects. Add parity, for example 2+1."
         )
-    rows = Store.objects.select_related("node__cell").filter(region__name=region, state=StoreState.ACTIVE.value)
-    domains = domain_count([record_of(row) for row in rows])
-    if profile.shards > domains:
-        raise InvalidArgument(
-            "profile",
-            text,
-            f"it needs {profile.shards} nodes, or as many stores of one node alone; the region {region} has {domains}.",
+    policy = stripe_policy(region, None)
+    best = next(policy.stripes(policy.topology, wanted=profile), None)
+    if best is None or best.profile != profile:
+        domains = policy.topology.domains
+        reason = (
+            f"it needs {profile.shards} nodes, or as many stores of one node alone; the region {region} has {domains}."
         )
+        if policy.is_wide and policy.target is not None:
+            reason = (
+                f"its {profile.shards} shards cannot be placed on {len(policy.topology.stores)} stores of "
+                f"{domains} nodes so that they survive the loss of {policy.goal}. The default profile is "
+                f"{policy.target.profile}."
+            )
+        raise InvalidArgument("profile", text, reason)
     return profile
 
 

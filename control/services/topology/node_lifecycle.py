@@ -10,6 +10,7 @@ from control.services import audit
 from control.services.lookup import get_region
 from control.services.origin import AuditOrigin
 from control.services.topology import database_roles, shard_counts, stores
+from control.services.topology.failure_tolerance import keeping_tolerance
 from control.sizes import in_units
 from dataplane.contracts.storage import StoreState
 from dataplane.errors import InvalidArgument, NodeNotEmpty, NoSuchResource
@@ -71,7 +72,7 @@ def cancel_drain(node: Node, *, origin: AuditOrigin) -> Node:
 
 def remove(node: Node, *, origin: AuditOrigin) -> Node:
     """Mark a node as removed so that it cannot start again. Raises `NodeNotEmpty` if its stores may hold shards."""
-    with transaction.atomic():
+    with keeping_tolerance(node.region.name, origin=origin):
         locked = _locked(node)
         if locked.state == NodeState.REMOVED:
             return locked

@@ -17,7 +17,7 @@ from control.deployment import get_deployment
 from control.models import Store
 from dataplane.metadata.models import LeaseRow
 from dataplane.metadata.redundancy import shard_counts
-from dataplane.metadata.redundancy.shard_counts import NONE_DEGRADED, DegradedCounts, ShardTotal
+from dataplane.metadata.redundancy.shard_counts import NONE_DEGRADED, DegradedCounts, LayoutCount, ShardTotal
 from dataplane.placement.domains import SMALLEST_CLUSTER
 
 NAME = "held-shards"
@@ -33,6 +33,8 @@ CHEAP_SECONDS = 0.02
 
 Each node then counts for itself, which avoids writes to an idle database.
 """
+ON_DEMAND_SECONDS = 0.25
+"""The duration below which a status request counts again, instead of using the last count."""
 
 _confirmed: Final[dict[float, float]] = {}
 """The time at which this process last confirmed the stored count, keyed by that count's timestamp."""
@@ -52,6 +54,7 @@ class ShardCount:
     """The counts of objects degraded by the unreachable stores."""
     concentrated: int = 0
     """The number of objects that have too many shards on one node to survive its loss."""
+    layouts: tuple[LayoutCount, ...] = ()
 
     def on(self, numbers: Collection[int]) -> ShardTotal:
         return sum((self.stores.get(number, ShardTotal()) for number in numbers), ShardTotal())
@@ -76,17 +79,7 @@ def refresh(lost: frozenset[int] = frozenset()) -> ShardCount:
         pause_seconds = max(interval - INTERVAL_SECONDS / 2, factor * before.took_seconds)
         if 0 <= now.timestamp() - _confirmed.get(before.at, before.at) < pause_seconds:
             return before
-    began = time.monotonic()
-    held = shard_counts.count_shards(lost)
-    cursor = {
-        "concentrated": _count_concentrated(),
-        "at": now.timestamp(),
-        "took_seconds": time.monotonic() - began,
-        "stores": {str(number): [amount.shards, amount.bytes] for number, amount in held.stores.items()},
-        "parity": {str(number): list(shards.items()) for number, shards in held.parity.items()},
-        "lost": sorted(lost),
-        "short": astuple(held.short),
-    }
+    cursor = _measure(lost, now)
     count = _read(cursor)
     _confirmed.clear()
     if before is not None and count.took_seconds < CHEAP_SECONDS and _is_same(before, count):
@@ -96,11 +89,33 @@ def refresh(lost: frozenset[int] = frozenset()) -> ShardCount:
     return count
 
 
-def _count_concentrated() -> int:
+def current(lost: Collection[int]) -> ShardCount | None:
+    """Return a new count if counting is quick, and otherwise the last one."""
+    count = last()
+    if count is None or count.took_seconds > ON_DEMAND_SECONDS:
+        return count
+    return _read(_measure(lost, datetime.now(UTC)))
+
+
+def _measure(lost: Collection[int], now: datetime) -> dict[str, Any]:
+    """Count the shards, and return the result in its stored form."""
+    began = time.monotonic()
     stores = Store.objects.filter(region__name=get_deployment().regional.region)
     node_by_store = dict(stores.values_list("number", "node__pk"))
-    nodes = len(set(node_by_store.values()))
-    return shard_counts.count_concentrated(node_by_store) if SMALLEST_CLUSTER <= nodes < len(node_by_store) else 0
+    held, layouts = shard_counts.count_shards(lost), shard_counts.count_layouts(node_by_store, lost)
+    is_cluster = len(set(node_by_store.values())) >= SMALLEST_CLUSTER
+    return {
+        "concentrated": sum(
+            each.blobs for each in layouts if is_cluster and 0 < each.m < max(each.per_node, default=0)
+        ),
+        "layouts": layouts,
+        "at": now.timestamp(),
+        "took_seconds": time.monotonic() - began,
+        "stores": {str(number): [amount.shards, amount.bytes] for number, amount in held.stores.items()},
+        "parity": {str(number): list(shards.items()) for number, shards in held.parity.items()},
+        "lost": sorted(lost),
+        "short": astuple(held.short),
+    }
 
 
 def _is_same(before: ShardCount, count: ShardCount) -> bool:
@@ -123,6 +138,7 @@ def _read(found: dict[str, Any]) -> ShardCount:
         frozenset(found.get("lost", ())),
         DegradedCounts(*found.get("short", ())),
         found.get("concentrated", 0),
+        tuple(LayoutCount(k, m, tuple(per_node), *totals) for k, m, per_node, *totals in found.get("layouts", ())),
     )
 
 

@@ -2,27 +2,32 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from dataclasses import replace
 
 from django.db import transaction
 from django.db.models import ExpressionWrapper, F
 from django.db.models import fields as django_fields
 from django.db.models.functions import Now
 
-from control.deployment import get_deployment_or_none
 from control.models import Node, Region, Store
 from control.services import audit
 from control.services.lookup import get_region
 from control.services.origin import AuditOrigin
+from control.services.topology.failure_tolerance import current_policy, record_of
+from control.services.topology.lost_stores import recorded_loss
 from control.services.topology.nodes import weight_of
 from dataplane.contracts.storage import StoreCondition, StoreRecord, StoreState
 from dataplane.errors import InvalidArgument, NoSuchResource
 from dataplane.placement.domains import SMALLEST_CLUSTER, node_count
-from dataplane.shards.writing.store_selection import supported_profiles
 from dataplane.transport.base import StoreSpace
 
 MAX_WEIGHT = 1e6
 _AUDITED = ("store_id", "number", "state", "read_only", "fixed_weight")
+_WITHOUT_ROOM = {
+    "store": "there is no other store for the shards on this one, and they stay where they are",
+    "node": "those on this node would stay there, or go to nodes that have one already",
+}
 
 
 def get_store(number: int, *, region: str | None = None) -> Store:
@@ -70,20 +75,16 @@ def begin_removal(store: Store, *, force: bool = False, origin: AuditOrigin) -> 
         if not remaining:
             raise InvalidArgument("store", store.number, "it is the region's last store; add another one before.")
         if not force:
-            _require_min_profile("store", store.number, store.region, remaining)
-            stuck = "there is no other store for the shards on this one, and they stay where they are"
-            _require_failure_domains(
-                "store", store.number, active, remaining, domains=len(remaining), consequence=stuck
-            )
+            _require_room("store", store.number, store.region, remaining)
         return _change(store, "store.remove", origin, state=StoreState.LEAVING.value)
 
 
 def check_drainable(node: Node, *, force: bool) -> None:
     """Raise `InvalidArgument` if the other nodes cannot take this node's shards.
 
-    Unless `force` is set, they must be able to do so without any node holding two shards of a blob. The step from four
-    nodes to three is exempt, because it completes the replacement of a node, and every blob still survives the loss
-    of any node. Call this in the transaction that marks the stores as leaving.
+    Unless `force` is set, blobs must survive as many nodes afterwards. With one store per node, the step from four
+    nodes to three is exempt, because it completes the replacement of a node. Call this in the transaction that marks
+    the stores as leaving.
     """
     active = _lock_active(node.region)
     remaining = [record for record in active if record.node_id != node.node_id]
@@ -91,12 +92,8 @@ def check_drainable(node: Node, *, force: bool) -> None:
         return
     if not remaining:
         raise InvalidArgument("node", node.node_id, "no other node of the region has a store; add another one before.")
-    if force:
-        return
-    _require_min_profile("node", node.node_id, node.region, remaining)
-    if (nodes := node_count(remaining)) != SMALLEST_CLUSTER:
-        doubled = "those on this node would stay there, or go to nodes that have one already"
-        _require_failure_domains("node", node.node_id, active, remaining, domains=nodes, consequence=doubled)
+    if not force:
+        _require_room("node", node.node_id, node.region, remaining)
 
 
 def leave_with_node(store: Store, *, origin: AuditOrigin) -> Store:
@@ -107,36 +104,41 @@ def reactivate_with_node(store: Store, *, origin: AuditOrigin) -> Store:
     return _change(store, "store.keep", origin, state=StoreState.ACTIVE.value, left_with_node=False)
 
 
-def _require_min_profile(name: str, value: object, region: Region, remaining: list[StoreRecord]) -> None:
-    """Raise `InvalidArgument` if `MIN_PROFILE` would stop writes. Its value is known only for the local region."""
-    deployment = get_deployment_or_none()
-    if deployment is None or deployment.regional.region != region.name:
-        return
-    if not supported_profiles(remaining, floor=deployment.min_profile):
+def _require_room(name: str, value: object, region: Region, remaining: list[StoreRecord]) -> None:
+    """Raise `InvalidArgument` if the remaining stores cannot satisfy `MIN_PROFILE` or hold the current stripe."""
+    before = current_policy(region.name)
+    after = replace(before, stores=tuple(remaining))
+    now, then = before.target, after.target
+    if then is None:
         raise InvalidArgument(
             name,
             value,
-            f"the remaining {name}s cannot satisfy MIN_PROFILE ({deployment.min_profile}), so writes would fail. Add a "
+            f"the remaining {name}s cannot satisfy MIN_PROFILE ({before.floor or '1+0'}), so writes would fail. Add a "
             f"{name} first, or lower MIN_PROFILE on all nodes.",
         )
-
-
-def _require_failure_domains(
-    name: str, value: object, active: list[StoreRecord], remaining: list[StoreRecord], *, domains: int, consequence: str
-) -> None:
-    """Raise `InvalidArgument` if the current profile has more shards than the remaining `domains`.
-
-    `consequence` tells the operator what would happen to the excess shards.
-    """
-    now, then = supported_profiles(active)[0], supported_profiles(remaining)[0]
-    if now.shards > domains:
-        raise InvalidArgument(
-            name,
-            value,
-            f"{domains} {name}s would be left, and objects of the profile {now} have their shards on {now.shards}: "
-            f"{consequence}. Add a {name} before, or force it: then objects written from now on get the profile "
-            f"{then}.",
-        )
+    left = node_count(remaining) if name == "node" else len(remaining)
+    if now is None:
+        return
+    if before.is_wide:
+        # Objects may be re-encoded to a narrower profile if it survives as much and takes at most twice their size.
+        survives_cell = then.cell_cap <= then.profile.m or now.cell_cap > now.profile.m
+        is_safe = before.meets_goal(then) and survives_cell and (name == "store" or left >= SMALLEST_CLUSTER)
+        if now.fits(after.topology) or (is_safe and then.profile.k >= then.profile.m):
+            return
+        problem = f"need {now.profile.shards} stores with at most {now.node_cap} on a node"
+        if now.cell_cap < now.profile.shards:
+            problem += f" and {now.cell_cap} in a cell"
+        problem += f", to survive the loss of {before.goal} (see `anvil cluster set-tolerance` and MIN_PROFILE)"
+    elif now.profile.shards > left and (name, left) != ("node", SMALLEST_CLUSTER):
+        problem = f"have their shards on {now.profile.shards}: {_WITHOUT_ROOM[name]}"
+    else:
+        return
+    raise InvalidArgument(
+        name,
+        value,
+        f"{left} {name}s would be left, and objects of the profile {now.profile} {problem}. Add a {name} before, or "
+        f"force it: then objects written from now on get the profile {then.profile}.",
+    )
 
 
 def cancel_removal(store: Store, *, origin: AuditOrigin) -> Store:
@@ -166,14 +168,16 @@ def record_replacement(store_id: str, *, origin: AuditOrigin, path: str) -> None
         audit.record(origin, "store.replace", store_id, after={"path": path})
 
 
-def record_heartbeat(spaces: Mapping[int, StoreSpace], *, region: str, machine: str = "") -> None:
+def record_heartbeat(
+    spaces: Mapping[int, StoreSpace], *, region: str, machine: str = "", disk_of: Callable[[int], str] = lambda _: ""
+) -> None:
     """Record that the given stores are working, with their current space.
 
-    `machine` identifies the host within which their device numbers are unique.
+    `machine` identifies the host within which their device numbers are unique, and `disk_of` names a device's disk.
     """
     for number, space in sorted(spaces.items()):
         Store.objects.filter(region__name=region, number=number).update(
-            last_seen_at=Now(), **_space_fields(space, machine)
+            last_seen_at=Now(), disk=disk_of(space.device), **_space_fields(space, machine)
         )
 
 
@@ -194,14 +198,9 @@ def conditions(region: str, *, grace_seconds: float) -> dict[int, StoreCondition
     for row in Store.objects.select_related("node__cell").filter(region__name=region).annotate(unseen=age):
         record = record_of(row)
         away = row.unseen is not None and row.unseen.total_seconds() > grace_seconds
-        free_bytes = row.free_bytes if row.last_seen_at is not None else -1
+        free_bytes = row.free_bytes if row.last_seen_at is not None and recorded_loss(row) is None else -1
         found[row.number] = StoreCondition(record, StoreState(row.state), away, free_bytes)
     return found
-
-
-def record_of(row: Store) -> StoreRecord:
-    cell = row.node.cell.name if row.node.cell else ""
-    return StoreRecord(row.number, row.store_id, row.node.node_id, "", row.weight, row.read_only, cell)
 
 
 def _lock_active(region: Region) -> list[StoreRecord]:

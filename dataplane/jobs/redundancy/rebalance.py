@@ -17,15 +17,14 @@ from dataclasses import replace
 from typing import Protocol
 from uuid import UUID
 
-from dataplane.contracts.storage import BlobRecord, ErasureProfile, StoreCondition, StoreRecord, StoreState
+from dataplane.contracts.storage import BlobRecord, StoreCondition, StoreRecord, StoreState
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.jobs.redundancy.bucket_profiles import BucketProfileTracker
 from dataplane.jobs.redundancy.recode import BlobRecoder
 from dataplane.jobs.scans.pass_names import REBALANCE
 from dataplane.jobs.scans.passes import PassInterrupted, PassProgress, PassRunner, PassState
 from dataplane.jobs.throttle import Throttle
-from dataplane.placement.balance import rebalance_targets
-from dataplane.placement.domains import SMALLEST_CLUSTER, node_count
+from dataplane.placement.balance import RebalancePlanner
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.maintenance.inspect import ShardState, inspect_shard
 from dataplane.shards.maintenance.shard_copy import copy_shard
@@ -38,6 +37,8 @@ logger = logging.getLogger(__name__)
 
 PROFILE = "profile"
 """The key in the pass state that records the best profile for the current stores."""
+CAPS = "caps"
+"""The key that records the caps of a wide stripe."""
 
 POLL_SECONDS = 5.0
 REST_SECONDS = 15.0
@@ -120,15 +121,18 @@ class RebalanceJob:
 
     async def run(self) -> None:
         """Start a pass if the stores have changed, or resume the current one."""
-        stores = self._stores()
+        planner = self._planner()
+        stores = planner.available.stores
         await self._check_outages(stores)
         if len(stores) < 2:
             self._seen = {}
             return
         topology = {str(store.number): f"{store.node_id}/{store.weight:.2g}" for store in stores}
         if self._recode is not None:
-            topology[PROFILE] = ",".join(map(str, self._recode.fitting(stores)[:1]))
-            topology |= {str(number): StoreState.LEAVING.value for number in self._stranded_stores(stores)}
+            topology[PROFILE] = ",".join(str(stripe.profile) for stripe in planner.candidates()[:1])
+            topology |= {str(number): StoreState.LEAVING.value for number in planner.stranded}
+        if planner.policy.is_wide and (target := planner.policy.target) is not None:
+            topology[CAPS] = f"{target.node_cap}/{target.cell_cap}"
         if self._bucket_profiles is not None:
             topology |= await self._bucket_profiles.now()
         if topology != self._seen:
@@ -144,7 +148,7 @@ class RebalanceJob:
                 if self._bucket_profiles is not None:
                     await self._bucket_profiles.carry(progress.lease, progress.state.about, topology)
                 progress.state.place, progress.state.counts, progress.state.about = "", {}, topology
-            return await self._work(progress, stores)
+            return await self._work(progress, planner)
 
         await self._passes.run(REBALANCE, work, due=due)
 
@@ -160,54 +164,40 @@ class RebalanceJob:
         now = self._passes.now()
         return now - self._last_outage_at >= self._settle_seconds and now - state.last.ended >= OUTAGE_INTERVAL_SECONDS
 
-    def _stores(self) -> list[StoreRecord]:
-        return [each.record for each in self._conditions().values() if each.accepts_shards and not each.away]
+    def _planner(self) -> RebalancePlanner:
+        return RebalancePlanner(self._transport.policy, self._conditions())
 
-    def _stranded_stores(self, stores: Sequence[StoreRecord]) -> set[int]:
-        """Return the leaving stores if just three nodes with one store each remain, and all three accept shards."""
-        states = {number: each.state for number, each in self._conditions().items()}
-        active = sum(state is StoreState.ACTIVE for state in states.values())
-        if not active == len(stores) == node_count(stores) == SMALLEST_CLUSTER:
-            return set()
-        return {number for number, state in states.items() if state is StoreState.LEAVING}
-
-    async def _work(self, progress: PassProgress, stores: Sequence[StoreRecord]) -> float | None:
+    async def _work(self, progress: PassProgress, planner: RebalancePlanner) -> float | None:
         cursor = progress.state.place
         after = UUID(cursor) if cursor else None
         while page := await self._pages.page(after, PAGE_SIZE):
-            await self._improve_all(progress, [known.blob for known in page if known.refs > 0], stores)
+            await self._improve_all(progress, [known.blob for known in page if known.refs > 0], planner)
             if not self.wanted:
                 raise PassInterrupted("rebalancing is paused, or REBALANCE is off")
             progress.count("shards", sum(len(known.blob.stores) for known in page))
+            progress.count("blobs", sum(known.refs > 0 for known in page))
             after = page[-1].blob.id
             await progress.reached(str(after))
-            if {store.number for store in self._stores()} != {store.number for store in stores}:
+            if self._planner().numbers != planner.numbers or self._transport.policy.target != planner.policy.target:
                 raise PassInterrupted("the stores have changed; rebalancing restarts once they are stable")
             if len(page) < PAGE_SIZE:
                 break  # Under continuous writes, no page would ever be empty.
         return REPEAT_SECONDS if progress.state.counts.get("left") else None
 
     async def _improve_all(
-        self, progress: PassProgress, blobs: Iterable[BlobRecord], stores: Sequence[StoreRecord]
+        self, progress: PassProgress, blobs: Iterable[BlobRecord], planner: RebalancePlanner
     ) -> None:
-        waiting, stranded = iter(blobs), self._stranded_stores(stores)
-
-        def new_profiles(recode: BlobRecoder, blob: BlobRecord) -> list[ErasureProfile]:
-            # A blob that was widened while a fourth node was present has a shard that no remaining store can take.
-            is_widened = blob.profile.shards == SMALLEST_CLUSTER + 1 and blob.profile != blob.wanted_profile
-            if is_widened and not stranded.isdisjoint(blob.stores):
-                return recode.fitting(stores)
-            return recode.better(blob, stores)
+        waiting = iter(blobs)
 
         async def work() -> None:
             for blob in waiting:
                 if not self.wanted:
                     return  # The page is processed again later.
-                if self._recode is not None and (profiles := new_profiles(self._recode, blob)):
-                    done = await self._recode.run(progress.lease, blob, profiles, stores)
+                if self._recode is not None and (stripes := planner.better_stripes(blob)):
+                    done = await self._recode.run(progress.lease, blob, stripes, planner.numbers)
                     progress.count("recoded" if done else "left")
-                elif blob.profile.m and (better := rebalance_targets(blob, stores)):
-                    moved = await self._move(blob, better)
+                elif blob.profile.m and (better := planner.moves(blob)):
+                    moved = await self._move(blob, better, planner)
                     progress.count("moved", moved)
                     progress.count("left", len(better) - moved)
 
@@ -220,7 +210,7 @@ class RebalanceJob:
                 raise LeaseLostError(f"the lease {REBALANCE!r} was lost") from errors
             raise
 
-    async def _move(self, blob: BlobRecord, better: Mapping[int, int]) -> int:
+    async def _move(self, blob: BlobRecord, better: Mapping[int, int], planner: RebalancePlanner) -> int:
         """Move shards to better stores and return how many moved. Shards that cannot be moved stay in place."""
         writable = {store.number for store in await self._transport.writable(StripeLayout.of(blob).shard_bytes)}
         moved = {}
@@ -237,18 +227,15 @@ class RebalanceJob:
                 continue
             metrics.REBALANCE_WRITTEN_BYTES.inc(written)
             hit("jobs.repair_published")
-            placed = replace(blob, stores=_replace_stores(blob.stores, {index: number}))
+            placed = replace(blob, stores=blob.stores_after({index: number}))
             finding = await inspect_shard(self._transport, placed, index, full=True, pace=self._throttle.pace)
             if finding.state is ShardState.GOOD:
                 moved[index] = number
-        # If the row has changed, the new files are orphans, which the sweep removes.
-        if not moved or not await self._locations.move_shards(blob, _replace_stores(blob.stores, moved)):
+        # If the row is not updated, the new files are orphans, which the sweep removes.
+        stores = blob.stores_after(moved)
+        if not (moved and planner.is_as_safe(blob, stores) and await self._locations.move_shards(blob, stores)):
             return 0
         hit("jobs.repair_row_changed")
         metrics.REBALANCE_MOVED_SHARDS.inc(len(moved))
         await self._transport.delete(blob.shards_id, {index: blob.stores[index] for index in moved})
         return len(moved)
-
-
-def _replace_stores(stores: Sequence[int], changed: Mapping[int, int]) -> tuple[int, ...]:
-    return tuple(changed.get(index, number) for index, number in enumerate(stores))

@@ -14,21 +14,19 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 from typing import Protocol
 
-from dataplane.contracts.storage import BlobRecord, ErasureProfile, StoreRecord
+from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import DecryptionError
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.errors import EncryptionKeyMissing, OperationAborted
 from dataplane.jobs.throttle import Throttle
 from dataplane.objects.digests import ContentHash
-from dataplane.placement.domains import domain_count, node_count, spread
-from dataplane.placement.rendezvous import rank_stores
+from dataplane.placement.stripe import Stripe, Topology
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.blob_ids import recoded_id
 from dataplane.shards.maintenance.inspect import ShardState, inspect_shard
 from dataplane.shards.maintenance.rebuild import TooFewFragmentsError
 from dataplane.shards.maintenance.recoding import SegmentVerifier, recode_shards
-from dataplane.shards.writing.store_selection import better_profiles, supported_profiles
 from dataplane.tasks.lease_state import HeldLease
 from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardFailure, ShardTransport
@@ -63,49 +61,21 @@ class BlobRecoder:
         envelope: Envelope,
         throttle: Throttle,
         *,
-        floor: ErasureProfile | None = None,
         spare_bytes: int = SPARE_BYTES,
     ) -> None:
-        """Create the re-encoder. `envelope` verifies data before encoding; `floor` is the region's minimum profile."""
+        """Create the re-encoder. `envelope` verifies data before encoding."""
         self._rows = rows
         self._transport = transport
         self._envelope = envelope
         self._throttle = throttle
-        self._floor = floor
         self._spare_bytes = spare_bytes
-        self._stores: Sequence[StoreRecord] = ()
-        self._cache: dict[ErasureProfile | None, tuple[list[ErasureProfile], int]] = {}
 
-    def fitting(self, stores: Sequence[StoreRecord]) -> list[ErasureProfile]:
-        """Return the default profiles that fit these stores, best first."""
-        return self._fitting(stores, None)[0]
-
-    def better(self, blob: BlobRecord, stores: Sequence[StoreRecord]) -> list[ErasureProfile]:
-        """Return the profiles that would improve the blob, best first, or an empty list if there are none."""
-        return better_profiles(blob.profile, *self._fitting(stores, blob.wanted_profile))
-
-    def _fitting(
-        self, stores: Sequence[StoreRecord], wanted: ErasureProfile | None
-    ) -> tuple[list[ErasureProfile], int]:
-        """Return the erasure coding profiles that `stores` can support, and their number of failure domains.
-
-        The result is cached, because a pass checks millions of blobs against the same stores.
-        """
-        if stores is not self._stores:
-            self._stores, self._cache = stores, {}
-        if wanted not in self._cache:
-            fitting = supported_profiles(stores, floor=self._floor, wanted=wanted)
-            self._cache[wanted] = fitting, domain_count(stores)
-        return self._cache[wanted]
-
-    async def run(
-        self, lease: HeldLease, blob: BlobRecord, profiles: Sequence[ErasureProfile], stores: Collection[StoreRecord]
-    ) -> bool:
-        """Re-encode a blob with the first profile for which enough stores have space, and return whether it changed.
+    async def run(self, lease: HeldLease, blob: BlobRecord, stripes: Sequence[Stripe], stores: Collection[int]) -> bool:
+        """Re-encode a blob with the first stripe for which enough stores have space, and return whether it changed.
 
         Raises `LeaseLostError` or `MetadataUnavailable`.
         """
-        new = await self._assign_stores(replace(blob, coded_as=recoded_id(blob.id)), profiles, stores)
+        new = await self._assign_stores(replace(blob, coded_as=recoded_id(blob.id)), stripes, stores)
         if new is None:
             return False
         try:
@@ -126,18 +96,19 @@ class BlobRecoder:
         return True
 
     async def _assign_stores(
-        self, new: BlobRecord, profiles: Sequence[ErasureProfile], stores: Collection[StoreRecord]
+        self, new: BlobRecord, stripes: Sequence[Stripe], stores: Collection[int]
     ) -> BlobRecord | None:
         """Return the blob with a profile and stores assigned, or None if too few stores have space."""
-        wanted = {store.number for store in stores}
-        for profile in profiles:
-            new = replace(new, profile=profile)
+        for stripe in stripes:
+            new = replace(new, profile=stripe.profile)
             needed_bytes = StripeLayout.of(new).shard_bytes + self._spare_bytes
-            writable = [store for store in await self._transport.writable(needed_bytes) if store.number in wanted]
-            if self._transport.spans_nodes and node_count(writable) < 2:
+            writable = Topology(
+                [each for each in await self._transport.writable(needed_bytes) if each.number in stores]
+            )
+            if self._transport.spans_nodes and len(writable.nodes) < 2:
                 continue  # More parity on a single node is no substitute for shards on several nodes.
-            if domain_count(writable) >= profile.shards:
-                chosen = spread(rank_stores(new.id.bytes, writable), profile.shards)
+            if stripe.fits(writable):
+                chosen = stripe.place(new.id.bytes, writable)
                 return replace(new, stores=tuple(store.number for store in chosen))
         return None
 

@@ -162,7 +162,7 @@ class _RepairRound:
         states = {index: finding.state for index, finding in self._found.items()}
         # Bypass the cache, so that a drive that was just replaced receives its missing shard itself.
         writable = await owner.transport.writable(StripeLayout.of(blob).shard_bytes, fresh=True)
-        self._plan = plan_repair(blob, states, owner.conditions(), writable)
+        self._plan = plan_repair(blob, states, owner.conditions(), writable, owner.transport.policy)
         targets = self._plan.targets(blob)
         if targets:
             await self._rebuild(targets)
@@ -227,7 +227,7 @@ class _RepairRound:
     async def _verify(self, written: Mapping[int, int]) -> None:
         """Verify the rebuilt shards, and record the new locations of the good ones that moved."""
         blob = self._blob
-        placed = replace(blob, stores=_replace_stores(blob.stores, written))
+        placed = replace(blob, stores=blob.stores_after(written))
         moved: dict[int, int] = {}
         for index, number in written.items():
             finding = await inspect_shard(
@@ -249,7 +249,7 @@ class _RepairRound:
 
     async def _move(self, moved: Mapping[int, int]) -> None:
         blob = self._blob
-        if not await self._owner.rows.move_shards(blob, _replace_stores(blob.stores, moved)):
+        if not await self._owner.rows.move_shards(blob, blob.stores_after(moved)):
             # The blob was deleted or moved concurrently. The new files are orphans, which the sweep removes.
             self.again = True
             return
@@ -275,10 +275,6 @@ class _RepairRound:
 
     def _log_rebuilt(self, index: int, number: int) -> None:
         logger.info("Shard rebuilt", extra={"blob": str(self._blob.id), "shard": index, "store": number})
-
-
-def _replace_stores(stores: Sequence[int], changed: Mapping[int, int]) -> tuple[int, ...]:
-    return tuple(changed.get(index, number) for index, number in enumerate(stores))
 
 
 def _unwritten(shards: object) -> frozenset[int]:

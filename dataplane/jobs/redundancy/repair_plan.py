@@ -3,6 +3,9 @@
 A missing or corrupt shard is rebuilt in place if its store works and has space, and on another store otherwise. A shard
 also moves if its store is leaving or has been unavailable for a long time. The destination must hold no shard of the
 same blob, since that would add no redundancy. If there is no such store, the shard is left unchanged.
+
+A lost shard may exceed the cap of a node, because it still protects against the loss of a drive. Rebalancing undoes
+that later. An intact shard waits for a destination within the cap.
 """
 
 from __future__ import annotations
@@ -13,6 +16,7 @@ from dataclasses import dataclass, field
 
 from dataplane.contracts.storage import BlobRecord, StoreCondition, StoreRecord, StoreState
 from dataplane.placement.domains import spread
+from dataplane.placement.policy import StripePolicy
 from dataplane.placement.rendezvous import rank_stores
 from dataplane.shards.maintenance.inspect import ShardState
 
@@ -44,6 +48,7 @@ def plan_repair(
     found: Mapping[int, ShardState],
     conditions: Mapping[int, StoreCondition],
     writable: Sequence[StoreRecord],
+    policy: StripePolicy,
 ) -> RepairPlan:
     """Return a repair plan.
 
@@ -69,9 +74,17 @@ def plan_repair(
                 to_move.append(index)
     # If there are too few destinations, lost shards take priority over those that only need to move.
     to_move.sort(key=lambda index: found[index] is ShardState.GOOD)
-    destinations = _choose_destinations(blob, to_move, conditions, list(usable.values()))
-    plan.moves = {index: store.number for index, store in zip(to_move, destinations, strict=False)}
-    plan.unmet |= dict.fromkeys(to_move[len(destinations) :], RepairFailureReason.NO_PLACE)
+    if not to_move:
+        return plan
+    staying = [number for index, number in enumerate(blob.stores) if index not in to_move]
+    holders = [conditions[number].record for number in staying if number in conditions]
+    ranking = rank_stores(blob.id.bytes, [store for store in usable.values() if store.number not in blob.stores])
+    stripe = policy.stripe_of(blob.profile, policy.topology) if policy.is_wide else None
+    for index, store in zip(to_move, spread(ranking, len(to_move), holders, stripe), strict=False):
+        if stripe is None or found[index] is not ShardState.GOOD or stripe.admits(store, holders):
+            plan.moves[index] = store.number
+            holders.append(store)
+    plan.unmet |= {index: RepairFailureReason.NO_PLACE for index in to_move if index not in plan.moves}
     return plan
 
 
@@ -82,12 +95,3 @@ def has_destination(blob: BlobRecord, usable: Collection[int]) -> bool:
 
 def _accepts_shards(condition: StoreCondition | None) -> bool:
     return condition is None or condition.accepts_shards
-
-
-def _choose_destinations(
-    blob: BlobRecord, to_move: Sequence[int], conditions: Mapping[int, StoreCondition], usable: Sequence[StoreRecord]
-) -> list[StoreRecord]:
-    staying = {number for index, number in enumerate(blob.stores) if index not in to_move}
-    taken = [condition.record for number, condition in conditions.items() if number in staying]
-    free = [store for store in usable if store.number not in blob.stores]
-    return spread(rank_stores(blob.id.bytes, free), len(to_move), taken)

@@ -1,18 +1,19 @@
 """Counts the shards on each store and those awaiting repair, from the database, over Django's connection.
 
-`COUNT_SHARDS` scans the whole blob table, so it should be run infrequently.
+`COUNT_SHARDS` and `COUNT_LAYOUTS` scan the whole blob table, so they should be run infrequently.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from django.db import connections
 
 from dataplane.contracts.storage import RepairReason
 from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SEAL_BYTES, SHARD_HEADER_BYTES
-from dataplane.metadata.database.tables import BLOB, TASK, statement
+from dataplane.metadata.database.tables import BLOB, TASK, Statement, statement
 from dataplane.metadata.tasks.kinds import TaskKind
 
 # This matches `StripeLayout.shard_bytes` to within one byte per segment.
@@ -38,14 +39,27 @@ COUNT_SHARDS = statement(
     """
 )
 
-# `nodes` is indexed by store number. A blob with m parity shards does not survive the loss of a node that has more.
-COUNT_CONCENTRATED = statement(
-    f"""
-    SELECT count(*) FROM {BLOB} b
-    WHERE b.refs > 0 AND b.m > 0 AND EXISTS (
-        SELECT FROM unnest(b.stores) AS store GROUP BY (%(nodes)s::bigint[])[store] HAVING count(*) > b.m
+
+def _count_layouts(source: str, is_intact: str) -> Statement:
+    """Build a statement that groups blobs by their intact shards per node. `nodes` is indexed by store number."""
+    return statement(
+        f"""
+        SELECT b.k, b.m, ARRAY(
+            SELECT count(*) FROM unnest(b.stores) WITH ORDINALITY AS shard (store, position)
+            WHERE store <> ALL (%(lost)s::bigint[]::smallint[]) AND {is_intact}
+            GROUP BY coalesce((%(nodes)s::bigint[])[store], -store) ORDER BY 1 DESC
+        ), count(*), sum(b.size)::bigint
+        FROM {source} WHERE b.refs > 0
+        GROUP BY 1, 2, 3 ORDER BY 1, 2, 3
+        """
     )
-    """
+
+
+COUNT_LAYOUTS = _count_layouts(f"{BLOB} b", "true")
+COUNT_QUEUED_LAYOUTS = _count_layouts(
+    f"""{TASK} t JOIN {BLOB} b
+        ON b.id = (t.payload ->> 'blob_id')::uuid AND t.kind = '{TaskKind.REPAIR_BLOB}' AND NOT t.dead""",
+    f"coalesce(t.payload -> 'shards' ->> (position - 1)::text = '{RepairReason.MOVED}', true)",
 )
 
 _NAMED_SHARDS = f"""
@@ -149,13 +163,35 @@ def count_shards(lost: Collection[int] = (), alias: str = "regional") -> ShardCo
     return ShardCounts(stores, parity, short)
 
 
-def count_concentrated(node_by_store: Mapping[int, int], alias: str = "regional") -> int:
-    """Count the blobs that have parity but would be lost with a single node. Raises `django.db.Error`."""
-    nodes = [node_by_store.get(number, -number) for number in range(1, max(node_by_store) + 1)]
-    with connections[alias].cursor() as cursor:
-        cursor.execute(COUNT_CONCENTRATED.decode(), {"nodes": nodes})
-        [(count,)] = cursor.fetchall()
-    return int(count)
+class LayoutCount(NamedTuple):
+    """The blobs that have the same profile and the same numbers of intact shards per node, in descending order."""
+
+    k: int
+    m: int
+    per_node: tuple[int, ...]
+    blobs: int
+    data_bytes: int
+
+    @property
+    def spare(self) -> int:
+        return sum(self.per_node) - self.k
+
+
+def count_layouts(node_by_store: Mapping[int, int], lost: Collection[int]) -> list[LayoutCount]:
+    """Count all blobs by layout, without their shards on `lost` stores. Raises `django.db.Error`."""
+    return _layouts(COUNT_LAYOUTS, node_by_store, lost)
+
+
+def layouts_awaiting_repair(node_by_store: Mapping[int, int], lost: Collection[int]) -> list[LayoutCount]:
+    """Count the blobs with a queued repair by layout, without their damaged shards. Raises `django.db.Error`."""
+    return _layouts(COUNT_QUEUED_LAYOUTS, node_by_store, lost)
+
+
+def _layouts(query: Statement, node_by_store: Mapping[int, int], lost: Collection[int]) -> list[LayoutCount]:
+    nodes = [node_by_store.get(number, -number) for number in range(1, max(node_by_store, default=0) + 1)]
+    with connections["regional"].cursor() as cursor:
+        cursor.execute(query.decode(), {"nodes": nodes, "lost": sorted(lost)})
+        return [LayoutCount(k, m, tuple(per_node), blobs, size) for k, m, per_node, blobs, size in cursor.fetchall()]
 
 
 def shards_awaiting_repair(lost: Collection[int] = (), alias: str = "regional") -> Mapping[RepairReason, ShardTotal]:

@@ -1,20 +1,17 @@
-"""Reads and writes a blob's content at the input of the erasure codec, as its sequence of encrypted segments.
+"""Writes a blob's content at the input of the erasure codec, as its sequence of encrypted segments.
 
-This content is independent of the profile and the stores, and never changes. No key is needed to read or write it.
+This content is independent of the profile and the stores, and never changes. No key is needed to write it.
 """
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, AsyncIterable
+from collections.abc import AsyncIterable
 from dataclasses import replace
 
 from dataplane.contracts.storage import BlobRecord
 from dataplane.erasure.codec import codec_for
 from dataplane.erasure.stripes import SEAL_BYTES, StripeLayout
-from dataplane.placement.domains import spread
-from dataplane.placement.rendezvous import rank_stores
-from dataplane.shards.maintenance.rebuild import BACKGROUND_TIMEOUTS, ShardSetWriter
-from dataplane.shards.reading.fragments import FragmentReader
+from dataplane.shards.maintenance.rebuild import ShardSetWriter
 from dataplane.shards.writing.store_selection import WriteSettings, choose_stores
 from dataplane.transport.base import ShardTransport
 
@@ -22,17 +19,6 @@ from dataplane.transport.base import ShardTransport
 def content_bytes(blob: BlobRecord) -> int:
     stripes = StripeLayout.of(blob)
     return blob.size + (stripes.segments * SEAL_BYTES if stripes.sealed else 0)
-
-
-async def read_content(transport: ShardTransport, blob: BlobRecord) -> AsyncGenerator[bytes, None]:
-    """Yield each segment, decoded from verified fragments. Close the iterator. Raises `TooFewFragmentsError`."""
-    stripes, codec = StripeLayout.of(blob), codec_for(blob.profile)
-    fragments = FragmentReader(transport, blob, timeouts=BACKGROUND_TIMEOUTS)
-    try:
-        for segment in range(stripes.segments):
-            yield codec.decode(await fragments.take_next(segment), stripes.coded_bytes(segment))
-    finally:
-        await fragments.close()
 
 
 async def write_content(
@@ -43,8 +29,8 @@ async def write_content(
     Either all shards become durable, or none remain. Raises `ShardFailure`, `StorageFull`, `QuorumNotReached` or any
     error from `segments`.
     """
-    stores, profile = await choose_stores(transport, blob.size, settings, blob.wanted_profile)
-    chosen = spread(rank_stores(blob.id.bytes, stores), profile.shards)
+    topology, stripe = await choose_stores(transport, blob.size, settings, blob.wanted_profile)
+    profile, chosen = stripe.profile, stripe.place(blob.id.bytes, topology)
     new = replace(blob, profile=profile, stores=tuple(store.number for store in chosen))
     codec = codec_for(profile)
     writer = ShardSetWriter(transport, new, dict(enumerate(new.stores)), replacing=True)

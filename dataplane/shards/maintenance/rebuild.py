@@ -14,17 +14,14 @@ from dataplane.erasure.codec import codec_for
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.shards.frames import ShardHeader, frame_head, pack_header, shard_seed
 from dataplane.shards.maintenance.inspect import ThrottleCallback
+from dataplane.shards.reading.coded_segments import BACKGROUND_TIMEOUTS
 from dataplane.shards.reading.fragments import (
     FragmentReader,
-    FragmentTimeouts,
     OnDamage,
     TooFewFragmentsError,
     batch_segments,
 )
 from dataplane.transport.base import Buffer, ShardFailure, ShardTransport, WriteGroup
-
-BACKGROUND_TIMEOUTS = FragmentTimeouts(hedge_seconds=5.0, min_hedge_seconds=5.0, give_up_seconds=30.0)
-"""The timeouts for background reads. No client is waiting, so slow drives get more time before hedging."""
 
 
 @dataclass(slots=True)
@@ -131,4 +128,4 @@ class ShardSetWriter:
         self.groups = [group for group in self.groups if not self.rebuilt.failures.keys() >= set(group.indexes)]
 
 
-__all__ = ["BACKGROUND_TIMEOUTS", "RebuildResult", "ShardSetWriter", "TooFewFragmentsError", "rebuild_shards"]
+__all__ = ["RebuildResult", "ShardSetWriter", "TooFewFragmentsError", "rebuild_shards"]

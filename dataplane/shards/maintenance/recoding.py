@@ -12,7 +12,8 @@ from dataplane.contracts.storage import BlobRecord
 from dataplane.erasure.codec import codec_for
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.shards.maintenance.inspect import ThrottleCallback
-from dataplane.shards.maintenance.rebuild import BACKGROUND_TIMEOUTS, RebuildResult, ShardSetWriter
+from dataplane.shards.maintenance.rebuild import RebuildResult, ShardSetWriter
+from dataplane.shards.reading.coded_segments import BACKGROUND_TIMEOUTS
 from dataplane.shards.reading.fragments import FragmentReader, OnDamage
 from dataplane.transport.base import ShardTransport
 

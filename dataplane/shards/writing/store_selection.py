@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from dataplane.contracts.storage import ErasureProfile, StoreRecord
-from dataplane.erasure.profile import candidate_profiles
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.errors import QuorumNotReached, StorageFull
-from dataplane.placement.domains import domain_count, max_shards_per_cell, node_count
+from dataplane.placement.domains import node_count
+from dataplane.placement.stripe import Stripe, Topology
 from dataplane.transport.base import ShardTransport
 
 
@@ -31,13 +31,17 @@ class WriteSettings:
 
 
 async def choose_stores(
-    transport: ShardTransport, size: int | None, settings: WriteSettings, wanted: ErasureProfile | None = None
-) -> tuple[list[StoreRecord], ErasureProfile]:
-    """Return the eligible stores and the profile for a blob of `size` bytes, which is None if unknown.
+    transport: ShardTransport,
+    size: int | None,
+    settings: WriteSettings,
+    wanted: ErasureProfile | None = None,
+    avoided: Collection[int] = (),
+) -> tuple[Topology, Stripe]:
+    """Return the eligible stores and the stripe for a blob of `size` bytes, which is None if unknown.
 
-    The result is the best profile for which enough stores are available and have space. The bucket's profile `wanted`
-    takes precedence over the region's. With two or more failure domains, a profile without parity is used only if it is
-    requested. Raises `StorageFull` or `QuorumNotReached`.
+    The result is the best stripe for which enough stores are available and have space. The bucket's profile `wanted`
+    takes precedence over the region's. The `avoided` stores are left out if the others span enough nodes. Raises
+    `StorageFull` or `QuorumNotReached`.
     """
     live = await transport.writable(0)
     floor = settings.floor_profile
@@ -49,46 +53,18 @@ async def choose_stores(
             needed_nodes,
             f"MIN_PROFILE is {floor} and only {nodes} of the nodes can store shards; bring nodes back or lower it",
         )
-    profiles = supported_profiles(live, floor=floor, wanted=wanted or settings.wanted_profile)
-    for profile in profiles:
-        with_space = await transport.writable(shard_bytes(size, profile, settings))
-        if domain_count(with_space) >= profile.shards and (not needed_nodes or node_count(with_space) > 1):
-            return with_space, profile
-    if profiles:
+    if avoided and node_count(store for store in live if store.number not in avoided) < max(2, needed_nodes):
+        avoided = ()
+    available, is_full = Topology([store for store in live if store.number not in avoided]), False
+    for stripe in transport.policy.stripes(available, floor=floor, wanted=wanted or settings.wanted_profile):
+        found = await transport.writable(shard_bytes(size, stripe.profile, settings))
+        with_space = available if found == live else Topology(each for each in found if each.number not in avoided)
+        if stripe.fits(with_space):
+            return with_space, stripe
+        is_full = True
+    if is_full:
         raise StorageFull(settings.segment_bytes if size is None else size)
     raise _too_few_stores(live, floor)
-
-
-def supported_profiles(
-    stores: Sequence[StoreRecord], *, floor: ErasureProfile | None = None, wanted: ErasureProfile | None = None
-) -> list[ErasureProfile]:
-    """Return the profiles that these stores can support, best first.
-
-    If the nodes span several cells, profiles that survive the loss of any one cell come first. With two cells of three
-    nodes each, 2+2 does and 4+2 does not. The explicitly configured profile `wanted` is exempt from this rule.
-    """
-    domains = domain_count(stores)
-    fitting = [
-        profile
-        for profile in candidate_profiles(floor=floor, wanted=wanted)
-        if profile.shards <= domains and (profile.m > 0 or domains == 1 or profile == wanted)
-    ]
-    return sorted(
-        fitting, key=lambda profile: profile != wanted and max_shards_per_cell(stores, profile.shards) > profile.m
-    )
-
-
-def better_profiles(present: ErasureProfile, fitting: Sequence[ErasureProfile], domains: int) -> list[ErasureProfile]:
-    """Return the profiles to which a blob may be re-encoded from `present`, best first, or [] to leave it as is.
-
-    `fitting` is the result of `supported_profiles` for a new blob. Re-encoding never reduces parity. If there are
-    currently too few failure domains for `present`, the blob waits for them to return.
-    """
-    if present in fitting:
-        return [profile for profile in fitting[: fitting.index(present)] if profile.m >= present.m]
-    if present.shards > domains:
-        return []
-    return [profile for profile in fitting if profile.m > present.m or (profile.m, profile) == (present.m, fitting[0])]
 
 
 def shard_bytes(size: int | None, profile: ErasureProfile, settings: WriteSettings) -> int:

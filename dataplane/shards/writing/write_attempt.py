@@ -3,6 +3,9 @@
 Each segment is encrypted and erasure coded on the event loop (0.25 ms per MiB). The frames (fragments with checksums)
 are sent to all write groups concurrently, and the write quorum is tracked. A write group is the set of shards that go
 to one drive or peer.
+
+A wide stripe survives the promised failures only with all its shards. If one fails on the first segment, the attempt
+fails. After that, it continues while k shards are left, from which the writer can store the blob again.
 """
 
 from __future__ import annotations
@@ -11,13 +14,14 @@ import asyncio
 import logging
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
-from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile, StoreRecord
+from dataplane.contracts.storage import BlobRecord, Encryption, StoreRecord
 from dataplane.crypto.envelope import Envelope, SegmentCipher
 from dataplane.erasure.codec import codec_for
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.errors import QuorumNotReached, StorageFull
 from dataplane.placement.domains import node_count, spread
 from dataplane.placement.rendezvous import rank_stores
+from dataplane.placement.stripe import Stripe, Topology
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.frames import ShardHeader, frame_head, pack_header, shard_seed
 from dataplane.shards.plan import QuorumDecision, WritePlan
@@ -26,6 +30,9 @@ from dataplane.telemetry import metrics
 from dataplane.transport.base import Buffer, ShardFailure, ShardFailures, ShardTransport, StoreFull, WriteGroup
 
 logger = logging.getLogger(__name__)
+
+WIDE_GRACE_FACTOR = 5
+"""The factor on the grace period for a wide stripe, where giving up on a slow shard means writing the blob again."""
 
 Frames = Mapping[int, Sequence[Buffer]]
 Headers = Mapping[int, bytes] | None
@@ -40,16 +47,26 @@ class WriteAttempt:
         envelope: Envelope | None,
         settings: WriteSettings,
         *,
-        profile: ErasureProfile,
-        stores: Sequence[StoreRecord],
+        stripe: Stripe,
+        topology: Topology,
         size: int | None,
         on_straggler: Callable[[asyncio.Task[ShardFailures]], None],
+        is_final: bool,
     ) -> None:
         """Choose the blob's id, key and stores.
 
-        `on_straggler` takes ownership of writes that are still running at quorum.
+        `on_straggler` takes ownership of writes that are still running at quorum. `is_final` means that no other
+        attempt can follow, so a wide stripe waits for its slow shards and tolerates no failure.
         """
+        profile = stripe.profile
         self.plan = WritePlan(profile)
+        self.is_wide = transport.policy.is_wide
+        if self.is_wide:
+            self.plan.quorum = profile.shards
+        self.failed_stores: set[int] = set()
+        self._is_final = is_final
+        self._stripe = stripe
+        self._topology = topology
         self._transport = transport
         self._settings = settings
         self._on_straggler = on_straggler
@@ -62,9 +79,7 @@ class WriteAttempt:
             self._encryption, self._cipher = envelope.create(self.blob_id.bytes)
         self._seeds = [shard_seed(self.blob_id, index) for index in range(profile.shards)]
         self._expected_bytes = shard_bytes(size, profile, settings)
-        self._ranking = rank_stores(self.blob_id.bytes, stores)
-        self._stores = dict(enumerate(spread(self._ranking, profile.shards)))
-        self._tried = list(self._stores.values())
+        self._stores = dict(enumerate(stripe.place(self.blob_id.bytes, topology)))
         self._failed_nodes: set[str] = set()
         self._groups: list[WriteGroup] = self._grouped(self._stores)
         self._started = False
@@ -99,12 +114,15 @@ class WriteAttempt:
             last = index * self._settings.segment_bytes + len(segment) == final_size
             for shard, frame in self._frames(index, segment, last=last).items():
                 frames.setdefault(shard, []).extend(frame)
-        grace_seconds = max(count, 1) * self._settings.straggler_grace_seconds
+        grace_seconds = (
+            max(count, 1) * self._settings.straggler_grace_seconds * (WIDE_GRACE_FACTOR if self.is_wide else 1)
+        )
         is_first, self._started = not self._started, True
         headers = self._headers(final_size) if final_size is not None else None
         sending = [group for group in self._groups if not self.plan.failed.issuperset(group.indexes)]
         while sending:
             failures, late = await self._send_to(sending, frames, headers, grace_seconds)
+            self.failed_stores.update(self._stores[shard].number for shard in (*failures, *late))
             replaced = self._replace(failures) if is_first else {}
             for shard in (failures.keys() - replaced.keys()) | late:
                 self.plan.fail(shard)
@@ -114,6 +132,12 @@ class WriteAttempt:
             for shard in headers.keys() - self.plan.failed:
                 self.plan.ack(shard)
         self._require_quorum()
+        if self.is_wide and not self._is_final:
+            self.plan.quorum = self._profile.k
+
+    def decrypt(self, index: int, coded: bytes, *, last: bool) -> bytes:
+        """Return the segment that was passed to `send`, given its decoded fragments."""
+        return self._cipher.open(index, coded, last=last) if self._cipher else coded
 
     async def discard(self) -> None:
         """Remove all shards, including published ones. This never raises."""
@@ -127,8 +151,7 @@ class WriteAttempt:
         if failures and all(isinstance(failure, StoreFull) for failure in failures):
             raise StorageFull(self._expected_bytes)
         reason = "; ".join(sorted({str(failure) for failure in failures})) or "stores are too slow"
-        quorum = self._profile.write_quorum
-        raise QuorumNotReached(self._profile.shards - len(self.plan.failed), quorum, reason)
+        raise QuorumNotReached(self._profile.shards - len(self.plan.failed), self.plan.quorum, reason)
 
     def _grouped(self, stores: Mapping[int, StoreRecord]) -> list[WriteGroup]:
         numbers = {index: store.number for index, store in stores.items()}
@@ -137,19 +160,22 @@ class WriteAttempt:
     def _replace(self, failures: ShardFailures) -> dict[int, StoreRecord]:
         """Assign untried stores to the failed shards, as far as any remain, and return the new assignments.
 
-        In a cluster, a node never takes a second shard, because losing that node could then lose the blob.
+        A replacement never exceeds the stripe's caps, because losing its node or cell could then lose the blob.
         """
         replaced: dict[int, StoreRecord] = {}
         for shard, failure in failures.items():
-            candidates = self._ranking
-            if node_count(candidates) > 1:
-                if failure.affects_node:
-                    self._failed_nodes.add(self._stores[shard].node_id)
-                excluded = self._failed_nodes | {each.node_id for index, each in self._stores.items() if index != shard}
-                candidates = [store for store in candidates if store.node_id not in excluded]
-            for store in spread(candidates, 1, self._tried):
+            if failure.affects_node:
+                self._failed_nodes.add(self._stores[shard].node_id)
+            others = [store for index, store in self._stores.items() if index != shard]
+            candidates = [
+                store
+                for store in rank_stores(self.blob_id.bytes, self._topology.stores)
+                if store.number not in self.failed_stores
+                and store.node_id not in self._failed_nodes
+                and self._stripe.admits(store, others)
+            ]
+            for store in spread(candidates, 1, others):
                 self._stores[shard] = replaced[shard] = store
-                self._tried.append(store)
         return replaced
 
     def _frames(self, index: int, segment: bytes, *, last: bool) -> dict[int, tuple[Buffer, ...]]:
@@ -189,7 +215,7 @@ class WriteAttempt:
         failures: dict[int, ShardFailure] = {}
         try:
             while waiting:
-                grace = grace_seconds if self._has_quorum(group_of, waiting, failures) else None
+                grace = grace_seconds if self._can_continue(group_of, waiting, failures) else None
                 done, waiting = await asyncio.wait(waiting, timeout=grace, return_when=asyncio.FIRST_COMPLETED)
                 if not done:
                     break
@@ -211,14 +237,17 @@ class WriteAttempt:
                 self._on_straggler(task)
         return failures, late
 
-    def _has_quorum(
+    def _can_continue(
         self,
         group_of: Mapping[asyncio.Task[ShardFailures], WriteGroup],
         waiting: Collection[asyncio.Task[ShardFailures]],
         failures: ShardFailures,
     ) -> bool:
-        """Return whether the quorum is met without the groups that have not responded yet."""
+        """Return whether the blob can be stored without the groups that have not responded yet."""
         lost = set(self.plan.failed) | set(failures)
         for task in waiting:
             lost.update(group_of[task].indexes)
-        return self._profile.shards - len(lost) >= self._profile.write_quorum
+        if not self.is_wide or self._is_final:
+            return self._profile.shards - len(lost) >= self.plan.quorum
+        working = [store for index, store in self._stores.items() if index not in lost]
+        return len(working) >= self._profile.k and node_count(working) > 1

@@ -6,6 +6,9 @@ first are sent in batches, because each call of a store costs a thread handoff o
 
 A store that fails on the first segment is replaced by another. If it fails later, its shard is *owed*, which means left
 for repair. Shards that are still pending at quorum get a short grace period, and are then owed too.
+
+A wide stripe never owes a shard. If it ends incomplete, the blob is read back and written to the stores that work,
+before the write is acknowledged.
 """
 
 from __future__ import annotations
@@ -13,20 +16,23 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Iterator
+from contextlib import aclosing
 from dataclasses import dataclass, replace
 
 from dataplane.contracts.storage import BlobRecord, ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.object_keys import ObjectCipher
-from dataplane.errors import DomainError
+from dataplane.errors import DomainError, QuorumNotReached
 from dataplane.runtime.budget import ByteBudget
+from dataplane.shards.reading.coded_segments import read_content
+from dataplane.shards.reading.fragments import TooFewFragmentsError
 from dataplane.shards.writing.store_selection import WriteSettings, choose_stores
 from dataplane.shards.writing.write_attempt import WriteAttempt
 from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardFailures, ShardTransport
 
 MAX_PLACEMENTS = 3
-"""The maximum number of placements tried for the first segment. Each retry uses the remaining stores."""
+"""The maximum number of placements tried for a blob. Each retry uses the remaining stores."""
 
 COPIES_OF_A_SEGMENT = 3
 """The memory of an in-flight segment as a multiple of its size: plaintext, ciphertext and fragments.
@@ -94,6 +100,8 @@ class BlobWriter:
         self._profile = profile
         self._declared_size = size
         self._placement: WriteAttempt | None = None
+        self._attempts = 0
+        self._avoided: set[int] = set()
         self._sending: asyncio.Task[None] | None = None
         """The running send. Keeping a failed one would form a cycle with its traceback, which holds the batch."""
         self._size = 0
@@ -156,14 +164,35 @@ class BlobWriter:
         if self._placement is None:
             # An empty blob gets header-only shards, so that their loss is still detected.
             await self._send({}, last=True)
+        assert self._placement is not None
+        while self._placement.is_wide and self._placement.plan.owed():
+            await self._write_again(self._placement)
         placement = self._placement
-        assert placement is not None
         owed = placement.plan.owed()
         metrics.BLOB_WRITES_DURABLE.inc()
         metrics.SHARD_WRITES_DURABLE.inc(placement.plan.durable)
         metrics.SHARD_OWED.inc(len(owed))
         blob = placement.record(self._size, content_hash)
         return WrittenBlob(blob if self._profile is None else replace(blob, wanted_profile=self._profile), owed)
+
+    async def _write_again(self, incomplete: WriteAttempt) -> None:
+        """Write the blob from the shards of an incomplete attempt to a new stripe, and remove those shards."""
+        blob = incomplete.record(self._size, b"")
+        self._avoided |= incomplete.failed_stores
+        self._placement, self._declared_size, self._size, self._segments, self._ended = None, blob.size, 0, 0, False
+        try:
+            async with aclosing(read_content(self._owner.transport, blob, suspect=incomplete.plan.failed)) as segments:
+                async for coded in segments:
+                    last = self._size + self.segment_bytes >= blob.size
+                    segment = incomplete.decrypt(self._segments, coded, last=last)
+                    if self._key is not None:
+                        segment = self._key.transform(blob.id, self._size)(segment)
+                    await self.write(segment, last=last)
+            await self.wait_for_send()
+        except TooFewFragmentsError as error:
+            raise QuorumNotReached(error.left, blob.profile.k, "too many stores failed during the upload") from None
+        finally:
+            await incomplete.discard()
 
     async def discard(self) -> None:
         """Remove all shards of the blob after a failure. This also works after `finish`, and never raises."""
@@ -192,13 +221,15 @@ class BlobWriter:
         if self._placement is not None:
             await self._placement.send(self._take_encrypted(batch), final_size=final_size)
             return
-        for attempt in range(1, MAX_PLACEMENTS + 1):
+        while True:
             self._placement = await self._place()
             try:
                 await self._placement.send(self._take_encrypted(batch.copy()), final_size=final_size)
             except DomainError:
-                if attempt == MAX_PLACEMENTS:
+                if self._attempts >= MAX_PLACEMENTS:
                     raise
+                if self._placement.is_wide:
+                    self._avoided |= self._placement.failed_stores
                 await self._placement.discard()
             else:
                 return
@@ -214,13 +245,17 @@ class BlobWriter:
 
     async def _place(self) -> WriteAttempt:
         owner, settings = self._owner, self._owner.settings
-        stores, profile = await choose_stores(owner.transport, self._declared_size, settings, self._profile)
+        self._attempts += 1
+        topology, stripe = await choose_stores(
+            owner.transport, self._declared_size, settings, self._profile, self._avoided
+        )
         return WriteAttempt(
             owner.transport,
             owner.envelope,
             settings,
-            profile=profile,
-            stores=stores,
+            stripe=stripe,
+            topology=topology,
             size=self._declared_size,
             on_straggler=owner.leave,
+            is_final=self._attempts >= MAX_PLACEMENTS,
         )

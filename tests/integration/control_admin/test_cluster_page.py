@@ -8,6 +8,7 @@ from pathlib import Path
 from uuid import uuid4
 
 import pytest
+from django.db.models import F
 from django.test import Client
 from django.urls import reverse
 
@@ -48,6 +49,10 @@ def after(client: Client, url: str, **given: str) -> str:
 
 
 def test_a_node_can_be_drained_kept_and_removed(client: Client, url: str) -> None:
+    for page in (client.get(url).content.decode(), client.get("/admin/").content.decode()):
+        assert "Now, no drive and no machine may fail without data loss, because" in page
+        assert "The cluster is healthy" not in page
+    Store.objects.update(disk=F("store_id"))
     assert "The cluster is healthy" in client.get(url).content.decode()
     assert "anvil1 is draining" in after(client, url, action="drain", node="node-1")
     after(client, url, action="keep", node="node-1")

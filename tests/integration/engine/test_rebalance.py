@@ -84,7 +84,7 @@ async def test_rebalancing_moves_shards_only_to_the_new_store(
             )
             assert set(moved) == {7}
             assert OBJECTS * 0.7 < moved[7] < OBJECTS, "six shards of each seventh blob's seven places"
-            assert passes.cursor["last"]["counts"] == {"moved": moved[7], "shards": 6 * OBJECTS}
+            assert passes.cursor["last"]["counts"] == {"moved": moved[7], "shards": 6 * OBJECTS, "blobs": OBJECTS}
             named = sorted(f"{blob.id}.{index}" for blob in after for index in range(6))
             assert sorted(file.name for file in engine.stores.shard_files()) == named, "no file is left or lost"
             for number in range(OBJECTS):

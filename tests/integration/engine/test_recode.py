@@ -4,11 +4,12 @@ changes, for whoever reads, copied, locked or encrypted it."""
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import aclosing, asynccontextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from unittest.mock import AsyncMock
 from uuid import UUID
 
 import pytest
@@ -16,7 +17,7 @@ import pytest
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.objects import CompletedPart, DeleteItem, ObjectAttributes
 from dataplane.contracts.seals import CustomerKey
-from dataplane.contracts.storage import BlobRecord, ErasureProfile, StoreCondition, StoreState
+from dataplane.contracts.storage import BlobRecord, ErasureProfile, StoreCondition, StoreRecord, StoreState
 from dataplane.crypto.envelope import Envelope
 from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler
 from dataplane.jobs.redundancy.bucket_profiles import BucketProfileTracker
@@ -33,6 +34,9 @@ from dataplane.metadata.redundancy.profile_marks import ProfileMarks
 from dataplane.metadata.redundancy.recode_rows import RecodeRows
 from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.objects.settings import ObjectSettings
+from dataplane.placement.balance import RebalancePlanner
+from dataplane.placement.policy import StripePolicy
+from dataplane.placement.stripe import Stripe
 from dataplane.tasks.leased import LeaseManager
 from tests.support.crashes.damage import flip, shard_file
 from tests.support.engine import RING, MemoryBody
@@ -122,6 +126,10 @@ async def grown(databases: Databases, root: Path, *keys: str) -> AsyncIterator[G
         bucket = bench.bucket
     async with pass_bench(databases, root) as bench:
         yield Ground(bench, bucket)
+
+
+def better(blob: BlobRecord, stores: Sequence[StoreRecord]) -> list[Stripe]:
+    return RebalancePlanner(StripePolicy(), {each.number: StoreCondition(each) for each in stores}).better_stripes(blob)
 
 
 async def put_parts(bench: PassBench, key: str, *, complete: bool) -> None:
@@ -237,9 +245,8 @@ async def test_re_encoding_without_room_uses_a_smaller_profile_or_is_skipped(
         await ground.rebalance(ground.recode(spare_bytes=1 << 60)).run()
         assert await ground.blob("one segment") == old
         lease = take_lease(ground.bench.url, "test")
-        three = ground.bench.engine.stores.records[:3]
         recode = ground.recode()
-        assert await recode.run(lease, old, recode.better(old, ground.bench.engine.stores.records), three)
+        assert await recode.run(lease, old, better(old, ground.bench.engine.stores.records), (1, 2, 3))
         assert (await ground.blob("one segment")).profile == ErasureProfile(2, 1)
 
 
@@ -249,11 +256,11 @@ async def test_re_encoding_that_loses_a_race_leaves_no_shards(databases: Databas
         lease = take_lease(ground.bench.url, "test")
         stores = ground.bench.engine.stores.records
         old = await ground.blob("a rest")
-        runs = [ground.recode().run(lease, old, [ErasureProfile(4, 2)], stores) for _ in range(3)]
+        runs = [ground.recode().run(lease, old, better(old, stores), range(1, 7)) for _ in range(3)]
         assert sorted(await asyncio.gather(*runs)) == [False, False, True]
         gone = await ground.blob("one segment")
         await ground.bench.engine.objects.delete(ground.bucket, [DeleteItem("one segment")])
-        assert not await ground.recode().run(lease, gone, [ErasureProfile(4, 2)], stores)
+        assert not await ground.recode().run(lease, gone, better(gone, stores), range(1, 7))
         await ground.delete_released()
         assert ground.blob_ids_of_files() == {(await ground.blob("a rest")).shards_id}
         assert await ground.read("a rest") == data_of("a rest")
@@ -311,7 +318,7 @@ async def test_blobs_written_during_a_store_outage_are_re_encoded_later(
         ground.bench.clock.ahead_seconds += OUTAGE_INTERVAL_SECONDS + 1
         await rebalance.run()
         assert (await ground.blob("meanwhile")).profile == ErasureProfile(4, 2)
-        assert not ground.recode().better(await ground.blob("meanwhile"), records[:4]), "it waits for its stores"
+        assert not better(await ground.blob("meanwhile"), records[:4]), "it waits for its stores"
 
 
 async def test_a_bucket_profile_is_applied_unless_it_reduces_redundancy(databases: Databases, tmp_path: Path) -> None:
@@ -381,11 +388,13 @@ async def test_a_storage_class_profile_overrides_the_bucket_profile(databases: D
 
 
 async def test_a_fourth_node_is_drained_when_leaving_but_not_when_unreachable(
-    databases: Databases, tmp_path: Path
+    databases: Databases, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async with pass_bench(databases, tmp_path, stores=4) as bench:
         await bench.engine.objects.put(bench.bucket, "key", MemoryBody(data_of("key")), PLAIN)
         nodes = {each.number: StoreCondition(replace(each, node_id=each.id)) for each in bench.engine.stores.records}
+        records = [each.record for each in nodes.values()]
+        monkeypatch.setattr(bench.engine.stores.transport, "writable", AsyncMock(return_value=records))
         ground, fourth = Ground(bench, bench.bucket, conditions=nodes), max(nodes)
         nodes[fourth] = replace(nodes[fourth], away=True)
         await ground.rebalance().run()

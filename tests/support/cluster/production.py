@@ -212,7 +212,9 @@ class ProductionCluster:
 
 
 @contextmanager
-def production_cluster(directory: Path, *, crashable: bool = False) -> Iterator[ProductionCluster]:
+def production_cluster(
+    directory: Path, *, crashable: bool = False, software: Software | None = None
+) -> Iterator[ProductionCluster]:
     """Yield a complete cluster, with the calling thread on its network.
 
     With `crashable`, the stores of each machine are on a file system that can lose its unflushed writes.
@@ -229,6 +231,8 @@ def production_cluster(directory: Path, *, crashable: bool = False) -> Iterator[
             if drive is not None:
                 stack.callback(drive.remove)
             machines.append(ClusterMachine(network.host(name), directory / name, drive))
+            if software is not None:
+                machines[-1].install(software)
             stack.callback(_keep_logs, machines[-1])
             stack.callback(machines[-1].kill)
         stack.enter_context(network.host("clients").entered())

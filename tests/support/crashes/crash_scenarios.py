@@ -31,6 +31,8 @@ from dataplane.metadata.redundancy.sweep_rows import RepairScanRows
 from dataplane.metadata.store import MetadataStore
 from dataplane.objects.settings import ObjectSettings
 from dataplane.objects.store import ObjectStore
+from dataplane.placement.balance import RebalancePlanner
+from dataplane.placement.policy import StripePolicy
 from dataplane.shards.maintenance.inspect import ShardState, inspect_shard
 from dataplane.shards.store.identity import NotAStore, prepare_store, read_identity
 from dataplane.shards.writing.store_selection import WriteSettings
@@ -341,7 +343,8 @@ async def _recode(world: World) -> None:
     )
     lease = take_lease(world.regional_url, "recode")
     blob, stores = await _source_blob(world), world.engine.stores.records
-    await recode.run(lease, blob, recode.better(blob, stores), stores)
+    planner = RebalancePlanner(StripePolicy(), {each.number: StoreCondition(each) for each in stores})
+    await recode.run(lease, blob, planner.better_stripes(blob), planner.numbers)
 
 
 async def _is_recoded(world: World) -> bool:

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from uuid import UUID
 
 from dataplane.contracts.storage import StoreRecord
+from dataplane.placement.policy import StripePolicy
 from dataplane.transport.base import (
     Buffer,
     Extent,
@@ -50,6 +51,7 @@ class MemoryTransport:
             )
             for number in range(1, count + 1)
         }
+        self.policy = StripePolicy(tuple(store.record for store in self.stores.values()))
 
     def kept(self) -> list[tuple[int, UUID, int]]:
         """(store number, blob id, shard index) of every shard."""

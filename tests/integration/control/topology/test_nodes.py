@@ -183,7 +183,7 @@ def test_drives_that_come_and_go_while_a_node_is_drained(make_nodes: MakeNodes, 
 
 def test_shards_need_other_nodes_to_go_to(make_nodes: MakeNodes, origin: AuditOrigin) -> None:
     nodes = make_nodes(6)
-    with pytest.raises(InvalidArgument, match=r"5 nodes would be left.*profile 4\+2.*on 6.*Add a node"):
+    with pytest.raises(InvalidArgument, match=r"5 nodes would be left.*profile 8\+4.*loss of 2 machines.*Add a node"):
         node_lifecycle.drain(nodes[0], origin=origin)
     assert states(nodes[0]) == ["active", "active"]
     for node in nodes[:5]:
@@ -205,6 +205,7 @@ def test_a_removal_that_would_stop_writes_is_refused(
     make_nodes: MakeNodes, regional: RegionalServices, key_ring: KeyRing, origin: AuditOrigin
 ) -> None:
     node = make_nodes(4)[0]
+    Node.objects.update(version="0.1.0")  # Wide stripes could satisfy the minimum on three nodes.
     first, last = Store.objects.filter(node=node)
     deployment.install(deployment.Deployment(key_ring, regional, min_profile=ErasureProfile(2, 2)))
     try:
@@ -305,8 +306,11 @@ def test_status_says_what_is_short_what_moves_and_who_is_gone(
     ]
 
 
-def test_a_dead_node_degrades_objects_at_once(make_nodes: MakeNodes, members: dict[str, str], region: Region) -> None:
-    """Before anything was looked for or repaired: first by sums of each store, then by a count."""
+def test_a_dead_node_degrades_objects_at_once(
+    make_nodes: MakeNodes, members: dict[str, str], region: Region, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A region that is too large to count on demand reports bounds first, and raises no false alarm."""
+    monkeypatch.setattr(shard_counts, "ON_DEMAND_SECONDS", 0.0)
     make_nodes(4)
     members |= {f"node-{number}": "alive" for number in range(1, 5)}
     for stores_of_it in ((1, 3, 5), (1, 3, 5), (2, 4, 5, 7), (3, 5), (5, 7)):
@@ -316,7 +320,7 @@ def test_a_dead_node_degrades_objects_at_once(make_nodes: MakeNodes, members: di
     assert cluster_status.status().redundancy == Redundancy()
     members["node-1"] = "dead"  # stores 1 and 2
     found = run_cluster_document()
-    assert found["redundancy"] == {"degraded": 4, "no_redundancy": 4, "unreadable": 3, "exact": False}
+    assert found["redundancy"] == {"degraded": 4, "no_redundancy": 4, "unreadable": 0, "exact": False}
     assert (found["healing"]["missing"], found["healing"]["unreachable"]) == (0, 4)
     LeaseRow.objects.all().delete()
     redundancy_service.refresh_metrics(region.name)

@@ -12,6 +12,7 @@ from dataplane.contracts.storage import BlobRecord, ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.jobs.redundancy.recode import BlobRecoder
 from dataplane.jobs.throttle import Throttle
+from dataplane.placement.stripe import Stripe
 from dataplane.shards.reading.reader import ShardReader
 from dataplane.shards.writing.store_selection import WriteSettings
 from dataplane.shards.writing.writer import ShardWriter
@@ -21,6 +22,7 @@ from tests.support.doubles.memory_transport import MemoryTransport
 from tests.support.engine import RING
 
 LEASE = HeldLease("test", "test", 1, 30.0, 0.0)
+STRIPES = [Stripe(ErasureProfile(2, 2), node_cap=4, cell_cap=4)]
 
 
 @dataclass
@@ -45,9 +47,9 @@ async def test_re_encoding_preserves_the_data_and_checks_its_hash(tmp_path: Path
         if size and not sealed:
             files = stores.shard_files()
             wrong = replace(old, content_hash=bytes(32))
-            assert not await recode.run(LEASE, wrong, [ErasureProfile(2, 2)], stores.records)
+            assert not await recode.run(LEASE, wrong, STRIPES, stores.transport.numbers)
             assert (row.asked, stores.shard_files()) == ([], files)
-        assert await recode.run(LEASE, old, [ErasureProfile(2, 2)], stores.records)
+        assert await recode.run(LEASE, old, STRIPES, stores.transport.numbers)
         assert row.blob is not None
         assert (row.blob.id, row.blob.profile, row.asked) == (old.id, ErasureProfile(2, 2), [LEASE])
         await stores.transport.delete(old.shards_id, dict(enumerate(old.stores)))
@@ -61,6 +63,6 @@ async def test_a_blob_on_two_nodes_is_not_re_encoded_onto_one() -> None:
     writer = ShardWriter(transport, Envelope(RING), WriteSettings()).begin(4)
     await writer.write(b"data", last=True)
     blob = (await writer.finish()).blob
-    one_node = [store.record for store in transport.stores.values() if store.record.node_id == "node-0"]
+    one_node = [store.record.number for store in transport.stores.values() if store.record.node_id == "node-0"]
     recode = BlobRecoder(Row(), transport, Envelope(RING), Throttle(1 << 40), spare_bytes=0)
-    assert not await recode.run(LEASE, blob, [ErasureProfile(2, 2)], one_node)
+    assert not await recode.run(LEASE, blob, STRIPES, one_node)

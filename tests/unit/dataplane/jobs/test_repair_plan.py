@@ -10,6 +10,7 @@ import pytest
 
 from dataplane.contracts.storage import BlobRecord, ErasureProfile, StoreCondition, StoreRecord, StoreState
 from dataplane.jobs.redundancy.repair_plan import RepairFailureReason, RepairPlan, has_destination, plan_repair
+from dataplane.placement.policy import StripePolicy
 from dataplane.shards.maintenance.inspect import ShardState
 
 GOOD, MISSING, CORRUPT, UNREACHABLE = ShardState.GOOD, ShardState.MISSING, ShardState.CORRUPT, ShardState.UNREACHABLE
@@ -37,7 +38,7 @@ def plan(
     }
     broken = {blob.stores[i] for i, state in enumerate(states) if state is UNREACHABLE}
     roomy = [RECORDS[n] for n in range(1, stores + 1) if n not in full and n not in broken]
-    return plan_repair(blob, dict(enumerate(states)), conditions, roomy)
+    return plan_repair(blob, dict(enumerate(states)), conditions, roomy, StripePolicy())
 
 
 def test_a_good_blob_is_left_alone() -> None:

@@ -8,10 +8,12 @@ from uuid import UUID
 
 import pytest
 
-from dataplane.contracts.storage import BlobRecord, ErasureProfile, StoreRecord
-from dataplane.placement.balance import rebalance_targets
-from dataplane.placement.domains import domain_count, max_shards_per_cell, spread
+from dataplane.contracts.storage import BlobRecord, ErasureProfile, StoreCondition, StoreRecord
+from dataplane.placement.balance import RebalancePlanner
+from dataplane.placement.domains import spread
+from dataplane.placement.policy import StripePolicy
 from dataplane.placement.rendezvous import rank_stores
+from dataplane.placement.stripe import Stripe, Topology
 
 BLOBS = [random.Random(seed).randbytes(16) for seed in range(2000)]
 
@@ -59,9 +61,9 @@ def test_read_only_and_weightless_stores_take_nothing() -> None:
 
 
 def test_domains_are_nodes_or_else_stores() -> None:
-    assert domain_count([]) == 0
-    assert domain_count([store(i, node="only") for i in range(6)]) == 6
-    assert domain_count([store(i, node=f"n{i % 3}") for i in range(6)]) == 3
+    assert Topology([]).domains == 0
+    assert Topology([store(i, node="only") for i in range(6)]).domains == 6
+    assert Topology([store(i, node=f"n{i % 3}") for i in range(6)]).domains == 3
 
 
 def test_shards_are_spread_over_nodes_first() -> None:
@@ -86,6 +88,16 @@ def test_spread_keeps_the_ranking_where_it_can() -> None:
     stores = [store(i) for i in range(6)]
     ranking = rank_stores(BLOBS[0], stores)
     assert spread(ranking, 4) == ranking[:4]
+
+
+def rebalance_targets(blob: BlobRecord, stores: list[StoreRecord]) -> dict[int, int]:
+    return RebalancePlanner(StripePolicy(), {each.number: StoreCondition(each) for each in stores}).moves(blob)
+
+
+@pytest.mark.parametrize("nodes", [1, 8])
+def test_equal_stores_keep_the_placement_of_plain_rendezvous_hashing(nodes: int) -> None:
+    stores = [store(i, node=f"n{i % nodes}") for i in range(24)]
+    assert not any(rebalance_targets(placed(blob, stores), stores) for blob in BLOBS[:200])
 
 
 def placed(blob: bytes, stores: list[StoreRecord], shards: int = 6) -> BlobRecord:
@@ -131,23 +143,22 @@ def in_cells(*sizes: int, stores_each: int = 1) -> list[StoreRecord]:
 @pytest.mark.parametrize(
     ("sizes", "shards", "most"),
     [
-        ((6,), 4, 0),
+        ((6,), 4, 4),
         ((1, 1, 1), 3, 1),
         ((3, 3), 6, 3),
         ((3, 3), 4, 2),
         ((2, 2, 2), 6, 2),
         ((5, 1), 4, 3),
-        ((2, 1), 9, 2),
     ],
 )
 def test_the_fullest_cell_is_as_empty_as_can_be(sizes: tuple[int, ...], shards: int, most: int) -> None:
     stores = in_cells(*sizes, stores_each=2)
-    assert max_shards_per_cell(stores, shards) == most
-    if most and shards <= sum(sizes):
-        for blob in BLOBS[:50]:
-            chosen = spread(rank_stores(blob, stores), shards)
-            assert max(Counter(one.cell for one in chosen).values()) == most
-            assert len({one.node_id for one in chosen}) == shards
+    stripe = Stripe.evenly(ErasureProfile(shards - 1, 1), Topology(stores))
+    assert stripe is not None
+    for blob in BLOBS[:50]:
+        chosen = stripe.place(blob, Topology(stores))
+        assert max(Counter(one.cell for one in chosen).values()) == most
+        assert len({one.node_id for one in chosen}) == shards
 
 
 def test_shards_are_spread_over_cells_before_nodes_and_over_nodes_before_stores() -> None:

@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import random
+from collections.abc import Collection
+from dataclasses import replace
+from itertools import combinations
 
 import pytest
 
 from dataplane.contracts.storage import ErasureProfile
 from dataplane.crypto.envelope import Envelope
+from dataplane.crypto.object_keys import ObjectCipher
 from dataplane.errors import QuorumNotReached, StorageFull
 from dataplane.shards.frames import unpack_header
 from dataplane.shards.reading.reader import ShardReader
@@ -169,11 +173,65 @@ async def test_a_wanted_profile_is_used_while_it_fits() -> None:
     assert (await write(unspared, data_of(SEGMENT))).blob.profile == ErasureProfile(1, 0)
 
 
-async def test_shards_are_spread_over_nodes() -> None:
-    transport = MemoryTransport(6, nodes=3)
-    written = await write(writer_over(transport), data_of(SEGMENT))
-    assert written.blob.profile == ErasureProfile(2, 1)
-    assert len({transport.stores[number].record.node_id for number in written.blob.stores}) == 3
+MACHINES = [(1, 4, 7, 10), (2, 5, 8, 11), (3, 6, 9, 12)]
+"""The store numbers of `MemoryTransport(12, nodes=3)`."""
+
+
+async def read_after_losing(transport: MemoryTransport, written: WrittenBlob, lost: Collection[int]) -> bytes:
+    remaining = MemoryTransport(0)
+    remaining.stores = {number: store for number, store in transport.stores.items() if number not in lost}
+    return await read(remaining, written)
+
+
+async def test_three_machines_of_four_drives_survive_any_four_drives() -> None:
+    transport, data = MemoryTransport(12, nodes=3), data_of(SEGMENT)
+    written = await write(writer_over(transport), data)
+    assert written.blob.profile == ErasureProfile(8, 4)
+    for lost in combinations(transport.stores, 4):
+        assert await read_after_losing(transport, written, lost) == data
+
+
+@pytest.mark.parametrize("step", [0, 1, 2], ids=["first batch", "second batch", "third batch"])
+@pytest.mark.parametrize(("failing", "profile"), [((1,), "7+4"), (MACHINES[0], "4+4")], ids=["drive", "machine"])
+async def test_a_wide_write_outlives_a_failure_and_then_survives_any_machine(
+    step: int, failing: tuple[int, ...], profile: str
+) -> None:
+    transport, data = MemoryTransport(12, nodes=3), data_of(5 * SEGMENT + 1)
+    for number in failing:
+        transport.stores[number].fails_from = step
+    written = await write(writer_over(transport), data, size_known=False)
+    assert (str(written.blob.profile), written.owed) == (profile, ())
+    assert {blob_id for _, blob_id, _ in transport.kept()} == {written.blob.id}
+    for machine in MACHINES:
+        assert await read_after_losing(transport, written, machine) == data
+
+
+async def test_a_blob_that_is_written_again_opens_with_its_object_key() -> None:
+    transport, data, key = MemoryTransport(12, nodes=3), data_of(SEGMENT), ObjectCipher(bytes(32))
+    transport.stores[1].fails_from = 1
+    blob = writer_over(transport).begin(key=key)
+    for number in range(9):
+        await blob.write(data, last=number == 8)
+    written = await blob.finish()
+    assert written.blob.profile == ErasureProfile(7, 4)
+    assert key.transform(written.blob.id)(await read(transport, written)) == 9 * data
+
+
+async def test_a_wide_write_leaves_out_a_hanging_drive() -> None:
+    transport, data = MemoryTransport(12, nodes=3), data_of(3 * SEGMENT)
+    transport.stores[1].stalled = asyncio.Event()
+    written = await write(writer_over(transport, straggler_grace_seconds=0.01), data)
+    assert (written.blob.profile, written.owed) == (ErasureProfile(7, 4), ())
+    assert await read_after_losing(transport, written, (1, *MACHINES[1])) == data
+
+
+async def test_a_wide_write_that_loses_more_than_its_parity_keeps_nothing() -> None:
+    transport = MemoryTransport(12, nodes=3)
+    for number in range(1, 6):
+        transport.stores[number].fails_from = 1
+    with pytest.raises(QuorumNotReached):
+        await write(writer_over(transport), data_of(3 * SEGMENT))
+    assert transport.kept() == []
 
 
 async def test_a_straggler_on_the_last_segment_is_marked_for_repair_and_still_finishes() -> None:
@@ -291,6 +349,7 @@ async def test_the_minimum_profile_counts_nodes_in_a_cluster_and_stores_on_a_sin
 
 async def test_a_failed_shard_never_goes_to_a_node_that_has_another() -> None:
     transport = MemoryTransport(12, nodes=3)
+    transport.policy = replace(transport.policy, has_old_nodes=True)
     for number in (3, 6, 9):
         transport.stores[number].fails_from = 0
     for _ in range(10):

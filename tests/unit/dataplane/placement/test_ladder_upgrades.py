@@ -1,22 +1,26 @@
-"""When a blob is coded anew, and when it is left: never for less, never because stores are away."""
+"""With one store per node, blobs are re-encoded up the profile ladder, and never down."""
 
 from __future__ import annotations
 
+from uuid import UUID
+
 import pytest
 
-from dataplane.contracts.storage import StoreRecord
+from dataplane.contracts.storage import BlobRecord, StoreCondition, StoreRecord
 from dataplane.erasure.profile import parse_profile
-from dataplane.shards.writing.store_selection import better_profiles, supported_profiles
+from dataplane.placement.balance import RebalancePlanner
+from dataplane.placement.policy import StripePolicy
 
 
 def best(present: str, stores: int, *, wanted: str = "", floor: str = "", cells: int = 1) -> str:
     """The profile that the blob gets; "" where it stays."""
     records = [StoreRecord(number, f"s{number}", f"n{number}", cell=f"c{number % cells}") for number in range(stores)]
-    fitting = supported_profiles(
-        records, floor=parse_profile(floor) if floor else None, wanted=parse_profile(wanted) if wanted else None
+    policy = StripePolicy(tuple(records), floor=parse_profile(floor) if floor else None)
+    blob = BlobRecord(
+        UUID(int=1), 1, parse_profile(present), 1, (), None, wanted_profile=parse_profile(wanted) if wanted else None
     )
-    better = better_profiles(parse_profile(present), fitting, stores)
-    return str(better[0]) if better else ""
+    better = RebalancePlanner(policy, {each.number: StoreCondition(each) for each in records}).better_stripes(blob)
+    return str(better[0].profile) if better else ""
 
 
 @pytest.mark.parametrize(

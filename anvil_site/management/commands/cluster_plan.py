@@ -1,0 +1,117 @@
+"""Calculates the profile, usable space, failure tolerance and rebuild time of a cluster that need not exist."""
+
+from __future__ import annotations
+
+import re
+from argparse import ArgumentParser, ArgumentTypeError
+from typing import Any
+
+from django.core.management.base import CommandError
+
+from anvil_durability.databases.mirrors.placement import tolerated_losses
+from anvil_site.configuration.option_sources import load_options
+from control.management.output import EXIT_USAGE, ControlCommand
+from control.sizes import in_units, parse_size
+from control.statistics.number_format import format_duration
+from dataplane.contracts.storage import StoreRecord
+from dataplane.placement.policy import StripePolicy
+from dataplane.placement.sizing import rebuild_seconds, size_cluster
+from dataplane.placement.survival import Survival
+from dataplane.placement.tolerance import Tolerance
+
+MAX_MACHINES = 100
+MAX_DRIVES = 128
+_GROUP = re.compile(r"(\d{1,6})x(\d{1,6})x(\d{1,6}(?:\.\d{1,6})?) ?([GT]i?B)", re.IGNORECASE)
+
+
+class Command(ControlCommand):
+    help = (
+        "Calculate what given machines and drives provide: the profile, the usable space, the failures that they "
+        "survive and the time to rebuild a drive. The command needs no node and changes nothing."
+    )
+
+    def arguments(self, parser: ArgumentParser) -> None:
+        parser.add_argument(
+            "groups",
+            nargs="+",
+            type=_parse_group,
+            metavar="MACHINESxDRIVESxSIZE",
+            help="equal machines: 3x4x16TB is three machines with four drives of 16 TB each",
+        )
+        parser.add_argument("--survive-machines", type=int, help="as --machines of `anvil cluster set-tolerance`")
+        parser.add_argument("--survive-drives", type=int, default=0, help="the drives that may fail in addition")
+        parser.add_argument("--database-nodes", type=int, choices=(3, 5), default=3, help="default: 3")
+        parser.add_argument("--repair-rate", type=_parse_rate, help="REPAIR_BYTES_PER_SECOND, if you will raise it")
+
+    def run(self, **options: Any) -> None:
+        from control.services.topology.failure_tolerance import require_attainable
+
+        machines = [drives for group in options["groups"] for drives in group]
+        if len(machines) > MAX_MACHINES:
+            raise CommandError(
+                f"These are {len(machines)} machines; give at most {MAX_MACHINES}.", returncode=EXIT_USAGE
+            )
+        drives = [(str(machine), size) for machine, sizes in enumerate(machines) for size in sizes]
+        stores = tuple(
+            StoreRecord(number, str(number), node, weight=size) for number, (node, size) in enumerate(drives)
+        )
+        policy, survive = StripePolicy(stores), options["survive_machines"]
+        if survive is not None or options["survive_drives"]:
+            tolerance = Tolerance(policy.goal.nodes if survive is None else survive, options["survive_drives"])
+            policy = StripePolicy(stores, tolerance)
+            require_attainable(policy)
+        rate = options["repair_rate"] or load_options({}).repair_bytes_per_second
+        self._show_plan(policy, min(options["database_nodes"], len(machines)), rate)
+
+    def _show_plan(self, policy: StripePolicy, database_nodes: int, rate: int) -> None:
+        from control.management.cluster_rows import survival_row
+
+        capacities, nodes = {store.number: int(store.weight) for store in policy.stores}, len(policy.topology.nodes)
+        sizing = size_cluster(policy, capacities)
+        assert sizing is not None, "one store is enough without MIN_PROFILE"
+        spare = (database_nodes - 1) // 2
+        database = Survival(spare, 0, spare if nodes > 1 else tolerated_losses(len(capacities)))
+        seconds = rebuild_seconds(max(capacities.values()), sizing.profile, nodes, rate) if sizing.profile.m else None
+        rebuild = None if seconds is None else f"at least {format_duration(seconds)}, at {in_units(rate)}/s per node"
+        fields = [
+            ("profile", str(sizing.profile), "Profile", None),
+            ("max_shards_per_machine", sizing.max_shards_per_node, "Most shards on a machine", None),
+            ("raw_bytes", sizing.raw_bytes, "Raw space", _space(sizing.raw_bytes)),
+            ("usable_bytes", sizing.usable_bytes, "Usable space", _space(sizing.usable_bytes)),
+            ("stranded_bytes", sizing.stranded_bytes, "Stranded raw space", _space(sizing.stranded_bytes)),
+            ("shards", survival_row(sizing.survival), "Shards survive", str(sizing.survival)),
+            ("metadata", survival_row(database), "The database survives", str(database)),
+            ("has_spare_drive", sizing.has_spare_drive, "Heals without a new drive", None),
+            ("has_spare_machine", sizing.has_spare_node, "Heals without a new machine", None),
+            ("rebuild_seconds", seconds and round(seconds), "Rebuild of a full drive", rebuild),
+        ]
+        if self._format == "table":
+            self.show({label: text or value for _, value, label, text in fields})
+        else:
+            self.show({name: value for name, value, _, _ in fields})
+
+
+def _parse_group(text: str) -> list[list[int]]:
+    """Return the drive sizes of each machine in a group."""
+    if (match := _GROUP.fullmatch(text.strip())) is None:
+        raise ArgumentTypeError(f"{text!r} is not machines x drives x size in GB, TB, GiB or TiB, such as 3x4x16TB")
+    machines, drives, size = int(match[1]), int(match[2]), round(float(match[3]) * parse_size(f"1{match[4]}"))
+    if not (0 < machines <= MAX_MACHINES and 0 < drives <= MAX_DRIVES and size):
+        raise ArgumentTypeError(
+            f"{text!r} needs 1 to {MAX_MACHINES} machines, 1 to {MAX_DRIVES} drives and a size above 0"
+        )
+    return [[size] * drives] * machines
+
+
+def _parse_rate(text: str) -> int:
+    try:
+        rate = parse_size(text.removesuffix("/s"))
+    except ValueError as error:
+        raise ArgumentTypeError(f"{text!r} {error}") from None
+    if not rate:
+        raise ArgumentTypeError(f"{text!r} would repair nothing; give a rate such as 256MiB")
+    return rate
+
+
+def _space(size: int) -> str:
+    return f"{size / 1e12:,.1f} TB ({in_units(size)})" if size else "none"

@@ -1,0 +1,79 @@
+"""Describes how a region stripes its objects: the profile, the usable space, and the profiles of existing objects."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from control.models import Store
+from control.services.topology.failure_tolerance import current_policy, old_nodes
+from control.services.topology.shard_counts import ShardCount
+from control.sizes import in_units
+from dataplane.errors import InvalidArgument
+from dataplane.placement.policy import StripePolicy
+from dataplane.placement.sizing import Sizing, size_cluster
+
+_NOTABLE_STRANDED_RATIO = 0.05
+
+
+@dataclass(frozen=True, slots=True)
+class Striping:
+    policy: StripePolicy
+    sizing: Sizing | None
+    """The sizing, or None if the stores allow no writes."""
+    blobs_by_profile: Mapping[str, int]
+    data_bytes: int
+    """The size of the stored blobs without their parity."""
+    old_nodes: Sequence[str]
+
+    @property
+    def problems(self) -> list[str]:
+        policy = self.policy
+        if policy.configured is None or not policy.is_wide or policy.meets_goal(policy.target):
+            return []
+        return [
+            f"The stores cannot provide the tolerance of {policy.goal}. Add machines, or lower it with "
+            "`anvil cluster set-tolerance`."
+        ]
+
+    @property
+    def notices(self) -> list[str]:
+        found, sizing, topology = [], self.sizing, self.policy.topology
+        if self.old_nodes and len(topology.stores) > len(topology.nodes):
+            found.append(
+                f"Objects get one shard per node until these nodes are upgraded or removed: "
+                f"{', '.join(self.old_nodes)}."
+            )
+        if sizing is not None and sizing.stranded_bytes > _NOTABLE_STRANDED_RATIO * sizing.raw_bytes:
+            found.append(
+                f"The profile {sizing.profile} cannot use {in_units(sizing.stranded_bytes)} of the drives, because the "
+                "smallest machines or drives fill first. Add capacity there."
+            )
+        return found
+
+
+def describe(region: str, count: ShardCount | None) -> Striping:
+    policy = current_policy(region)
+    stores = list(
+        Store.objects.filter(region__name=region, number__in=[each.number for each in policy.topology.stores])
+    )
+    sharing = Counter(store.drive for store in stores if store.drive)
+    capacities = {store.number: store.capacity_bytes // sharing.get(store.drive, 1) for store in stores}
+    layouts = count.layouts if count is not None else ()
+    blobs: Counter[str] = Counter()
+    for layout in layouts:
+        blobs[f"{layout.k}+{layout.m}"] += layout.blobs
+    data_bytes = sum(layout.data_bytes for layout in layouts)
+    return Striping(policy, size_cluster(policy, capacities), dict(blobs), data_bytes, old_nodes(region))
+
+
+def require_room(before: Striping, after: Striping) -> None:
+    """Raise `InvalidArgument` if a new tolerance needs more space, and re-encoding would fill the drives."""
+    if before.sizing and after.sizing and after.sizing.usable_bytes < min(before.sizing.usable_bytes, after.data_bytes):
+        raise InvalidArgument(
+            "tolerance",
+            str(after.policy.goal),
+            f"its profile {after.sizing.profile} holds {in_units(after.sizing.usable_bytes)}, and "
+            f"{in_units(after.data_bytes)} are stored. Add drives or delete objects first.",
+        )

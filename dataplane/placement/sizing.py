@@ -1,0 +1,57 @@
+"""Calculates the usable space of a set of stores, and the time that the rebuild of one takes."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+
+from dataplane.contracts.storage import ErasureProfile
+from dataplane.placement.policy import StripePolicy
+from dataplane.placement.stripe import Stripe, Topology
+from dataplane.placement.survival import Distribution, Survival
+
+
+@dataclass(frozen=True, slots=True)
+class Sizing:
+    profile: ErasureProfile
+    max_shards_per_node: int
+    survival: Survival
+    raw_bytes: int
+    usable_bytes: int
+    """The amount of object data that fits with this profile."""
+    has_spare_drive: bool
+    """Whether the other stores can take the shards of any one store within the caps."""
+    has_spare_node: bool
+
+    @property
+    def stranded_bytes(self) -> int:
+        """The raw space that the profile cannot use, because smaller nodes or stores fill first."""
+        stranded = self.raw_bytes - self.usable_bytes * self.profile.shards // self.profile.k
+        return stranded if stranded * 1000 > self.raw_bytes else 0
+
+
+def size_cluster(policy: StripePolicy, capacities: Mapping[int, int]) -> Sizing | None:
+    """Return the sizing for the stores' capacities in bytes, by number, or None if the policy allows no writes."""
+    stripe, topology = policy.target, policy.topology
+    if stripe is None:
+        return None
+    by_capacity = Topology(replace(store, weight=capacities.get(store.number) or 1) for store in topology.stores)
+    distribution = Distribution.of(stripe, topology)
+    return Sizing(
+        stripe.profile,
+        max_shards_per_node=distribution.per_node[0],
+        survival=Survival.of([distribution]),
+        raw_bytes=sum(int(store.weight) for store in by_capacity.stores),
+        usable_bytes=round(stripe.usable_weight(by_capacity)),
+        has_spare_drive=all(_fits_without(stripe, topology, {node[0].id}) for node in topology.nodes),
+        has_spare_node=all(_fits_without(stripe, topology, {store.id for store in node}) for node in topology.nodes),
+    )
+
+
+def rebuild_seconds(lost_bytes: int, profile: ErasureProfile, nodes: int, bytes_per_second: int) -> float:
+    """Return the shortest rebuild under each node's repair limit, which counts k reads, a write and a verification."""
+    return lost_bytes * (profile.k + 2) / (bytes_per_second * nodes)
+
+
+def _fits_without(stripe: Stripe, topology: Topology, lost: set[str]) -> bool:
+    return stripe.fits(Topology(store for store in topology.stores if store.id not in lost))
