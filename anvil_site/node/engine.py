@@ -38,7 +38,7 @@ from dataplane.shards.reading.reader import ShardReader
 from dataplane.shards.store.files import StoreDirectory
 from dataplane.shards.writing.store_selection import WriteSettings
 from dataplane.shards.writing.writer import ShardWriter
-from dataplane.transport.base import ShardTransport
+from dataplane.transport.base import BatchTransport
 from dataplane.transport.local import LocalTransport
 from dataplane.usage.quotas import BucketsOf, QuotaEnforcer
 
@@ -57,7 +57,7 @@ class EngineMetadata(ReleasedBlobs, Protocol):
 class Engine:
     metadata: EngineMetadata
     own_stores: LocalTransport
-    transport: ShardTransport
+    transport: BatchTransport
     """The transport to all stores of the region. On a standalone node it is `own_stores`."""
     objects: ObjectReader
     """Read access to objects. The gateway and native API get write access from `dataplane.objects.store.writable`."""

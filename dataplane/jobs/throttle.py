@@ -15,10 +15,12 @@ class Throttle:
     """
 
     def __init__(self, bytes_per_second: float, *, clock: Clock = SYSTEM_CLOCK) -> None:
+        self.bytes_per_second = bytes_per_second
         self._clock = clock
         self._bucket = TokenBucket(bytes_per_second, clock.monotonic())
 
     def set(self, bytes_per_second: float) -> None:
+        self.bytes_per_second = bytes_per_second
         self._bucket.set_rate(bytes_per_second, self._clock.monotonic())
 
     async def pace(self, count: int) -> None:

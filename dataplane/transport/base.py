@@ -75,6 +75,18 @@ def known_spaces(found: Mapping[int, StoreSpace | ShardFailure]) -> dict[int, St
     return spaces | {number: why.space for number, why in found.items() if isinstance(why, StoreReadOnly)}
 
 
+def write_refusal(
+    spaces: Mapping[int, StoreSpace | ShardFailure], number: int, expected_bytes: int
+) -> ShardFailure | None:
+    """Return why a local store cannot take a shard, or None. The sender's view of its space may be stale."""
+    space = spaces.get(number) or StoreFailed(f"store {number} is not on this node")
+    if isinstance(space, ShardFailure):
+        return space
+    if space.free_bytes < expected_bytes:
+        return StoreFull(f"store {number}: no room for a shard of {expected_bytes} bytes")
+    return None
+
+
 class PendingShard(Protocol):
     """A shard that is being written under a temporary name. It is not thread-safe."""
 
@@ -263,4 +275,16 @@ class ShardTransport(Protocol):
 
     async def delete(self, blob_id: UUID, stores: Mapping[int, int]) -> ShardFailures:
         """Delete shards and return the failures. Shards that do not exist count as deleted."""
+        ...
+
+
+class BatchTransport(ShardTransport, Protocol):
+    """A transport that also handles whole shard files of many blobs at once. They must fit in one message."""
+
+    async def read_files(self, files: Sequence[tuple[ShardName, int]]) -> list[bytes | memoryview | ShardFailure]:
+        """Return the content of each file, which is given with its length, or its failure."""
+        ...
+
+    async def write_files(self, files: Sequence[tuple[ShardName, Buffer]]) -> list[ShardFailure | None]:
+        """Durably create or replace each file, and return its failure or None."""
         ...

@@ -10,7 +10,7 @@ import asyncio
 import os
 import threading
 from collections import defaultdict
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from concurrent.futures import wait
 from contextlib import closing
 from dataclasses import dataclass, replace
@@ -19,6 +19,7 @@ from typing import TypeVar
 from uuid import UUID
 
 from dataplane.contracts.storage import StoreCondition, StoreRecord, StoreState
+from dataplane.erasure.stripes import SHARD_HEADER_BYTES
 from dataplane.placement.policy import StripePolicy
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.runtime.drive_thread import start_drive_call
@@ -37,6 +38,7 @@ from dataplane.transport.base import (
     StoreFiles,
     StoreSpace,
     WriteGroup,
+    write_refusal,
 )
 from dataplane.transport.drive_executor import DriveExecutor
 from dataplane.transport.probes import SpaceProbe, StoreProbes
@@ -45,6 +47,8 @@ Result = TypeVar("Result")
 
 PARALLEL_WRITE_BYTES = 1 << 20
 """The maximum size of shards that are written in parallel to one idle drive."""
+FILES_PER_JOB = 32
+"""The files of a batch that one job handles. `publish.c` takes no more, and a long job looks like a hanging drive."""
 CACHED_BYTES = 2 << 20
 """The maximum number of bytes copied from the page cache on the event loop, which takes half a millisecond."""
 
@@ -230,27 +234,79 @@ class LocalTransport:
             return await self._executors[number].read(job)
 
     async def lengths(self, names: Sequence[ShardName]) -> list[int | ShardFailure]:
-        found: dict[ShardName, int | ShardFailure] = {}
-        executors: dict[DriveExecutor, list[ShardName]] = defaultdict(list)
-        for name in names:
-            if name[2] in self._files:
-                executors[self._executors[name[2]]].append(name)
-            else:
-                found[name] = StoreFailed(f"store {name[2]} is not known to this node")
+        return await self._read_each(names, lambda place, store: store.length(*names[place][:2]))
 
-        async def on_one_drive(executor: DriveExecutor, requested: Sequence[ShardName]) -> None:
-            def job() -> dict[ShardName, int | ShardFailure]:
-                return {name: _length(self._files[name[2]], name) for name in requested}
+    async def read_files(self, files: Sequence[tuple[ShardName, int]]) -> list[bytes | memoryview | ShardFailure]:
+        def read(place: int, store: StoreFiles) -> bytes | memoryview:
+            (blob_id, index, _), length = files[place]
+            if (cached := store.cached(blob_id, index, [(0, length)])) is not None:
+                return cached
+            with closing(store.open(blob_id, index)) as shard:
+                return shard.read([(0, length)])[0]
 
-            try:
-                found.update(await executor.read(job))
-            except StoreFailed as failure:
-                found.update(dict.fromkeys(requested, drop_tracebacks(failure)))
+        return await self._read_each([name for name, _ in files], read)
+
+    async def write_files(self, files: Sequence[tuple[ShardName, Buffer]]) -> list[ShardFailure | None]:
+        def create(place: int, store: StoreFiles, whole: bool) -> PendingShard:
+            (blob_id, index, _), content = files[place]
+            return store.create(blob_id, index, len(content), replacing=True, whole=whole)
+
+        async def write(executor: DriveExecutor, stores: Mapping[int, StoreFiles]) -> Mapping[int, ShardFailure | None]:
+            spaces = await self.spaces()
+            refused = {
+                place: failure
+                for place, store in stores.items()
+                if (failure := write_refusal(spaces, store.number, len(files[place][1])))
+            }
+            accepted = {place: store for place, store in stores.items() if place not in refused}
+            if not accepted:
+                return refused
+            headers = {place: bytes(files[place][1][:SHARD_HEADER_BYTES]) for place in accepted}
+            frames = {place: [memoryview(files[place][1])[SHARD_HEADER_BYTES:]] for place in accepted}
+            failures = await _LocalWriteGroup(executor, accepted, create, self._probes.invalidate).append(
+                frames, headers
+            )
+            return {**dict.fromkeys(accepted), **refused, **failures}
+
+        return await self._on_drives([name for name, _ in files], write)
+
+    async def _read_each(
+        self, names: Sequence[ShardName], call: Callable[[int, StoreFiles], Result]
+    ) -> list[Result | ShardFailure]:
+        async def read(
+            executor: DriveExecutor, stores: Mapping[int, StoreFiles]
+        ) -> Mapping[int, Result | ShardFailure]:
+            results, failures = await executor.read(lambda: _each(stores, call))
+            return {**results, **failures}
+
+        return await self._on_drives(names, read)
+
+    async def _on_drives(
+        self,
+        names: Sequence[ShardName],
+        job: Callable[[DriveExecutor, Mapping[int, StoreFiles]], Awaitable[Mapping[int, Result | ShardFailure]]],
+    ) -> list[Result | ShardFailure]:
+        """Run one job at a time on each drive, and return the results in order. Jobs get stores by position."""
+        known = {place: number for place, (_, _, number) in enumerate(names) if number in self._files}
+        found: dict[int, Result | ShardFailure] = {
+            place: StoreFailed(f"store {name[2]} is not known to this node")
+            for place, name in enumerate(names)
+            if place not in known
+        }
+
+        async def on_one_drive(executor: DriveExecutor, places: Sequence[int]) -> None:
+            for start in range(0, len(places), FILES_PER_JOB):
+                stores = {place: self._files[known[place]] for place in places[start : start + FILES_PER_JOB]}
+                try:
+                    found.update(await job(executor, stores))
+                except StoreFailed as failure:
+                    found.update(dict.fromkeys(places[start:], drop_tracebacks(failure)))
+                    return
 
         async with asyncio.TaskGroup() as group:
-            for executor, requested in executors.items():
-                group.create_task(on_one_drive(executor, requested))
-        return [found[name] for name in names]
+            for executor, places in self._by_executor(known):
+                group.create_task(on_one_drive(executor, places))
+        return [found[place] for place in range(len(names))]
 
     async def delete(self, blob_id: UUID, stores: Mapping[int, int]) -> ShardFailures:
         failures: dict[int, ShardFailure] = {
@@ -295,13 +351,6 @@ def _should_write_in_parallel(executor: DriveExecutor, expected_bytes: int) -> b
     This helps only for small shards on an idle drive.
     """
     return expected_bytes <= PARALLEL_WRITE_BYTES and not executor.busy
-
-
-def _length(store: StoreFiles, name: ShardName) -> int | ShardFailure:
-    try:
-        return store.length(name[0], name[1])
-    except ShardFailure as failure:
-        return drop_tracebacks(failure)
 
 
 Item = TypeVar("Item")

@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Hashable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Hashable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 from uuid import UUID
 
 from dataplane.contracts.storage import Peer, StoreCondition, StoreRecord, StoreState
@@ -32,8 +32,18 @@ from dataplane.transport.base import (
 )
 from dataplane.transport.cooldowns import Cooldowns
 from dataplane.transport.local import LocalTransport
-from dataplane.transport.peers.client import PeerReadGroup, PeerWriteGroup, delete_on_peer, peer_lengths
+from dataplane.transport.peers.client import (
+    PeerReadGroup,
+    PeerWriteGroup,
+    delete_on_peer,
+    peer_lengths,
+    read_peer_files,
+    write_peer_files,
+)
 from dataplane.transport.peers.link import PeerLink, PeerSession
+
+Item = TypeVar("Item")
+Result = TypeVar("Result")
 
 MEMBERSHIP_WAIT_SECONDS = 10.0
 """The time that a new process waits for its first membership update. Discovery itself takes five seconds."""
@@ -179,12 +189,28 @@ class RegionTransport:
         return [*self._local.read_groups(blob_id, split.own), *groups]
 
     async def lengths(self, names: Sequence[ShardName]) -> list[int | ShardFailure]:
+        return await self._on_nodes(names, names, self._local.lengths, peer_lengths)
+
+    async def read_files(self, files: Sequence[tuple[ShardName, int]]) -> list[bytes | memoryview | ShardFailure]:
+        return await self._on_nodes([name for name, _ in files], files, self._local.read_files, read_peer_files)
+
+    async def write_files(self, files: Sequence[tuple[ShardName, Buffer]]) -> list[ShardFailure | None]:
+        return await self._on_nodes([name for name, _ in files], files, self._local.write_files, write_peer_files)
+
+    async def _on_nodes(
+        self,
+        names: Sequence[ShardName],
+        items: Sequence[Item],
+        locally: Callable[[Sequence[Item]], Awaitable[Sequence[Result]]],
+        on_peer: Callable[[PeerLink, Sequence[Item]], Awaitable[Sequence[Result]]],
+    ) -> list[Result | ShardFailure]:
+        """Give each node the items for the shards that it holds, and return the results in order."""
         split = self._split({place: number for place, (_, _, number) in enumerate(names)})
-        found: dict[int, int | ShardFailure] = dict(split.away)
+        found: dict[int, Result | ShardFailure] = dict(split.away)
 
         async def fetch(link: PeerLink | None, places: Sequence[int]) -> None:
-            requested = [names[place] for place in places]
-            results = await (self._local.lengths(requested) if link is None else peer_lengths(link, requested))
+            requested = [items[place] for place in places]
+            results = await (locally(requested) if link is None else on_peer(link, requested))
             found.update(zip(places, results, strict=True))
 
         async with asyncio.TaskGroup() as group:

@@ -23,6 +23,7 @@ from dataplane.jobs.redundancy.bucket_profiles import BucketProfileTracker
 from dataplane.jobs.redundancy.move_shards import EvacuationJob
 from dataplane.jobs.redundancy.rebalance import RebalanceJob
 from dataplane.jobs.redundancy.recode import BlobRecoder
+from dataplane.jobs.redundancy.repair_batch import BatchRepair
 from dataplane.jobs.redundancy.repair_blob import RepairHandler
 from dataplane.jobs.redundancy.repair_metrics import RepairMetricsJob
 from dataplane.jobs.redundancy.repair_queue import RepairQueue
@@ -32,6 +33,7 @@ from dataplane.jobs.scans.store_scans import StoreScanScheduler
 from dataplane.jobs.throttle import Throttle
 from dataplane.metadata.redundancy.profile_marks import ProfileMarks
 from dataplane.metadata.redundancy.recode_rows import RecodeRows
+from dataplane.metadata.redundancy.repair_batch_rows import RepairBatchRows
 from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.metadata.redundancy.sweep_rows import RepairScanRows
 from dataplane.metadata.tasks.lease_rows import LeaseRows
@@ -62,6 +64,7 @@ async def open_repairs(
     *,
     leases: LeaseRows,
     keeper: LeaseManager,
+    holder: str,
 ) -> AsyncIterator[RepairJobs]:
     rows, scan_rows = RepairRows(engine.metadata.pool), RepairScanRows(engine.metadata.pool)
     throttle = Throttle(options.repair_bytes_per_second)
@@ -94,6 +97,9 @@ async def open_repairs(
         throttle,
         bytes_per_second=options.repair_bytes_per_second,
         on_missing=scans.request,
+        batches=BatchRepair(
+            RepairBatchRows(engine.metadata.pool, holder), engine.transport, watch.conditions, throttle
+        ),
     )
     switch = RepairPause(options.region, blobs, rebalance, may_rebalance=options.rebalance)
     await switch.look()

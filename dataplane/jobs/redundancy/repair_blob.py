@@ -17,6 +17,7 @@ from uuid import UUID
 
 from dataplane.contracts.storage import BlobRecord, RepairReason, StoreCondition
 from dataplane.erasure.stripes import StripeLayout
+from dataplane.jobs.redundancy.repair_batch import BatchRepair
 from dataplane.jobs.redundancy.repair_plan import RepairFailureReason, RepairPlan, plan_repair
 from dataplane.jobs.throttle import Throttle
 from dataplane.runtime.backoff import Backoff
@@ -76,9 +77,11 @@ class RepairHandler:
         *,
         bytes_per_second: float,
         on_missing: Callable[[int], None] = lambda _store: None,
+        batches: BatchRepair | None = None,
     ) -> None:
         """Create the handler. `on_missing` is called with the number of each store that has lost a shard."""
         self._on_missing = on_missing
+        self._batches = batches
         self._rows = rows
         self._transport = transport
         self._conditions = conditions
@@ -104,6 +107,7 @@ class RepairHandler:
         """
         blob_id, suspects = UUID(payload["blob_id"]), _suspect_shards(payload.get("shards"))
         unwritten = _unwritten(payload.get("shards"))
+        has_rebuilt_losses = False
         for _ in range(MAX_ROUNDS):
             blob = await self._rows.live_blob(blob_id)
             if blob is None:
@@ -114,7 +118,10 @@ class RepairHandler:
             finally:
                 for index in one_round.missing - unwritten:
                     self._on_missing(blob.stores[index])
+            has_rebuilt_losses |= one_round.has_rebuilt_losses
             if not one_round.again:
+                if self._batches is not None and self.wanted and has_rebuilt_losses:
+                    await self._batches.run_beside(blob)
                 one_round.finish()
                 return
             suspects = suspects | one_round.met
@@ -155,6 +162,12 @@ class _RepairRound:
     def missing(self) -> set[int]:
         """The shards that are absent from a store that is responding."""
         return {index for index, finding in self._found.items() if finding.state is ShardState.MISSING}
+
+    @property
+    def has_rebuilt_losses(self) -> bool:
+        """Whether the round has rebuilt a shard that was lost, as opposed to moving an intact one or doing nothing."""
+        rebuilt = self._plan.targets(self._blob).keys() - self._plan.unmet.keys()
+        return any(self._found[index].state is not ShardState.GOOD for index in rebuilt)
 
     async def run(self) -> None:
         await self._inspect()

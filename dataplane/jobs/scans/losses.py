@@ -21,10 +21,10 @@ from dataplane.erasure.stripes import StripeLayout
 from dataplane.jobs.scans.findings import REPAIR_REASONS, BlobRows, DamageReporter, KnownBlob
 from dataplane.jobs.scans.pass_names import LOSSES
 from dataplane.jobs.scans.passes import POLL_SECONDS, PassProgress, PassRunner, PassState
-from dataplane.shards.maintenance.inspect import ShardState, failure_state
+from dataplane.shards.maintenance.inspect import ShardState, length_state
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
-from dataplane.transport.base import ShardFailure, ShardName, ShardTransport, StoreFailed
+from dataplane.transport.base import ShardName, ShardTransport, StoreFailed
 
 logger = logging.getLogger(__name__)
 
@@ -196,10 +196,7 @@ class LossSearch:
         for name, length in zip(queried, await self._transport.lengths(queried), strict=True):
             if isinstance(length, StoreFailed):
                 self._skip_until[name[2]] = self._monotonic() + SKIP_STORE_SECONDS
-            if isinstance(length, ShardFailure):
-                states[name] = failure_state(length)
-            else:
-                states[name] = ShardState.GOOD if length == expected_bytes[name[0]] else ShardState.CORRUPT
+            states[name] = length_state(length, expected_bytes[name[0]])
         return states
 
     async def _requeue_deletion(self, progress: PassProgress, blob_ids: Sequence[UUID]) -> None:

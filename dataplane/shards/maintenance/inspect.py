@@ -106,6 +106,13 @@ def failure_state(failure: ShardFailure) -> ShardState:
     return ShardState.CORRUPT if isinstance(failure, ShardUnreadable) else ShardState.UNREACHABLE
 
 
+def length_state(found: int | ShardFailure, expected_bytes: int) -> ShardState:
+    """Return the shard state that a result of `ShardTransport.lengths` indicates."""
+    if isinstance(found, ShardFailure):
+        return failure_state(found)
+    return ShardState.GOOD if found == expected_bytes else ShardState.CORRUPT
+
+
 @dataclass(frozen=True, slots=True)
 class _Piece:
     """An extent of a shard file and the frames in it. The first extent includes the header."""

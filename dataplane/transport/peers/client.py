@@ -21,8 +21,10 @@ from dataplane.transport.peers.messages import (
     HEAD,
     LENGTHS,
     READ,
+    READ_FILES,
     SENDFILE_BYTES,
     WRITE,
+    WRITE_FILES,
     PeerMessage,
     body_bytes,
     decode_failure,
@@ -251,6 +253,29 @@ async def peer_lengths(link: PeerLink, names: Sequence[ShardName]) -> list[int |
         except PeerFailed as failure:
             found += [drop_tracebacks(failure)] * len(request)
     return found
+
+
+async def read_peer_files(
+    link: PeerLink, files: Sequence[tuple[ShardName, int]]
+) -> list[bytes | memoryview | ShardFailure]:
+    """Return the content of each shard file on a peer, or its failure, in order."""
+    try:
+        reply = await link.request(READ_FILES, {"files": [(name[0].hex, *name[1:], length) for name, length in files]})
+    except PeerFailed as failure:
+        return [drop_tracebacks(failure)] * len(files)
+    failures = _failures(reply)
+    pieces = split_payload(reply.payload, [0 if place in failures else file[1] for place, file in enumerate(files)])
+    return [failures.get(place, piece) for place, piece in enumerate(pieces)]
+
+
+async def write_peer_files(link: PeerLink, files: Sequence[tuple[ShardName, Buffer]]) -> list[ShardFailure | None]:
+    """Create or replace shard files on a peer, and return the failure of each, or None."""
+    request = {"files": [(name[0].hex, *name[1:], len(content)) for name, content in files]}
+    try:
+        failures = _failures(await link.request(WRITE_FILES, request, [content for _, content in files]))
+    except PeerFailed as failure:
+        return [drop_tracebacks(failure)] * len(files)
+    return [failures.get(place) for place in range(len(files))]
 
 
 async def delete_on_peer(link: PeerLink, blob_id: UUID, stores: Mapping[int, int]) -> ShardFailures:

@@ -30,7 +30,9 @@ from dataplane.transport.peers.messages import (
     HEAD,
     LENGTHS,
     READ,
+    READ_FILES,
     WRITE,
+    WRITE_FILES,
     BadMessage,
     MessageAuthenticator,
     PeerMessage,
@@ -58,7 +60,10 @@ UPGRADE_RETRY_SECONDS = 60.0
 MAX_REASON_BYTES = 1000
 
 _UPGRADE_HEADERS = {"Connection": "Upgrade", "Upgrade": PROTOCOL}
-_SECONDS = {path: metrics.PEER_SECONDS.labels(path.rpartition("/")[2]) for path in (WRITE, READ, LENGTHS, DELETE)}
+_SECONDS = {
+    path: metrics.PEER_SECONDS.labels(path.rpartition("/")[2])
+    for path in (WRITE, READ, LENGTHS, DELETE, READ_FILES, WRITE_FILES)
+}
 
 
 class PeerFailed(StoreFailed):

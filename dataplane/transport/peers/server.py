@@ -4,6 +4,7 @@
     POST /shards/read       reads extents of some shards of a blob
     POST /shards/lengths    returns the sizes of any shards
     POST /shards/delete     deletes shards of one blob
+    POST /shards/read-files, /shards/write-files    read or replace whole shards of many blobs
 
 Each request is one exchange of messages, except for a write, which stays open between its steps. If its connection ends
 before the last step, the unpublished shards are discarded. Unauthenticated requests receive an empty 403 before any of
@@ -32,9 +33,9 @@ from dataplane.transport.base import (
     ShardName,
     ShardReadResult,
     StoreFailed,
-    StoreFull,
     StoreSpace,
     WriteGroup,
+    write_refusal,
 )
 from dataplane.transport.local import LocalTransport
 from dataplane.transport.peers.auth import AuthenticatedRequest, PeerAuthError, PeerKeys, PeerRequestRejected
@@ -46,8 +47,10 @@ from dataplane.transport.peers.messages import (
     LENGTHS,
     MAX_PAYLOAD_BYTES,
     READ,
+    READ_FILES,
     SENDFILE_BYTES,
     WRITE,
+    WRITE_FILES,
     BadMessage,
     MessageAuthenticator,
     PeerMessage,
@@ -60,7 +63,7 @@ from dataplane.transport.peers.wire import PROTOCOL
 
 logger = logging.getLogger(__name__)
 
-_MUTATING_PATHS = frozenset({WRITE, DELETE})
+_MUTATING_PATHS = frozenset({WRITE, WRITE_FILES, DELETE})
 """The paths that need replay protection. Replaying the others reveals only what an eavesdropper already saw."""
 
 _MALFORMED_ERRORS = (AttributeError, KeyError, OverflowError, TypeError, ValueError)
@@ -91,7 +94,14 @@ class PeerServer:
         self._step_seconds = step_seconds
         self._clock = clock
         self._memory = ByteBudget("messages of peers", MEMORY_BYTES)
-        self._serve = {WRITE: self._write, READ: self._read, LENGTHS: self._lengths, DELETE: self._delete}
+        self._serve = {
+            WRITE: self._write,
+            READ: self._read,
+            LENGTHS: self._lengths,
+            DELETE: self._delete,
+            READ_FILES: self._read_files,
+            WRITE_FILES: self._write_files,
+        }
 
     async def __call__(self, scope: Mapping[str, Any], receive: Receive, send: Send) -> None:
         try:
@@ -218,6 +228,26 @@ class PeerServer:
             {"lengths": [encode_failure(each) if isinstance(each, ShardFailure) else each for each in found]}
         )
 
+    async def _read_files(self, exchange: Exchange) -> None:
+        files = _parse_files(await exchange.receive_message())
+        await exchange.hold(sum(length for _, length in files))
+        found = await self._stores.read_files(files)
+        failures = {place: each for place, each in enumerate(found) if isinstance(each, ShardFailure)}
+        await exchange.respond(
+            {"failures": _encode_failures(failures)}, [each for each in found if not isinstance(each, ShardFailure)]
+        )
+
+    async def _write_files(self, exchange: Exchange) -> None:
+        message = await exchange.receive_message()
+        files = _parse_files(message)
+        contents = split_payload(message.payload, [length for _, length in files])
+        found = await self._stores.write_files(
+            [(name, content) for (name, _), content in zip(files, contents, strict=True)]
+        )
+        await exchange.respond(
+            {"failures": _encode_failures({place: each for place, each in enumerate(found) if each})}
+        )
+
     async def _delete(self, exchange: Exchange) -> None:
         request = (await exchange.receive_message()).description
         failures = await self._stores.delete(UUID(request["blob"]), _parse_placement(request["shards"]))
@@ -234,7 +264,11 @@ class _IncomingWrite:
         begun = first.description
         placed = _parse_placement(begun["shards"])
         expected_bytes = int(begun["expected"])
-        self._refused = _unwritable_shards(spaces, placed, expected_bytes)
+        self._refused = {
+            index: failure
+            for index, number in placed.items()
+            if (failure := write_refusal(spaces, number, expected_bytes))
+        }
         self._groups: list[WriteGroup] = stores.write_groups(
             UUID(begun["blob"]),
             {index: number for index, number in placed.items() if index not in self._refused},
@@ -266,18 +300,14 @@ class _IncomingWrite:
                 await group.discard()
 
 
-def _unwritable_shards(
-    spaces: Mapping[int, StoreSpace | ShardFailure], placed: Mapping[int, int], expected_bytes: int
-) -> dict[int, ShardFailure]:
-    """Return the failures of shards whose store is unavailable or full. The sender's view of space may be stale."""
-    refused: dict[int, ShardFailure] = {}
-    for index, number in placed.items():
-        space = spaces.get(number, _unknown_store(number))
-        if isinstance(space, ShardFailure):
-            refused[index] = space
-        elif space.free_bytes < expected_bytes:
-            refused[index] = StoreFull(f"store {number}: no room for a shard of {expected_bytes} bytes")
-    return refused
+def _parse_files(message: PeerMessage) -> list[tuple[ShardName, int]]:
+    """Parse the names and lengths of a batch. Raises `BadMessage` if the files do not fit in a message."""
+    files = [
+        ((UUID(blob), int(index), int(number)), int(length))
+        for blob, index, number, length in message.description["files"]
+    ]
+    _extents([(0, length) for _, length in files], 1)
+    return files
 
 
 def _unknown_store(number: int) -> ShardFailure:

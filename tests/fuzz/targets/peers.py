@@ -33,7 +33,9 @@ from dataplane.transport.peers.messages import (
     HEAD,
     LENGTHS,
     READ,
+    READ_FILES,
     WRITE,
+    WRITE_FILES,
     ConnectionAuthenticator,
     MessageAuthenticator,
     PeerMessage,
@@ -52,7 +54,7 @@ KEYS = PeerKeys(["secret"])
 CLOCK = ManualClock()
 NOW = CLOCK.now().timestamp()
 BLOB = str(UUID(int=7))
-PATHS = (WRITE, READ, LENGTHS, DELETE)
+PATHS = (WRITE, READ, LENGTHS, DELETE, READ_FILES, WRITE_FILES)
 
 
 def _call(path: str, number: int) -> SignedFields:
@@ -211,6 +213,8 @@ def _requests() -> list[bytes]:
         (READ, {"blob": BLOB, "shards": shards, "extents": [[0, 64], [64, 3]]}, b""),
         (READ, {"blob": BLOB, "shards": shards, "extents": [[0, 1 << 20]], "accept_unsigned": True}, b""),
         (LENGTHS, {"names": [[BLOB, 0, 1], [BLOB, 1, 2]]}, b""),
+        (WRITE_FILES, {"files": [[BLOB, 0, 1, 90], [BLOB, 1, 2, 70]]}, bytes(160)),
+        (READ_FILES, {"files": [[BLOB, 0, 1, 90], [BLOB, 1, 2, 70]]}, b""),
         (DELETE, {"blob": BLOB, "shards": shards}, b""),
     ]
     return [
