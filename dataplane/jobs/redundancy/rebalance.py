@@ -53,6 +53,8 @@ CONCURRENCY = 4
 """The number of blobs moved concurrently. The throttle limits the bandwidth."""
 REPEAT_SECONDS = 3600.0
 """The delay before repeating a pass that left some blobs unfinished."""
+OUTAGE_REPEAT_FACTOR = 5.0
+"""The shorter delay if stores were unavailable meanwhile, as a multiple of the pass's duration."""
 INTERVAL_SECONDS = 30 * 86400.0
 """The interval between passes while the stores are unchanged."""
 OUTAGE_INTERVAL_SECONDS = 600.0
@@ -168,10 +170,11 @@ class RebalanceJob:
         return RebalancePlanner(self._transport.policy, self._conditions())
 
     async def _work(self, progress: PassProgress, planner: RebalancePlanner) -> float | None:
-        cursor = progress.state.place
+        cursor, began = progress.state.place, progress.state.began or self._passes.now()
         after = UUID(cursor) if cursor else None
         while page := await self._pages.page(after, PAGE_SIZE):
             await self._improve_all(progress, [known.blob for known in page if known.refs > 0], planner)
+            await self._check_outages(planner.available.stores)
             if not self.wanted:
                 raise PassInterrupted("rebalancing is paused, or REBALANCE is off")
             progress.count("shards", sum(len(known.blob.stores) for known in page))
@@ -182,7 +185,11 @@ class RebalanceJob:
                 raise PassInterrupted("the stores have changed; rebalancing restarts once they are stable")
             if len(page) < PAGE_SIZE:
                 break  # Under continuous writes, no page would ever be empty.
-        return REPEAT_SECONDS if progress.state.counts.get("left") else None
+        if not progress.state.counts.get("left"):
+            return None
+        if self._last_outage_at < began:
+            return REPEAT_SECONDS
+        return min(REPEAT_SECONDS, max(SETTLE_SECONDS, OUTAGE_REPEAT_FACTOR * (self._passes.now() - began)))
 
     async def _improve_all(
         self, progress: PassProgress, blobs: Iterable[BlobRecord], planner: RebalancePlanner

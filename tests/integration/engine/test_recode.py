@@ -404,3 +404,16 @@ async def test_a_fourth_node_is_drained_when_leaving_but_not_when_unreachable(
         blob = await ground.blob("key")
         assert (blob.profile, set(blob.stores)) == (ErasureProfile(2, 1), nodes.keys() - {fourth})
         assert await ground.read("key") == data_of("key")
+
+
+async def test_a_pass_that_an_outage_spoiled_is_repeated_soon_after_a_restart(
+    databases: Databases, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with grown(databases, tmp_path, "one segment") as ground:
+        with monkeypatch.context() as patched:
+            patched.setattr(ground.bench.engine.stores.transport, "writable", AsyncMock(return_value=[]))
+            await ground.rebalance().run()
+        assert (await ground.blob("one segment")).profile == ErasureProfile(1, 0)
+        ground.bench.clock.ahead_seconds += 300
+        await ground.rebalance().run()
+        assert (await ground.blob("one segment")).profile == ErasureProfile(4, 2)
