@@ -199,11 +199,14 @@ class DatabaseAgent:
             self._state.save(self._layout)
 
     def _publish(self, primary: AgentReport | None) -> None:
+        has_polled_all = self._router.has_polled_all
         status = summarize(self._hosts, self._record.database_members, self._router.reports, self._state.generation)
         previous, published_at = self._published
         if previous is not None and status.primary != previous.primary:
             logger.info("The primary of the database has changed", extra={"primary": status.primary})
-        if status != previous or time.monotonic() - published_at >= _PUBLISH_SECONDS:
+        # A starting agent must not report the nodes that it has not asked yet as unreachable.
+        is_informed = previous is not None or has_polled_all
+        if is_informed and (status != previous or time.monotonic() - published_at >= _PUBLISH_SECONDS):
             status.write(self._layout)
             self._published = status, time.monotonic()
         if primary is None or not self._may_use(primary):

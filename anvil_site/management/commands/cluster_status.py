@@ -230,7 +230,10 @@ def _view(node: RunningNode) -> MembershipView | None:
     try:
         return fetch_view(feed_path(node.socket_dir), _TIMEOUT_SECONDS)
     except (OSError, ValueError) as error:
-        raise CommandError(f"The node's steward does not answer: {error}", returncode=EXIT_FAILURE) from error
+        raise CommandError(
+            f"The node's steward does not answer: {error}. If it is starting, try again; otherwise see its log.",
+            returncode=EXIT_FAILURE,
+        ) from error
 
 
 def _require_listening() -> None:
