@@ -157,9 +157,7 @@ def _status_context(status: ClusterStatus) -> dict[str, Any]:
         "cluster_database": status.cluster_database,
         "redundancy": redundancy_row(status.redundancy),
         "to_repair": healing["missing"] + healing["corrupt"] + healing["unreachable"],
-        "left": format_duration(status.healing.left_seconds)
-        if left.shards or status.healing.left_seconds
-        else "Nothing to do",
+        "left": format_duration(status.healing.left_seconds) if left.shards or status.healing.left_seconds else "Idle",
         "nodes": [_node_row(node, status) for node in status.nodes],
         "room_note": count_label(status.room.drives, "drive"),
     }

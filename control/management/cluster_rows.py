@@ -105,7 +105,7 @@ def striping_table(row: dict[str, Any]) -> dict[str, Any]:
         "profile": row["profile"],
         "tolerance": f"{tolerance}{' (default)' if row['is_default'] else ''}" if tolerance.nodes else None,
         "usable capacity": in_units(row["usable_bytes"]),
-        "objects by profile": "; ".join(f"{name}: {count:,}" for name, count in row["objects_by_profile"].items())
+        "objects by profile": ", ".join(f"{count:,} at {name}" for name, count in row["objects_by_profile"].items())
         or None,
     }
 

@@ -46,7 +46,7 @@ class RebalancePlanner:
         return self._candidates[wanted]
 
     def better_stripes(self, blob: BlobRecord) -> list[Stripe]:
-        """Return the stripes that would improve the blob, best first. Only a drain can reduce its parity."""
+        """Return the stripes that would improve the blob, best first. Only an operator's change reduces its parity."""
         candidates, present = self.candidates(blob.wanted_profile), blob.profile
         if not candidates or candidates[0].profile == present:
             return []
@@ -89,8 +89,15 @@ class RebalancePlanner:
         present, new, goal = blob.profile, stripe.profile, self.policy.goal
         holders = self._holders(blob.stores)
         nodes = failures_survived(present.m, shards_per_node(holders))
-        if new.m < present.m or new.m // stripe.node_cap < min(nodes, goal.nodes):
+        if new.m // stripe.node_cap < min(nodes, goal.nodes):
             return False
+        if new.m < present.m:
+            # A chosen tolerance outranks parity: on three nodes, 2+4 survives the loss of two and 6+6 does not.
+            policy = self.policy
+            is_enough = goal.is_met(present.m, shards_per_node(holders)) or policy.meets_goal(
+                policy.stripe_of(present, policy.topology)
+            )
+            return policy.configured is not None and policy.meets_goal(stripe) and not is_enough
         if new.m > present.m or new.k > present.k or new == blob.wanted_profile:
             return True
         # The same parity in more space is worthwhile only for protection that moving shards cannot give. Two nodes

@@ -85,6 +85,11 @@ class StripePolicy:
                 yield stripe
         yield from (stripe for stripe in self._target_and_narrower if stripe.fits(available))
 
+    def allows(self, wanted: ErasureProfile) -> bool:
+        """Return whether a bucket's own profile is used while all stores work."""
+        best = next(self.stripes(self.topology, floor=self.floor, wanted=wanted), None)
+        return best is not None and best.profile == wanted
+
     def stripe_of(self, profile: ErasureProfile, available: Topology) -> Stripe | None:
         """Return the caps for a blob of a given profile, or None if there are fewer stores than shards."""
         target = self.target

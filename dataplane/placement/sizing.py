@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 
-from dataplane.contracts.storage import ErasureProfile
+from dataplane.contracts.storage import ErasureProfile, StoreRecord
 from dataplane.placement.policy import StripePolicy
-from dataplane.placement.stripe import Stripe, Topology
+from dataplane.placement.stripe import Topology
 from dataplane.placement.survival import Distribution, Survival
 
 
@@ -19,9 +19,6 @@ class Sizing:
     raw_bytes: int
     usable_bytes: int
     """The amount of object data that fits with this profile."""
-    has_spare_drive: bool
-    """Whether the other stores can take the shards of any one store within the caps."""
-    has_spare_node: bool
 
     @property
     def stranded_bytes(self) -> int:
@@ -43,8 +40,6 @@ def size_cluster(policy: StripePolicy, capacities: Mapping[int, int]) -> Sizing 
         survival=Survival.of([distribution]),
         raw_bytes=sum(int(store.weight) for store in by_capacity.stores),
         usable_bytes=round(stripe.usable_weight(by_capacity)),
-        has_spare_drive=all(_fits_without(stripe, topology, {node[0].id}) for node in topology.nodes),
-        has_spare_node=all(_fits_without(stripe, topology, {store.id for store in node}) for node in topology.nodes),
     )
 
 
@@ -53,5 +48,8 @@ def rebuild_seconds(lost_bytes: int, profile: ErasureProfile, nodes: int, bytes_
     return lost_bytes * (profile.k + 2) / (bytes_per_second * nodes)
 
 
-def _fits_without(stripe: Stripe, topology: Topology, lost: set[str]) -> bool:
-    return stripe.fits(Topology(store for store in topology.stores if store.id not in lost))
+def usable_weight_after_loss(policy: StripePolicy, losses: Iterable[Collection[StoreRecord]]) -> float:
+    """Return the object data that keeps its full protection after the worst of the losses, which may be none."""
+    stripe = policy.target
+    remainders = (Topology(store for store in policy.stores if store not in lost) for lost in losses)
+    return min(stripe.usable_weight(each) if stripe and stripe.fits(each) else 0.0 for each in remainders)

@@ -58,4 +58,6 @@ class Survival:
         if not self.drives:
             return "no drive and no machine"
         drives = f"any {format_count(self.drives, 'drive')}"
-        return f"{drives} or {Tolerance(self.machines, self.more_drives)}" if self.machines else drives
+        if not self.machines:
+            return f"{drives} but no machine"
+        return f"{drives}{',' if self.more_drives else ''} or {Tolerance(self.machines, self.more_drives)}"

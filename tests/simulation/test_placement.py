@@ -28,7 +28,7 @@ def placements(stores: tuple[StoreRecord, ...], count: int) -> Iterator[list[Sto
         yield holders
 
 
-def test_random_clusters_keep_their_caps_and_survive_what_is_reported(seed: int) -> None:
+def test_random_clusters_keep_their_caps_and_survive_what_is_reported(seed: str) -> None:
     rng = random.Random(seed)
     for _ in range(150):
         machines = [rng.choices((1, 4, 8, 16, 20), k=rng.randint(1, 24)) for _ in range(rng.randint(2, 16))]

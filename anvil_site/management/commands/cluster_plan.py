@@ -15,7 +15,7 @@ from control.sizes import in_units, parse_size
 from control.statistics.number_format import format_duration
 from dataplane.contracts.storage import StoreRecord
 from dataplane.placement.policy import StripePolicy
-from dataplane.placement.sizing import rebuild_seconds, size_cluster
+from dataplane.placement.sizing import rebuild_seconds, size_cluster, usable_weight_after_loss
 from dataplane.placement.survival import Survival
 from dataplane.placement.tolerance import Tolerance
 
@@ -40,7 +40,9 @@ class Command(ControlCommand):
         )
         parser.add_argument("--survive-machines", type=int, help="as --machines of `anvil cluster set-tolerance`")
         parser.add_argument("--survive-drives", type=int, default=0, help="the drives that may fail in addition")
-        parser.add_argument("--database-nodes", type=int, choices=(3, 5), default=3, help="default: 3")
+        parser.add_argument(
+            "--database-nodes", type=int, choices=(3, 5), default=3, help="at most one per machine; default: 3"
+        )
         parser.add_argument("--repair-rate", type=_parse_rate, help="REPAIR_BYTES_PER_SECOND, if you will raise it")
 
     def run(self, **options: Any) -> None:
@@ -73,6 +75,9 @@ class Command(ControlCommand):
         database = Survival(spare, 0, spare if nodes > 1 else tolerated_losses(len(capacities)))
         seconds = rebuild_seconds(max(capacities.values()), sizing.profile, nodes, rate) if sizing.profile.m else None
         rebuild = None if seconds is None else f"at least {format_duration(seconds)}, at {in_units(rate)}/s per node"
+        kinds = {(len(node), node[0].weight): node for node in policy.topology.nodes}.values()
+        drive_lost = round(usable_weight_after_loss(policy, [node[:1] for node in kinds]))
+        node_lost = round(usable_weight_after_loss(policy, map(set, kinds)))
         fields = [
             ("profile", str(sizing.profile), "Profile", None),
             ("max_shards_per_machine", sizing.max_shards_per_node, "Most shards on a machine", None),
@@ -81,8 +86,8 @@ class Command(ControlCommand):
             ("stranded_bytes", sizing.stranded_bytes, "Stranded raw space", _space(sizing.stranded_bytes)),
             ("shards", survival_row(sizing.survival), "Shards survive", str(sizing.survival)),
             ("metadata", survival_row(database), "The database survives", str(database)),
-            ("has_spare_drive", sizing.has_spare_drive, "Heals without a new drive", None),
-            ("has_spare_machine", sizing.has_spare_node, "Heals without a new machine", None),
+            ("usable_bytes_without_drive", drive_lost, "Heals without a new drive", _healing(drive_lost)),
+            ("usable_bytes_without_machine", node_lost, "Heals without a new machine", _healing(node_lost)),
             ("rebuild_seconds", seconds and round(seconds), "Rebuild of a full drive", rebuild),
         ]
         if self._format == "table":
@@ -111,6 +116,10 @@ def _parse_rate(text: str) -> int:
     if not rate:
         raise ArgumentTypeError(f"{text!r} would repair nothing; give a rate such as 256MiB")
     return rate
+
+
+def _healing(size: int) -> str:
+    return f"with up to {_space(size)} stored" if size else "no"
 
 
 def _space(size: int) -> str:

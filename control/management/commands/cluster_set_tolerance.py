@@ -13,8 +13,8 @@ from control.management.output import EXIT_USAGE, ControlCommand
 class Command(ControlCommand):
     help = (
         "Choose how many machines, and how many more drives, may fail together without the loss of shards. New "
-        "objects get a matching profile within seconds, and existing ones are re-encoded in the background unless "
-        "they would lose parity. `anvil cluster plan` shows the cost beforehand."
+        "objects get a matching profile within seconds, and existing ones are re-encoded in the background. "
+        "`anvil cluster plan` shows the cost beforehand."
     )
     modifies_state = True
 
@@ -31,12 +31,14 @@ class Command(ControlCommand):
         from control.management.cluster_rows import striping_row, striping_table
         from control.services.repair.protection import current_protection
         from control.services.topology import failure_tolerance, shard_counts, striping
+        from control.services.topology.lost_stores import lost_stores
         from dataplane.placement.tolerance import Tolerance
 
         if options["default"] and options["drives"]:
             raise CommandError("--drives needs --machines instead of --default.", returncode=EXIT_USAGE)
         tolerance = None if options["default"] else Tolerance(options["machines"], options["drives"])
-        region, count = get_deployment().regional.region, shard_counts.last()
+        region = get_deployment().regional.region
+        count = shard_counts.current(lost_stores(region))
         with transaction.atomic():
             before = striping.describe(region, count)
             failure_tolerance.set_tolerance(region, tolerance, origin=self.origin(options))
@@ -45,5 +47,7 @@ class Command(ControlCommand):
         if options["format"] == "table":
             self.show(striping_table(striping_row(after)))
             self.stdout.write(f"\n{current_protection(region)}")
+            for notice in after.notices:
+                self.stdout.write(f"Notice: {notice}")
         else:
             self.show(striping_row(after))

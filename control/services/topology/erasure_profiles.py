@@ -23,8 +23,7 @@ def validate_profile(text: str, *, region: str) -> ErasureProfile:
             "profile", text, "no redundancy: the loss of one drive would lose objects. Add parity, for example 2+1."
         )
     policy = stripe_policy(region, None)
-    best = next(policy.stripes(policy.topology, wanted=profile), None)
-    if best is None or best.profile != profile:
+    if not policy.allows(profile):
         domains = policy.topology.domains
         reason = (
             f"it needs {profile.shards} nodes, or as many stores of one node alone; the region {region} has {domains}."

@@ -7,9 +7,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from control.models import Store
+from control.services.topology.erasure_profiles import bucket_profiles
 from control.services.topology.failure_tolerance import current_policy, old_nodes
 from control.services.topology.shard_counts import ShardCount
 from control.sizes import in_units
+from dataplane.erasure.profile import parse_profile
 from dataplane.errors import InvalidArgument
 from dataplane.placement.policy import StripePolicy
 from dataplane.placement.sizing import Sizing, size_cluster
@@ -26,6 +28,7 @@ class Striping:
     data_bytes: int
     """The size of the stored blobs without their parity."""
     old_nodes: Sequence[str]
+    bucket_profiles: frozenset[str]
 
     @property
     def problems(self) -> list[str]:
@@ -50,7 +53,12 @@ class Striping:
                 f"The profile {sizing.profile} cannot use {in_units(sizing.stranded_bytes)} of the drives, because the "
                 "smallest machines or drives fill first. Add capacity there."
             )
-        return found
+        return found + [
+            f"Buckets with the profile {profile} get the default instead, because it does not fit the stores, the "
+            "tolerance or MIN_PROFILE. Change it with `anvil admin buckets set-profile`."
+            for profile in sorted(self.bucket_profiles)
+            if not self.policy.allows(parse_profile(profile))
+        ]
 
 
 def describe(region: str, count: ShardCount | None) -> Striping:
@@ -65,7 +73,14 @@ def describe(region: str, count: ShardCount | None) -> Striping:
     for layout in layouts:
         blobs[f"{layout.k}+{layout.m}"] += layout.blobs
     data_bytes = sum(layout.data_bytes for layout in layouts)
-    return Striping(policy, size_cluster(policy, capacities), dict(blobs), data_bytes, old_nodes(region))
+    return Striping(
+        policy,
+        size_cluster(policy, capacities),
+        dict(blobs),
+        data_bytes,
+        old_nodes(region),
+        frozenset(bucket_profiles(region).values()),
+    )
 
 
 def require_room(before: Striping, after: Striping) -> None:

@@ -20,7 +20,7 @@ from control import deployment
 from control.deployment import RegionalServices
 from control.embedded_database import ClusterDatabase
 from control.management.cluster_rows import cluster_document
-from control.models import AuditEntry, Node, Region, Store
+from control.models import AuditEntry, Bucket, Node, Region, Store, Tenant
 from control.services import cluster_status
 from control.services.origin import AuditOrigin
 from control.services.topology import node_lifecycle, shard_counts, stores
@@ -104,7 +104,7 @@ def test_the_weakest_object_and_the_database_set_the_limit(build: Build) -> None
     )
     add_blob(2, (1, 2, 5))
     shard_counts.refresh()
-    assert status()["protection"]["summary"] == "Now, any 1 drive may fail without data loss."
+    assert status()["protection"]["summary"] == "Now, any 1 drive but no machine may fail without data loss."
     assert status()["striping"]["objects_by_profile"] == {"2+1": 1}
 
 
@@ -171,11 +171,14 @@ def test_impossible_requests_change_nothing(build: Build, line: str, message: st
     assert status()["striping"]["is_default"]
 
 
-def test_a_bucket_profile_must_survive_the_tolerance(build: Build, region: Region) -> None:
+def test_a_bucket_profile_must_survive_the_tolerance(build: Build, region: Region, tenant: Tenant) -> None:
     build(4, 4, 4)
     assert str(validate_profile("6+6", region=region.name)) == "6+6"
     with pytest.raises(InvalidArgument, match="survive the loss of 1 machine"):
         validate_profile("10+2", region=region.name)
+    Bucket.objects.create(name="photos", tenant=tenant, region=region, profile="4+2")
+    [notice] = run("cluster_set_tolerance --machines 2")["notices"]
+    assert notice.startswith("Buckets with the profile 4+2 get the default instead")
 
 
 def test_plan_and_status_agree_on_stranded_capacity(build: Build) -> None:
@@ -184,6 +187,10 @@ def test_plan_and_status_agree_on_stranded_capacity(build: Build) -> None:
     for each in (planned, found):
         assert (each["profile"], each["usable_bytes"], each["stranded_bytes"]) == ("8+4", 8 << 40, 20 << 40)
     assert "cannot use 20.0 TiB" in found["notices"][0]
+
+
+def test_plan_says_how_much_data_heals_onto_a_small_machine() -> None:
+    assert run("cluster_plan 3x12x16TB 1x4x8TB")["usable_bytes_without_machine"] == 64 * 10**12
 
 
 def test_the_sizing_page_shows_the_real_output() -> None:

@@ -29,14 +29,14 @@ def best(policy: StripePolicy, down: Collection[int] = (), wanted: str = "") -> 
 @pytest.mark.parametrize(
     ("machines", "expected"),
     [
-        ([4], "2+2: any 2 drives"),
-        ([12], "8+4: any 4 drives"),
+        ([4], "2+2: any 2 drives but no machine"),
+        ([12], "8+4: any 4 drives but no machine"),
         ([1] * 4, "2+2: any 2 drives or 2 machines"),
         ([4] * 2, "4+4: any 4 drives or 1 machine"),
         ([2] * 3, "4+2: any 2 drives or 1 machine"),
         ([3] * 3, "6+3: any 3 drives or 1 machine"),
         ([4] * 3, "8+4: any 4 drives or 1 machine"),
-        ([4] * 4, "8+4: any 4 drives or 1 machine and 1 more drive"),
+        ([4] * 4, "8+4: any 4 drives, or 1 machine and 1 more drive"),
         ([12] * 8, "8+4: any 4 drives or 2 machines"),
         ([24] * 16, "8+4: any 4 drives or 4 machines"),
         ([12, 12, 2], "4+4: any 4 drives or 1 machine"),
@@ -54,7 +54,7 @@ def test_an_outage_narrows_the_stripe_and_keeps_its_protection(down: tuple[int, 
 
 def test_settings_change_the_stripe() -> None:
     three, four = StripePolicy(cluster(4, 4, 4)), StripePolicy(cluster(4, 4, 4, 4))
-    assert best(replace(three, configured=Tolerance(1, 2))) == "6+6: any 6 drives or 1 machine and 2 more drives"
+    assert best(replace(three, configured=Tolerance(1, 2))) == "6+6: any 6 drives, or 1 machine and 2 more drives"
     assert best(replace(four, configured=Tolerance(2))) == "4+4: any 4 drives or 2 machines"
     assert best(replace(four, floor=parse_profile("2+2"))) == "4+4: any 4 drives or 2 machines"
     assert best(replace(three, has_old_nodes=True)) == "2+1: any 1 drive or 1 machine"
@@ -103,11 +103,12 @@ def test_outages_and_lower_settings_rewrite_nothing() -> None:
     stores, wide = cluster(4, 4, 4), blob_on("8+4", range(1, 13))
     assert recoded(wide, stores, away=range(1, 5)) == []
     assert recoded(wide, [replace(stores[0], read_only=True), *stores[1:]]) == []
-    assert recoded(blob_on("6+6", range(1, 13)), stores) == []
+    assert recoded(blob_on("6+6", range(1, 13)), stores, tolerance=Tolerance(1)) == []
 
 
 def test_a_higher_tolerance_or_a_drain_narrows_blobs_that_moves_cannot_help() -> None:
     assert recoded(blob_on("8+4", range(1, 13)), cluster(4, 4, 4, 4), tolerance=Tolerance(2)) == ["4+4"]
+    assert recoded(blob_on("6+6", range(1, 13)), cluster(4, 4, 4), tolerance=Tolerance(2)) == ["2+4"]
     assert recoded(blob_on("5+3", range(1, 9)), cluster(2, 2, 2, 2), leaving=(7, 8)) == ["4+2"]
     assert recoded(blob_on("8+4", range(1, 13)), cluster(4, 4, 4), leaving=range(1, 5)) == ["4+4"]
     assert recoded(blob_on("4+4", range(1, 9)), cluster(4, 4), leaving=range(1, 5)) == ["2+2"]
