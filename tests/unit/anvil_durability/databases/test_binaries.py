@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import os
+import platform
+import re
 import shutil
+import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -117,3 +120,15 @@ def test_a_node_with_its_own_postgresql_ignores_wal_compression() -> None:
         "ANVIL_SECRET_ENCRYPTION_KEY": "5e" * 32,
     }
     assert not load_options(environ).embedded_database
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(platform.machine() != "x86_64", reason="AVX-512 exists only on x86-64.")
+def test_the_included_pgvector_runs_without_avx512() -> None:
+    """A wheel that was compiled for its build machine passes all other tests on a similar processor."""
+    library = find_binaries().parent / "lib" / "postgresql" / "vector.so"
+    listing = subprocess.run(["objdump", "--disassemble", library], capture_output=True, text=True, check=True).stdout
+    functions = dict(re.findall(r"<(\S+)>:\n(.*?)\n\n", listing, re.DOTALL))
+    assert "cosine_distance" in functions
+    # AVX-512 instructions begin with the byte 0x62. pgvector calls its Avx512 functions only if the processor has it.
+    assert [name for name, code in functions.items() if re.search(r":\t62 .*\tv", code) and "Avx512" not in name] == []
