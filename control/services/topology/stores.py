@@ -106,8 +106,10 @@ def reactivate_with_node(store: Store, *, origin: AuditOrigin) -> Store:
 
 def _require_room(name: str, value: object, region: Region, remaining: list[StoreRecord]) -> None:
     """Raise `InvalidArgument` if the remaining stores cannot satisfy `MIN_PROFILE` or hold the current stripe."""
-    before = current_policy(region.name)
-    after = replace(before, stores=tuple(remaining))
+    policy, numbers = current_policy(region.name), {store.number for store in remaining}
+    # Existing objects also span the stores that have since been made read-only.
+    before = replace(policy, stores=tuple(replace(store, read_only=False) for store in policy.stores))
+    after = replace(before, stores=tuple(store for store in before.stores if store.number in numbers))
     now, then = before.target, after.target
     if then is None:
         raise InvalidArgument(
@@ -205,6 +207,7 @@ def conditions(region: str, *, grace_seconds: float) -> dict[int, StoreCondition
 
 def _lock_active(region: Region) -> list[StoreRecord]:
     """Lock and return the region's active stores, so that none can be removed concurrently."""
+    Region.objects.select_for_update(no_key=True).get(pk=region.pk)  # A starting node takes its locks in this order.
     rows = Store.objects.select_for_update(of=("self",)).select_related("node__cell")
     return [record_of(row) for row in rows.filter(region=region, state=StoreState.ACTIVE.value)]
 
