@@ -41,16 +41,22 @@ COUNT_SHARDS = statement(
 
 
 def _count_layouts(source: str, is_intact: str) -> Statement:
-    """Build a statement that groups blobs by their intact shards per node. `nodes` is indexed by store number."""
+    """Build a statement that groups blobs by their intact shards per node. `nodes` is indexed by store number.
+
+    OFFSET 0 hides the variety of `stores` from the planner, which would otherwise sort all rows to group them.
+    """
     return statement(
         f"""
-        SELECT b.k, b.m, ARRAY(
-            SELECT count(*) FROM unnest(b.stores) WITH ORDINALITY AS shard (store, position)
-            WHERE store <> ALL (%(lost)s::bigint[]::smallint[]) AND {is_intact}
-            GROUP BY coalesce((%(nodes)s::bigint[])[store], -store) ORDER BY 1 DESC
-        ), count(*), sum(b.size)::bigint
-        FROM {source} WHERE b.refs > 0
-        GROUP BY 1, 2, 3 ORDER BY 1, 2, 3
+        SELECT k, m, per_node, count(*), sum(size)::bigint
+        FROM (
+            SELECT b.k, b.m, b.size, ARRAY(
+                SELECT count(*) FROM unnest(b.stores) WITH ORDINALITY AS shard (store, position)
+                WHERE store <> ALL (%(lost)s::bigint[]::smallint[]) AND {is_intact}
+                GROUP BY coalesce((%(nodes)s::bigint[])[store], -store) ORDER BY 1 DESC
+            ) AS per_node
+            FROM {source} WHERE b.refs > 0 OFFSET 0
+        ) AS layout
+        GROUP BY k, m, per_node
         """
     )
 
@@ -191,7 +197,7 @@ def _layouts(query: Statement, node_by_store: Mapping[int, int], lost: Collectio
     nodes = [node_by_store.get(number, -number) for number in range(1, max(node_by_store, default=0) + 1)]
     with connections["regional"].cursor() as cursor:
         cursor.execute(query.decode(), {"nodes": nodes, "lost": sorted(lost)})
-        return [LayoutCount(k, m, tuple(per_node), blobs, size) for k, m, per_node, blobs, size in cursor.fetchall()]
+        return sorted(LayoutCount(k, m, tuple(per_node), *totals) for k, m, per_node, *totals in cursor.fetchall())
 
 
 def shards_awaiting_repair(lost: Collection[int] = (), alias: str = "regional") -> Mapping[RepairReason, ShardTotal]:
