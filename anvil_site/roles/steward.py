@@ -103,9 +103,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
         keeper = LeaseManager(rows, holder)
         passes = await stack.enter_async_context(open_store_passes(options, node, engine, rows, keeper))
         reload_callbacks.append(lambda fresh: passes.set_scrub_rate(fresh.scrub_bytes_per_second))
-        repairs = await stack.enter_async_context(
-            open_repairs(options, node, engine, leases=rows, keeper=keeper, holder=holder)
-        )
+        repairs = await stack.enter_async_context(open_repairs(options, node, engine, leases=rows, keeper=keeper))
         reload_callbacks.append(repairs.apply_store_states)
         delegation = await stack.enter_async_context(open_delegation(options, engine, node.node_id))
         event_jobs, event_tasks = _event_jobs(options, engine, delegation.delegates, keeper, stack)

@@ -39,7 +39,7 @@ class LeaseManager:
 
     def __init__(self, rows: LeaseRows, holder: str, *, ttl_seconds: float = 30.0, clock: Clock = SYSTEM_CLOCK) -> None:
         self._rows = rows
-        self._holder = holder
+        self.holder = holder
         self._ttl_seconds = ttl_seconds
         self._clock = clock
 
@@ -51,13 +51,13 @@ class LeaseManager:
         lease, and cancels the work and raises `LeaseLostError` if it is lost. Errors from `work` propagate.
         """
         requested_at = self._clock.monotonic()
-        token = await self._rows.acquire(name, self._holder, self._ttl_seconds)
+        token = await self._rows.acquire(name, self.holder, self._ttl_seconds)
         if token is None:
             return False
-        lease = HeldLease(name, self._holder, token, self._ttl_seconds, requested_at)
+        lease = HeldLease(name, self.holder, token, self._ttl_seconds, requested_at)
         if not lease.usable(self._clock.monotonic()):
             # Another write locked the row for so long that too little of the lease remains.
-            await self._rows.release(name, self._holder, token)
+            await self._rows.release(name, self.holder, token)
             return False
         work_task = asyncio.ensure_future(work(lease))
         renew_task = asyncio.ensure_future(self._renew_until_lost(lease))
@@ -75,7 +75,7 @@ class LeaseManager:
             await asyncio.gather(work_task, renew_task, return_exceptions=True)
             # If the database is unavailable, the lease expires by itself.
             with contextlib.suppress(Exception):
-                await self._rows.release(name, self._holder, token)
+                await self._rows.release(name, self.holder, token)
         return True
 
     def periodic(

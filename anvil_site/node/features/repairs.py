@@ -64,11 +64,10 @@ async def open_repairs(
     *,
     leases: LeaseRows,
     keeper: LeaseManager,
-    holder: str,
 ) -> AsyncIterator[RepairJobs]:
-    rows, scan_rows = RepairRows(engine.metadata.pool), RepairScanRows(engine.metadata.pool)
+    pool, watch = engine.metadata.pool, engine.stores
+    rows, scan_rows = RepairRows(pool), RepairScanRows(pool)
     throttle = Throttle(options.repair_bytes_per_second)
-    watch = engine.stores
     origin = AuditOrigin(f"node:{node.node_id}")
     reports = RepairQueue(rows, dedup_seconds=0)
 
@@ -97,9 +96,7 @@ async def open_repairs(
         throttle,
         bytes_per_second=options.repair_bytes_per_second,
         on_missing=scans.request,
-        batches=BatchRepair(
-            RepairBatchRows(engine.metadata.pool, holder), engine.transport, watch.conditions, throttle
-        ),
+        batches=BatchRepair(RepairBatchRows(pool, keeper.holder), engine.transport, watch.conditions, throttle),
     )
     switch = RepairPause(options.region, blobs, rebalance, may_rebalance=options.rebalance)
     await switch.look()
