@@ -160,7 +160,10 @@ $(POSTGRES_STAMP):
 other-stores: $(OTHER_STORES_STAMP) ## Install MinIO, SeaweedFS, Garage and Vault from conda-forge for the tests (needs micromamba)
 
 # A file's tests stay together, and the files keep their order. Both suites end with short files, so no process idles long.
-IN_PARALLEL := -n 2 --dist loadfile --no-loadscope-reorder
+BY_FILE := --dist loadfile --no-loadscope-reorder
+IN_PARALLEL := -n 2 $(BY_FILE)
+# Slow tests spend much of their time waiting for leases, elections and drives, so two cores carry three of them.
+SLOW_IN_PARALLEL := -n 3 $(BY_FILE)
 
 # tests/support/tiers.py marks every test outside these directories as slow. Naming them saves importing the other tiers.
 # `make test` leaves tests/tidy to `make check`.
@@ -181,7 +184,7 @@ test-tools: $(SLOW_TEST_TOOLS) ## Install the clients and programs that the slow
 
 # Proofs have their own targets, except for their tests that are marked `long`.
 WITH_PROOFS := -o "python_files=test_*.py proof_of_*.py"
-# Each run of the slow tests includes one of 16 slices of the long tests: that of the commit, or SLICE=0 to SLICE=f.
+# Each run of the slow tests includes one slice of the long tests: that of the commit, unless SLICE names another.
 SLICE ?= $(or $(shell git rev-parse HEAD 2>/dev/null),0)
 
 .PHONY: test-slow
@@ -189,7 +192,7 @@ test-slow: $(DEV_STAMP) test-tools ## Run the slow tests and a slice of the long
 ifdef ARGS
 	$(BIN)/pytest -m "slow and not long" $(ARGS)
 else
-	$(BIN)/pytest $(IN_PARALLEL) $(WITH_PROOFS) -m slow --slice $(SLICE) --durations=40 --durations-min=5
+	$(BIN)/pytest $(SLOW_IN_PARALLEL) $(WITH_PROOFS) -m slow --slice $(SLICE) --durations=40 --durations-min=5
 endif
 
 .PHONY: test-long
@@ -318,7 +321,7 @@ lifecycle-proof: $(DEV_STAMP) system-packages ## Upgrade, grow, shrink and resto
 # A commit, tag or branch; by default `upgrade` takes all of tests/upgrade/releases.txt, and the others the latest.
 FROM ?=
 .PHONY: upgrade
-upgrade: $(DEV_STAMP) $(POSTGRES_STAMP) ## Fill a node of each released version, upgrade it, compare everything; of one: FROM=cf1e570
+upgrade: $(DEV_STAMP) other-postgres ## Fill a node of each released version, upgrade it, compare everything; of one: FROM=cf1e570
 	for release in $(or $(FROM),$$(awk '/^[0-9a-f]/ {print $$1}' tests/upgrade/releases.txt)); do \
 		UPGRADE_FROM=$$release UPGRADE_STORES=6,1 $(BIN)/pytest -q tests/upgrade $(ARGS); done
 
@@ -326,10 +329,13 @@ upgrade: $(DEV_STAMP) $(POSTGRES_STAMP) ## Fill a node of each released version,
 rolling-upgrade: $(DEV_STAMP) system-packages ## Upgrade three nodes of a released version under load, one after the other
 	@UPGRADE_FROM=$(FROM) $(BIN)/pytest -q -s tests/upgrade/proof_of_rolling_upgrade.py $(ARGS)
 
-.PHONY: postgres-builds
-postgres-builds: $(DEV_STAMP) $(POSTGRES_STAMP) ## Move a node's data between the wheel's PostgreSQL and conda-forge's (needs micromamba)
+.PHONY: other-postgres
+other-postgres: $(POSTGRES_STAMP) ## Install conda-forge's PostgreSQL for the upgrade tests (needs micromamba)
 	@test -d "$${DISTRIBUTION_POSTGRES:-.cache/postgresql/bin}" \
 		|| { echo "Install micromamba, or name PostgreSQL's bin directory in DISTRIBUTION_POSTGRES." >&2; exit 2; }
+
+.PHONY: postgres-builds
+postgres-builds: $(DEV_STAMP) other-postgres ## Move a node's data between the wheel's PostgreSQL and conda-forge's (needs micromamba)
 	$(BIN)/pytest -q tests/upgrade/test_postgres_builds.py $(ARGS)
 
 # A virtual environment with Wagtail, made where there is none.

@@ -104,6 +104,7 @@ def test_damage_shows_in_the_metrics_and_goes_from_them(node: DamagedNode) -> No
     assert node.metric("anvil_scrub_damaged_shards", store=str(store)) == 0, "the next one finds nothing"
 
 
+@pytest.mark.long
 def test_three_stores_gone_is_a_clean_refusal_and_back_all_is_well(node: DamagedNode) -> None:
     node.read_all()
     gone = [node.store(number) for number in (2, 4, 6)]

@@ -87,6 +87,7 @@ def taken_away(*paths: Path) -> Iterator[None]:
             there.rename(path)
 
 
+@pytest.mark.long
 def test_a_replaced_drive_refills_when_the_operator_says_so(node: DamagedNode) -> None:
     path = node.store(5)
     before = shard_names(node, 5)

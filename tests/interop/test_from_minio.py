@@ -96,6 +96,7 @@ def test_the_commands_of_the_page(clients: Clients, minio: OtherStore, old: Any,
         clients.shell(f"{ANVIL} anvil import s3 minio: --to minio:")
 
 
+@pytest.mark.long
 def test_later_runs_without_versioning(importer: Importer, old: Any, new: Any, s3_node: S3Node) -> None:
     bucket = make_bucket(old)
     for key in ("at-target", "at-source", "at-both", "erased", "erased-at-target", "reborn", "tagged", "dir/hidden"):

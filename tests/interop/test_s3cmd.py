@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from tests.interop.conftest import Tree
 from tests.interop.material import MANY_KEYS, BigFile, digests, sha256_of
 from tests.support.programs.clients import Clients
@@ -38,6 +40,7 @@ def test_objects(clients: Clients, tmp_path: Path) -> None:
     assert "s3://s3cmd-objects" not in clients.shell(f"{S3CMD} ls")
 
 
+@pytest.mark.long
 def test_a_copy_in_parts(clients: Clients, big_object: str, big_file: BigFile, tmp_path: Path) -> None:
     clients.shell(
         f"{S3CMD} mb s3://s3cmd-copy\n"
@@ -49,6 +52,7 @@ def test_a_copy_in_parts(clients: Clients, big_object: str, big_file: BigFile, t
     (tmp_path / "back").unlink()
 
 
+@pytest.mark.long
 def test_a_tree_there_and_back(clients: Clients, tree: Tree, crowded: str, tmp_path: Path) -> None:
     clients.shell(f"{S3CMD} mb s3://s3cmd-tree; {S3CMD} sync --quiet '{tree.folder}/' s3://s3cmd-tree/in/")
     clients.shell(f"mkdir back; {S3CMD} sync --quiet s3://s3cmd-tree/in/ back/", cwd=tmp_path)

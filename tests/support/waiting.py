@@ -20,7 +20,8 @@ def wait_until(
     """Poll until the condition returns a true value, and return that value.
 
     An expensive condition, such as a query on a new connection, would take a core from the processes that the test is
-    waiting for. The pause therefore grows with its cost, up to a tenth of the time that has already passed.
+    waiting for. The pause therefore grows with its cost, up to a tenth of the time that has already passed and
+    at most `MAX_PAUSE_SECONDS`.
     """
     began = asked = time.monotonic()
     while not (answer := condition()):

@@ -82,6 +82,7 @@ def test_nodes_find_each_other_and_notice_who_goes(start_member: StartMember) ->
     assert states(first) == dict(zip(ids, ("alive", "left", "dead"), strict=True))
 
 
+@pytest.mark.long
 def test_nodes_that_are_told_no_address_find_each_other_in_the_database(start_member: StartMember) -> None:
     nodes = [start_member(name) for name in "abc"]
     for node in nodes:
@@ -118,6 +119,7 @@ def client_of(node: Node, app: Mapping[str, str]) -> Any:
     )
 
 
+@pytest.mark.long
 def test_objects_lie_on_three_nodes_and_outlive_one(start_member: StartMember) -> None:
     first = start_member("a")
     first.wait_ready()
