@@ -169,7 +169,7 @@ def test_a_bucket_becomes_public_only_after_confirmation(console: WebDriver, buc
 
 
 def test_a_person_adds_a_rule(console: WebDriver, bucket: str, s3: Any) -> None:
-    console.get(admin_url(console, "control/bucket/"))
+    console.get(admin_url(console, f"control/bucket/?q={bucket}"))  # In a long list, the footer may cover the row.
     assert console.find_element(By.LINK_TEXT, bucket).get_attribute("href") == admin_url(
         console, f"control/bucket/objects/{bucket}/"
     )
