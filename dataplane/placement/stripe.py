@@ -76,8 +76,7 @@ class Stripe:
             ):
                 node_draws = [self._node_draw(key, node, draws) for node in cell]
                 for node, count in zip(cell, round_shares(self._node_shares(cell, in_cell), node_draws), strict=True):
-                    picked = round_shares(_store_shares(node, count), [draws[store.id] for store in node])
-                    chosen += [store for store, is_picked in zip(node, picked, strict=True) if is_picked]
+                    chosen += _pick_stores(node, count, draws)
         return sorted(chosen, key=lambda store: draws[store.id])
 
     def usable_weight(self, topology: Topology) -> float:
@@ -118,6 +117,13 @@ class Stripe:
             return draw(key, f"node/{node[0].node_id}")
         # Version 0.1 ranked a node by its best store. Doing the same leaves its shards in place on equal nodes.
         return _weight(node) * min(draws[store.id] / store.weight for store in node)
+
+
+def _pick_stores(node: _Node, count: int, draws: dict[str, float]) -> list[StoreRecord]:
+    if count <= 1:  # This gives the same result faster, and is the usual case in a large cluster.
+        return [min(node, key=lambda store: draws[store.id] / store.weight)] if count else []
+    picked = round_shares(_store_shares(node, count), [draws[store.id] for store in node])
+    return [store for store, is_picked in zip(node, picked, strict=True) if is_picked]
 
 
 def _store_shares(node: _Node, count: float) -> list[float]:

@@ -52,7 +52,7 @@ def test_random_clusters_keep_their_caps_and_survive_what_is_reported(seed: str)
         pytest.param([12, 12, 12, 4], id="unequal machines"),
         pytest.param([[8, 8, 16, 16, 20, 20]] * 3 + [[12] * 4], id="unequal drives"),
         pytest.param([12] * 6 + [8] * 3 + [4], id="ten unequal machines", marks=pytest.mark.long),
-        pytest.param([24] * 16, id="16x24", marks=pytest.mark.long),
+        pytest.param([24] * 16, id="16x24", marks=[pytest.mark.long, pytest.mark.timeout(1800)]),
     ],
 )
 def test_drives_fill_within_five_percent_of_their_share(machines: Sequence[int]) -> None:
