@@ -20,6 +20,7 @@ from control.services.topology.nodes import weight_of
 from dataplane.contracts.storage import StoreCondition, StoreRecord, StoreState
 from dataplane.errors import InvalidArgument, NoSuchResource
 from dataplane.placement.domains import SMALLEST_CLUSTER, node_count
+from dataplane.placement.tolerance import Tolerance
 from dataplane.transport.base import StoreSpace
 
 MAX_WEIGHT = 1e6
@@ -122,10 +123,12 @@ def _require_room(name: str, value: object, region: Region, remaining: list[Stor
     if now is None:
         return
     if before.is_wide:
-        # Objects may be re-encoded to a narrower profile if it survives as much and takes at most twice their size.
+        # Objects may be re-encoded to a narrower profile if it survives as much. More than twice their size is
+        # acceptable only at the lowest tolerance, where the operator has no cheaper choice.
+        is_affordable = then.profile.k >= then.profile.m or before.goal == Tolerance(1)
         survives_cell = then.cell_cap <= then.profile.m or now.cell_cap > now.profile.m
         is_safe = before.meets_goal(then) and survives_cell and (name == "store" or left >= SMALLEST_CLUSTER)
-        if now.fits(after.topology) or (is_safe and then.profile.k >= then.profile.m):
+        if now.fits(after.topology) or (is_safe and is_affordable):
             return
         problem = f"need {now.profile.shards} stores with at most {now.node_cap} on a node"
         if now.cell_cap < now.profile.shards:

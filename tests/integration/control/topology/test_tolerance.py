@@ -171,6 +171,12 @@ def test_impossible_requests_change_nothing(build: Build, line: str, message: st
     assert status()["striping"]["is_default"]
 
 
+def test_four_unequal_nodes_may_shrink_to_three(build: Build, origin: AuditOrigin) -> None:
+    build(3, 1, 1, 1)
+    node_lifecycle.drain(Node.objects.get(node_id="node-1"), origin=origin)
+    assert (status()["striping"]["profile"], may_fail()) == ("2+3", (1, 3))
+
+
 def test_a_bucket_profile_must_survive_the_tolerance(build: Build, region: Region, tenant: Tenant) -> None:
     build(4, 4, 4)
     assert str(validate_profile("6+6", region=region.name)) == "6+6"
