@@ -137,7 +137,7 @@ def disaster(tmp_path_factory: pytest.TempPathFactory) -> Disaster:
             app = app_of(nodes[0], issued)
             user_key, versions = fill(nodes[0], app)
             newest = snapshots.wait_for_snapshot(databases).kept[-1]
-            assert (str(newest.profile), len(newest.piece_numbers)) == ("2+1", 2)
+            assert (str(newest.profile), len(newest.piece_numbers)) == ("4+2", 2)
             assert len({file.parts[-6] for file in snapshots.snapshot_files(stores, f"{newest.prefix}000001")}) == 3
             wait_until(lambda: not any(map(snapshots.snapshot_age, nodes)), "all nodes report a current snapshot")
 
@@ -200,7 +200,7 @@ def test_all_nodes_recover_into_new_databases(disaster: Disaster, tmp_path: Path
         lost = {"state": "lost", "bucket": "data", "key": "deleted-later", "version": None, "upload": None}
         assert report["objects"] == [lost]
         assert (report["moved_blobs"], report["degraded_blobs"], report["missing_stores"]) == (1, 0, [])
-        assert (report["later_blobs"], report["unknown_files"]) == (1, 3)
+        assert (report["later_blobs"], report["unknown_files"]) == (1, 6)
         assert "Start the nodes now" in messages
         assert "have already been recovered" in recover(one, status=1)[1]
 
