@@ -5,9 +5,13 @@ from __future__ import annotations
 import secrets
 import shutil
 import urllib.parse
+from datetime import UTC, datetime
 
 import pytest
 
+from anvil_durability.databases.postgres import REGIONAL_DATABASE, EmbeddedPostgres
+from dataplane.metadata.journal.journal import PARTITIONS, RETENTION
+from dataplane.metadata.journal.journal_periods import parse_period, width_for
 from tests.support.manual.blocks import shell_block
 from tests.support.manual.deployment import (
     PHOTO_KEY,
@@ -20,9 +24,11 @@ from tests.support.manual.deployment import (
     use_databases,
 )
 from tests.support.manual.machine import Machine, temporary_machine
+from tests.support.metadata import rows
 from tests.support.node_process import give_database
 from tests.support.postgres import Cluster, Databases
 from tests.support.s3_node import App
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
 
@@ -38,6 +44,12 @@ def test_configure_and_rotate_the_server_key(machine: Machine, postgres_cluster:
         assert has_photo(machine, app)
 
 
+def has_initial_partitions(url: str) -> bool:
+    """Return whether a new node has yet to drop partitions of its journal, which would interrupt `pg_dump`."""
+    periods = [period for name, _ in rows(url, PARTITIONS.decode()) if (period := parse_period(name))]
+    return any(period.begin > datetime.now(UTC) and period.width != width_for(RETENTION) for period in periods)
+
+
 def test_move_from_the_embedded_database(machine: Machine, postgres_cluster: Cluster) -> None:
     """Restart with the URLs for failover, of which only the second server is running."""
     store, host = machine.root / "var/lib/anvil", database_host(postgres_cluster)
@@ -47,6 +59,8 @@ def test_move_from_the_embedded_database(machine: Machine, postgres_cluster: Clu
     with machine.serve():
         app = machine.app("var/lib/anvil")
         upload_photo(app)
+        regional = EmbeddedPostgres(store / "postgres").url(REGIONAL_DATABASE)
+        wait_until(lambda: not has_initial_partitions(regional), "the journal is set up")
         machine.run(shell_block("deploy/postgresql.md", "pg_dump", {"db.example.com/anvil_": f"{host}/moved_"}))
     shutil.copytree(store / "secrets", machine.root / "etc/anvil")
     for name in ("postgres", "secrets"):
