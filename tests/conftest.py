@@ -17,6 +17,9 @@ from tests.support.postgres import Cluster, Databases, django_connected_to, test
 pytest_plugins = ["tests.support.seeds", "tests.support.tiers"]
 
 compile_once(os.environ)
+# After a fork, gRPC would restart its thread pool from the forking thread, which may be in a test's network namespace.
+# All later gRPC connections of this process would then start there.
+os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
 # Collected tests and loaded modules are long-lived. The default threshold makes the collector scan them too often.
 gc.set_threshold(20_000)
 # Hypothesis must not fail a test because the machine is busy, and its examples depend only on the run's seed.

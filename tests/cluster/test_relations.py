@@ -26,7 +26,7 @@ HAS, HAS_NOT = (
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    with running_cluster(tmp_path_factory.mktemp("cluster"), nodes=NODES, migrated=True) as cluster:
+    with running_cluster(tmp_path_factory.mktemp("cluster"), nodes=NODES, migrated=True, isolated=False) as cluster:
         one = cluster.members[0]
         one.app.s3().create_bucket(Bucket="photos")
         one.app.s3().put_object(Bucket="photos", Key="2026/sea", Body=b"sea")
@@ -60,7 +60,7 @@ def check(client: Any, folder: str, user: str, **consistency: Any) -> Any:
     return client.CheckPermission(request).permissionship
 
 
-def test_who_leaves_a_group_is_refused_by_every_node(cluster: Cluster) -> None:
+def test_every_node_refuses_a_user_who_left_the_group(cluster: Cluster) -> None:
     """From the next request on: nothing waits for a cache to forget."""
     one = cluster.members[0]
     issued = one.anvil("apps_create", "--tenant-name", TENANT, "--app-name", "ann")

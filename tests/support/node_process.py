@@ -54,8 +54,10 @@ def is_alive(pid: int) -> bool:
 
 
 def node_environment(software: Software = PRESENT) -> dict[str, str]:
-    """For a node's processes: ours, without what speaks of another store, and with modules compiled only once."""
-    environment = {name: value for name, value in os.environ.items() if not name.startswith(("AWS_", "ANVIL_"))}
+    """Return this process's environment with a bytecode cache, and without the settings of its own clients."""
+    environment = {
+        name: value for name, value in os.environ.items() if not name.startswith(("AWS_", "ANVIL_", "GRPC_"))
+    }
     compile_once(environment)
     return {**environment, **(native_options() if software == PRESENT else {})}
 

@@ -104,13 +104,15 @@ def running_cluster(
     options: Mapping[str, str] | None = None,
     pooled: bool = False,
     migrated: bool = False,
+    isolated: bool = True,
     software: Software = PRESENT,
 ) -> Iterator[Cluster]:
     """`nodes` that start at once on empty databases, ready, with a first app. See `shared_databases` for the flags.
 
-    The calling thread is on their network inside the block, and nowhere else.
+    The calling thread is on their network inside the block, and nowhere else. A test that uses gRPC in its own
+    process needs `isolated=False`, because gRPC connects from a thread pool that the whole process shares.
     """
-    with empty_cluster(directory, options=options, pooled=pooled, migrated=migrated) as cluster:
+    with empty_cluster(directory, options=options, pooled=pooled, migrated=migrated, isolated=isolated) as cluster:
         for _ in range(nodes):
             cluster.add().software = software
         first, *others = cluster.members
@@ -126,10 +128,15 @@ def running_cluster(
 
 @contextmanager
 def empty_cluster(
-    directory: Path, *, options: Mapping[str, str] | None = None, pooled: bool = False, migrated: bool = False
+    directory: Path,
+    *,
+    options: Mapping[str, str] | None = None,
+    pooled: bool = False,
+    migrated: bool = False,
+    isolated: bool = True,
 ) -> Iterator[Cluster]:
     """The same before its first node."""
-    network = Network()
+    network = Network(isolated=isolated)
     try:
         database, tests = network.host("database"), network.host("tests")
         with (

@@ -49,15 +49,24 @@ class Namespace:
 
     def processes(self) -> list[int]:
         """Return the processes that were started in this namespace, including daemons that have left their parent."""
-        identity, found = os.fstat(self._descriptor), []
-        for process in Path("/proc").glob("[0-9]*"):
-            with suppress(OSError):
-                if int(process.name) != os.getpid() and os.path.samestat((process / "ns/net").stat(), identity):
-                    found.append(int(process.name))
-        return found
+        return [pid for task in self._tasks_in("/proc") if (pid := int(task.name)) != os.getpid()]
 
     def close(self) -> None:
+        """Release the namespace. Fail if gRPC's shared threads are in it, because later tests could not connect."""
+        names = set()
+        for thread in self._tasks_in("/proc/self/task"):
+            with suppress(OSError):
+                names.add((thread / "comm").read_text().strip())
         os.close(self._descriptor)
+        assert "event_engine" not in names, "gRPC started threads in a network namespace. Use `isolated=False`."
+
+    def _tasks_in(self, directory: str) -> list[Path]:
+        identity, found = os.fstat(self._descriptor), []
+        for task in Path(directory).glob("[0-9]*"):
+            with suppress(OSError):
+                if os.path.samestat((task / "ns/net").stat(), identity):
+                    found.append(task)
+        return found
 
 
 def _check(result: int) -> None:

@@ -42,10 +42,10 @@ class Host:
 class Network:
     """`host(name)` adds one. What cuts or disturbs skips the test where hosts are loopback addresses."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, isolated: bool = True) -> None:
         self._numbers = itertools.count(1)
         self._hosts: list[Host] = []
-        self._switch = None if why_not_isolated() else Namespace()
+        self._switch = Namespace() if isolated and not why_not_isolated() else None
         if self._switch is not None:
             self._switch.run("ip", "link", "add", "switch", "type", "bridge", "mcast_snooping", "0")
             self._switch.run("ip", "link", "set", "switch", "up")
