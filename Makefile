@@ -314,6 +314,10 @@ production-proof: $(DEV_STAMP) system-packages ## Kill, freeze, cut off and wipe
 stripe-proof: $(DEV_STAMP) system-packages ## Upgrade three machines of four drives to 8+4, then take drives and machines away
 	@$(BIN)/pytest -q -s tests/cluster/proof_of_wide_stripes.py $(ARGS)
 
+.PHONY: drive-loss-proof
+drive-loss-proof: $(DEV_STAMP) system-packages ## Destroy 30 sets of four drives in three machines under load, the database's included
+	@$(BIN)/pytest -q -s -x tests/cluster/proof_of_drive_losses.py $(ARGS)
+
 .PHONY: lifecycle-proof
 lifecycle-proof: $(DEV_STAMP) system-packages ## Upgrade, grow, shrink and restore a cluster that began as a single node
 	@$(BIN)/pytest -q -s -x tests/cluster/proof_of_cluster_lifecycle.py $(ARGS)

@@ -85,6 +85,8 @@ class ClusterDatabase:
     problems: Sequence[str]
     certificate_expiries: Mapping[str, datetime]
     """The expiry of the `node` and `authority` certificates, if they are readable."""
+    copy_stores: Sequence[str] = ()
+    """The IDs of the stores that hold a recent copy of the database: the primary, standbys and mirrors."""
 
     @property
     def summary(self) -> str:

@@ -28,7 +28,13 @@ def main() -> None:
     signal.signal(signal.SIGHUP, lambda *_: None)
     logs.configure(given["log_level"], process="database-agent", form=given["log_format"], folder=layout.logs)
     with adopting_orphans():
-        agent = DatabaseAgent(layout, given["settings"], is_standalone=given["is_standalone"])
+        agent = DatabaseAgent(
+            layout,
+            given["settings"],
+            is_standalone=given["is_standalone"],
+            stores=[Path(path) for path in given.get("stores", ())],
+            min_free_bytes=given.get("min_free_bytes", 0),
+        )
         status = agent.run(socket.socket(fileno=given["listener"]))
     logging.shutdown()
     os._exit(status)  # The router's thread still runs.

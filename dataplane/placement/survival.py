@@ -42,6 +42,12 @@ class Survival:
         more_drives = min(each.spare - sum(each.per_node[:machines]) for each in distributions)
         return cls(machines, more_drives if machines else 0, max(0, min(each.spare for each in distributions)))
 
+    @classmethod
+    def of_copies(cls, machines: int, copies_per_machine: Sequence[int]) -> Survival:
+        """Return what full copies on separate drives survive, if the loss of `machines` machines is tolerated."""
+        remaining = sum(sorted(copies_per_machine, reverse=True)[machines:])
+        return cls(machines, max(0, remaining - 1) if machines else 0, max(0, sum(copies_per_machine) - 1))
+
     def on_hardware(self, nodes_per_machine: Sequence[int], stores_per_drive: Sequence[int]) -> Survival:
         """Return what is survived for certain if nodes share machines, or stores share drives."""
         machines = failures_survived(self.machines, nodes_per_machine)

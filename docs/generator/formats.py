@@ -137,6 +137,7 @@ def _node_state() -> list[tuple[str, str]]:
             f"`{mirror}/ID/base-POSITION-CHECKSUM.tar`",
             "a base backup as `pg_basebackup` writes it, with the WAL position of its start and its XXH3-128",
         ),
+        (f"`{mirror}/ID/lineage`", "on a database node, the cluster's ID and the generation of its database"),
         (f"`{mirror}/ID/wal/`", "the WAL segments since then, as `pg_receivewal` writes them"),
         ("`postgres.restoring/`", "a database that is being rebuilt; it is deleted if that was interrupted"),
         ("`set-aside/TIME-NUMBER/`", "a database and secrets that were replaced; the node never reads or deletes them"),

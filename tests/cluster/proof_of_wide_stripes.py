@@ -96,7 +96,7 @@ def test_an_upgraded_cluster_survives_any_machine_and_the_shards_of_any_four_dri
         kill_during_re_encoding(load, old)
         first.anvil("verify --read")
 
-        # The database stays in place: it does not survive the loss of its three drives.
+        # The database stays in place: proof_of_drive_losses.py covers its drives.
         directories = [path for machine in cluster.machines for path in sorted(machine.root.glob("mnt/*/shards"))]
         existing = {file for file in object_files(each.parent for each in directories) if file.name[19:36] in old}
         first.anvil("repair pause")

@@ -241,7 +241,8 @@ def test_a_snapshot_replaces_the_database_when_every_copy_is_lost(cluster: Clust
     wait_until(lambda: " finished" in second.command("anvil recover --list"), "a snapshot", READY_SECONDS, 15)
     for node in nodes:
         node.kill()
-        shutil.rmtree(node.stores[0] / "postgres")
+        for copy in (node.stores[0] / "postgres", *node.stores[0].parent.glob("*/mirror")):
+            shutil.rmtree(copy)
     first.start("serve")
     eventually(lambda: "no primary" in "".join(first.status.problems), "the founder waits")
     assert "add --from-snapshot" in second.command("anvil cluster recover --accept-data-loss", 1)

@@ -12,14 +12,16 @@ import logging
 import signal
 import socket
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import psycopg
 
 from anvil_durability.cluster.database.agent_process import REOPEN_STATUS
 from anvil_durability.cluster.database.clients import ServiceError
-from anvil_durability.cluster.database.report import AgentReport, find_primary, summarize
+from anvil_durability.cluster.database.copies import LocalCopies, WalEnd, newest_copy
+from anvil_durability.cluster.database.report import AgentReport, find_primary, is_database_full, summarize
 from anvil_durability.cluster.database.requirements import missing_programs
 from anvil_durability.cluster.database.router import Router
 from anvil_durability.cluster.database.state import (
@@ -33,6 +35,7 @@ from anvil_durability.cluster.database.state import (
 from anvil_durability.cluster.database.status import ClusterDatabaseStatus
 from anvil_durability.cluster.database.tunnel import TlsContexts, TunnelServer
 from anvil_durability.cluster.membership import ClusterError, ClusterFiles, Member, Role, require_membership
+from anvil_durability.drive_calls import free_bytes
 from anvil_durability.storage_layout import StorageError, StorageLayout
 
 if TYPE_CHECKING:
@@ -54,7 +57,19 @@ class _Stopped(BaseException):
 
 
 class DatabaseAgent:
-    def __init__(self, layout: StorageLayout, settings: Mapping[str, str], *, is_standalone: bool) -> None:
+    def __init__(
+        self,
+        layout: StorageLayout,
+        settings: Mapping[str, str],
+        *,
+        is_standalone: bool,
+        stores: Sequence[Path],
+        min_free_bytes: int,
+    ) -> None:
+        self._stores = stores
+        self._min_free_bytes = min_free_bytes
+        self._is_full = False
+        self._copies = LocalCopies()
         self._layout = layout
         self._settings = settings
         self._is_standalone = is_standalone
@@ -69,7 +84,7 @@ class DatabaseAgent:
         self._stop: _Stopped | None = None
         self._tls = TlsContexts(ClusterFiles(layout))
         server_socket = socket_path(self._files.sockets, SERVER_PORT)
-        local = TunnelServer(self._record.node, server_socket, self._report, self._is_primary)
+        local = TunnelServer(self._record.node, server_socket, self._report, self._is_primary, self._newest_copy)
         self._router = Router(self._tls, self._files.sockets, self._state.generation, local)
 
     def run(self, listener: socket.socket) -> int:
@@ -113,6 +128,8 @@ class DatabaseAgent:
         host, is_primary = self._host, self._is_primary()
         view = host.view if host is not None and is_primary else AgentReport()
         problems = (*view.problems, *(host.problems if host else self._missing), self._problem)
+        copies = self._copies
+        full = f"The database's drive at {self._layout.root} is full. Free space there." if self._is_full else ""
         return dataclasses.replace(
             view,
             generation=self._state.generation,
@@ -122,8 +139,16 @@ class DatabaseAgent:
             is_recovering=bool(self._state.pending),
             has_copy=self._has_copy,
             can_host=not self._missing,
-            problems=tuple(filter(None, problems)),
+            problems=tuple(filter(None, (*problems, *copies.problems, full))),
+            is_full=self._is_full,
+            store=copies.store,
+            mirror_store=copies.mirror_store,
+            mirror_position=copies.mirror_position,
         )
+
+    def _newest_copy(self) -> WalEnd:
+        copy = newest_copy(self._layout, self._stores)
+        return WalEnd() if copy is None else copy.end
 
     def _pause(self) -> None:
         """Wait for the next round, or for a change of the primary."""
@@ -148,6 +173,8 @@ class DatabaseAgent:
     def _round(self) -> None:
         self._record, self._state = require_membership(self._layout), DatabaseState.load(self._layout)
         self._has_copy = self._files.control_file.exists()
+        self._is_full = self._has_copy and free_bytes(self._layout.root) < self._min_free_bytes
+        self._copies = LocalCopies.read(self._layout)
         self._tls.reload()
         self._router.configure([*self._hosts, *self._record.database_members], peer_ports(self._hosts))
         reports = self._router.reports
@@ -199,6 +226,7 @@ class DatabaseAgent:
             self._state.save(self._layout)
 
     def _publish(self, primary: AgentReport | None) -> None:
+        _set_marker(self._files.full, primary is not None and is_database_full(self._router.reports, primary))
         has_polled_all = self._router.has_polled_all
         status = summarize(self._hosts, self._record.database_members, self._router.reports, self._state.generation)
         previous, published_at = self._published
@@ -209,13 +237,17 @@ class DatabaseAgent:
         if is_informed and (status != previous or time.monotonic() - published_at >= _PUBLISH_SECONDS):
             status.write(self._layout)
             self._published = status, time.monotonic()
-        if primary is None or not self._may_use(primary):
-            self._files.available.unlink(missing_ok=True)
-        elif not self._files.available.exists():
-            self._files.available.touch()
+        _set_marker(self._files.available, primary is not None and self._may_use(primary))
 
     def _may_use(self, primary: AgentReport) -> bool:
         """Return False while another node recovers the database, or is about to restart it under Patroni."""
         is_joining = self._record.role == Role.DATABASE and not self._state.generation
         will_restart = primary.is_standalone and (is_joining or self._record.node in primary.hosts)
         return self._is_standalone or not (primary.is_recovering or will_restart)
+
+
+def _set_marker(path: Path, is_set: bool) -> None:
+    if not is_set:
+        path.unlink(missing_ok=True)
+    elif not path.exists():
+        path.touch()

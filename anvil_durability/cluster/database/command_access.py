@@ -5,13 +5,16 @@ from __future__ import annotations
 import asyncio
 import atexit
 import contextlib
+import json
 import shutil
 import socket
 import tempfile
 import time
-from collections.abc import Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from pathlib import Path
+from typing import TypeVar
 
+from anvil_durability.cluster.database.copies import WalEnd
 from anvil_durability.cluster.database.report import AgentReport
 from anvil_durability.cluster.database.router import NO_PRIMARY, Router
 from anvil_durability.cluster.database.state import (
@@ -21,9 +24,12 @@ from anvil_durability.cluster.database.state import (
     DatabaseState,
     socket_path,
 )
-from anvil_durability.cluster.database.tunnel import CONNECTION_ERRORS, TlsContexts, open_tunnel, request_report
+from anvil_durability.cluster.database.tunnel import CONNECTION_ERRORS, Stream, TlsContexts, open_tunnel, request_report
 from anvil_durability.cluster.membership import ClusterFiles, Member, require_membership
 from anvil_durability.storage_layout import StorageError, StorageLayout
+
+_T = TypeVar("_T")
+_INSPECTION_SECONDS = 300.0
 
 
 def find_router(layout: StorageLayout) -> Path:
@@ -51,14 +57,30 @@ def known_hosts(layout: StorageLayout) -> set[Member]:
 
 def collect_reports(layout: StorageLayout, members: Iterable[Member]) -> dict[Member, AgentReport]:
     """Return the reports of the members that respond."""
-    tls = TlsContexts(ClusterFiles(layout))
-    reports: dict[Member, AgentReport] = {}
+    return _ask_all(layout, members, "report", request_report)
+
+
+def collect_wal_ends(layout: StorageLayout, members: Iterable[Member]) -> dict[Member, WalEnd]:
+    """Return the end of the newest copy on each member that responds and has this node's generation."""
+
+    async def read(stream: Stream) -> WalEnd:
+        async with asyncio.timeout(_INSPECTION_SECONDS):
+            return WalEnd(*json.loads(await stream[0].readline()))
+
+    return _ask_all(layout, members, "newest-copy", read)
+
+
+def _ask_all(
+    layout: StorageLayout, members: Iterable[Member], service: str, read: Callable[[Stream], Awaitable[_T]]
+) -> dict[Member, _T]:
+    tls, generation = TlsContexts(ClusterFiles(layout)), DatabaseState.load(layout).generation
+    answers: dict[Member, _T] = {}
 
     async def ask(member: Member) -> None:
         with contextlib.suppress(*CONNECTION_ERRORS):
-            stream = await open_tunnel(tls, member, "report")
+            stream = await open_tunnel(tls, member, service, generation)
             try:
-                reports[member] = await request_report(stream)
+                answers[member] = await read(stream)
             finally:
                 stream[1].transport.abort()
 
@@ -66,4 +88,4 @@ def collect_reports(layout: StorageLayout, members: Iterable[Member]) -> dict[Me
         await asyncio.gather(*map(ask, members))
 
     asyncio.run(ask_all())
-    return reports
+    return answers

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import dataclasses
 import logging
+import time
 from collections.abc import Collection
 
 from anvil_durability.cluster.database.clients import EtcdClient, EtcdMember, HttpsClient, peer_url
 from anvil_durability.cluster.database.configuration import shared_settings
+from anvil_durability.cluster.database.copies import LagWindow
 from anvil_durability.cluster.database.gate import LocalSession, PrimaryGate
 from anvil_durability.cluster.database.report import AgentReport, is_handover_complete, next_hosts
 from anvil_durability.cluster.membership import Member, MembershipRecord
@@ -34,12 +36,15 @@ class Coordinator:
     session: LocalSession
     gate: PrimaryGate
     node_connections: int
+    window: LagWindow = dataclasses.field(default_factory=LagWindow)
 
     def observe(
         self, record: MembershipRecord, hosts: tuple[Member, ...], reachable: Collection[Member]
     ) -> AgentReport:
         """Update the shared settings, and return the state of replication with the hosts for the next round."""
         names = {host.name for host in hosts}
+        now = time.monotonic()
+        [(position,)] = self.session.query(b"SELECT (pg_current_wal_flush_lsn() - '0/0')::bigint")
         standbys = [row for row in self.session.query(_STANDBYS) if row[0] in names]
         voters = [member.name for member in self.etcd.members() if not member.is_learner]
         current = self.etcd.get_document("config")
@@ -60,6 +65,8 @@ class Coordinator:
             voters=voters,
             lag_bytes={name: lag for name, lag, _ in standbys},
             synchronous=[name for name, _, is_synchronous in standbys if is_synchronous and name in confirmed],
+            position=position,
+            recent_position=self.window.advance(now, position),
         )
         return dataclasses.replace(report, hosts=next_hosts(record.database_members, record.node, report, reachable))
 

@@ -23,12 +23,21 @@ class AgentReport:
     can_host: bool = True
     """Whether the programs of a database node are installed."""
     problems: Sequence[str] = ()
+    is_full: bool = False
+    """Whether the drive of the node's copy has used half of its reserve."""
+    store: str = ""
+    """The ID of the node's primary store."""
+    mirror_store: str = ""
+    mirror_position: int = 0
     # Only the primary reports the remaining fields.
     is_strict: bool = False
     voters: Sequence[str] = ()
     lag_bytes: Mapping[str, int] = dataclasses.field(default_factory=dict)
     """The lag of each streaming standby."""
     synchronous: Sequence[str] = ()
+    position: int = 0
+    recent_position: int = 0
+    """The WAL position that a standby or mirror must have reached to count as a copy."""
 
     def encode(self) -> bytes:
         return json.dumps(dataclasses.asdict(self)).encode() + b"\n"
@@ -96,13 +105,46 @@ def summarize(
     problems = [problem for member in members if (problem := _member_problem(member, view))]
     problems += [f"{host.name}: {text}" for host in hosts if host in reports for text in reports[host].problems]
     if primary is None:
-        problems.insert(0, f"The database has no primary. It needs a majority of its nodes; see {MANUAL}.")
+        problems.insert(0, _no_primary_problem(hosts, reports))
     elif not view.is_standalone and not view.lag_bytes:
-        problems.append(f"The database has no standby and no mirrors: its only current copy is on {primary.name}.")
+        problems.append(f"The database has no standby: it is only on {primary.name}.")
     limits = _limits(primary.name, len(hosts), view) if primary is not None else ()
     return ClusterDatabaseStatus(
-        primary.name if primary else None, members, view.is_strict, tolerated, limits, tuple(problems)
+        primary.name if primary else None,
+        members,
+        view.is_strict,
+        tolerated,
+        limits,
+        tuple(problems),
+        _copy_stores(reports, primary),
     )
+
+
+def is_database_full(reports: Mapping[Member, AgentReport], primary: AgentReport) -> bool:
+    """Return whether the primary's drive is full, or too few standbys have room to confirm commits."""
+    full = {member.name for member, report in reports.items() if report.is_full} & set(primary.synchronous)
+    return primary.is_full or (bool(full) and len(primary.synchronous) - len(full) < len(primary.voters) // 2)
+
+
+def _copy_stores(reports: Mapping[Member, AgentReport], primary: Member | None) -> tuple[str, ...]:
+    if primary is None or not (view := reports[primary]).recent_position:
+        return ()
+    stores, lags = set(), {**view.lag_bytes, primary.name: 0}
+    for member, report in reports.items():
+        if member.name in lags:
+            copies = (report.store, view.position - lags[member.name]), (report.mirror_store, report.mirror_position)
+            stores |= {store for store, position in copies if store and position >= view.recent_position}
+    return tuple(sorted(stores))
+
+
+def _no_primary_problem(hosts: Sequence[Member], reports: Mapping[Member, AgentReport]) -> str:
+    emptied = [host.name for host in hosts if host in reports and not reports[host].has_copy]
+    if emptied and sum(host in reports and reports[host].has_copy for host in hosts) <= len(hosts) // 2:
+        return (
+            f"The database has no primary, and it is missing from {', '.join(emptied)}. If drives were lost, start "
+            f"all database nodes that still work, and run `anvil cluster recover` for advice; see {MANUAL}."
+        )
+    return f"The database has no primary. It needs a majority of its nodes; see {MANUAL}."
 
 
 def _member_problem(member: DatabaseMemberStatus, view: AgentReport) -> str:

@@ -94,6 +94,9 @@ class DatabaseFiles:
         self.sockets = EmbeddedPostgres(self.directory).socket_dir
         self.available = layout.run / "cluster-database.available"
         """A marker that exists while the node may use the database."""
+        self.full = layout.run / "cluster-database.full"
+        """A marker that exists while the database's drives have no room for new objects."""
+        self.copies = layout.run / "database-copies.json"
 
 
 def socket_path(directory: Path, port: int) -> Path:

@@ -44,6 +44,8 @@ class ClusterDatabaseStatus:
     """Sentences about the failures that a cluster of this size does not survive."""
     problems: tuple[str, ...] = ()
     """Sentences about current faults."""
+    copy_stores: tuple[str, ...] = ()
+    """The IDs of the stores that hold a recent copy of the database: the primary, standbys and mirrors."""
 
     @property
     def standbys(self) -> tuple[DatabaseMemberStatus, ...]:
@@ -80,4 +82,5 @@ def read_cluster_database_status(layout: StorageLayout) -> ClusterDatabaseStatus
         found["tolerated_failures"],
         tuple(found["not_survived"]),
         tuple(found["problems"]),
+        tuple(found.get("copy_stores", ())),
     )

@@ -2,7 +2,7 @@
 
 A client sends one line of JSON that names a service, and the server accepts it with an empty line. The service
 `primary` is for Anvil's processes, `replication` is for Patroni and PostgreSQL, and `report` answers each further line
-with the agent's report.
+with the agent's report. `newest-copy` returns the end of the WAL in the node's most recent copy.
 """
 
 from __future__ import annotations
@@ -126,8 +126,14 @@ class TunnelServer:
     """The entrance to this node's PostgreSQL server. Clients of `primary` are served only while `is_primary` holds."""
 
     def __init__(
-        self, node: Member, server_socket: Path, report: Callable[[], AgentReport], is_primary: Callable[[], bool]
+        self,
+        node: Member,
+        server_socket: Path,
+        report: Callable[[], AgentReport],
+        is_primary: Callable[[], bool],
+        newest_copy: Callable[[], tuple[int, int]] = lambda: (0, 0),
     ) -> None:
+        self._newest_copy = newest_copy
         self.node = node
         self.server_socket = server_socket
         self.report = report
@@ -154,7 +160,13 @@ class TunnelServer:
             while await reader.readline():
                 writer.write(self.report().encode())
                 await writer.drain()
-        elif request["generation"] == self.report().generation:
+        elif request["generation"] != self.report().generation:
+            return
+        elif service == "newest-copy":
+            writer.write(b"\n")
+            writer.write(json.dumps(await asyncio.to_thread(self._newest_copy)).encode() + b"\n")
+            await writer.drain()
+        else:
             checks: dict[str, Callable[[], bool]] = {"primary": self.is_primary, "replication": lambda: True}
             may_forward = checks[service]
             if may_forward():

@@ -20,6 +20,7 @@ from typing import BinaryIO
 import xxhash
 
 from anvil_durability.databases.mirrors import wal
+from anvil_durability.durable_files import write_private
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.store.durable_directory import sync_directory
 
@@ -31,6 +32,7 @@ _SYNC_EVERY_BYTES = 16 << 20
 Commits sync to the same drive, and must not queue behind gigabytes of backup data.
 """
 _BASE_NAME = re.compile(r"base-([0-9A-F]{16})-([0-9a-f]{32})\.tar")
+_LINEAGE = "lineage"
 _UNFINISHED = "base.unfinished"
 
 
@@ -110,6 +112,21 @@ class MirrorDirectory:
     def delete(self) -> None:
         if self.path.exists():
             shutil.rmtree(self.path)
+
+    def lineage(self) -> str:
+        """Return the cluster and generation of a replicated database's mirror, or "" for any other mirror."""
+        try:
+            return (self.path / _LINEAGE).read_text(errors="replace")
+        except (FileNotFoundError, NotADirectoryError):
+            return ""
+
+    def write_lineage(self, lineage: str) -> None:
+        write_private(self.path / _LINEAGE, lineage.encode())
+
+    def sync_wal(self) -> None:
+        for path in self.wal.glob(f"*{wal.PARTIAL_SUFFIX}"):
+            with path.open("rb") as file:
+                os.fdatasync(file.fileno())
 
     def size_bytes(self) -> int:
         sizes = (_size_of(path) for directory in (self.path, self.wal) for path in directory.iterdir())

@@ -34,7 +34,12 @@ REPLACE_AFTER_SECONDS = 20.0
 """How long a mirror may make no progress before another store gets one."""
 _DRIVE_TIMEOUT_SECONDS = 1.0
 _RETRY_BACKOFF = Backoff(first_seconds=0.5, factor=2.0, max_seconds=30.0)
-_BROKEN_STREAM_MESSAGES = ("has already been removed", "is ahead of the WAL flush position", "has incorrect size")
+_BROKEN_STREAM_MESSAGES = (
+    "has already been removed",
+    "is ahead of the WAL flush position",
+    "has incorrect size",
+    "is not in this server's history",
+)
 
 
 class MirrorLost(Exception):
@@ -78,6 +83,11 @@ class Mirror:
         server's drive.
         """
         self._pruned_for: BaseBackup | None = None
+
+    @property
+    def received(self) -> int:
+        """The last WAL position that the receiver has reported."""
+        return self._received
 
     @property
     def is_stalled(self) -> bool:

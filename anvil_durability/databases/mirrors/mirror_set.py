@@ -92,7 +92,11 @@ class MirrorSet:
         current: Sequence[MirrorDirectory],
         stores: MirrorStores,
         upkeep: MirrorMaintenance | None,
+        *,
+        publishes: bool = True,
     ) -> None:
+        """Create the set. With `publishes`, it writes its status to `run/database.json`."""
+        self._publishes = publishes
         self._layout = layout
         self._primary = primary
         self._stores = stores
@@ -120,6 +124,15 @@ class MirrorSet:
 
     def current(self) -> list[MirrorDirectory]:
         return [mirror.files for mirror in self._mirrors if mirror.is_current]
+
+    def positions(self) -> dict[MirrorDirectory, int]:
+        """Return the WAL position that each current mirror has received."""
+        return {mirror.files: mirror.received for mirror in tuple(self._mirrors) if mirror.is_current}
+
+    def lasting_problems(self) -> tuple[str, ...]:
+        """Return the status's problems, unless they only reflect that the first mirrors are still being built."""
+        is_first_build = not self._complete.is_set() and not any(each.is_stalled for each in tuple(self._mirrors))
+        return () if is_first_build and not self._faults and not self._check.damage else self.status().problems
 
     def wait_until_complete(self, timeout_seconds: float) -> None:
         """Wait until all mirrors are current or no more of them can be built."""
@@ -337,7 +350,7 @@ class MirrorSet:
         if self._check.damage and self.current() and upkeep.on_damage is not None:
             upkeep.on_damage(self._check.damage)
         status = self.status()
-        if status != self._published:
+        if self._publishes and status != self._published:
             try:
                 call_on_drive(self._layout.root, lambda _: status.write(self._layout))
             except OSError:
@@ -362,7 +375,7 @@ class MirrorSet:
             return ""
         return (
             f"The embedded database on {self._layout.root} is damaged ({self._check.damage}), and no mirror has "
-            "replaced it. See the node's log. If a restart does not repair it, restore a backup."
+            f"replaced it. {self._primary.damage_advice}"
         )
 
     def _shortage_problem(self) -> str:

@@ -22,6 +22,8 @@ class MirrorPlacement:
     """All storage paths of the node."""
     choice: Literal["auto", "off"] | Sequence[Path]
     """The value of EMBEDDED_DATABASE_MIRRORS."""
+    is_replicated: bool = False
+    """Whether other nodes also have copies, so that one mirror is enough."""
 
     @property
     def preferred(self) -> Sequence[Path]:
@@ -29,7 +31,8 @@ class MirrorPlacement:
 
     def wanted_mirrors(self, primary: Path) -> int:
         if self.choice == "auto":
-            return tolerated_losses(len(self.paths))
+            count = tolerated_losses(len(self.paths))
+            return min(count, 1) if self.is_replicated else count
         return len(set(self.preferred) - {primary})
 
     def choose(

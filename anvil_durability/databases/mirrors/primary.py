@@ -95,6 +95,8 @@ class PrimaryServer:
     the other methods must be called from a single thread.
     """
 
+    damage_advice = "See the node's log. If a restart does not repair it, restore a backup."
+
     def __init__(self, server: EmbeddedPostgres) -> None:
         self._server = server
         self._connection: psycopg.Connection[Any] | None = None
@@ -139,11 +141,7 @@ class PrimaryServer:
 
     def receiver_arguments(self, mirror: MirrorDirectory) -> list[str | Path]:
         """Return the arguments with which `pg_receivewal` streams into the mirror."""
-        name = SLOT_PREFIX + mirror.id
-        source = f"{self._server.url('postgres')}&application_name={name}"
-        # Commits that waited for a dropped mirror are released only with the next report of another one.
-        behavior = ("--synchronous", "--no-loop", "--status-interval=1")
-        return ["--dbname", source, "--slot", name, "--directory", mirror.wal, *behavior]
+        return [*self._streaming_arguments(mirror), "--slot", SLOT_PREFIX + mirror.id, "--synchronous"]
 
     def checkpoint(self) -> None:
         with self._connect("postgres") as connection:
@@ -166,6 +164,11 @@ class PrimaryServer:
     def close(self) -> None:
         if self._connection is not None:
             self._connection.close()
+
+    def _streaming_arguments(self, mirror: MirrorDirectory) -> list[str | Path]:
+        source = f"{self._server.url('postgres')}&application_name={SLOT_PREFIX}{mirror.id}"
+        # Commits that waited for a dropped mirror are released only with the next report of another one.
+        return ["--dbname", source, "--directory", mirror.wal, "--no-loop", "--status-interval=1"]
 
     @contextmanager
     def _base_backup(self, *target: str) -> Iterator[PostgresProgram]:

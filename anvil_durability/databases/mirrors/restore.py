@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -46,8 +46,12 @@ def restore_points(mirror: MirrorDirectory) -> list[RestorePoint]:
     return points
 
 
-def restore(point: RestorePoint, directory: Path, settings: Mapping[str, str]) -> None:
+def restore(
+    point: RestorePoint, directory: Path, settings: Mapping[str, str], prepare: Callable[[Path], None] = lambda _: None
+) -> None:
     """Restore `point` into `directory` as a cleanly stopped server, without modifying the mirror.
+
+    `prepare` is called with the unpacked data directory before the replay.
 
     On failure, remove the directory and raise `MirrorDamaged`, `EmbeddedPostgresError`, psycopg.Error or OSError.
     """
@@ -55,6 +59,7 @@ def restore(point: RestorePoint, directory: Path, settings: Mapping[str, str]) -
     try:
         directory.mkdir(mode=0o700)
         _unpack(point, directory / "data")
+        prepare(directory / "data")
         hit("recovery.unpacked")
         _replay(point, directory, settings)
     except BaseException:

@@ -62,6 +62,10 @@ def segments_in(directory: Path) -> dict[int, Path]:
     }
 
 
+def timeline_of(segment: Path) -> int:
+    return int(segment.name[:8], 16)
+
+
 def is_unpadded(partial: Path) -> bool:
     """Return whether `pg_receivewal` was interrupted while it created this file, and so wrote only zeros."""
     try:
@@ -75,9 +79,10 @@ def valid_end(segments: Mapping[int, Path], start: int) -> int:
     first = following = start // SEGMENT_BYTES
     if first not in segments:
         return 0
-    timeline = int(segments[first].name[:8], 16)
+    timeline = timeline_of(segments[first])
     with _scratch_directory() as name:
         # pg_waldump does not read partial segments, and gives no summary if it runs into a missing file.
+        # It also reads only one timeline, so the links of later timelines are named after the first.
         links = Path(name)
         while following in segments:
             (links / segment_name(following, timeline)).symlink_to(segments[following])
@@ -102,7 +107,7 @@ def _scratch_directory() -> tempfile.TemporaryDirectory[str]:
 
 
 def segment_name(number: int, timeline: int = 1) -> str:
-    """Return the file name of a segment. The timeline never changes while a server has mirrors."""
+    """Return the file name of a segment."""
     return f"{timeline:08X}{number >> 8:08X}{number & 0xFF:08X}"
 
 

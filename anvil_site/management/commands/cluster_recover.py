@@ -13,8 +13,9 @@ from control.management.output import EXIT_FAILURE, EXIT_USAGE, ControlCommand
 
 class Command(ControlCommand):
     help = (
-        "Make this stopped node the only database node, after the majority of them is lost for good. Run it on one "
-        "node, then start that node. Writes that only the lost nodes had are lost."
+        "Continue from the newest copy or mirror of the database, after most database nodes or their drives are lost. "
+        "The command names the node that has it. Run it on that node while it is stopped, then start it. Writes that "
+        "only the lost drives had are lost."
     )
 
     def arguments(self, parser: ArgumentParser) -> None:
@@ -44,11 +45,11 @@ class Command(ControlCommand):
                     "The stores in STORAGE_PATH hold no metadata snapshot. Use another database node, or restore a "
                     "backup (docs/operate/back-up.md)."
                 )
-            name = prepare_takeover(paths, from_snapshot=from_snapshot, is_confirmed=given["accept_data_loss"])
+            name, source = prepare_takeover(paths, from_snapshot=from_snapshot, is_confirmed=given["accept_data_loss"])
         except InvalidOptions as error:
             raise CommandError(str(error), returncode=EXIT_USAGE) from error
         except (ClusterError, StorageError, OSError) as error:
             raise CommandError(str(error), returncode=EXIT_FAILURE) from error
-        self.show({"database_nodes": [name], "source": "snapshot" if from_snapshot else "local copy"})
-        following = "run `anvil recover` on every node" if from_snapshot else "remove and replace the lost nodes"
+        self.show({"database_nodes": [name], "source": source})
+        following = "run `anvil recover` on every node" if from_snapshot else "replace the lost drives or nodes"
         self.stderr.write(f"Start this node with `anvil serve` now. Then {following}.", style_func=str)

@@ -47,6 +47,7 @@ def read_cluster_database(layout: StorageLayout) -> ClusterDatabase | None:
         not_survived=status.not_survived,
         problems=problems,
         certificate_expiries=expiries,
+        copy_stores=status.copy_stores,
     )
 
 

@@ -7,7 +7,9 @@ rejected. The other half is for the WAL at its maximum size, and for deletions.
 
 from __future__ import annotations
 
+import asyncio
 import os
+import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 
@@ -23,6 +25,7 @@ RESERVE_DIVISOR = 20
 """The divisor of the drive's size that gives the reserve, which is clamped to `MIN_BYTES` and `MAX_BYTES`."""
 MIN_BYTES = 256 << 20
 MAX_BYTES = 8 << 30
+_MARKER_SECONDS = 1.0
 
 
 def reserved_bytes(root: Path) -> int:
@@ -64,6 +67,24 @@ def database_space_check(transport: LocalTransport, store: int | None) -> Callab
     async def require() -> None:
         # Query the drive only if the cached value shows it as full, and never reject on the cached value alone.
         if is_full(transport.known_spaces()) and is_full(await transport.spaces()):
+            raise StorageFull(1)
+
+    return require
+
+
+def cluster_space_check(marker: Path) -> Callable[[], Awaitable[None]]:
+    """Return a check that raises `StorageFull` while the database agent's marker exists.
+
+    In a cluster, the rows go to the drives of the database nodes, whichever node receives the request.
+    """
+    is_full, check_at = False, 0.0
+
+    async def require() -> None:
+        nonlocal is_full, check_at
+        if is_full or time.monotonic() >= check_at:
+            check_at = time.monotonic() + _MARKER_SECONDS
+            is_full = await asyncio.to_thread(os.path.exists, marker)
+        if is_full:
             raise StorageFull(1)
 
     return require

@@ -4,66 +4,120 @@ from __future__ import annotations
 
 import dataclasses
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 
-from anvil_durability.cluster.database.command_access import collect_reports, known_hosts
-from anvil_durability.cluster.database.report import AgentReport
+import psycopg
+
+from anvil_durability.cluster.database.command_access import collect_reports, collect_wal_ends, known_hosts
+from anvil_durability.cluster.database.copies import DatabaseCopy, WalEnd, newest_copy
+from anvil_durability.cluster.database.detach import restore_mirror
 from anvil_durability.cluster.database.state import MANUAL, DatabaseState, PendingStep
 from anvil_durability.cluster.membership import ClusterError, ClusterFiles, Member, require_membership, save_membership
+from anvil_durability.databases.binaries import EmbeddedPostgresError
+from anvil_durability.databases.mirrors.directory import MirrorDamaged, MirrorDirectory
 from anvil_durability.drive_calls import START_TIMEOUT_SECONDS
+from anvil_durability.node_state.node_files import set_aside
 from anvil_durability.node_state.primary_store import survey_for_command
 from anvil_durability.node_state.startup_checks import ACCEPT_FLAG
 from anvil_durability.storage_layout import StorageLayout
 from anvil_site.node.cluster.member_stores import is_replicated
 from anvil_site.node.drives.storage_lock import StorageLock, is_claimed
+from dataplane.shards.store.durable_directory import sync_directory
 
 
-def prepare_takeover(paths: Sequence[Path], *, from_snapshot: bool, is_confirmed: bool) -> str:
-    """Record that the next start begins a new generation of the database, and return the node's name.
+def prepare_takeover(paths: Sequence[Path], *, from_snapshot: bool, is_confirmed: bool) -> tuple[str, str]:
+    """Record that the next start begins a new generation of the database. Return the node's name and the source.
 
     Raises `ClusterError`, `StorageError` or OSError.
     """
     survey = survey_for_command(paths, START_TIMEOUT_SECONDS)
-    if is_claimed(survey.paths):
-        raise ClusterError("The node is running. Stop it, and repeat the command.")
     if survey.primary is None:
         raise ClusterError(
-            "The node's primary store is lost. Start the node once, so that it restores its files on another store. "
-            "Then stop it and repeat the command."
+            "The node's primary store is lost. Start the node, wait until it has restored its files on another store, "
+            "and repeat the command. If it cannot, run the command on another database node."
         )
-    layout, lock = StorageLayout(survey.primary), StorageLock(survey.paths)
+    layout = StorageLayout(survey.primary)
+    record = require_membership(layout)
+    if not is_replicated(survey):
+        raise ClusterError("This node is already the only database node. If it is stopped, run `anvil serve`.")
+    if is_claimed(survey.paths):
+        _, description = _choose_source(layout, survey.paths, from_snapshot=from_snapshot)
+        raise ClusterError(f"{description} The node is running. Stop only this node, and repeat the command.")
+    lock = StorageLock(survey.paths)
     try:
-        record = require_membership(layout)
-        if not is_replicated(survey):
-            raise ClusterError("This node is already the only database node. Start it with `anvil serve`.")
-        _refuse_better_sources(collect_reports(layout, known_hosts(layout) - {record.node}))
-        if not ClusterFiles(layout).ca_key.exists():
-            raise ClusterError(f"{record.node.name} is not a database node. Run the command on one, or see {MANUAL}.")
-        if not from_snapshot and not layout.control_file.exists():
-            raise ClusterError(
-                f"{layout.postgres} holds no copy of the database. Run the command on a node that has one. If no node "
-                "does, add --from-snapshot."
-            )
+        if DatabaseState.load(layout).pending == PendingStep.TAKE_OVER and not from_snapshot:
+            return record.node.name, "local copy"
+        copy, description = _choose_source(layout, survey.paths, from_snapshot=from_snapshot)
         if not is_confirmed:
-            source = "A snapshot" if from_snapshot else f"The copy on {record.node.name}"
             raise ClusterError(
-                f"{source} may lack acknowledged writes, so nothing was changed. If the other database nodes can be "
-                f"repaired, start them instead. Otherwise make sure that they stay off, and add {ACCEPT_FLAG}."
+                f"{description} It may lack acknowledged writes, so nothing was changed. Start any other database node "
+                f"that can be repaired, make sure that the rest stay off, and add {ACCEPT_FLAG}."
             )
+        source = "snapshot" if copy is None else "local copy"
+        if copy is not None and copy.mirror is not None:
+            _install_mirror(layout, copy.mirror, copy.end)
+            source = "mirror"
         step = PendingStep.CREATE if from_snapshot else PendingStep.TAKE_OVER
         DatabaseState.load(layout).restarted(record.node, step, time.time()).save(layout)
         save_membership(layout, dataclasses.replace(record, database_members=(record.node,)))
-        return record.node.name
+        return record.node.name, source
     finally:
         lock.release()
 
 
-def _refuse_better_sources(reports: Mapping[Member, AgentReport]) -> None:
+def _choose_source(
+    layout: StorageLayout, stores: Sequence[Path], *, from_snapshot: bool
+) -> tuple[DatabaseCopy | None, str]:
+    """Return this node's copy, or None for a snapshot, with a description. Raise if there is a better source."""
+    node, hosts = require_membership(layout).node, known_hosts(layout)
+    reports = collect_reports(layout, hosts)
     if primary := next((member for member, report in reports.items() if report.is_primary), None):
-        raise ClusterError(f"The database needs no recovery: {primary.name} is its primary. Start this node.")
-    if names := sorted(member.name for member, report in reports.items() if report.has_copy):
+        raise ClusterError(f"The database needs no recovery: {primary.name} is its primary. Let this node run.")
+    reports.pop(node, None)
+    copy, ends = newest_copy(layout, stores), collect_wal_ends(layout, reports)
+    holders = [member for member, report in reports.items() if report.has_copy]
+    can_elect = len(holders) + layout.control_file.exists() > len(hosts) // 2
+    if holders and (can_elect or not ends.keys() >= set(holders)):
         raise ClusterError(
-            f"These nodes are running and have a copy of the database, which may be newer: {', '.join(names)}. Start "
-            f"this node, so that they can elect a primary. If they cannot, stop them too and see {MANUAL}."
+            f"These nodes are running and have a copy of the database, which may be newer: {_names(holders)}. Let "
+            f"this node run, so that they can elect a primary. If they cannot, stop them and see {MANUAL}."
         )
+    best = max(ends, key=lambda member: (ends[member], member in holders), default=None)
+    if best is not None and ends[best] > (WalEnd() if copy is None or from_snapshot else copy.end):
+        raise ClusterError(f"The newest copy of the database is on {best.name}. Run `anvil cluster recover` there.")
+    if not ClusterFiles(layout).ca_key.exists():
+        raise ClusterError(f"{node.name} is not a database node. Run the command on one, or see {MANUAL}.")
+    silent = _names(hosts - ends.keys() - {node})
+    caveat = f" These database nodes did not respond, and may have a newer copy: {silent}." if silent else ""
+    if from_snapshot:
+        if copy is not None and copy.mirror is not None:
+            raise ClusterError(
+                f"{copy.mirror.path} is a mirror of the database, which is usually newer than a snapshot. Omit "
+                "--from-snapshot or, if the mirror is unusable, move it away."
+            )
+        return None, f"The database would be restored from a snapshot.{caveat}"
+    if copy is None:
+        raise ClusterError(
+            f"{node.name} has no usable copy of the database.{caveat} If no node has one, add --from-snapshot."
+        )
+    written_at = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(copy.written_at))
+    place = layout.postgres if copy.mirror is None else copy.mirror.path
+    return copy, f"The newest copy is {place} on {node.name}, last written at {written_at}.{caveat}"
+
+
+def _install_mirror(layout: StorageLayout, mirror: MirrorDirectory, end: WalEnd) -> None:
+    try:
+        restore_mirror(mirror, end, layout.restoring)
+    except (MirrorDamaged, EmbeddedPostgresError, psycopg.Error) as error:
+        raise ClusterError(
+            f"The mirror {mirror.path} cannot be restored: {' '.join(str(error).split()).rstrip('.')}. Nothing was "
+            "changed. To use the next best copy, move that directory out of the store and repeat the command."
+        ) from error
+    set_aside(layout.root, [layout.postgres])
+    layout.restoring.rename(layout.postgres)
+    sync_directory(layout.root)
+
+
+def _names(members: Iterable[Member]) -> str:
+    return ", ".join(sorted(member.name for member in members))

@@ -6,6 +6,7 @@ All other members are *replicated*. The node record holds the mode, so a change 
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import logging
 import socket
@@ -16,6 +17,7 @@ from anvil_durability.cluster.addresses import format_endpoint
 from anvil_durability.cluster.database.agent_process import AgentProcess
 from anvil_durability.cluster.database.detach import detach_database
 from anvil_durability.cluster.database.etcd import prepare_first_member
+from anvil_durability.cluster.database.node_mirrors import NodeMirrors
 from anvil_durability.cluster.database.requirements import missing_programs
 from anvil_durability.cluster.database.state import DatabaseFiles, DatabaseState, PendingStep, primary_url
 from anvil_durability.cluster.database.status import read_cluster_database_status, status_path
@@ -28,15 +30,16 @@ from anvil_durability.durable_files import make_private_directory
 from anvil_durability.node_state.node_files import set_aside
 from anvil_durability.node_state.record import REPLICATED, STANDALONE, NodeRecord
 from anvil_durability.node_state.survey import StorageSurvey
-from anvil_durability.storage_layout import StorageLayout
+from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site.node.cluster.member_stores import is_replicated
-from anvil_site.node.drives.reserved_space import max_wal_size
+from anvil_site.node.drives.reserved_space import max_wal_size, reserved_bytes
 from anvil_site.node.state.node_storage import NodeStorage, StorageFailure
 from dataplane.runtime.failpoints import hit
 
 logger = logging.getLogger(__name__)
 
 _WATCH_SECONDS = 0.5
+_STOP_MIRRORS_SECONDS = 3.0
 _NEXT_STEPS = {
     PendingStep.DISCARD: PendingStep.NONE,
     PendingStep.DETACH: PendingStep.NONE,
@@ -53,6 +56,7 @@ class MemberStorage(NodeStorage):
     _agent: AgentProcess | None = None
     _listener: socket.socket | None = None
     _closing: threading.Event | None = None
+    _watcher: threading.Thread | None = None
     _has_partner = False
     """Whether another database node is waiting to replicate the standalone database."""
 
@@ -77,7 +81,10 @@ class MemberStorage(NodeStorage):
         _remove_status(self.layout.root)
         self._spawn_agent()
         self._closing = threading.Event()
-        threading.Thread(target=self._watch_peers, args=(self._closing,), name="database-peers", daemon=True).start()
+        self._watcher = threading.Thread(
+            target=self._watch_peers, args=(self._closing,), name="database-peers", daemon=True
+        )
+        self._watcher.start()
 
     def replicate_if_possible(self) -> None:
         """Hand the standalone database to Patroni once a second database node runs. Raises OSError."""
@@ -116,6 +123,8 @@ class MemberStorage(NodeStorage):
         files = DatabaseFiles(layout)
         if step in (PendingStep.DISCARD, PendingStep.CREATE) and (files.data.exists() or files.etcd_identity.exists()):
             set_aside(layout.root, [layout.postgres])
+        if step in (PendingStep.DISCARD, PendingStep.CREATE):
+            call_on_drives(survey.records, _set_mirrors_aside)
         if step in (PendingStep.DETACH, PendingStep.TAKE_OVER):
             detach_database(layout)
         elif step != PendingStep.CREATE:
@@ -137,6 +146,8 @@ class MemberStorage(NodeStorage):
         arguments = {
             "store": str(self.layout.root),
             "settings": {"max_wal_size": max_wal_size(self.layout.root), **self._settings},
+            "stores": [str(store.path) for store in self.stores],
+            "min_free_bytes": reserved_bytes(self.layout.root) // 2,
             "is_standalone": self.database is not None,
             "listener": self._listener.fileno(),
             "log_level": self._options.log_level,
@@ -149,8 +160,9 @@ class MemberStorage(NodeStorage):
         )
 
     def _stop_agent(self, *, gracefully: bool) -> None:
-        if self._closing is not None:
+        if self._closing is not None and self._watcher is not None:
             self._closing.set()
+            self._watcher.join(_STOP_MIRRORS_SECONDS)  # A base backup would delay the shutdown of the server.
         if self._agent is not None:
             self._agent.stop(gracefully=gracefully)
             call_on_drives([self.layout.root], _remove_status)
@@ -158,14 +170,26 @@ class MemberStorage(NodeStorage):
             self._listener.close()
 
     def _watch_peers(self, closing: threading.Event) -> None:
-        """Wait for a second database node, and delete the outdated mirrors when a standby has replaced them."""
+        """Watch for a second database node, and keep a replicated database mirrored."""
+        assert self._replicas is not None
+        placement = dataclasses.replace(self._placement, is_replicated=True)
+        upkeep = dataclasses.replace(self._maintenance_settings(), placement=placement, on_damage=None)
+        mirrors = NodeMirrors(
+            self.layout, {store.path: store.store_id for store in self.stores}, self._replicas, upkeep
+        )
         while not closing.wait(_WATCH_SECONDS):
             status = read_cluster_database_status(self.layout)
-            members = status.members if status is not None and status.primary else ()
-            self._has_partner = any(member.role == "starting" for member in members)
-            if self.database is None and any(member.is_synchronous for member in members):
-                call_on_drives([store.path for store in self.stores if not store.fault], _delete_mirrors, 600.0)
-                return
+            roles = {each.name: each.role for each in status.members} if status is not None and status.primary else {}
+            self._has_partner = "starting" in roles.values()
+            if self.database is not None:
+                continue
+            role = roles.get(self.membership.node.name)
+            # Such errors come from the primary store, whose monitor reports them.
+            with contextlib.suppress(OSError, StorageError, ClusterError):
+                mirrors.update(is_replicating=role in ("primary", "standby"))
+                if role is None and status and status.tolerated_failures and not self.layout.control_file.exists():
+                    mirrors.delete()
+        mirrors.stop()
 
 
 def _step(layout: StorageLayout) -> PendingStep:
@@ -173,10 +197,11 @@ def _step(layout: StorageLayout) -> PendingStep:
 
 
 def _remove_status(root: Path) -> None:
-    for path in (status_path(StorageLayout(root)), DatabaseFiles(StorageLayout(root)).available):
+    files = DatabaseFiles(StorageLayout(root))
+    for path in (status_path(StorageLayout(root)), files.available, files.copies):
         path.unlink(missing_ok=True)
 
 
-def _delete_mirrors(store: Path) -> None:
-    for mirror in MirrorDirectory.all_in(store):
-        mirror.delete()
+def _set_mirrors_aside(store: Path) -> None:
+    """Keep the mirrors of an earlier generation, which may hold writes that the recovered database lacks."""
+    set_aside(store, [mirror.path for mirror in MirrorDirectory.all_in(store)])

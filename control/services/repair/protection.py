@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from control.deployment import get_deployment
 from control.models import Store
@@ -23,6 +23,9 @@ from dataplane.placement.stripe import Topology
 from dataplane.placement.survival import Distribution, Survival
 from dataplane.placement.tolerance import failures_survived, format_count
 
+MAX_LOST_SECONDS = 15
+"""The greatest lag of a database copy that counts: 10 s on the primary's clock, plus the delay of the status."""
+
 
 @dataclass(frozen=True, slots=True)
 class Protection:
@@ -31,6 +34,8 @@ class Protection:
     """The failures that the database survives, or None if Anvil does not run it."""
     shared_hardware: str = ""
     """A clause that says which stores or nodes fail together, if that lowers the result."""
+    failover_drives: int | None = None
+    """The number of a replicated database's drives that may fail together without a recovery."""
 
     @property
     def overall(self) -> Survival:
@@ -43,7 +48,13 @@ class Protection:
         if self.metadata is None:
             return f"{text}; this does not cover your own PostgreSQL."
         if self.overall != self.shards:
-            return f"{text}; the database sets this limit, and the shards survive {self.shards}."
+            text += f"; the database sets this limit, and the shards survive {self.shards}"
+        if self.failover_drives is not None and self.failover_drives < self.overall.drives:
+            count = self.failover_drives + 1
+            text += (
+                f", except that losing {count} or more of the database's drives takes `anvil cluster recover` and can "
+                f"cost the last {MAX_LOST_SECONDS} s of writes"
+            )
         return f"{text}."
 
 
@@ -67,7 +78,8 @@ def protection(policy: StripePolicy, lost: Collection[int], count: ShardCount | 
         shared = f"{len(working)} stores share {format_count(len(stores_per_drive), 'drive')}"
     elif shards.machines < logical.machines and len(nodes_per_machine) < len(nodes):
         shared = f"{len(nodes)} nodes share {format_count(len(nodes_per_machine), 'machine')}"
-    return Protection(shards, _metadata_survival(working, nodes_per_machine), shared)
+    metadata, failover_drives = _metadata_survival(working, nodes_per_machine)
+    return Protection(shards, metadata, shared, failover_drives)
 
 
 def _distributions(
@@ -87,19 +99,24 @@ def _distributions(
     return found or [Distribution(0, ())]
 
 
-def _metadata_survival(working: Sequence[Store], nodes_per_machine: Sequence[int]) -> Survival | None:
+def _metadata_survival(
+    working: Sequence[Store], nodes_per_machine: Sequence[int]
+) -> tuple[Survival | None, int | None]:
+    """Return the values for `Protection.metadata` and `Protection.failover_drives`."""
     deployment = get_deployment()
     if (embedded := deployment.database()) is not None:
         paths = {embedded.path, *(mirror.path for mirror in embedded.mirrors if mirror.state == "current")}
         copies = {(store.node_id, _drive(store)) for store in working if store.path in paths}
         # Other nodes may use the same paths, so only the copies of one node count.
-        return Survival(0, 0, min(Counter(node for node, _ in copies).values(), default=1) - 1)
+        return Survival(0, 0, min(Counter(node for node, _ in copies).values(), default=1) - 1), None
     if (replicated := deployment.cluster_database()) is None:
-        return None
-    # Each database node keeps its copy on one drive.
+        return None, None
     nodes_per_drive = Counter(drive for drive, _ in {(_drive(store), store.node_id) for store in working})
     spare = replicated.tolerated_failures
-    return Survival(failures_survived(spare, nodes_per_machine), 0, failures_survived(spare, nodes_per_drive.values()))
+    machines, drives = failures_survived(spare, nodes_per_machine), failures_survived(spare, nodes_per_drive.values())
+    holders = {(_machine(store), _drive(store)) for store in working if store.store_id in replicated.copy_stores}
+    survival = Survival.of_copies(machines, list(Counter(machine for machine, _ in holders).values()))
+    return replace(survival, drives=max(survival.drives, drives)), drives
 
 
 def _machine(store: Store) -> str:

@@ -14,11 +14,13 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
+import psutil
 import pytest
 
 from anvil_durability.cluster.database.requirements import missing_programs
 from anvil_durability.cluster.database.status import ClusterDatabaseStatus, read_cluster_database_status
 from anvil_durability.cluster.membership import Member, load_membership
+from anvil_durability.node_state.primary_store import find_layout
 from anvil_durability.storage_layout import StorageLayout
 from tests.support.cluster.member import API_PORT
 from tests.support.cluster.network import Host, Network, why_not_isolated
@@ -38,7 +40,7 @@ class ClusterMachine:
     def __init__(self, host: Host, root: Path, drive: CrashableDrive | None) -> None:
         assert host.namespace is not None
         self.host, self.root, self.drive = host, root, drive
-        self.layout = StorageLayout(root / "mnt" / "disk1")
+        self.stores = [root / "mnt" / f"disk{number}" for number in range(1, 5)]
         self.log = root / "node.log"
         self._namespace = host.namespace
         self._process: subprocess.Popen[bytes] | None = None
@@ -53,6 +55,10 @@ class ClusterMachine:
         }
         compile_once(self._environment)
         self.empty_drives()
+
+    @property
+    def layout(self) -> StorageLayout:
+        return find_layout(self.stores)
 
     def install(self, software: Software) -> None:
         """Use this version for all later commands."""
@@ -119,6 +125,13 @@ class ClusterMachine:
         self.require_running()
         return read_cluster_database_status(self.layout) or ClusterDatabaseStatus(None, ())
 
+    def processes(self) -> list[psutil.Process]:
+        found = []
+        for pid in self._namespace.processes():
+            with suppress(psutil.NoSuchProcess):
+                found.append(psutil.Process(pid))
+        return found
+
     def send_signal(self, number: signal.Signals) -> None:
         """Signal every process of the machine, including those that are forked meanwhile."""
         signalled: set[int] = set()
@@ -142,8 +155,7 @@ class ClusterMachine:
         wait_until(lambda: not any(Path(f"/proc/{pid}").exists() for pid in pids), f"{self.host.name} is dead")
 
     def empty_drives(self) -> None:
-        for number in range(1, 5):
-            store = self.root / "mnt" / f"disk{number}"
+        for store in self.stores:
             if store.exists():
                 shutil.rmtree(store)
             store.mkdir(parents=True)

@@ -203,3 +203,17 @@ def test_the_sizing_page_shows_the_real_output() -> None:
     page, output = (Path(__file__).parents[4] / "docs/deploy/sizing.md").read_text(), io.StringIO()
     call_command("cluster_plan", "3x4x16TB", stdout=output)
     assert f"$ anvil cluster plan 3x4x16TB\n{output.getvalue()}" in page
+
+
+def test_mirrors_on_separate_drives_make_the_database_as_safe_as_the_shards(build: Build) -> None:
+    build(4, 4, 4)
+    copies = [f"{machine}-{drive}" for machine in range(3) for drive in (1, 2)]
+    replicated = ClusterDatabase("node-0", (), True, 1, (), (), {}, copies)
+    deployment.install(replace(deployment.get_deployment(), cluster_database=lambda: replicated))
+    assert status()["protection"]["summary"] == (
+        "Now, any 4 drives or 1 machine may fail without data loss, except that losing 2 or more of the database's "
+        "drives takes `anvil cluster recover` and can cost the last 15 s of writes."
+    )
+    assert status()["protection"]["metadata"]["drives"] == 5
+    Store.objects.filter(store_id__in=copies[:4]).update(disk="sda")
+    assert status()["protection"]["metadata"]["drives"] == 3

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
-from anvil_site.node.drives.reserved_space import MIN_BYTES, database_space_check
+from anvil_site.node.drives.reserved_space import MIN_BYTES, cluster_space_check, database_space_check
 from dataplane.errors import StorageFull
 from dataplane.transport.base import StoreFailed, StoreSpace
 
@@ -33,3 +34,14 @@ async def test_what_is_not_known_or_was_true_long_ago_stops_nobody() -> None:
     await require(StoreFailed("away"))
     await require(FULL, store=None)
     await require(StoreSpace(1 << 30, 1, MIN_BYTES), before=FULL)
+
+
+async def test_a_cluster_member_refuses_writes_only_while_the_database_is_full(tmp_path: Path) -> None:
+    marker = tmp_path / "full"
+    marker.touch()
+    require = cluster_space_check(marker)
+    for _ in range(2):
+        with pytest.raises(StorageFull):
+            await require()
+    marker.unlink()
+    await require()
