@@ -25,9 +25,10 @@ class DataOptions:
         "EMBEDDED_DATABASE_MIRRORS",
         kinds.MIRRORS,
         "auto",
-        "Where the embedded database is mirrored. auto: on as many other stores as objects have parity shards. Paths "
-        "of STORAGE_PATH, comma separated, such as those of SSDs: each holds a mirror or the database itself. off: "
-        "nowhere, so that the loss of the primary store loses all metadata.",
+        "Where the embedded database is mirrored. auto: on as many other stores as objects have parity shards, or on "
+        "one other store of each database node in a cluster. Paths of STORAGE_PATH, comma separated, such as those of "
+        "SSDs: each holds a mirror or the database itself. off: nowhere, so that the loss of a single node's primary "
+        "store loses all metadata.",
     )
     region: str = _option("REGION", kinds.REGION, "us-east-1", "The region this node serves.")
     global_database_url: str | None = _option(

@@ -380,12 +380,12 @@ class Options(SignInOptions):
         "shards are used or removed.",
         unit="seconds",
     )
-    repair_bytes_per_second: int = _option(
+    repair_bytes_per_second: int | None = _option(
         "REPAIR_BYTES_PER_SECOND",
         kinds.size(64 << 10, 64 << 30),
-        "64MiB",
-        "Rate limit of repairs and rebalancing on a node: bytes read, written and verified, on all its stores "
-        "together.",
+        "",
+        "Fixed rate limit of repairs and rebalancing on a node: bytes read, written and verified, on all its stores "
+        "together. By default, they run at full speed and slow down while clients are active.",
         unit="bytes per second",
         reloadable=True,
     )

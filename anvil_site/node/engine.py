@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import os
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Protocol
 
+from anvil_durability.cluster.database.state import DatabaseFiles
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import REGIONAL_ALIAS
 from anvil_durability.databases.in_thread import in_thread
@@ -16,7 +17,7 @@ from anvil_durability.node_state.primary_store import find_layout
 from anvil_site.cluster.option_defaults import CLUSTER_MIN_PROFILE, PENDING_MIN_PROFILE_VARIABLE
 from anvil_site.configuration.options import Options
 from anvil_site.node.cluster.peers import PeersCallback, region_transport
-from anvil_site.node.drives.reserved_space import database_space_check, reserves_by_device
+from anvil_site.node.drives.reserved_space import cluster_space_check, database_space_check, reserves_by_device
 from anvil_site.node.drives.store_states import StoreStateCache
 from anvil_site.node.processes.running_node import RunningNode
 from control.directory.lookups import bucket_ids_of
@@ -64,6 +65,8 @@ class Engine:
     stores: StoreStateCache
     set_peers: PeersCallback
     """The callback that must be given the region's live nodes, initially and after every change."""
+    is_transferring: Callable[[], bool]
+    """Returns whether this process is reading or writing the shards of an object."""
 
 
 @asynccontextmanager
@@ -89,11 +92,7 @@ async def open_engine(
     )
     repairs = RepairQueue(RepairRows(metadata.pool))
     envelope = Envelope(KeyRing(*options.secret_keys))
-    writer = ShardWriter(
-        transport,
-        envelope if options.encrypt_at_rest else None,
-        write_settings(options),
-    )
+    writer = ShardWriter(transport, envelope if options.encrypt_at_rest else None, write_settings(options))
     objects = ObjectStore(
         metadata,
         writer,
@@ -110,7 +109,7 @@ async def open_engine(
             encrypt_at_rest=options.encrypt_at_rest,
             class_profiles=dict(options.storage_class_profiles),
         ),
-        require_space=database_space_check(own_stores, _database_store_number(options, node)),
+        require_space=_space_check(options, node, own_stores),
         quotas=QuotaEnforcer(UsageRows(metadata.pool), buckets_of or tenant_buckets_lookup(options.region)),
     )
     try:
@@ -124,7 +123,10 @@ async def open_engine(
             if peers and PENDING_MIN_PROFILE_VARIABLE in os.environ:
                 writer.settings = replace(writer.settings, floor_profile=CLUSTER_MIN_PROFILE)
 
-        yield Engine(metadata, own_stores, transport, objects, watch, set_peers)
+        def is_transferring() -> bool:
+            return objects.is_reading or writer.memory.used_bytes > 0
+
+        yield Engine(metadata, own_stores, transport, objects, watch, set_peers, is_transferring)
     finally:
         await objects.close()
         await repairs.close()
@@ -147,10 +149,12 @@ def tenant_buckets_lookup(region: str) -> BucketsOf:
     return buckets_of
 
 
-def _database_store_number(options: Options, node: RunningNode) -> int | None:
-    """Return the number of the store that holds the embedded database, or None if there is none."""
-    root = str(find_layout(options.storage_paths).root)
-    return next((store.number for store in node.stores if node.embedded_database and store.path == root), None)
+def _space_check(options: Options, node: RunningNode, own_stores: LocalTransport) -> Callable[[], Awaitable[None]]:
+    layout = find_layout(options.storage_paths)
+    if node.is_member:
+        return cluster_space_check(DatabaseFiles(layout).full)
+    numbers = (store.number for store in node.stores if node.embedded_database and store.path == str(layout.root))
+    return database_space_check(own_stores, next(numbers, None))
 
 
 def _directories(options: Options, node: RunningNode) -> list[tuple[StoreRecord, StoreDirectory]]:

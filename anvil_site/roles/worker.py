@@ -67,6 +67,8 @@ from control.directory.lookups import DjangoDirectory
 from control.iam.dispatcher import DjangoAccounts
 from control.relations.adapter import DjangoPermissions, DjangoRelations
 from dataplane.crypto.keys import KeyRing
+from dataplane.jobs.redundancy.client_load import ClientLoadReporter
+from dataplane.metadata.redundancy.client_load_rows import ClientLoadRows
 from dataplane.metadata.statistics.statistics_rows import StatisticsRows
 from dataplane.metadata.tasks.user_lease_rows import UserLeases
 from dataplane.native.authentication import CallAuthenticator
@@ -114,6 +116,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
         )
         await stack.enter_async_context(_background_task(engine.stores.run(listener.changes), "watch-stores"))
         await stack.enter_async_context(_background_task(_protect_active_reads(engine, options), "keep-what-is-read"))
+        await stack.enter_async_context(_background_task(_report_client_load(engine), "report-client-load"))
         watches = open_watches(options, engine.metadata.pool)
         regions = RegionEndpoints(options.region)
         await regions.look()
@@ -346,6 +349,11 @@ async def _background_task(work: Coroutine[Any, Any, None], name: str) -> AsyncI
         task.cancel()
         with contextlib.suppress(asyncio.CancelledError):
             await task
+
+
+async def _report_client_load(engine: Engine) -> None:
+    reporter = ClientLoadReporter(ClientLoadRows(engine.metadata.pool), engine.is_transferring)
+    await run_periodically(reporter.periodic_job(), asyncio.Event())
 
 
 async def _protect_active_reads(engine: Engine, options: Options) -> None:

@@ -7,6 +7,9 @@ import asyncio
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.runtime.token_bucket import TokenBucket
 
+FILE_COST_BYTES = 128 << 10
+"""The throttle charge per file for the seek. Without it, small shards would saturate the drive."""
+
 
 class Throttle:
     """A token bucket rate limiter.

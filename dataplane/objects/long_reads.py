@@ -23,6 +23,9 @@ class LongReadTracker:
         self._reads: dict[object, ObjectVersion] = {}
         self._seen: set[object] = set()
 
+    def __len__(self) -> int:
+        return len(self._reads)
+
     def begin(self, version: ObjectVersion) -> object:
         """Register a read and return a handle to pass to `end`."""
         read = object()

@@ -43,6 +43,10 @@ class ObjectReader:
         """
         return self._reading.read(version, start, stop)
 
+    @property
+    def is_reading(self) -> bool:
+        return len(self._reading.under_way) > 0
+
     async def protect_active_reads(self) -> None:
         """Postpone the deletion of shards that are still being read. See `dataplane.objects.long_reads`."""
         await self._reading.under_way.keep()

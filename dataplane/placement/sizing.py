@@ -10,6 +10,11 @@ from dataplane.placement.policy import StripePolicy
 from dataplane.placement.stripe import Topology
 from dataplane.placement.survival import Distribution, Survival
 
+MIN_REPAIR_BYTES_PER_SECOND = 64 << 20
+"""The rate on each node below which the automatic pace never limits repairs, however busy the clients are."""
+DRIVE_BYTES_PER_SECOND = 150_000_000
+"""The assumed average sequential rate of a hard drive."""
+
 
 @dataclass(frozen=True, slots=True)
 class Sizing:
@@ -46,6 +51,11 @@ def size_cluster(policy: StripePolicy, capacities: Mapping[int, int]) -> Sizing 
 def rebuild_seconds(lost_bytes: int, profile: ErasureProfile, nodes: int, bytes_per_second: int) -> float:
     """Return the shortest rebuild under each node's repair limit, which counts k reads, a write and a verification."""
     return lost_bytes * (profile.k + 2) / (bytes_per_second * nodes)
+
+
+def idle_rebuild_seconds(lost_bytes: int) -> float:
+    """Return the time to refill a replaced hard drive without a limit. No other drive reads more than it writes."""
+    return lost_bytes / DRIVE_BYTES_PER_SECOND
 
 
 def usable_weight_after_loss(policy: StripePolicy, losses: Iterable[Collection[StoreRecord]]) -> float:

@@ -16,6 +16,7 @@ from dataplane.jobs.redundancy.move_shards import MOVES
 from dataplane.jobs.scans.pass_names import LOSSES, REBALANCE
 from dataplane.metadata.journal.usage_rows import NAME as USAGE
 from dataplane.metadata.redundancy.backup_rows import LEASE_NAME as BACKUP
+from dataplane.metadata.redundancy.client_load_rows import CLIENT_LOAD
 from dataplane.metadata.tasks.kinds import TaskKind
 from dataplane.notifications.rows import MINIO_NAME
 from dataplane.notifications.rows import NAME as NOTIFICATIONS
@@ -79,6 +80,10 @@ LEASES: Final = (
     ),
     ((INDEXER,), "builds text indexes; its holder also keeps `text-indexes`, the lease for indexes of format 1"),
     (("personaldb-projections",), "[projections](../extensions/personaldb.md) of shared files"),
+    (
+        (CLIENT_LOAD,),
+        "is renewed while clients are active, and [slows repairs down](../operate/repair.md#repair-speed)",
+    ),
     ((SERVER_KEY,), "warns well before the server key reaches its usage limit"),
     (
         (HELD_SHARDS, REPAIR_RATE, HEALING_TALLY),

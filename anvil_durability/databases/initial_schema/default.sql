@@ -1313,7 +1313,8 @@ INSERT INTO public.django_migrations VALUES
 	(86, 'metadata', '0034_personaldb_projection_mandate', now()),
 	(87, 'metadata', '0035_replication_state', now()),
 	(88, 'metadata', '0036_index_passages', now()),
-	(89, 'sessions', '0001_initial', now());
+	(89, 'metadata', '0037_blob_by_store', now()),
+	(90, 'sessions', '0001_initial', now());
 SELECT pg_catalog.setval('public.auth_group_id_seq', 1, false);
 SELECT pg_catalog.setval('public.auth_group_permissions_id_seq', 1, false);
 SELECT pg_catalog.setval('public.auth_permission_id_seq', 284, true);
@@ -1352,7 +1353,7 @@ SELECT pg_catalog.setval('public.control_tenant_id_seq', 1, false);
 SELECT pg_catalog.setval('public.control_webhook_id_seq', 1, false);
 SELECT pg_catalog.setval('public.django_admin_log_id_seq', 1, false);
 SELECT pg_catalog.setval('public.django_content_type_id_seq', 74, true);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 89, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 90, true);
 ALTER TABLE ONLY public.control_app
     ADD CONSTRAINT app_tenant_name_unique UNIQUE (tenant_id, name);
 ALTER TABLE ONLY public.auth_group

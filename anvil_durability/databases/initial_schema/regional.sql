@@ -1,6 +1,11 @@
 -- Generated from the migrations by `make schema`. Do not edit.
 SET LOCAL check_function_bodies = false;
 CREATE EXTENSION IF NOT EXISTS vector WITH SCHEMA public;
+CREATE FUNCTION public.blob_store_keys(uuid, smallint[]) RETURNS bigint[]
+    LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE
+    AS $_$
+    SELECT ARRAY(SELECT (('x' || left($1::text, 8))::bit(32)::bigint << 16) + store FROM unnest($2) AS store)
+$_$;
 CREATE TABLE public.access_log (
     id bigint NOT NULL,
     created timestamp with time zone DEFAULT clock_timestamp() NOT NULL,
@@ -523,11 +528,12 @@ INSERT INTO public.django_migrations VALUES
 	(33, 'metadata', '0033_personaldb_projected_readers', now()),
 	(34, 'metadata', '0034_personaldb_projection_mandate', now()),
 	(35, 'metadata', '0035_replication_state', now()),
-	(36, 'metadata', '0036_index_passages', now());
+	(36, 'metadata', '0036_index_passages', now()),
+	(37, 'metadata', '0037_blob_by_store', now());
 INSERT INTO public.journal_cursor VALUES
 	('recount', '0', 0, now(), NULL);
 SELECT pg_catalog.setval('public.access_log_id_seq', 1, false);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 36, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 37, true);
 SELECT pg_catalog.setval('public.journal_id_seq', 1, false);
 SELECT pg_catalog.setval('public.log_line_id_seq', 1, false);
 SELECT pg_catalog.setval('public.object_version_id_seq', 1, false);
@@ -614,6 +620,7 @@ ALTER TABLE ONLY public.version_part
     ADD CONSTRAINT version_part_pkey PRIMARY KEY (version_row_id, number);
 CREATE INDEX access_log_due ON public.access_log USING btree (due);
 CREATE INDEX access_log_place ON public.access_log USING btree (target_bucket, prefix, id);
+CREATE INDEX blob_by_store ON public.blob USING gin (public.blob_store_keys(id, stores)) WITH (fastupdate=off);
 CREATE UNIQUE INDEX blob_coded_as ON public.blob USING btree (coded_as) WHERE (NOT (coded_as IS NULL));
 CREATE INDEX index_document_failed ON public.index_document USING btree (index_id, generation, key) WHERE (failure IS NOT NULL);
 CREATE INDEX index_document_newest ON public.index_document USING btree (index_id, generation, written DESC, key);

@@ -9,13 +9,19 @@ from typing import Any
 from django.core.management.base import CommandError
 
 from anvil_durability.databases.mirrors.placement import tolerated_losses
-from anvil_site.configuration.option_sources import load_options
 from control.management.output import EXIT_USAGE, ControlCommand
 from control.sizes import in_units, parse_size
 from control.statistics.number_format import format_duration
-from dataplane.contracts.storage import StoreRecord
+from dataplane.contracts.storage import ErasureProfile, StoreRecord
 from dataplane.placement.policy import StripePolicy
-from dataplane.placement.sizing import rebuild_seconds, size_cluster, usable_weight_after_loss
+from dataplane.placement.sizing import (
+    DRIVE_BYTES_PER_SECOND,
+    MIN_REPAIR_BYTES_PER_SECOND,
+    idle_rebuild_seconds,
+    rebuild_seconds,
+    size_cluster,
+    usable_weight_after_loss,
+)
 from dataplane.placement.survival import Survival
 from dataplane.placement.tolerance import Tolerance
 
@@ -43,7 +49,7 @@ class Command(ControlCommand):
         parser.add_argument(
             "--database-nodes", type=int, choices=(3, 5), default=3, help="at most one per machine; default: 3"
         )
-        parser.add_argument("--repair-rate", type=_parse_rate, help="REPAIR_BYTES_PER_SECOND, if you will raise it")
+        parser.add_argument("--repair-rate", type=_parse_rate, help="REPAIR_BYTES_PER_SECOND, if you will set it")
 
     def run(self, **options: Any) -> None:
         from control.services.topology.failure_tolerance import require_attainable
@@ -62,19 +68,18 @@ class Command(ControlCommand):
             tolerance = Tolerance(policy.goal.nodes if survive is None else survive, options["survive_drives"])
             policy = StripePolicy(stores, tolerance)
             require_attainable(policy)
-        rate = options["repair_rate"] or load_options({}).repair_bytes_per_second
-        self._show_plan(policy, min(options["database_nodes"], len(machines)), rate)
+        self._show_plan(policy, min(options["database_nodes"], len(machines)), options["repair_rate"])
 
-    def _show_plan(self, policy: StripePolicy, database_nodes: int, rate: int) -> None:
+    def _show_plan(self, policy: StripePolicy, database_nodes: int, rate: int | None) -> None:
         from control.management.cluster_rows import survival_row
 
         capacities, nodes = {store.number: int(store.weight) for store in policy.stores}, len(policy.topology.nodes)
         sizing = size_cluster(policy, capacities)
         assert sizing is not None, "one store is enough without MIN_PROFILE"
-        spare = (database_nodes - 1) // 2
-        database = Survival(spare, 0, spare if nodes > 1 else tolerated_losses(len(capacities)))
-        seconds = rebuild_seconds(max(capacities.values()), sizing.profile, nodes, rate) if sizing.profile.m else None
-        rebuild = None if seconds is None else f"at least {format_duration(seconds)}, at {in_units(rate)}/s per node"
+        copies = sorted(min(len(node), 2) for node in policy.topology.nodes)[:database_nodes]
+        database = Survival.of_copies(
+            (database_nodes - 1) // 2, copies if nodes > 1 else [tolerated_losses(len(capacities)) + 1]
+        )
         kinds = {(len(node), node[0].weight): node for node in policy.topology.nodes}.values()
         drive_lost = round(usable_weight_after_loss(policy, [node[:1] for node in kinds]))
         node_lost = round(usable_weight_after_loss(policy, map(set, kinds)))
@@ -88,12 +93,30 @@ class Command(ControlCommand):
             ("metadata", survival_row(database), "The database survives", str(database)),
             ("usable_bytes_without_drive", drive_lost, "Heals without a new drive", _healing(drive_lost)),
             ("usable_bytes_without_machine", node_lost, "Heals without a new machine", _healing(node_lost)),
-            ("rebuild_seconds", seconds and round(seconds), "Rebuild of a full drive", rebuild),
+            *_rebuild_fields(max(capacities.values()), sizing.profile, nodes, rate),
         ]
         if self._format == "table":
             self.show({label: text or value for _, value, label, text in fields})
         else:
             self.show({name: value for name, value, _, _ in fields})
+
+
+def _rebuild_fields(
+    size: int, profile: ErasureProfile, nodes: int, limit: int | None
+) -> list[tuple[str, object, str, str | None]]:
+    rate = limit or MIN_REPAIR_BYTES_PER_SECOND
+    by_drive = idle_rebuild_seconds(size), f"at {DRIVE_BYTES_PER_SECOND // 10**6} MB/s per drive"
+    by_rate = max(by_drive, (rebuild_seconds(size, profile, nodes, rate), f"at {in_units(rate)}/s per node"))
+    estimates = (
+        ("rebuild_seconds", "Rebuild of a full drive", by_rate if limit else by_drive),
+        ("busy_rebuild_seconds", "Rebuild under heavy load", by_rate),
+    )
+    return [
+        (name, round(seconds), label, f"{format_duration(seconds)}, {basis}")
+        if profile.m
+        else (name, None, label, None)
+        for name, label, (seconds, basis) in estimates
+    ]
 
 
 def _parse_group(text: str) -> list[list[int]]:

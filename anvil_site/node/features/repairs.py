@@ -27,16 +27,18 @@ from dataplane.jobs.redundancy.repair_batch import BatchRepair
 from dataplane.jobs.redundancy.repair_blob import RepairHandler
 from dataplane.jobs.redundancy.repair_metrics import RepairMetricsJob
 from dataplane.jobs.redundancy.repair_queue import RepairQueue
+from dataplane.jobs.redundancy.repair_throttle import RepairThrottle
 from dataplane.jobs.scans.losses import LossSearch
 from dataplane.jobs.scans.passes import PassProgress, PassRunner
 from dataplane.jobs.scans.store_scans import StoreScanScheduler
-from dataplane.jobs.throttle import Throttle
+from dataplane.metadata.redundancy.client_load_rows import ClientLoadRows
 from dataplane.metadata.redundancy.profile_marks import ProfileMarks
 from dataplane.metadata.redundancy.recode_rows import RecodeRows
 from dataplane.metadata.redundancy.repair_batch_rows import RepairBatchRows
 from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.metadata.redundancy.sweep_rows import RepairScanRows
 from dataplane.metadata.tasks.lease_rows import LeaseRows
+from dataplane.placement.sizing import MIN_REPAIR_BYTES_PER_SECOND
 from dataplane.tasks.leased import LeaseManager
 from dataplane.tasks.registry import PeriodicJob
 
@@ -47,7 +49,7 @@ class RepairJobs:
 
     blobs: RepairHandler
     periodic: list[PeriodicJob]
-    throttle: Throttle
+    throttle: RepairThrottle
     switch: RepairPause
 
     def apply_store_states(self, options: Options) -> None:
@@ -67,7 +69,7 @@ async def open_repairs(
 ) -> AsyncIterator[RepairJobs]:
     pool, watch = engine.metadata.pool, engine.stores
     rows, scan_rows = RepairRows(pool), RepairScanRows(pool)
-    throttle = Throttle(options.repair_bytes_per_second)
+    throttle = _throttle(options, node, engine)
     origin = AuditOrigin(f"node:{node.node_id}")
     reports = RepairQueue(rows, dedup_seconds=0)
 
@@ -76,7 +78,6 @@ async def open_repairs(
         await watch.refresh()
 
     moves = EvacuationJob(
-        rows,
         scan_rows,
         engine.transport,
         watch.conditions,
@@ -94,7 +95,7 @@ async def open_repairs(
         engine.transport,
         watch.conditions,
         throttle,
-        bytes_per_second=options.repair_bytes_per_second,
+        bytes_per_second=options.repair_bytes_per_second or MIN_REPAIR_BYTES_PER_SECOND,
         on_missing=scans.request,
         batches=BatchRepair(RepairBatchRows(pool, keeper.holder), engine.transport, watch.conditions, throttle),
     )
@@ -117,16 +118,28 @@ async def open_repairs(
         await reports.close()
 
 
+def _throttle(options: Options, node: RunningNode, engine: Engine) -> RepairThrottle:
+    def capacity() -> float:
+        """A step reads k drives and writes one."""
+        stripe = engine.transport.policy.target
+        return len(node.stores) / (stripe.profile.k + 1 if stripe else 2)
+
+    is_busy = ClientLoadRows(engine.metadata.pool).is_busy
+    return RepairThrottle(options.repair_bytes_per_second, is_busy=is_busy, capacity=capacity)
+
+
 def _store_scans(engine: Engine, reports: RepairQueue, passes: PassRunner) -> StoreScanScheduler:
     rows = RepairScanRows(engine.metadata.pool)
 
     async def scan(store: int, progress: PassProgress) -> None:
-        await LossSearch(engine.transport, rows, reports, passes.monotonic, only_store=store).run(progress)
+        lost = {*scheduler.scanning, *(number for number, each in engine.stores.conditions().items() if each.away)}
+        await LossSearch(engine.transport, rows, reports, passes.monotonic).run_on_store(progress, store, lost)
 
-    return StoreScanScheduler(scan, passes)
+    scheduler = StoreScanScheduler(scan, passes)
+    return scheduler
 
 
-def _rebalance(options: Options, engine: Engine, throttle: Throttle, passes: PassRunner) -> RebalanceJob:
+def _rebalance(options: Options, engine: Engine, throttle: RepairThrottle, passes: PassRunner) -> RebalanceJob:
     pool, transport = engine.metadata.pool, engine.transport
     envelope = Envelope(KeyRing(*options.secret_keys))
     return RebalanceJob(

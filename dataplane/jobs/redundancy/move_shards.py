@@ -1,22 +1,22 @@
 """Finds the shards that must move off stores that are being removed or have been unavailable for a long time.
 
-A pass scans all blob rows and repeats while such stores hold shards. A shard that has a possible destination is
+A pass walks their blobs and repeats while such stores hold shards. A shard that has a possible destination is
 reported for repair, which moves it. Other shards are counted, and can move once a store is added. A leaving store is
 empty when a complete pass finds nothing on it.
 """
 
 from __future__ import annotations
 
-import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Collection, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from typing import Protocol
-from uuid import UUID
 
 from dataplane.contracts.storage import BlobRecord, RepairReason, StoreCondition, StoreRecord, StoreState
 from dataplane.jobs.redundancy.repair_plan import has_destination
 from dataplane.jobs.scans.findings import DamageReporter
 from dataplane.jobs.scans.passes import PassProgress, PassRunner, PassState
+from dataplane.jobs.scans.risk_order import StoreBlobRows, pages_by_risk, wait_for_queue_space
+from dataplane.metadata.redundancy.store_blobs import BlobSelection
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 
@@ -26,7 +26,6 @@ MOVES = "moves"
 """The name of the region-wide pass and its lease."""
 
 POLL_SECONDS = 5.0
-PAGE_SIZE = 2000
 REPEAT_SECONDS = 5.0
 """The minimum delay after a pass that found shards, or that started too early to be the final one."""
 REPEAT_FACTOR = 5.0
@@ -36,42 +35,7 @@ INTERVAL_SECONDS = 6 * 3600.0
 SETTLE_SECONDS = 10.0
 """The time needed for all processes to stop placing new shards on a store that has started leaving."""
 
-MAX_WAITING_REPAIRS = 20_000
-"""The repair queue length at which the pass slows down, to avoid queuing a whole store at once."""
-QUEUE_WAIT_SECONDS = 30.0
-"""The maximum wait per page for space in the queue, so that stuck repairs cannot block the pass forever."""
-QUEUE_POLL_SECONDS = 1.0
-
 _STUCK = "stuck"
-
-
-class MoveRows(Protocol):
-    """The query for blobs by store, implemented by `dataplane.metadata.redundancy.repair_rows`."""
-
-    async def blobs_on(self, stores: Collection[int], after: UUID | None, limit: int) -> BlobPage:
-        """Scan the next `limit` live blobs and return those with a shard on any of `stores`."""
-        ...
-
-
-class WaitingRepairs(Protocol):
-    """The query for the repair queue's length, implemented by `dataplane.metadata.redundancy.sweep_rows`."""
-
-    async def waiting_repairs(self, limit: int) -> int:
-        """Return the number of queued repairs, capped at `limit`."""
-        ...
-
-
-class BlobPage(Protocol):
-    @property
-    def blobs(self) -> Collection[BlobRecord]: ...
-
-    @property
-    def last(self) -> UUID | None:
-        """The cursor for the next page, or None at the end."""
-        ...
-
-    @property
-    def is_final(self) -> bool: ...
 
 
 class WritableStores(Protocol):
@@ -87,8 +51,7 @@ class EvacuationJob:
 
     def __init__(
         self,
-        rows: MoveRows,
-        queue: WaitingRepairs,
+        rows: StoreBlobRows,
         transport: WritableStores,
         conditions: Callable[[], Mapping[int, StoreCondition]],
         on_empty: Callable[[int], Awaitable[None]],
@@ -97,7 +60,6 @@ class EvacuationJob:
         passes: PassRunner,
     ) -> None:
         self._rows = rows
-        self._queue = queue
         self._transport = transport
         self._conditions = conditions
         self._on_empty = on_empty
@@ -121,7 +83,8 @@ class EvacuationJob:
 
         async def work(progress: PassProgress) -> float | None:
             if progress.state.about != wanted:
-                progress.state.place, progress.state.counts, progress.state.about = "", {}, wanted
+                progress.state.phase = progress.state.place = ""
+                progress.state.counts, progress.state.about = {}, wanted
             return await self._work(progress, draining)
 
         state = await self._passes.run(MOVES, work, due=due)
@@ -141,31 +104,25 @@ class EvacuationJob:
     async def _work(self, progress: PassProgress, draining: Mapping[int, RepairReason]) -> float | None:
         began = progress.state.began
         assert began is not None
-        cursor = progress.state.place
-        after = UUID(cursor) if cursor else None
-        while (page := await self._rows.blobs_on(draining, after, PAGE_SIZE)).last is not None:
+        lost = {number for number, condition in self._conditions().items() if condition.away}
+        async for page in pages_by_risk(self._rows, BlobSelection(draining, lost), progress):
             usable = await self._usable()
-            for blob in page.blobs:
-                self._report(progress, blob, draining, usable)
-            after = page.last
-            await progress.reached(str(after))
-            await self._wait_for_queue()
-            if page.is_final:
-                break  # Under continuous writes, no page would ever be empty.
+            for blob in page.due:
+                if has_destination(blob, usable):
+                    self._report(blob, draining)
+            for blob in page.counted:
+                for number in draining.keys() & blob.stores:
+                    progress.count(str(number))
+                    progress.count(f"{number}/{_STUCK}", not has_destination(blob, usable))
+            if page.due:
+                await progress.settle()  # The buffer of reports holds only a few pages.
+                await wait_for_queue_space(self._rows, self._passes.monotonic, page.spare)
         return await self._finish_pass(progress.state.counts, began)
 
-    def _report(
-        self, progress: PassProgress, blob: BlobRecord, draining: Mapping[int, RepairReason], usable: Collection[int]
-    ) -> None:
-        movable = has_destination(blob, usable)
+    def _report(self, blob: BlobRecord, draining: Mapping[int, RepairReason]) -> None:
         for index, number in enumerate(blob.stores):
-            if number not in draining:
-                continue
-            progress.count(str(number))
-            if movable:
+            if number in draining:
                 self._reports.report(blob.id, index, draining[number], parity=blob.profile.m)
-            else:
-                progress.count(f"{number}/{_STUCK}")
 
     async def _usable(self) -> list[int]:
         conditions = self._conditions()
@@ -174,13 +131,6 @@ class EvacuationJob:
             for store in await self._transport.writable(0)
             if (condition := conditions.get(store.number)) is None or condition.accepts_shards
         ]
-
-    async def _wait_for_queue(self) -> None:
-        give_up_at = self._passes.monotonic() + QUEUE_WAIT_SECONDS
-        while await self._queue.waiting_repairs(MAX_WAITING_REPAIRS) >= MAX_WAITING_REPAIRS:
-            if self._passes.monotonic() >= give_up_at:
-                return
-            await asyncio.sleep(QUEUE_POLL_SECONDS)
 
     async def _finish_pass(self, counts: Mapping[str, int], began: float) -> float | None:
         conditions = self._conditions()

@@ -21,9 +21,9 @@ from dataplane.contracts.storage import BlobRecord, StoreCondition, StoreRecord,
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.jobs.redundancy.bucket_profiles import BucketProfileTracker
 from dataplane.jobs.redundancy.recode import BlobRecoder
+from dataplane.jobs.redundancy.repair_throttle import RepairThrottle
 from dataplane.jobs.scans.pass_names import REBALANCE
 from dataplane.jobs.scans.passes import PassInterrupted, PassProgress, PassRunner, PassState
-from dataplane.jobs.throttle import Throttle
 from dataplane.placement.balance import RebalancePlanner
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.maintenance.inspect import ShardState, inspect_shard
@@ -95,7 +95,7 @@ class RebalanceJob:
         places: ShardLocations,
         transport: ShardTransport,
         conditions: Callable[[], Mapping[int, StoreCondition]],
-        throttle: Throttle,
+        throttle: RepairThrottle,
         *,
         passes: PassRunner,
         recode: BlobRecoder | None = None,

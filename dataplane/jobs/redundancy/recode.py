@@ -19,7 +19,7 @@ from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import DecryptionError
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.errors import EncryptionKeyMissing, OperationAborted
-from dataplane.jobs.throttle import Throttle
+from dataplane.jobs.redundancy.repair_throttle import RepairThrottle
 from dataplane.objects.digests import ContentHash
 from dataplane.placement.stripe import Stripe, Topology
 from dataplane.runtime.failpoints import hit
@@ -59,7 +59,7 @@ class BlobRecoder:
         rows: RecodeTable,
         transport: ShardTransport,
         envelope: Envelope,
-        throttle: Throttle,
+        throttle: RepairThrottle,
         *,
         spare_bytes: int = SPARE_BYTES,
     ) -> None:

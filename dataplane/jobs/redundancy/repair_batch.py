@@ -13,7 +13,7 @@ from uuid import UUID
 from dataplane.contracts.storage import BlobRecord, StoreCondition
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.jobs.redundancy.repair_plan import plan_repair
-from dataplane.jobs.throttle import Throttle
+from dataplane.jobs.redundancy.repair_throttle import MAX_BATCH_BYTES, RepairThrottle
 from dataplane.metadata.redundancy.repair_batch_rows import RepairBatchRows
 from dataplane.metadata.tasks.kinds import TaskKind
 from dataplane.runtime.failpoints import hit
@@ -24,11 +24,6 @@ from dataplane.transport.base import BatchTransport
 
 logger = logging.getLogger(__name__)
 
-MAX_BATCH_BYTES = 12 << 20
-"""The limit on the size of a batch's blobs, and also on that of the shards that it rebuilds."""
-BURST_SECONDS = 0.25
-"""The part of the rate limit that one batch may use at once."""
-
 
 class BatchRepair:
     def __init__(
@@ -36,18 +31,18 @@ class BatchRepair:
         rows: RepairBatchRows,
         transport: BatchTransport,
         conditions: Callable[[], Mapping[int, StoreCondition]],
-        throttle: Throttle,
+        throttle: RepairThrottle,
     ) -> None:
         self._rows = rows
         self._transport = transport
         self._conditions = conditions
         self._throttle = throttle
 
-    async def run_beside(self, blob: BlobRecord) -> None:
+    async def run_beside(self, blob: BlobRecord, *, is_urgent: bool = False) -> None:
         """Repair a batch of other blobs if `blob` is small and enough of them are waiting."""
         if blob.size > blob.segment_bytes or self._transport.policy.has_old_nodes:
             return  # Old nodes do not serve batched requests.
-        max_bytes = min(MAX_BATCH_BYTES, int(self._throttle.bytes_per_second * BURST_SECONDS))
+        max_bytes = self._throttle.batch_bytes(is_urgent=is_urgent)
         if not (claimed := await self._rows.claim_beside(blob.id, max_bytes)):
             return
         rebuilds, complete = await self._plan([blob for _, blob in claimed])
@@ -59,8 +54,11 @@ class BatchRepair:
             await self._rows.finish([task for task, _ in claimed], done)
         )
         # Waiting afterwards keeps the tasks' leases short.
+        accesses = [(len(each.sources) + 2 * len(each.targets), each.shard_bytes) for each in rebuilds]
         await self._throttle.pace(
-            sum(each.shard_bytes * (len(each.sources) + 2 * len(each.targets)) for each in rebuilds)
+            sum(files * size for files, size in accesses),
+            files=sum(files for files, _ in accesses),
+            is_urgent=is_urgent,
         )
 
     async def _plan(self, blobs: Sequence[BlobRecord]) -> tuple[list[SmallRebuild], set[UUID]]:

@@ -19,7 +19,7 @@ from dataplane.contracts.storage import BlobRecord, RepairReason, StoreCondition
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.jobs.redundancy.repair_batch import BatchRepair
 from dataplane.jobs.redundancy.repair_plan import RepairFailureReason, RepairPlan, plan_repair
-from dataplane.jobs.throttle import Throttle
+from dataplane.jobs.redundancy.repair_throttle import RepairThrottle
 from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.maintenance.inspect import ShardFinding, ShardState, inspect_shard
@@ -73,7 +73,7 @@ class RepairHandler:
         rows: RepairTable,
         transport: ShardTransport,
         conditions: Callable[[], Mapping[int, StoreCondition]],
-        throttle: Throttle,
+        throttle: RepairThrottle,
         *,
         bytes_per_second: float,
         on_missing: Callable[[int], None] = lambda _store: None,
@@ -121,7 +121,7 @@ class RepairHandler:
             has_rebuilt_losses |= one_round.has_rebuilt_losses
             if not one_round.again:
                 if self._batches is not None and self.wanted and has_rebuilt_losses:
-                    await self._batches.run_beside(blob)
+                    await self._batches.run_beside(blob, is_urgent=one_round.is_urgent)
                 one_round.finish()
                 return
             suspects = suspects | one_round.met
@@ -138,7 +138,7 @@ class RepairHandler:
         return self._transport
 
     @property
-    def throttle(self) -> Throttle:
+    def throttle(self) -> RepairThrottle:
         return self._throttle
 
     def conditions(self) -> Mapping[int, StoreCondition]:
@@ -157,6 +157,8 @@ class _RepairRound:
         self.met: set[int] = set()
         """The shards found to be damaged while they were read to rebuild others."""
         self.again = False
+        self.is_urgent = False
+        """Whether the blob has lost shards and cannot lose another."""
 
     @property
     def missing(self) -> set[int]:
@@ -173,6 +175,7 @@ class _RepairRound:
         await self._inspect()
         owner, blob = self._owner, self._blob
         states = {index: finding.state for index, finding in self._found.items()}
+        self.is_urgent = list(states.values()).count(ShardState.GOOD) <= blob.profile.k < len(states)
         # Bypass the cache, so that a drive that was just replaced receives its missing shard itself.
         writable = await owner.transport.writable(StripeLayout.of(blob).shard_bytes, fresh=True)
         self._plan = plan_repair(blob, states, owner.conditions(), writable, owner.transport.policy)
@@ -201,6 +204,9 @@ class _RepairRound:
             priority=spares if spares >= 0 else None,
         )
 
+    async def _pace(self, count: int) -> None:
+        await self._owner.throttle.pace(count, is_urgent=self.is_urgent)
+
     async def _inspect(self) -> None:
         async def inspect_one(index: int) -> None:
             self._found[index] = await inspect_shard(
@@ -208,7 +214,7 @@ class _RepairRound:
                 self._blob,
                 index,
                 full=index in self._suspects,
-                pace=self._owner.throttle.pace,
+                pace=self._pace,
             )
 
         async with asyncio.TaskGroup() as group:
@@ -216,14 +222,14 @@ class _RepairRound:
                 group.create_task(inspect_one(index))
 
     async def _rebuild(self, targets: Mapping[int, int]) -> None:
-        bad = [index for index, finding in self._found.items() if finding.state is ShardState.CORRUPT]
+        bad = [index for index, finding in self._found.items() if finding.state is not ShardState.GOOD]
         try:
             rebuilt = await rebuild_shards(
                 self._owner.transport,
                 self._blob,
                 targets,
                 bad=bad,
-                pace=self._owner.throttle.pace,
+                pace=self._pace,
                 on_damage=lambda _blob, index, _reason: self.met.add(index),
             )
         except TooFewFragmentsError:
@@ -243,9 +249,7 @@ class _RepairRound:
         placed = replace(blob, stores=blob.stores_after(written))
         moved: dict[int, int] = {}
         for index, number in written.items():
-            finding = await inspect_shard(
-                self._owner.transport, placed, index, full=True, pace=self._owner.throttle.pace
-            )
+            finding = await inspect_shard(self._owner.transport, placed, index, full=True, pace=self._pace)
             if finding.state is not ShardState.GOOD:
                 logger.error(
                     "Verification of a rebuilt shard failed",

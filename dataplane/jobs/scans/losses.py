@@ -10,17 +10,19 @@ that have no deletion task.
 
 from __future__ import annotations
 
-import asyncio
 import logging
 from collections import Counter
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from typing import Protocol
 from uuid import UUID
 
+from dataplane.contracts.storage import BlobRecord
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.jobs.scans.findings import REPAIR_REASONS, BlobRows, DamageReporter, KnownBlob
 from dataplane.jobs.scans.pass_names import LOSSES
 from dataplane.jobs.scans.passes import POLL_SECONDS, PassProgress, PassRunner, PassState
+from dataplane.jobs.scans.risk_order import StoreBlobRows, pages_by_risk, wait_for_queue_space
+from dataplane.metadata.redundancy.store_blobs import BlobSelection
 from dataplane.shards.maintenance.inspect import ShardState, length_state
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
@@ -29,31 +31,22 @@ from dataplane.transport.base import ShardName, ShardTransport, StoreFailed
 logger = logging.getLogger(__name__)
 
 BLOBS_PER_PAGE = 100
+SHARDS_PER_CHECK = 500
 
 RECHECK_SECONDS = 300.0
 """The delay before repeating a sweep that found damage, to confirm the repair."""
-
-MAX_WAITING_REPAIRS = 50_000
-"""The repair queue length at which the sweep slows down, so that an empty drive does not flood the queue."""
-QUEUE_WAIT_SECONDS = 30.0
-"""The maximum wait per page for space in the queue, so that stuck repairs cannot hide other losses."""
-QUEUE_POLL_SECONDS = 1.0
 
 SKIP_STORE_SECONDS = 60.0
 """The time for which an unresponsive store is skipped, so that a hung drive does not stall every page."""
 
 
-class LossRows(BlobRows, Protocol):
+class LossRows(BlobRows, StoreBlobRows, Protocol):
     async def page(self, after: UUID | None, limit: int) -> Sequence[KnownBlob]:
         """Return the next page of blobs in ID order."""
         ...
 
     async def requeue_deletion(self, blob_ids: Sequence[UUID]) -> int:
         """Queue a deletion task for each unreferenced blob that lacks one, and return their number."""
-        ...
-
-    async def waiting_repairs(self, limit: int) -> int:
-        """Return the number of queued repairs, capped at `limit`."""
         ...
 
 
@@ -122,7 +115,7 @@ class LossSweep:
 
 
 class LossSearch:
-    """A single search for missing shards, on all stores or on `only_store`."""
+    """A single search for missing shards, on all stores or on one."""
 
     def __init__(
         self,
@@ -130,14 +123,11 @@ class LossSearch:
         rows: LossRows,
         reports: DamageReporter,
         monotonic: Callable[[], float],
-        *,
-        only_store: int | None = None,
     ) -> None:
         self._transport = transport
         self._rows = rows
         self._reports = reports
         self._monotonic = monotonic
-        self._only_store = only_store
         self._skip_until: dict[int, float] = {}
 
     async def run(self, progress: PassProgress) -> None:
@@ -145,23 +135,38 @@ class LossSearch:
         place = progress.state.place
         after = UUID(place) if place else None
         while page := await self._rows.page(after, BLOBS_PER_PAGE):
-            await self._check_page(progress, [known for known in page if known.refs > 0])
-            if self._only_store is None:
-                await self._requeue_deletion(progress, [known.blob.id for known in page if known.refs == 0])
+            if await self._check_page(progress, [known.blob for known in page if known.refs > 0]):
+                await wait_for_queue_space(self._rows, self._monotonic, None)
+            await self._requeue_deletion(progress, [known.blob.id for known in page if known.refs == 0])
             after = page[-1].blob.id
             await progress.reached(str(after))
             if len(page) < BLOBS_PER_PAGE:
                 break  # Under continuous writes, no page would ever be empty.
 
-    async def _check_page(self, progress: PassProgress, page: Sequence[KnownBlob]) -> None:
+    async def run_on_store(self, progress: PassProgress, store: int, lost: Collection[int] = ()) -> None:
+        """Continue the search on one store. Blobs that also have shards on the `lost` stores come first."""
+        async for page in pages_by_risk(self._rows, BlobSelection([store], {store, *lost}), progress):
+            for first in range(0, len(page.due), SHARDS_PER_CHECK):
+                if await self._check_page(progress, page.due[first : first + SHARDS_PER_CHECK], store, lost):
+                    await wait_for_queue_space(self._rows, self._monotonic, page.spare)
+
+    async def _check_page(
+        self,
+        progress: PassProgress,
+        page: Sequence[BlobRecord],
+        only_store: int | None = None,
+        lost: Collection[int] = (),
+    ) -> bool:
+        """Report the page's missing shards, and return whether there were any."""
         names = [
-            (known.blob.shards_id, index, store)
-            for known in page
-            for index, store in enumerate(known.blob.stores)
-            if self._only_store in (None, store)
+            (blob.shards_id, index, store)
+            for blob in page
+            for index, store in enumerate(blob.stores)
+            if only_store in (None, store)
         ]
         found = await self._states(page, names)
         bad = [name for name in names if found[name] in REPAIR_REASONS]
+        unreachable = Counter(name[0] for name in names if found[name] is ShardState.UNREACHABLE)
         # Reload the rows, since the blobs may have been deleted, moved or repaired in the meantime.
         now = await self._rows.blobs(list({name[0] for name in bad}))
         for name in names:
@@ -171,7 +176,8 @@ class LossSearch:
                 known = now.get(shards_id)
                 if known is None or known.refs == 0 or not known.names(store, index):
                     continue
-                self._reports.report(known.blob.id, index, REPAIR_REASONS[state], parity=known.blob.profile.m)
+                others = unreachable[shards_id] + sum(each in lost and each != store for each in known.blob.stores)
+                self._reports.report(known.blob.id, index, REPAIR_REASONS[state], parity=known.blob.profile.m - others)
             progress.count("shards")
             if state is not ShardState.GOOD:
                 progress.count(f"{store}/{state.value}")
@@ -179,20 +185,13 @@ class LossSearch:
             stores = Counter(name[2] for name in bad)
             logger.warning("Shards are missing or truncated", extra={"shards": len(bad), "stores": dict(stores)})
             await progress.settle()
-            await self._wait_for_queue_space()
+        return bool(bad)
 
-    async def _wait_for_queue_space(self) -> None:
-        give_up_at = self._monotonic() + QUEUE_WAIT_SECONDS
-        while await self._rows.waiting_repairs(MAX_WAITING_REPAIRS) >= MAX_WAITING_REPAIRS:
-            if self._monotonic() >= give_up_at:
-                return
-            await asyncio.sleep(QUEUE_POLL_SECONDS)
-
-    async def _states(self, page: Sequence[KnownBlob], names: Sequence[ShardName]) -> dict[ShardName, ShardState]:
+    async def _states(self, page: Sequence[BlobRecord], names: Sequence[ShardName]) -> dict[ShardName, ShardState]:
         clock = self._monotonic()
         queried = [name for name in names if self._skip_until.get(name[2], clock) <= clock]
         states = dict.fromkeys(names, ShardState.UNREACHABLE)
-        expected_bytes = {known.blob.shards_id: StripeLayout.of(known.blob).shard_bytes for known in page}
+        expected_bytes = {blob.shards_id: StripeLayout.of(blob).shard_bytes for blob in page}
         for name, length in zip(queried, await self._transport.lengths(queried), strict=True):
             if isinstance(length, StoreFailed):
                 self._skip_until[name[2]] = self._monotonic() + SKIP_STORE_SECONDS

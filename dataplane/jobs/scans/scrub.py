@@ -17,7 +17,7 @@ from dataplane.contracts.storage import BlobRecord
 from dataplane.jobs.scans.findings import REPAIR_REASONS, BlobRows, DamageReporter, KnownBlob
 from dataplane.jobs.scans.pass_names import scrub_name
 from dataplane.jobs.scans.passes import PassInterrupted, PassProgress, PassRunner, PassState, store_pass_job
-from dataplane.jobs.throttle import Throttle
+from dataplane.jobs.throttle import FILE_COST_BYTES, Throttle
 from dataplane.shards.maintenance.inspect import ShardFinding, ShardState, inspect_source
 from dataplane.shards.store.files import ShardFile, StoreDirectory
 from dataplane.shards.store.walk import FoundShard, StoreWalk, batched, parse_shard
@@ -30,9 +30,6 @@ logger = logging.getLogger(__name__)
 
 NAMES_PER_BATCH = 256
 """The number of files whose rows are fetched in one query."""
-
-FILE_COST_BYTES = 128 << 10
-"""The throttle charge per file for the seek. Without it, small shards would saturate the drive."""
 
 
 class StoreScrub:

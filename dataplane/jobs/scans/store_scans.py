@@ -51,6 +51,11 @@ class StoreScanScheduler:
         """The stores that wait for a scan. The event is set if the scan must not wait for the rate limit."""
         self._tasks: dict[int, asyncio.Task[None]] = {}
 
+    @property
+    def scanning(self) -> set[int]:
+        """The stores that are being scanned or wait for a scan, and so are known to lack shards."""
+        return set(self._tasks)
+
     def request(self, store: int) -> None:
         """Scan the store as soon as the rate limit allows. This never blocks."""
         self._requested.setdefault(store, asyncio.Event())
@@ -93,7 +98,7 @@ class StoreScanScheduler:
             # Requests from now on may concern shards that this scan has passed, so they get another one.
             del self._requested[store]
             if urgent.is_set():
-                progress.state.place, progress.state.counts = "", {}
+                progress.state.phase, progress.state.place, progress.state.counts = "", "", {}
             await self._scan(store, progress)
 
         if not urgent.is_set() and await self._is_being_swept(store):

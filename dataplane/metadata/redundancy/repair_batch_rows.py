@@ -19,11 +19,11 @@ MIN_TASKS = 16
 """The size below which no batch is formed. Isolated damage gets the closer inspection of an individual repair."""
 LEASE_SECONDS = 60.0
 
-# Only tasks that were never attempted qualify, so a task that a batch leaves undone is then run on its own.
+# Each batch follows an individual repair, so a task that batches leave undone is eventually run on its own.
 CLAIM = statement(
     f"""
     WITH ready AS (
-        SELECT id, payload, attempts FROM {TASK}
+        SELECT id, payload FROM {TASK}
         WHERE kind = '{TaskKind.REPAIR_BLOB}' AND NOT dead AND due <= now() AND priority = (
             SELECT priority FROM {TASK} WHERE kind = '{TaskKind.REPAIR_BLOB}' AND key = %(key)s::text AND NOT dead
         )
@@ -31,14 +31,15 @@ CLAIM = statement(
     ), small AS (
         SELECT ready.id AS task_id, b.*, sum(b.size) OVER (ORDER BY b.id) AS total, count(*) OVER () AS tasks
         FROM ready, LATERAL (SELECT * FROM {BLOB} WHERE id = (ready.payload ->> 'blob_id')::uuid LIMIT 1) b
-        WHERE ready.attempts = 0 AND b.refs > 0 AND b.size BETWEEN 1 AND b.segment_bytes
+        WHERE b.refs > 0 AND b.size BETWEEN 1 AND b.segment_bytes
             AND NOT ready.payload @? '$.shards.* ? (@ == "{RepairReason.CORRUPT}" || @ == "{RepairReason.OWED}")'
     )
-    UPDATE {TASK} t SET attempts = 1, holder = %(holder)s::text, due = now() + make_interval(secs => {LEASE_SECONDS})
+    UPDATE {TASK} t
+    SET attempts = t.attempts + 1, holder = %(holder)s::text, due = now() + make_interval(secs => {LEASE_SECONDS})
     FROM small
     WHERE t.id = ANY (ARRAY(SELECT task_id FROM small)) AND t.id = small.task_id
         AND small.total <= %(max_bytes)s::bigint AND small.tasks >= {MIN_TASKS}
-    RETURNING t.id, t.changed, {columns(BlobRow, *BLOB_FIELDS, prefix="small.")}
+    RETURNING t.id, t.attempts, t.changed, {columns(BlobRow, *BLOB_FIELDS, prefix="small.")}
     """
 )
 
@@ -47,7 +48,8 @@ COMPLETE = statement(
     f"""
     DELETE FROM {TASK} WHERE id = ANY (ARRAY(
         SELECT id FROM {TASK}
-        WHERE id = ANY (%(ids)s::bigint[]) AND attempts = 1 AND NOT dead
+        WHERE id = ANY (%(ids)s::bigint[]) AND NOT dead
+            AND attempts = (%(attempts)s::bigint[])[array_position(%(ids)s::bigint[], id)]
             AND changed = (%(changed)s::bigint[])[array_position(%(ids)s::bigint[], id)]
         FOR UPDATE SKIP LOCKED
     ))
@@ -78,7 +80,7 @@ class RepairBatchRows:
         """Claim repairs of small blobs that are as urgent as that of `blob_id`, in the order of their directories."""
         rows = await self._pool.fetch(CLAIM, {"key": str(blob_id), "holder": self._holder, "max_bytes": max_bytes})
         claimed = [
-            (ClaimedTask(row[0], TaskKind.REPAIR_BLOB, {}, 1, changed=row[1]), read_blob(row[2:])) for row in rows
+            (ClaimedTask(row[0], TaskKind.REPAIR_BLOB, {}, row[1], changed=row[2]), read_blob(row[3:])) for row in rows
         ]
         return sorted(claimed, key=lambda pair: pair[1].shards_id)
 
@@ -98,6 +100,7 @@ class RepairBatchRows:
         """Delete the `done` tasks, return all others to the queue, and return the number deleted."""
         parameters = {
             "ids": Int8Array([task.id for task in done]),
+            "attempts": Int8Array([task.attempts for task in done]),
             "changed": Int8Array([task.changed for task in done]),
         }
         deleted = {row[0] for row in await self._pool.fetch(COMPLETE, parameters)}

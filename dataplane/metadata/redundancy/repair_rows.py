@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
 from typing import Protocol
 from uuid import UUID
 
@@ -24,21 +23,6 @@ MOVE_SHARDS = statement(
     UPDATE {BLOB} SET stores = %(new)s::bigint[]::smallint[]
     WHERE id = %(blob_id)s::uuid AND stores = %(old)s::bigint[]::smallint[] AND refs > 0
         AND coalesce(coded_as, id) = %(shards_id)s::uuid
-    """
-)
-
-# The last row of a page is always returned, because the next page starts after it.
-BLOBS_ON = statement(
-    f"""
-    WITH page AS (
-        SELECT {columns(BlobRow, *BLOB_FIELDS, "refs")} FROM {BLOB}
-        WHERE id > %(after)s::uuid ORDER BY id LIMIT %(limit)s::bigint
-    )
-    SELECT {columns(BlobRow, *BLOB_FIELDS)}, refs > 0 AND stores && %(stores)s::bigint[]::smallint[],
-        (SELECT count(*) FROM page) < %(limit)s::bigint
-    FROM page
-    WHERE refs > 0 AND stores && %(stores)s::bigint[]::smallint[] OR id = (SELECT id FROM page ORDER BY id DESC LIMIT 1)
-    ORDER BY id
     """
 )
 
@@ -65,15 +49,6 @@ class RepairRequestLike(Protocol):
 
     @property
     def priority(self) -> int: ...
-
-
-@dataclass(frozen=True, slots=True)
-class BlobPage:
-    blobs: Sequence[BlobRecord]
-    last: UUID | None
-    """The blob id after which the next page begins, or None if the scan is complete."""
-    is_final: bool
-    """Whether the page reached the end of the table."""
 
 
 class RepairRows:
@@ -113,13 +88,6 @@ class RepairRows:
         ]
         if tasks:
             await self._pool.transaction(lambda connection: enqueue(connection, tasks), what="repairs")
-
-    async def blobs_on(self, stores: Collection[int], after: UUID | None, limit: int) -> BlobPage:
-        """Scan the next `limit` blobs by id and return the referenced ones that have a shard on one of `stores`."""
-        parameters = {"stores": Int8Array(sorted(stores)), "after": after or UUID(int=0), "limit": limit}
-        rows = await self._pool.read(BLOBS_ON, parameters)
-        found = [read_blob(row[: len(BLOB_FIELDS)]) for row in rows if row[len(BLOB_FIELDS)]]
-        return BlobPage(found, rows[-1][0] if rows else None, not rows or rows[-1][-1])
 
     async def waiting_shards(self) -> dict[RepairReason, int]:
         """Return the number of shards in queued repair tasks, by reason."""

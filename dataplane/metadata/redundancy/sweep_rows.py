@@ -7,6 +7,7 @@ the id that the commit would need. Whichever insert comes second detects the oth
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -18,6 +19,7 @@ from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import BLOB, TASK, columns, statement
 from dataplane.metadata.models import BlobRow
 from dataplane.metadata.records.rows import BLOB_FIELDS, read_blob
+from dataplane.metadata.redundancy.store_blobs import BlobPage, BlobSelection, read_page
 from dataplane.metadata.tasks.kinds import TaskKind
 
 FIND_BLOBS = statement(
@@ -74,7 +76,8 @@ REQUEUE_DELETION = statement(
 COUNT_REPAIRS = statement(
     f"""
     SELECT count(*) FROM (
-        SELECT FROM {TASK} WHERE kind = '{TaskKind.REPAIR_BLOB}' AND NOT dead LIMIT %(limit)s::bigint
+        SELECT FROM {TASK} WHERE kind = '{TaskKind.REPAIR_BLOB}' AND NOT dead AND priority <= %(max_spare)s::bigint
+        LIMIT %(limit)s::bigint
     ) AS waiting
     """
 )
@@ -110,6 +113,10 @@ class RepairScanRows:
         rows = await self._pool.read(NEXT_BLOBS, {"after": after or UUID(int=0), "limit": limit})
         return [_known(row) for row in rows]
 
+    async def blobs_on(self, selection: BlobSelection, after: UUID | None, limit: int) -> BlobPage:
+        """Return up to `limit` of the selected blobs after `after`, in id order."""
+        return await read_page(self._pool, selection, after, limit)
+
     async def bar(self, blob_ids: Sequence[UUID], *, keep_seconds: float) -> frozenset[UUID]:
         """Prevent blobs that have no row from being committed, and return the ids for which that succeeded.
 
@@ -122,9 +129,11 @@ class RepairScanRows:
         """Enqueue a DeleteObject task for each unreferenced blob that lacks one, and return the number added."""
         return await self._pool.execute(REQUEUE_DELETION, {"blob_ids": UuidArray(blob_ids)})
 
-    async def waiting_repairs(self, limit: int) -> int:
-        """Return the number of live RepairBlob tasks, counting at most `limit`."""
-        [(count,)] = await self._pool.read(COUNT_REPAIRS, {"limit": limit})
+    async def waiting_repairs(self, limit: int, max_spare: int | None = None) -> int:
+        """Return the number of live RepairBlob tasks with at most `max_spare` spare shards, capped at `limit`."""
+        [(count,)] = await self._pool.read(
+            COUNT_REPAIRS, {"limit": limit, "max_spare": sys.maxsize if max_spare is None else max_spare}
+        )
         return int(count)
 
 

@@ -14,6 +14,7 @@ from prometheus_client import REGISTRY
 from dataplane.contracts.objects import DeleteItem
 from dataplane.contracts.storage import RepairReason
 from dataplane.jobs.scans import losses as losses_module
+from dataplane.jobs.scans import risk_order
 from dataplane.jobs.scans.pass_names import LOSSES
 from dataplane.jobs.scans.passes import request_pass
 from dataplane.shards.store.identity import IDENTITY_FILE
@@ -156,15 +157,15 @@ async def test_unreferenced_blobs_without_a_deletion_task_get_one(bench: PassBen
 async def test_a_full_queue_slows_the_sweep_down_and_does_not_stop_it(
     bench: PassBench, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(losses_module, "MAX_WAITING_REPAIRS", 1)
-    monkeypatch.setattr(losses_module, "QUEUE_WAIT_SECONDS", 0.05)
-    monkeypatch.setattr(losses_module, "QUEUE_POLL_SECONDS", 0.01)
+    monkeypatch.setattr(risk_order, "MAX_WAITING_REPAIRS", 1)
+    monkeypatch.setattr(risk_order, "QUEUE_WAIT_SECONDS", 0.05)
+    monkeypatch.setattr(risk_order, "QUEUE_POLL_SECONDS", 0.01)
     asked: list[int] = []
     waiting = bench.rows.waiting_repairs
 
-    async def counted(limit: int) -> int:
+    async def counted(limit: int, max_spare: int | None) -> int:
         asked.append(limit)
-        return await waiting(limit)
+        return await waiting(limit, max_spare)
 
     monkeypatch.setattr(bench.rows, "waiting_repairs", counted)
     with psycopg.connect(bench.url, autocommit=True) as connection:

@@ -14,7 +14,7 @@ from dataplane.contracts.storage import BlobRecord, ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler, ShardDeletionError
 from dataplane.jobs.redundancy.repair_blob import RepairHandler, RepairIncomplete
-from dataplane.jobs.throttle import Throttle
+from dataplane.jobs.redundancy.repair_throttle import RepairThrottle
 from dataplane.shards.maintenance.inspect import ShardState, inspect_shard
 from dataplane.shards.writing.store_selection import WriteSettings
 from dataplane.shards.writing.writer import ShardWriter
@@ -49,7 +49,7 @@ def far_shard(blob: BlobRecord) -> tuple[int, int]:
 
 async def repair(region: Region, rows: Rows, away: int | None = None) -> None:
     conditions = {number: replace(condition, away=number == away) for number, condition in region.conditions().items()}
-    job = RepairHandler(rows, region.transport, lambda: conditions, Throttle(RATE), bytes_per_second=RATE)
+    job = RepairHandler(rows, region.transport, lambda: conditions, RepairThrottle(RATE), bytes_per_second=RATE)
     assert rows.blob is not None
     await job.run({"blob_id": str(rows.blob.id), "shards": {}})
 
@@ -85,7 +85,7 @@ async def test_a_missing_remote_shard_triggers_a_scan_of_its_store(
         Rows(blob),
         region.transport,
         region.conditions,
-        Throttle(RATE),
+        RepairThrottle(RATE),
         bytes_per_second=RATE,
         on_missing=requested.append,
     )

@@ -12,9 +12,9 @@ from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.objects import ObjectAttributes
 from dataplane.contracts.storage import BlobRecord, StoreCondition
 from dataplane.jobs.redundancy.rebalance import RebalanceJob
+from dataplane.jobs.redundancy.repair_throttle import RepairThrottle
 from dataplane.jobs.scans.pass_names import REBALANCE
 from dataplane.jobs.scans.passes import PassRunner
-from dataplane.jobs.throttle import Throttle
 from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.metadata.redundancy.sweep_rows import RepairScanRows
 from dataplane.metadata.store import MetadataStore
@@ -43,7 +43,7 @@ def job(engine: Engine, metadata: MetadataStore, rows: MemoryPassRows) -> Rebala
         RepairRows(metadata.pool),
         engine.stores.transport,
         lambda: {record.number: StoreCondition(record) for record in engine.stores.records},
-        Throttle(1 << 40),
+        RepairThrottle(1 << 40),
         passes=PassRunner(rows, LeaseManager(rows, "steward")),
         settle_seconds=0,
     )

@@ -23,9 +23,9 @@ from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler
 from dataplane.jobs.redundancy.bucket_profiles import BucketProfileTracker
 from dataplane.jobs.redundancy.rebalance import INTERVAL_SECONDS, OUTAGE_INTERVAL_SECONDS, RebalanceJob
 from dataplane.jobs.redundancy.recode import BlobRecoder
+from dataplane.jobs.redundancy.repair_throttle import RepairThrottle
 from dataplane.jobs.scans.pass_names import REBALANCE
 from dataplane.jobs.scans.passes import PassRunner
-from dataplane.jobs.throttle import Throttle
 from dataplane.jobs.verify.blob_check import BlobVerifier
 from dataplane.jobs.verify.verdicts import VerifyDepth, VerifyTotals
 from dataplane.jobs.verify.verify import BucketVerifier, VerifiedBucket
@@ -68,7 +68,7 @@ class Ground:
         bench = self.bench
         rows = RecodeRows(bench.metadata.pool)
         transport = bench.engine.stores.transport
-        return BlobRecoder(rows, transport, Envelope(RING), Throttle(1 << 40), spare_bytes=spare_bytes)
+        return BlobRecoder(rows, transport, Envelope(RING), RepairThrottle(1 << 40), spare_bytes=spare_bytes)
 
     async def _profiles(self) -> dict[int, str]:
         return dict(self.profiles)
@@ -82,7 +82,7 @@ class Ground:
             lambda: (
                 self.conditions or {record.number: StoreCondition(record) for record in bench.engine.stores.records}
             ),
-            Throttle(1 << 40),
+            RepairThrottle(1 << 40),
             passes=PassRunner(bench.leases, LeaseManager(bench.leases, "steward"), clock=bench.clock),
             recode=recode or self.recode(),
             bucket_profiles=BucketProfileTracker(

@@ -17,7 +17,7 @@ from dataplane.contracts.seals import CustomerKey
 from dataplane.contracts.storage import BlobRecord, RepairReason
 from dataplane.jobs.redundancy.repair_blob import RepairHandler
 from dataplane.jobs.redundancy.repair_queue import RepairQueue
-from dataplane.jobs.throttle import Throttle
+from dataplane.jobs.redundancy.repair_throttle import RepairThrottle
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.metadata.store import MetadataStore
@@ -66,7 +66,9 @@ class World:
     @asynccontextmanager
     async def steward(self) -> AsyncIterator[None]:
         stop = asyncio.Event()
-        job = RepairHandler(self.repairs, self.engine.stores.transport, dict, Throttle(RATE), bytes_per_second=RATE)
+        job = RepairHandler(
+            self.repairs, self.engine.stores.transport, dict, RepairThrottle(RATE), bytes_per_second=RATE
+        )
         worker = TaskWorker(
             TaskRows(self.pool, "steward"),
             TaskRegistry([job.task_kind()]),

@@ -13,7 +13,7 @@ from dataplane.contracts.storage import BlobRecord, RepairReason
 from dataplane.jobs.redundancy.repair_batch import BatchRepair
 from dataplane.jobs.redundancy.repair_blob import KIND, RepairHandler
 from dataplane.jobs.redundancy.repair_queue import RepairRequest
-from dataplane.jobs.throttle import Throttle
+from dataplane.jobs.redundancy.repair_throttle import RepairThrottle
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.redundancy.repair_batch_rows import RepairBatchRows
 from dataplane.metadata.redundancy.repair_rows import RepairRows
@@ -60,7 +60,7 @@ class Cluster:
     async def repair(self, *, away: int = 0) -> int:
         """Empty the queue, and return the number of tasks that had to run on their own."""
         conditions = {number: replace(each, away=number == away) for number, each in self.region.conditions().items()}
-        shared = self.region.transport, lambda: conditions, Throttle(1 << 40)
+        shared = self.region.transport, lambda: conditions, RepairThrottle(1 << 40)
         batches = BatchRepair(RepairBatchRows(self.pool, "test"), *shared)
         handler = RepairHandler(RepairRows(self.pool), *shared, bytes_per_second=1 << 40, batches=batches)
         tasks, runs = TaskRows(self.pool, "test"), 0
@@ -104,6 +104,13 @@ async def test_one_task_refills_a_store_and_finds_unreported_losses(cluster: Clu
     before = await cluster.lose_store()
     for blob in cluster.blobs[::2]:
         cluster.file(blob, 1).unlink()
+    assert await cluster.repair() == 1
+    assert cluster.contents() == before
+
+
+async def test_repairs_that_failed_before_the_drive_was_replaced_are_batched_too(cluster: Cluster) -> None:
+    before = await cluster.lose_store()
+    await cluster.pool.execute(b"UPDATE task SET attempts = mod(id, 5) + 1, last_error = 'no_place'", {})
     assert await cluster.repair() == 1
     assert cluster.contents() == before
 

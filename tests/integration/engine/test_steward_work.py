@@ -13,8 +13,8 @@ import psycopg
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.objects import DeleteItem, ObjectAttributes
 from dataplane.jobs.redundancy.repair_blob import RepairHandler
+from dataplane.jobs.redundancy.repair_throttle import RepairThrottle
 from dataplane.jobs.steward_jobs import node_periodic_jobs, steward_tasks
-from dataplane.jobs.throttle import Throttle
 from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.task_rows import TaskRows
@@ -54,7 +54,9 @@ async def steward(engine: Engine, metadata: MetadataStore, *, grace_seconds: flo
                 metadata,
                 transport,
                 UploadCleanup(metadata.pool),
-                RepairHandler(RepairRows(metadata.pool), transport, dict, Throttle(1 << 40), bytes_per_second=1 << 40),
+                RepairHandler(
+                    RepairRows(metadata.pool), transport, dict, RepairThrottle(1 << 40), bytes_per_second=1 << 40
+                ),
                 delete_grace_seconds=grace_seconds,
             ),
             node_periodic_jobs(transport, engine.stores.paths),

@@ -35,7 +35,7 @@ class Scanner:
             raise ConnectionError("the database is down")
         bench = self._bench
         transport = bench.engine.stores.transport
-        await LossSearch(transport, bench.rows, bench.reports, bench.clock.monotonic, only_store=store).run(progress)
+        await LossSearch(transport, bench.rows, bench.reports, bench.clock.monotonic).run_on_store(progress, store)
         self.scanned.append(store)
 
     async def until_scanned(self, *stores: int) -> None:

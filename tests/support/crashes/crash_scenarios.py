@@ -23,8 +23,8 @@ from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler
 from dataplane.jobs.redundancy.rebalance import RebalanceJob
 from dataplane.jobs.redundancy.recode import BlobRecoder
 from dataplane.jobs.redundancy.repair_blob import RepairHandler
+from dataplane.jobs.redundancy.repair_throttle import RepairThrottle
 from dataplane.jobs.scans.passes import PassRunner
-from dataplane.jobs.throttle import Throttle
 from dataplane.metadata.redundancy.recode_rows import RecodeRows
 from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.metadata.redundancy.sweep_rows import RepairScanRows
@@ -319,7 +319,7 @@ async def _rebalance(world: World) -> None:
         RepairRows(world.metadata.pool),
         world.engine.stores.transport,
         lambda: conditions,
-        Throttle(1 << 40),
+        RepairThrottle(1 << 40),
         passes=PassRunner(leases, LeaseManager(leases, "steward")),
         settle_seconds=0,
     )
@@ -338,7 +338,7 @@ async def _recode(world: World) -> None:
         RecodeRows(world.metadata.pool),
         world.engine.stores.transport,
         world.engine.reader.envelope,
-        Throttle(1 << 40),
+        RepairThrottle(1 << 40),
         spare_bytes=0,
     )
     lease = take_lease(world.regional_url, "recode")
@@ -362,7 +362,7 @@ async def _run_repair(world: World, conditions: Mapping[int, StoreCondition]) ->
         RepairRows(world.metadata.pool),
         world.engine.stores.transport,
         lambda: conditions,
-        Throttle(1 << 40),
+        RepairThrottle(1 << 40),
         bytes_per_second=1 << 40,
     )
     await job.run({"blob_id": world.memory["blob"], "shards": {"1": RepairReason.MISSING}})

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from dataclasses import replace
-from uuid import UUID
 
 import pytest
 
@@ -69,23 +68,3 @@ async def test_tasks_of_an_older_form_do_not_disturb_the_count(repairs: RepairRo
         """INSERT INTO task (kind, payload) VALUES ('RepairBlob', '{"blob_id": "x", "shards": [1]}') RETURNING id""",
     )
     await repairs.waiting_shards()
-
-
-async def test_blobs_of_stores_come_in_pages(store: MetadataStore, repairs: RepairRows, regional_url: str) -> None:
-    wanted, other = set[UUID](), set[UUID]()
-    for number in range(10):
-        blob = replace(make_blob(), stores=(21, 22, 23, 24, 25, 26 if number % 2 else 27))
-        (wanted if number % 2 else other).add(blob.id)
-        await put(store, regional_url, blob)
-    found: list[UUID] = []
-    after: UUID | None = None
-    pages = 0
-    while (page := await repairs.blobs_on([26, 99], after, 3)).last is not None:
-        assert not page.is_final or (await repairs.blobs_on([26], page.last, 3)).last is None
-        assert after is None or page.last > after
-        found += [blob.id for blob in page.blobs]
-        after = page.last
-        pages += 1
-    assert pages >= 4
-    assert sorted(found) == sorted(wanted)
-    assert not set(found) & other

@@ -18,9 +18,9 @@ from dataplane.jobs.cleanup.delete_bucket import DeleteBucketHandler
 from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler, ShardDeletionError
 from dataplane.jobs.cleanup.expire_spool import SpoolCleanupJob
 from dataplane.jobs.redundancy.repair_blob import RepairHandler
+from dataplane.jobs.redundancy.repair_throttle import RepairThrottle
 from dataplane.jobs.steward_jobs import node_periodic_jobs, region_periodic_jobs, steward_tasks
 from dataplane.jobs.store_metrics import StoreMetricsJob
-from dataplane.jobs.throttle import Throttle
 from dataplane.metadata.journal.journal import Journal
 from dataplane.runtime import failpoints
 from dataplane.tasks.lease_state import HeldLease
@@ -168,7 +168,7 @@ async def test_uploads_of_a_deleted_bucket_are_aborted_in_pages() -> None:
 async def test_the_steward_registers_all_tasks_and_periodic_jobs(tmp_path: Path) -> None:
     stores, metadata = make_stores(tmp_path, 1), MemoryMetadata()
     never_asked: Any = None
-    repair = RepairHandler(never_asked, stores.transport, dict, Throttle(1.0), bytes_per_second=1.0)
+    repair = RepairHandler(never_asked, stores.transport, dict, RepairThrottle(1.0), bytes_per_second=1.0)
     registry = steward_tasks(metadata, stores.transport, never_asked, repair, delete_grace_seconds=1.0)
     assert {(kind.name, kind.settle_seconds) for kind in registry} == {
         ("DeleteObject", 1.0),

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, replace
 from uuid import UUID
 
@@ -17,18 +16,12 @@ from dataplane.contracts.storage import (
     StoreRecord,
     StoreState,
 )
-from dataplane.jobs.redundancy import move_shards
 from dataplane.jobs.redundancy.move_shards import MOVES, SETTLE_SECONDS, EvacuationJob
+from dataplane.jobs.scans import risk_order
 from dataplane.jobs.scans.passes import PassRunner
+from dataplane.metadata.redundancy.store_blobs import BlobPage, BlobSelection
 from dataplane.tasks.leased import LeaseManager
 from tests.support.doubles.memory_tasks import ManualClock, MemoryPassRows
-
-
-@dataclass
-class Page:
-    blobs: Sequence[BlobRecord]
-    last: UUID | None
-    is_final: bool
 
 
 @dataclass
@@ -43,11 +36,16 @@ class World:
     waiting: int = 0
     clock: ManualClock = field(default_factory=ManualClock)
 
-    async def blobs_on(self, stores: Collection[int], after: UUID | None, limit: int) -> Page:
+    async def blobs_on(self, selection: BlobSelection, after: UUID | None, limit: int) -> BlobPage:
         page = sorted((b for b in self.blobs if after is None or b.id > after), key=lambda b: b.id)[:limit]
-        return Page([b for b in page if set(b.stores) & set(stores)], page[-1].id if page else None, len(page) < limit)
+        found = [
+            b
+            for b in page
+            if set(b.stores) & set(selection.stores) and selection.spare in (None, selection.spare_of(b))
+        ]
+        return BlobPage(found, page[-1].id if len(page) == limit else None)
 
-    async def waiting_repairs(self, limit: int) -> int:
+    async def waiting_repairs(self, limit: int, max_spare: int | None = None) -> int:
         return min(self.waiting, limit)
 
     async def writable(self, needed_bytes: int) -> list[StoreRecord]:
@@ -91,7 +89,7 @@ def world() -> World:
 def job(world: World) -> EvacuationJob:
     leases = MemoryPassRows()
     passes = PassRunner(leases, LeaseManager(leases, "me", clock=world.clock), clock=world.clock)
-    return EvacuationJob(world, world, world, lambda: world.conditions, world.on_empty, reports=world, passes=passes)
+    return EvacuationJob(world, world, lambda: world.conditions, world.on_empty, reports=world, passes=passes)
 
 
 def metric(store: int, state: str) -> float | None:
@@ -183,7 +181,7 @@ async def test_another_store_that_leaves_begins_the_pass_anew(world: World, job:
 
 
 async def test_pages(world: World, job: EvacuationJob, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(move_shards, "PAGE_SIZE", 3)
+    monkeypatch.setattr(risk_order, "PAGE_SIZE", 3)
     world.set(3, StoreState.LEAVING)
     await job.run()
     assert (
@@ -196,8 +194,8 @@ async def test_pages(world: World, job: EvacuationJob, monkeypatch: pytest.Monke
 async def test_a_full_queue_is_waited_for_but_not_for_ever(
     world: World, job: EvacuationJob, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    world.waiting = move_shards.MAX_WAITING_REPAIRS
-    monkeypatch.setattr(move_shards, "QUEUE_WAIT_SECONDS", 0.0)
+    world.waiting = risk_order.MAX_WAITING_REPAIRS
+    monkeypatch.setattr(risk_order, "QUEUE_WAIT_SECONDS", 0.0)
     world.set(3, StoreState.LEAVING)
     await job.run()
     assert world.reports
@@ -212,13 +210,27 @@ async def test_a_pass_ends_while_clients_keep_writing(
 ) -> None:
     read_page = world.blobs_on
 
-    async def write_and_read_page(stores: Collection[int], after: UUID | None, limit: int) -> Page:
+    async def write_and_read_page(selection: BlobSelection, after: UUID | None, limit: int) -> BlobPage:
         if len(world.blobs) < 100:
             world.blobs.append(replace(world.blobs[0], id=UUID(int=len(world.blobs) + 1)))
-        return await read_page(stores, after, limit)
+        return await read_page(selection, after, limit)
 
     monkeypatch.setattr(world, "blobs_on", write_and_read_page)
     world.set(3, StoreState.LEAVING)
     await job.run()
     assert world.reports
     assert len(world.blobs) < 100, "the pass ended only when the writes did"
+
+
+async def test_blobs_without_a_spare_shard_are_reported_first(
+    world: World, job: EvacuationJob, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(risk_order, "PAGE_SIZE", 3)
+    world.conditions[8] = StoreCondition(StoreRecord(8, "s8", "node"))
+    world.broken = {1, 7}
+    for number in world.broken:
+        world.set(number, away=True)
+    await job.run()
+    lost = {blob.id: len(world.broken.intersection(blob.stores)) for blob in world.blobs}
+    assert [lost[blob_id] for blob_id, _, _ in world.reports] == [2] * 12 + [1] * 4
+    assert metric(1, "all") == metric(7, "all") == 8

@@ -11,7 +11,7 @@ from blake3 import blake3
 from dataplane.contracts.storage import BlobRecord, ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.jobs.redundancy.recode import BlobRecoder
-from dataplane.jobs.throttle import Throttle
+from dataplane.jobs.redundancy.repair_throttle import RepairThrottle
 from dataplane.placement.stripe import Stripe
 from dataplane.shards.reading.reader import ShardReader
 from dataplane.shards.writing.store_selection import WriteSettings
@@ -43,7 +43,7 @@ async def test_re_encoding_preserves_the_data_and_checks_its_hash(tmp_path: Path
     async with open_six(tmp_path) as stores:
         old = replace(await write_blob(stores, data, sealed=sealed), content_hash=blake3(data).digest())
         row = Row()
-        recode = BlobRecoder(row, stores.transport, Envelope(RING), Throttle(1 << 40), spare_bytes=0)
+        recode = BlobRecoder(row, stores.transport, Envelope(RING), RepairThrottle(1 << 40), spare_bytes=0)
         if size and not sealed:
             files = stores.shard_files()
             wrong = replace(old, content_hash=bytes(32))
@@ -64,5 +64,5 @@ async def test_a_blob_on_two_nodes_is_not_re_encoded_onto_one() -> None:
     await writer.write(b"data", last=True)
     blob = (await writer.finish()).blob
     one_node = [store.record.number for store in transport.stores.values() if store.record.node_id == "node-0"]
-    recode = BlobRecoder(Row(), transport, Envelope(RING), Throttle(1 << 40), spare_bytes=0)
+    recode = BlobRecoder(Row(), transport, Envelope(RING), RepairThrottle(1 << 40), spare_bytes=0)
     assert not await recode.run(LEASE, blob, STRIPES, one_node)

@@ -16,7 +16,7 @@ from prometheus_client import REGISTRY
 from dataplane.contracts.storage import BlobRecord, ErasureProfile, StoreCondition, StoreState
 from dataplane.crypto.envelope import Envelope
 from dataplane.jobs.redundancy.repair_blob import RepairHandler, RepairIncomplete
-from dataplane.jobs.throttle import Throttle
+from dataplane.jobs.redundancy.repair_throttle import RepairThrottle
 from dataplane.runtime.failpoints import armed, failing
 from dataplane.shards.maintenance.inspect import ShardState, inspect_shard
 from dataplane.shards.reading.reader import ShardReader
@@ -56,7 +56,7 @@ class Case:
         for record in self.stores.records:
             self.conditions.setdefault(record.number, StoreCondition(record))
         job = RepairHandler(
-            self.rows, self.stores.transport, lambda: self.conditions, Throttle(RATE), bytes_per_second=RATE
+            self.rows, self.stores.transport, lambda: self.conditions, RepairThrottle(RATE), bytes_per_second=RATE
         )
         await job.run({"blob_id": str(self.first.id), "shards": {str(index): reason for index in named}})
 
@@ -309,7 +309,7 @@ async def test_two_repairs_of_one_blob_at_once_do_no_harm(eight: Case) -> None:
 
 async def test_the_legacy_task_payload_is_accepted(six: Case) -> None:
     six.file(1).unlink()
-    job = RepairHandler(six.rows, six.stores.transport, dict, Throttle(RATE), bytes_per_second=RATE)
+    job = RepairHandler(six.rows, six.stores.transport, dict, RepairThrottle(RATE), bytes_per_second=RATE)
     await job.run({"blob_id": str(six.first.id), "shards": [1]})
     await six.require_whole()
 
@@ -317,8 +317,8 @@ async def test_the_legacy_task_payload_is_accepted(six: Case) -> None:
 def test_the_task_timeout_scales_with_the_rate_limit(tmp_path: Path) -> None:
     stores = make_stores(tmp_path, 1)
     try:
-        slow = RepairHandler(Rows(None), stores.transport, dict, Throttle(1 << 20), bytes_per_second=1 << 20)
-        fast = RepairHandler(Rows(None), stores.transport, dict, Throttle(RATE), bytes_per_second=RATE)
+        slow = RepairHandler(Rows(None), stores.transport, dict, RepairThrottle(1 << 20), bytes_per_second=1 << 20)
+        fast = RepairHandler(Rows(None), stores.transport, dict, RepairThrottle(RATE), bytes_per_second=RATE)
         assert slow.task_kind().longest_seconds > 10 * fast.task_kind().longest_seconds
         assert fast.task_kind().retry.after_failure(10_000, 0.0) == 600
     finally:
