@@ -71,13 +71,17 @@ class Peer:
     """Builds the commands from the program's path, an empty folder and the number of nodes."""
 
 
-def _minio(program: str, folder: Path, nodes: int, *, encrypted: bool = False) -> Start:
+def start_minio(
+    program: str, folder: Path, nodes: int, *, encrypted: bool = False, drives_per_node: int = 1, max_parity: int = 2
+) -> Start:
     ports, address = free_ports(nodes), LOOPBACK if nodes == 1 else PRIVATE_ADDRESS
     if nodes == 1:
         drives = [f"{folder}/drive{number}" for number in range(6)]
     else:
-        drives = [f"http://{address}:{port}{folder}/drive{number}" for number, port in enumerate(ports)]
-    parity = min(2, len(drives) // 2)
+        drives = [
+            f"http://{address}:{port}{folder}/drive{number}" for number, port in enumerate(ports * drives_per_node)
+        ]
+    parity = min(max_parity, len(drives) // 2)
     data = len(drives) - parity
     # Newer releases reject folders on the root drive. With this threshold, no real drive counts as the root drive.
     options = {"MINIO_STORAGE_CLASS_STANDARD": f"EC:{parity}", "MINIO_ROOTDRIVE_THRESHOLD_SIZE": "1MiB"}
@@ -190,10 +194,10 @@ def _seaweedfs(program: str, folder: Path, nodes: int) -> Start:
 PEERS = {
     peer.name: peer
     for peer in (
-        Peer("minio", "minio", _minio),
+        Peer("minio", "minio", start_minio),
         Peer("juicefs", "juicefs", _juicefs),
         Peer("seaweedfs", "weed", _seaweedfs),
-        Peer("minio-encrypted", "minio", partial(_minio, encrypted=True)),
+        Peer("minio-encrypted", "minio", partial(start_minio, encrypted=True)),
         Peer("garage", "garage", _garage),
     )
 }
