@@ -21,7 +21,7 @@ from control.deployment import get_deployment
 from control.management.repair_rows import scan_progress
 from control.models import AdminUser, Role
 from control.services.repair import repair, repair_status
-from control.services.repair.protection import current_protection
+from control.services.repair.protection import Protection, current_protection
 from control.services.repair.repair_status import format_blob_count
 from control.statistics.number_format import format_duration
 from dataplane.errors import DomainError
@@ -37,7 +37,7 @@ def repair_urls(admin: ModelAdmin[Any]) -> list[URLPattern]:
     return [path("repair/", admin.admin_site.admin_view(view), name=NAME)]
 
 
-def headline(status: repair_status.RepairStatus) -> dict[str, str]:
+def headline(status: repair_status.RepairStatus, protection: Protection) -> dict[str, str]:
     """Return a one-sentence summary of the repair status, with a severity of `success`, `warning` or `danger`."""
     waiting = (
         f"{format_blob_count(status.repairs_waiting)} {_pluralize(status.repairs_waiting, 'needs', 'need')} repair"
@@ -87,6 +87,8 @@ def headline(status: repair_status.RepairStatus) -> dict[str, str]:
             "text": "The stores have not been scanned yet.",
             "more": "The first scan starts automatically.",
         }
+    if protection.shared_hardware and not protection.overall.drives:
+        return {"kind": "warning", "text": "One failed drive can lose data.", "more": str(protection)}
     return {
         "kind": "success",
         "text": "All objects have full redundancy, as of the last scans.",
@@ -133,16 +135,17 @@ class RepairView(View):
         assert self.admin is not None
         if not self.admin.has_view_permission(request):
             raise PermissionDenied
-        status = None
+        status, summary, region = None, None, get_deployment().regional.region
         try:
-            status = repair_status.status(get_deployment().regional.region)
+            protection, status = current_protection(region), repair_status.status(region)
+            summary = headline(status, protection)
         except (DatabaseError, InterfaceError) as error:
             messages.error(request, f"The regional database is unreachable: {error}")
         context = {
             **self.admin.admin_site.each_context(request),
             "title": "Repair",
             "status": status,
-            "headline": headline(status) if status else None,
+            "headline": summary,
             "left": format_duration(status.left_seconds) if status and status.repairs_waiting else "-",
             "dead": sum(line.dead for line in status.queue) if status else 0,
             "may_change": is_super_admin(request),

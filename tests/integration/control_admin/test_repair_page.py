@@ -59,7 +59,7 @@ def text_of(client: Client, url: str) -> str:
 
 
 @pytest.mark.usefixtures("second_store")
-def test_headline_says_the_worst(client: Client, viewer_client: Client, url: str) -> None:
+def test_the_headline_reports_the_worst_condition(client: Client, viewer_client: Client, url: str) -> None:
     assert "not been scanned yet" in text_of(client, url)
     swept()
     assert "All objects have full redundancy" in text_of(client, url)
@@ -94,6 +94,15 @@ def test_a_single_store_is_not_shown_as_safe(client: Client, url: str, second_st
         response = client.get(page)
         assert response.context[said]["kind"] == "warning"
         assert "only one store, a failed drive loses data" in response.content.decode()
+
+
+@pytest.mark.usefixtures("second_store")
+def test_stores_on_one_drive_are_not_shown_as_safe(client: Client, url: str) -> None:
+    swept()
+    Store.objects.update(drive="machine/1")
+    response = client.get(url)
+    assert response.context["headline"]["kind"] == "warning"
+    assert "2 stores share 1 drive" in response.content.decode()
 
 
 def test_buttons_are_for_super_admins(client: Client, viewer_client: Client, url: str) -> None:
