@@ -71,7 +71,7 @@ def survive(load: Load, drives: Collection[Path]) -> ClusterMachine | None:
     outage = load.longest_outage(alive, began)
     for machine, name in dead.items():
         losses.replace_node(cluster, machine, name, drives)
-    cluster.wait_until_complete()
+    load.wait_for_writes(cluster.machines)
     objects = load.assert_nothing_lost(alive[0])
     lost = [age for key, age in last_writes.items() if retry(cluster.app(alive[0]), "GET", key).body != b"last"]
     assert not lost or (recovered and max(lost) <= MAX_LOST_SECONDS), lost
