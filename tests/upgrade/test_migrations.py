@@ -31,7 +31,7 @@ HARMLESS = {
     ("control.0027_vault_keys", "control_encryptionkeyversion"): "adds a trigger, which reads no existing row",
     ("control.0028_service_accounts", "control_credential"): "a row for each access key; old rows meet the new rule",
     ("metadata.0015_count_usage_again", "journal_cursor"): "inserts one row",
-    ("metadata.0037_blob_by_store", "blob"): "builds an index concurrently",
+    ("metadata.0037_blob_by_store", "any"): "builds an index, concurrently unless the table is empty",
 }
 """Why a migration may do to a table what `dangers` objects to."""
 

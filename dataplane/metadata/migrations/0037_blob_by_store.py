@@ -5,6 +5,7 @@ store can therefore be read one period at a time, and new blobs touch only the l
 """
 
 from django.db import migrations
+from django.db.backends.base.schema import BaseDatabaseSchemaEditor
 
 CREATE_FUNCTION = """
 CREATE OR REPLACE FUNCTION blob_store_keys(uuid, smallint[]) RETURNS bigint[]
@@ -12,12 +13,17 @@ LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE AS $$
     SELECT ARRAY(SELECT (('x' || left($1::text, 8))::bit(32)::bigint << 16) + store FROM unnest($2) AS store)
 $$
 """
-# An interrupted build leaves an invalid index behind.
-DROP_INDEX = "DROP INDEX CONCURRENTLY IF EXISTS blob_by_store"
 # With a pending list, every lookup would read that list, and an occasional write would have to merge it.
-CREATE_INDEX = """
-CREATE INDEX CONCURRENTLY blob_by_store ON blob USING gin (blob_store_keys(id, stores)) WITH (fastupdate = off)
-"""
+DEFINITION = "blob_by_store ON blob USING gin (blob_store_keys(id, stores)) WITH (fastupdate = off)"
+
+
+def create_index(_apps: object, editor: BaseDatabaseSchemaEditor) -> None:
+    with editor.connection.cursor() as cursor:
+        # A concurrent build waits for all transactions. `anvil recover` holds one while it migrates an empty database.
+        cursor.execute("SELECT true FROM blob LIMIT 1")
+        mode = "CONCURRENTLY" if cursor.fetchone() else ""
+        cursor.execute(f"DROP INDEX {mode} IF EXISTS blob_by_store")  # An interrupted build leaves an invalid index.
+        cursor.execute(f"CREATE INDEX {mode} {DEFINITION}")
 
 
 class Migration(migrations.Migration):
@@ -28,6 +34,6 @@ class Migration(migrations.Migration):
     ]
 
     operations = [
-        migrations.RunSQL([CREATE_FUNCTION], "DROP FUNCTION blob_store_keys"),
-        migrations.RunSQL([DROP_INDEX, CREATE_INDEX], [DROP_INDEX]),
+        migrations.RunSQL([CREATE_FUNCTION], "DROP FUNCTION blob_store_keys CASCADE"),
+        migrations.RunPython(create_index, migrations.RunPython.noop),
     ]
