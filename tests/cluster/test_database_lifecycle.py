@@ -196,6 +196,24 @@ def test_roles_move_and_the_cluster_recovers_from_the_loss_of_its_majority(clust
     cluster.check(second)
 
 
+def test_a_recovery_on_two_nodes_leaves_one_database(cluster: Cluster) -> None:
+    first, second, third = nodes = cluster.nodes[:3]
+    cluster.form()
+    for node in nodes:
+        node.kill()
+    for node in (first, second):
+        assert "did not respond" in node.command("anvil cluster recover --accept-data-loss")
+    second.start("serve")
+    cluster.check(second)
+    first.start("serve")
+    cluster.check(first)
+    third.start("serve")
+    cluster.settle(*nodes)
+    assert {node.status.primary for node in nodes} == {"node2"}
+    assert list(first.stores[0].glob("set-aside/*/postgres/data/PG_VERSION"))
+    cluster.check(third)
+
+
 def test_data_survives_a_restore_restarts_and_the_removal_of_a_running_node(cluster: Cluster, tmp_path: Path) -> None:
     first, second, third, fourth = cluster.nodes
     cluster.form()

@@ -12,7 +12,7 @@ import logging
 import signal
 import socket
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -25,6 +25,7 @@ from anvil_durability.cluster.database.report import AgentReport, find_primary, 
 from anvil_durability.cluster.database.requirements import missing_programs
 from anvil_durability.cluster.database.router import Router
 from anvil_durability.cluster.database.state import (
+    MANUAL,
     SERVER_PORT,
     DatabaseFiles,
     DatabaseState,
@@ -69,6 +70,7 @@ class DatabaseAgent:
         self._stores = stores
         self._min_free_bytes = min_free_bytes
         self._is_full = False
+        self._has_asked_others = False
         self._copies = LocalCopies()
         self._layout = layout
         self._settings = settings
@@ -121,7 +123,30 @@ class DatabaseAgent:
         return self._record.database_members if self._is_standalone or not self._state.hosts else self._state.hosts
 
     def _is_primary(self) -> bool:
-        return self._is_standalone or (self._host is not None and self._host.gate.is_open())
+        if self._is_standalone:
+            return not self._state.former_hosts or (self._has_asked_others and self._rival() is None)
+        return self._host is not None and self._host.gate.is_open()
+
+    def _rival(self) -> Member | None:
+        """Return a node that runs another generation of the database beside this recovered one."""
+        own = self._state.generation
+        for member, report in self._router.reports.items() if self._state.former_hosts else ():
+            if report.generation > own or (report.is_primary and report.generation < own):
+                return member
+        return None
+
+    def _own_problems(self) -> Iterator[str]:
+        yield from self._copies.problems
+        if self._is_full:
+            yield (
+                f"The database's drive at {self._layout.root} is nearly full, which can stop all writes. It needs at "
+                f"least {self._min_free_bytes >> 20} MiB of free space."
+            )
+        if (rival := self._rival()) is not None:
+            yield (
+                f"It does not serve its recovered database, because {rival.name} runs another one. If this lasts, "
+                f"stop this node and replace it; see {MANUAL}."
+            )
 
     def _report(self) -> AgentReport:
         """Return the report for other nodes. The router's thread calls this, so it must not touch a drive."""
@@ -129,7 +154,6 @@ class DatabaseAgent:
         view = host.view if host is not None and is_primary else AgentReport()
         problems = (*view.problems, *(host.problems if host else self._missing), self._problem)
         copies = self._copies
-        full = f"The database's drive at {self._layout.root} is full. Free space there." if self._is_full else ""
         return dataclasses.replace(
             view,
             generation=self._state.generation,
@@ -139,7 +163,8 @@ class DatabaseAgent:
             is_recovering=bool(self._state.pending),
             has_copy=self._has_copy,
             can_host=not self._missing,
-            problems=tuple(filter(None, (*problems, *copies.problems, full))),
+            problems=tuple(filter(None, (*problems, *self._own_problems()))),
+            elects_alone=self._has_copy and (self._is_standalone or self._state.is_sole_voter),
             is_full=self._is_full,
             store=copies.store,
             mirror_store=copies.mirror_store,
@@ -176,7 +201,9 @@ class DatabaseAgent:
         self._is_full = self._has_copy and free_bytes(self._layout.root) < self._min_free_bytes
         self._copies = LocalCopies.read(self._layout)
         self._tls.reload()
-        self._router.configure([*self._hosts, *self._record.database_members], peer_ports(self._hosts))
+        watched = [*self._hosts, *self._record.database_members, *self._state.former_hosts]
+        self._router.configure(watched, peer_ports(self._hosts))
+        self._has_asked_others |= self._router.has_polled_all
         reports = self._router.reports
         self._follow_generation(reports)
         primary = find_primary(reports, self._state.generation)
@@ -216,6 +243,9 @@ class DatabaseAgent:
             self._host.view = AgentReport()
             return
         self._save_hosts(self._host.coordinate(self._record, self._router.reports))
+        if self._state.is_sole_voter and len(self._host.view.voters) > 1:
+            self._state = dataclasses.replace(self._state, is_sole_voter=False)
+            self._state.save(self._layout)
         if self._hosts == (node,):
             self._state.restarted(node, PendingStep.DETACH, time.time()).save(self._layout)
             raise _Stopped(REOPEN_STATUS, gracefully=True)

@@ -23,6 +23,8 @@ class AgentReport:
     can_host: bool = True
     """Whether the programs of a database node are installed."""
     problems: Sequence[str] = ()
+    elects_alone: bool = False
+    """Whether the node has a copy, and needs no other node to become the primary."""
     is_full: bool = False
     """Whether the drive of the node's copy has used half of its reserve."""
     store: str = ""
@@ -138,6 +140,8 @@ def _copy_stores(reports: Mapping[Member, AgentReport], primary: Member | None) 
 
 
 def _no_primary_problem(hosts: Sequence[Member], reports: Mapping[Member, AgentReport]) -> str:
+    if starting := next((host for host, report in reports.items() if report.elects_alone), None):
+        return f"The database has no primary, because it has not started on {starting.name} yet."
     emptied = [host.name for host in hosts if host in reports and not reports[host].has_copy]
     if emptied and sum(host in reports and reports[host].has_copy for host in hosts) <= len(hosts) // 2:
         return (

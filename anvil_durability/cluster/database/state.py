@@ -49,6 +49,10 @@ class DatabaseState:
     hosts: tuple[Member, ...] = ()
     """The nodes that run the database according to the primary, including those that are handing over their role."""
     pending: PendingStep = PendingStep.NONE
+    former_hosts: tuple[Member, ...] = ()
+    """The other database nodes before a recovery. One of them may have been recovered too."""
+    is_sole_voter: bool = False
+    """Whether this node has founded the etcd cluster, and no other node votes yet."""
 
     @classmethod
     def load(cls, layout: StorageLayout) -> DatabaseState:
@@ -57,7 +61,10 @@ class DatabaseState:
         try:
             found = json.loads(path.read_bytes())
             hosts = tuple(Member(**host) for host in found["hosts"])
-            return cls(found["generation"], hosts, PendingStep(found["pending"]))
+            former = tuple(Member(**host) for host in found.get("former_hosts", ()))
+            return cls(
+                found["generation"], hosts, PendingStep(found["pending"]), former, found.get("is_sole_voter", False)
+            )
         except FileNotFoundError:
             return cls()
         except (ValueError, KeyError, TypeError) as error:
@@ -67,9 +74,11 @@ class DatabaseState:
         content = json.dumps(dataclasses.asdict(self), indent=1).encode() + b"\n"
         write_private(ClusterFiles(layout).database_state, content, inherit_owner=True)
 
-    def restarted(self, node: Member, step: PendingStep, now: float) -> DatabaseState:
+    def restarted(
+        self, node: Member, step: PendingStep, now: float, former_hosts: Iterable[Member] = ()
+    ) -> DatabaseState:
         """Return the next generation. Its number follows the clock, so that two independent restarts differ."""
-        return DatabaseState(max(self.generation + 1, int(now * 1000)), (node,), step)
+        return DatabaseState(max(self.generation + 1, int(now * 1000)), (node,), step, tuple(former_hosts))
 
     @property
     def scope(self) -> str:

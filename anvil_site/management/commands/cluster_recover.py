@@ -42,14 +42,22 @@ class Command(ControlCommand):
             paths = load_options(os.environ).storage_paths
             if from_snapshot and not finished_prefixes(LocalShardFiles(find_stores(paths)[0])):
                 raise ClusterError(
-                    "The stores in STORAGE_PATH hold no metadata snapshot. Use another database node, or restore a "
-                    "backup (docs/operate/back-up.md)."
+                    "The stores in STORAGE_PATH hold no metadata snapshot. Omit --from-snapshot to look for a copy or "
+                    "mirror. If there is none, use another database node, or restore a backup "
+                    "(docs/operate/back-up.md)."
                 )
-            name, source = prepare_takeover(paths, from_snapshot=from_snapshot, is_confirmed=given["accept_data_loss"])
+            name, source = prepare_takeover(
+                paths,
+                from_snapshot=from_snapshot,
+                is_confirmed=given["accept_data_loss"],
+                notify=lambda text: self.stderr.write(text, style_func=str),
+            )
         except InvalidOptions as error:
             raise CommandError(str(error), returncode=EXIT_USAGE) from error
         except (ClusterError, StorageError, OSError) as error:
             raise CommandError(str(error), returncode=EXIT_FAILURE) from error
         self.show({"database_nodes": [name], "source": source})
         following = "run `anvil recover` on every node" if from_snapshot else "replace the lost drives or nodes"
-        self.stderr.write(f"Start this node with `anvil serve` now. Then {following}.", style_func=str)
+        self.stderr.write(
+            f"Start this node with `anvil serve` now, and recover no other. Then {following}.", style_func=str
+        )

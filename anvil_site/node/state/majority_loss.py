@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import time
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 
 import psycopg
@@ -26,7 +26,9 @@ from anvil_site.node.drives.storage_lock import StorageLock, is_claimed
 from dataplane.shards.store.durable_directory import sync_directory
 
 
-def prepare_takeover(paths: Sequence[Path], *, from_snapshot: bool, is_confirmed: bool) -> tuple[str, str]:
+def prepare_takeover(
+    paths: Sequence[Path], *, from_snapshot: bool, is_confirmed: bool, notify: Callable[[str], None]
+) -> tuple[str, str]:
     """Record that the next start begins a new generation of the database. Return the node's name and the source.
 
     Raises `ClusterError`, `StorageError` or OSError.
@@ -54,12 +56,15 @@ def prepare_takeover(paths: Sequence[Path], *, from_snapshot: bool, is_confirmed
                 f"{description} It may lack acknowledged writes, so nothing was changed. Start any other database node "
                 f"that can be repaired, make sure that the rest stay off, and add {ACCEPT_FLAG}."
             )
+        notify(description)
         source = "snapshot" if copy is None else "local copy"
         if copy is not None and copy.mirror is not None:
             _install_mirror(layout, copy.mirror, copy.end)
             source = "mirror"
         step = PendingStep.CREATE if from_snapshot else PendingStep.TAKE_OVER
-        DatabaseState.load(layout).restarted(record.node, step, time.time()).save(layout)
+        state = DatabaseState.load(layout)
+        former_hosts = {*known_hosts(layout), *state.former_hosts} - {record.node}
+        state.restarted(record.node, step, time.time(), former_hosts).save(layout)
         save_membership(layout, dataclasses.replace(record, database_members=(record.node,)))
         return record.node.name, source
     finally:
@@ -74,6 +79,8 @@ def _choose_source(
     reports = collect_reports(layout, hosts)
     if primary := next((member for member, report in reports.items() if report.is_primary), None):
         raise ClusterError(f"The database needs no recovery: {primary.name} is its primary. Let this node run.")
+    if starting := next((member for member, report in reports.items() if report.elects_alone), None):
+        raise ClusterError(f"The database is starting on {starting.name}. Wait for it, or stop that node if it fails.")
     reports.pop(node, None)
     copy, ends = newest_copy(layout, stores), collect_wal_ends(layout, reports)
     holders = [member for member, report in reports.items() if report.has_copy]
@@ -83,8 +90,12 @@ def _choose_source(
             f"These nodes are running and have a copy of the database, which may be newer: {_names(holders)}. Let "
             f"this node run, so that they can elect a primary. If they cannot, stop them and see {MANUAL}."
         )
-    best = max(ends, key=lambda member: (ends[member], member in holders), default=None)
-    if best is not None and ends[best] > (WalEnd() if copy is None or from_snapshot else copy.end):
+    # All nodes must name the same one of equal copies, or an operator might recover on several.
+    own = {} if copy is None or from_snapshot else {node: copy.end}
+    found = {member: end for member, end in (ends | own).items() if end.position}
+    with_data = {*holders, *([node] if layout.control_file.exists() else [])}
+    best = max(found, key=lambda member: (found[member], member in with_data, member.name), default=node)
+    if best != node:
         raise ClusterError(f"The newest copy of the database is on {best.name}. Run `anvil cluster recover` there.")
     if not ClusterFiles(layout).ca_key.exists():
         raise ClusterError(f"{node.name} is not a database node. Run the command on one, or see {MANUAL}.")

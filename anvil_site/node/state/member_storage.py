@@ -96,7 +96,9 @@ class MemberStorage(NodeStorage):
         self.database.stop()
         self.database, self._watch.has_database = None, False
         hosts = require_membership(self.layout).database_members
-        dataclasses.replace(DatabaseState.load(self.layout), hosts=hosts).save(self.layout)
+        dataclasses.replace(DatabaseState.load(self.layout), hosts=hosts, former_hosts=(), is_sole_voter=True).save(
+            self.layout
+        )
         prepare_first_member(DatabaseFiles(self.layout), self.membership.node)
         hit("cluster.replication_prepared")
         self._replicas.record_replication()

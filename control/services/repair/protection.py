@@ -50,10 +50,9 @@ class Protection:
         if self.overall != self.shards:
             text += f"; the database sets this limit, and the shards survive {self.shards}"
         if self.failover_drives is not None and self.failover_drives < self.overall.drives:
-            count = self.failover_drives + 1
             text += (
-                f", except that losing {count} or more of the database's drives takes `anvil cluster recover` and can "
-                f"cost the last {MAX_LOST_SECONDS} s of writes"
+                f". There is one exception: if {self.failover_drives + 1} or more database nodes lose their database's "
+                f"drive, you must run `anvil cluster recover`, and the last {MAX_LOST_SECONDS} s of writes can be lost"
             )
         return f"{text}."
 

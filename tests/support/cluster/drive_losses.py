@@ -54,10 +54,10 @@ def recover_database(machines: Sequence[ClusterMachine]) -> tuple[ClusterMachine
         )
 
     wait_until(is_advised, "all nodes advise a recovery", READY_SECONDS, 0.5)
-    advice = machines[0].anvil("cluster recover", check=False).stderr
-    named = re.search(r"The newest copy .*? on ([\w-]+)", advice)
-    assert named, advice
-    best = next(machine for machine in machines if machine.member.name == named[1])
+    advice = [machine.anvil("cluster recover", check=False).stderr for machine in machines]
+    names = {found[1] if (found := re.search(r"The newest copy .*? on ([\w-]+)", text)) else "" for text in advice}
+    assert len(names) == 1, advice
+    [best] = (machine for machine in machines if machine.member.name in names)
     best.stop()
     source = json.loads(best.anvil("cluster recover --accept-data-loss --format json").stdout)["source"]
     best.start()

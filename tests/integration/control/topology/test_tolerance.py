@@ -211,8 +211,9 @@ def test_mirrors_on_separate_drives_make_the_database_as_safe_as_the_shards(buil
     replicated = ClusterDatabase("node-0", (), True, 1, (), (), {}, copies)
     deployment.install(replace(deployment.get_deployment(), cluster_database=lambda: replicated))
     assert status()["protection"]["summary"] == (
-        "Now, any 4 drives or 1 machine may fail without data loss, except that losing 2 or more of the database's "
-        "drives takes `anvil cluster recover` and can cost the last 15 s of writes."
+        "Now, any 4 drives or 1 machine may fail without data loss. There is one exception: if 2 or more database "
+        "nodes lose their database's drive, you must run `anvil cluster recover`, and the last 15 s of writes can be "
+        "lost."
     )
     assert status()["protection"]["metadata"]["drives"] == 5
     Store.objects.filter(store_id__in=copies[:4]).update(disk="sda")
