@@ -43,7 +43,7 @@ class Subject:
     shards: Callable[[], list[Path]]
     """Lists the shard files on the drive."""
     contents: Callable[[], list[Path]]
-    """Lists the directories whose removal makes the server refill the drive."""
+    """Lists the directories whose removal empties the drive."""
 
 
 @contextmanager
