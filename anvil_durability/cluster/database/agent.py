@@ -209,6 +209,9 @@ class DatabaseAgent:
         primary = find_primary(reports, self._state.generation)
         report = reports[primary] if primary is not None else None
         try:
+            if report is not None and len(report.voters) > 1 and self._state.is_sole_voter:
+                self._state = dataclasses.replace(self._state, is_sole_voter=False)
+                self._state.save(self._layout)
             if report is not None and primary != self._record.node and not self._is_standalone:
                 self._save_hosts(report.hosts)
             if not self._is_standalone and not self._missing:
@@ -243,9 +246,6 @@ class DatabaseAgent:
             self._host.view = AgentReport()
             return
         self._save_hosts(self._host.coordinate(self._record, self._router.reports))
-        if self._state.is_sole_voter and len(self._host.view.voters) > 1:
-            self._state = dataclasses.replace(self._state, is_sole_voter=False)
-            self._state.save(self._layout)
         if self._hosts == (node,):
             self._state.restarted(node, PendingStep.DETACH, time.time()).save(self._layout)
             raise _Stopped(REOPEN_STATUS, gracefully=True)

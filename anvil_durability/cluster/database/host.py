@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import logging
 import shutil
 import time
@@ -95,7 +96,12 @@ class DatabaseHost:
 
     def coordinate(self, record: MembershipRecord, reachable: Collection[Member]) -> tuple[Member, ...]:
         """Do the primary's duties and return the new hosts. Raises `ServiceError` or psycopg.Error."""
-        previous, self.view = self.view, self._coordinator.observe(record, self._hosts, reachable)
+        previous = self.view
+        try:
+            self.view = self._coordinator.observe(record, self._hosts, reachable)
+        except Exception:
+            self.view = dataclasses.replace(previous, recent_position=0)  # No copy counts while its lag is unknown.
+            raise
         has_changed = (self.view.hosts, self.view.synchronous) != (self._hosts, previous.synchronous)
         if has_changed or time.monotonic() >= self._maintain_at:
             self._maintain_at = time.monotonic() + _MAINTENANCE_SECONDS
