@@ -16,13 +16,12 @@ from selenium import webdriver
 from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.common.by import By
 from selenium.webdriver.remote.webdriver import WebDriver
-from selenium.webdriver.support.wait import WebDriverWait
 
+from tests.browser.waiting import DEADLINE_SECONDS, page_wait
 from tests.support.node_process import RunningNode, running_node
 from tests.support.programs.cut_relay import CutRelay, cut_relay
 
 WIDTHS = {"desktop": (1400, 900), "phone": (390, 844)}
-DEADLINE_SECONDS = 60
 QUIET_FLAGS = (
     "--headless",
     "--no-sandbox",  # the tests may run as root
@@ -128,5 +127,5 @@ def console(browser: WebDriver, node: RunningNode) -> WebDriver:
     browser.find_element(By.NAME, "username").send_keys(node.credentials["ANVIL_ADMIN_USER"])
     browser.find_element(By.NAME, "password").send_keys(node.credentials["ANVIL_ADMIN_PASSWORD"])
     browser.find_element(By.CSS_SELECTOR, "button[type=submit]").click()
-    WebDriverWait(browser, DEADLINE_SECONDS).until(lambda page: "Last changes" in page.page_source)
+    page_wait(browser).until(lambda page: "Last changes" in page.page_source)
     return browser

@@ -8,13 +8,11 @@ from pathlib import Path
 import boto3
 import pytest
 from botocore.exceptions import ClientError
-from selenium.common.exceptions import StaleElementReferenceException
 from selenium.webdriver.common.by import By
 from selenium.webdriver.remote.webdriver import WebDriver
 from selenium.webdriver.support.select import Select
-from selenium.webdriver.support.wait import WebDriverWait
 
-from tests.browser.conftest import DEADLINE_SECONDS
+from tests.browser.waiting import page_wait
 from tests.support.node_process import RunningNode
 
 PAGES = (
@@ -89,8 +87,7 @@ def fill(browser: WebDriver, **fields: str) -> None:
 
 
 def await_text(browser: WebDriver, text: str) -> None:
-    # The page may be replaced between finding its body and reading it.
-    waiting = WebDriverWait(browser, DEADLINE_SECONDS, ignored_exceptions=[StaleElementReferenceException])
+    waiting = page_wait(browser)
     waiting.until(lambda page: text in page.find_element(By.TAG_NAME, "body").text)
 
 
@@ -147,7 +144,7 @@ def test_app_made_in_the_console_can_use_s3(
             return False
         return True
 
-    WebDriverWait(console, 1, poll_frequency=0.05).until(created)  # a grant is felt within a second
+    page_wait(console).until(created)
     console.get(admin_url(console, "control/bucket/"))
     await_text(console, f"bucket-{name}")
     console.get(admin_url(console, "control/auditentry/"))

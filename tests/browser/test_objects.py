@@ -10,14 +10,12 @@ from urllib.parse import quote
 
 import duckdb
 import pytest
-from selenium.common.exceptions import StaleElementReferenceException
 from selenium.webdriver.common.by import By
 from selenium.webdriver.remote.webdriver import WebDriver
 from selenium.webdriver.support.select import Select
-from selenium.webdriver.support.wait import WebDriverWait
 
-from tests.browser.conftest import DEADLINE_SECONDS
 from tests.browser.test_console import admin_url, await_text, broken_rules
+from tests.browser.waiting import page_wait
 from tests.support.programs.cut_relay import CutRelay
 from tests.support.requests.file_names import FILE_NAMES
 from tests.support.waiting import wait_until
@@ -36,7 +34,7 @@ def names(console: WebDriver) -> list[str]:
 
 def click(console: WebDriver, selector: str) -> None:
     """Click the first matching element that is visible and enabled, waiting for one if necessary."""
-    waiting = WebDriverWait(console, DEADLINE_SECONDS, 0.05, ignored_exceptions=[StaleElementReferenceException])
+    waiting = page_wait(console)
     usable = waiting.until(
         lambda page: [
             each for each in page.find_elements(By.CSS_SELECTOR, selector) if each.is_displayed() and each.is_enabled()
@@ -62,7 +60,7 @@ def downloaded_archive(path: Path) -> dict[str, bytes]:
 
 def await_names(console: WebDriver, expected: list[str]) -> None:
     """Also while the page is loaded again."""
-    waiting = WebDriverWait(console, DEADLINE_SECONDS, ignored_exceptions=[StaleElementReferenceException])
+    waiting = page_wait(console)
     waiting.until(lambda _: names(console) == expected)
 
 
@@ -75,7 +73,7 @@ def test_folders_lead_to_files_of_any_name(console: WebDriver, s3: Any, bucket: 
     assert sorted(names(console)) == sorted(FILE_NAMES)
     console.find_element(By.LINK_TEXT, "<b>bold<img src=x onerror=alert(1)>.txt").click()
     await_text(console, "<b>bold<img src=x onerror=alert(1)>.txt")
-    WebDriverWait(console, DEADLINE_SECONDS).until(lambda page: page.find_element(By.ID, "text-preview").text == "text")
+    page_wait(console).until(lambda page: page.find_element(By.ID, "text-preview").text == "text")
 
 
 def test_next_page_goes_on_where_the_last_ended(console: WebDriver, s3: Any, bucket: str) -> None:
@@ -262,7 +260,7 @@ def test_previews_show_files_as_they_were_saved(console: WebDriver, s3: Any, buc
         s3.put_object(Bucket=bucket, Key=key, Body=body)
         console.get(admin_url(console, f"control/bucket/objects/{bucket}/object/?key={key}"))
         script = "return document.querySelector('#text-preview:not([aria-busy])')?.innerText"
-        shown = WebDriverWait(console, 60).until(lambda page, script=script: page.execute_script(script))
+        shown = page_wait(console).until(lambda page, script=script: page.execute_script(script))
         assert expected in " ".join(shown.split())
 
 

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 from typing import Any
 
-from selenium.common.exceptions import StaleElementReferenceException
 from selenium.webdriver.common.by import By
 from selenium.webdriver.common.keys import Keys
 from selenium.webdriver.remote.webdriver import WebDriver
-from selenium.webdriver.support.wait import WebDriverWait
 
-from tests.browser.conftest import DEADLINE_SECONDS
 from tests.browser.test_console import await_text
 from tests.browser.test_objects import await_names, folder
+from tests.browser.waiting import page_wait
 from tests.support.console_person import ConsolePerson
 from tests.support.node_process import RunningNode
 from tests.support.waiting import wait_until
@@ -26,7 +24,7 @@ def hits(console: WebDriver) -> list[str]:
 
 def await_hits(console: WebDriver, expected: list[str]) -> None:
     """Also while the page is loaded again."""
-    waiting = WebDriverWait(console, DEADLINE_SECONDS, ignored_exceptions=[StaleElementReferenceException])
+    waiting = page_wait(console)
     waiting.until(lambda _: sorted(hits(console)) == expected)
 
 

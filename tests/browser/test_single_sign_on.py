@@ -16,11 +16,10 @@ from selenium.webdriver.common.by import By
 from selenium.webdriver.remote.webdriver import WebDriver
 from selenium.webdriver.remote.webelement import WebElement
 from selenium.webdriver.support.select import Select
-from selenium.webdriver.support.wait import WebDriverWait
 
-from tests.browser.conftest import DEADLINE_SECONDS
 from tests.browser.test_console import PAGES, await_text
 from tests.browser.test_objects import await_names
+from tests.browser.waiting import page_wait
 from tests.support.ports import free_ports
 from tests.support.programs.oidc_provider import PASSWORD, OidcProvider, oidc_provider
 from tests.support.tls import Authority, TlsNode, running_tls_node
@@ -64,7 +63,7 @@ def company(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Company]:
 
 def find(browser: WebDriver, selector: str, by: str = By.CSS_SELECTOR) -> WebElement:
     """Wait for an element on a fully loaded page, and check that the page fits the screen."""
-    waiting = WebDriverWait(browser, DEADLINE_SECONDS, poll_frequency=0.1)
+    waiting = page_wait(browser)
     element = waiting.until(lambda page: page.find_element(by, selector), f"{selector} did not appear")
     waiting.until(lambda page: page.execute_script("return document.readyState") == "complete")
     assert browser.execute_script("const page = document.documentElement; return page.scrollWidth <= page.clientWidth")

@@ -9,14 +9,12 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from selenium.common.exceptions import StaleElementReferenceException
 from selenium.webdriver.common.by import By
 from selenium.webdriver.remote.webdriver import WebDriver
-from selenium.webdriver.support.wait import WebDriverWait
 
-from tests.browser.conftest import DEADLINE_SECONDS
 from tests.browser.test_console import await_text
 from tests.browser.test_objects import folder, names
+from tests.browser.waiting import DEADLINE_SECONDS, page_wait
 from tests.support.programs.cut_relay import CutRelay
 
 MIB = 1024 * 1024
@@ -50,7 +48,7 @@ def upload_over_a_cut(
     """The cut comes in the middle. What had arrived by then is not sent again."""
     digest = make_file(file, size_mib)
     folder(console, bucket)
-    waiting = WebDriverWait(console, seconds, ignored_exceptions=[StaleElementReferenceException])
+    waiting = page_wait(console, seconds)
     sent_before = network.sent_bytes
     network.cut_after(size_mib * MIB // 2)
     try:
