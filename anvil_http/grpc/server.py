@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any, Protocol, cast
 
 import grpc.aio
+from grpc._cython import cygrpc  # type: ignore[attr-defined]
 from grpc_health.v1 import health_pb2, health_pb2_grpc
 from grpc_health.v1._async import HealthServicer
 from grpc_health.v1.health import SERVICE_NAME as HEALTH_NAME
@@ -77,6 +78,11 @@ class GrpcServer:
         await self._server.stop(grace_seconds)
 
 
+def _is_worth_logging(record: logging.LogRecord) -> bool:
+    """Return False for grpcio's failure to reply to a call that has just been cancelled, which any client can cause."""
+    return not (record.exc_info and isinstance(record.exc_info[1], cygrpc.ExecuteBatchError))
+
+
 def _listen(server: grpc.aio.Server, socket_path: Path) -> None:
     socket_path.unlink(missing_ok=True)  # A killed worker leaves its socket behind.
     if not server.add_insecure_port(f"unix:{socket_path}"):
@@ -103,6 +109,7 @@ async def start_grpc(
     max_bytes = limits.grpc_message_bytes + _OVERHEAD_BYTES
     sizes = [("grpc.max_receive_message_length", max_bytes), ("grpc.max_send_message_length", max_bytes)]
     heads = [("grpc.max_metadata_size", limits.header_bytes), ("grpc.absolute_max_metadata_size", limits.header_bytes)]
+    logging.getLogger(cygrpc.__name__).addFilter(_is_worth_logging)
     server = grpc.aio.server(interceptors=list(interceptors), options=[*sizes, *heads, ("grpc.so_reuseport", 0)])
     health = HealthServicer()
     health_pb2_grpc.add_HealthServicer_to_server(health, server)

@@ -268,7 +268,7 @@ MESSAGES = (
 @pytest.mark.parametrize(
     "path", ["/anvil.v1.AuthService/GetAccessToken", "/no.such.Service/Call", "/", "//", "/a/../b"]
 )
-def test_a_grpc_call_that_is_none(victim: Victim, path: str) -> None:
+def test_malformed_grpc_calls_are_refused(victim: Victim, path: str) -> None:
     """Each ends with a status or a reset of its own; the connection goes on."""
     start = [("content-type", "application/grpc"), ("te", "trailers")]
     with victim.unharmed(), RawHttp2(victim.port) as client:
@@ -280,6 +280,21 @@ def test_a_grpc_call_that_is_none(victim: Victim, path: str) -> None:
             stream = client.request("POST", path, start, end=False)
             client.data(stream, message, end=True)
             assert _refused(client.reply(stream))
+
+
+@pytest.mark.parametrize("path", ["/no.such.Service/Call", "/grpc.health.v1.Health/Check"])
+def test_grpc_deadlines_that_expire_during_the_reply_log_no_error(victim: Victim, path: str) -> None:
+    start = [("content-type", "application/grpc"), ("te", "trailers")]
+    with victim.unharmed():
+        for _ in range(10):
+            with RawHttp2(victim.port) as client:
+                streams = []
+                for milliseconds in range(1, 31):
+                    timeout = ("grpc-timeout", f"{milliseconds}m")
+                    streams.append(client.request("POST", path, [*start, timeout], end=False))
+                    client.data(streams[-1], MESSAGES[2], end=True)
+                for stream in streams:
+                    client.reply(stream)
 
 
 @pytest.mark.parametrize(
