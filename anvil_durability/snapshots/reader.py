@@ -13,8 +13,8 @@ from anvil_durability.snapshots.descriptor import SnapshotContents, SnapshotDesc
 from anvil_durability.snapshots.layout import DESCRIPTOR_PIECE
 from anvil_durability.snapshots.local_files import StorePath, snapshot_files
 from dataplane.erasure.codec import codec_for
+from dataplane.erasure.frames import BadFrame, open_frame, shard_seed, unpack_header
 from dataplane.erasure.stripes import StripeLayout
-from dataplane.shards.frames import BadFrame, open_frame, shard_seed, unpack_header
 from dataplane.shards.snapshot_ids import piece_id
 
 

@@ -10,9 +10,10 @@ from anvil_durability.databases.mirrors.directory import MIRROR_DIRECTORY
 from anvil_durability.node_state import record
 from anvil_durability.snapshots import descriptor, layout
 from dataplane.crypto.envelope import TAG_BYTES
+from dataplane.erasure import frames
 from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES
 from dataplane.objects.settings import ObjectSettings
-from dataplane.shards import frames, snapshot_ids
+from dataplane.shards import snapshot_ids
 from dataplane.shards.store.layout import SHARDS_DIRECTORY, TEMPORARY_DIRECTORY, TEMPORARY_FAN_OUT
 from dataplane.shards.writing.store_selection import WriteSettings
 from docs.generator.markdown import code, page, table

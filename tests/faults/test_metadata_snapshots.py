@@ -16,8 +16,8 @@ import pytest
 from anvil_durability.snapshots.catalog import LEASE_NAME
 from anvil_durability.snapshots.layout import SnapshotLayout
 from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile, StoreRecord
+from dataplane.erasure.frames import unpack_header
 from dataplane.shards.blob_ids import recoded_id
-from dataplane.shards.frames import unpack_header
 from dataplane.shards.maintenance.recoding import recode_shards
 from dataplane.shards.store.files import StoreDirectory
 from dataplane.shards.store.identity import prepare_store

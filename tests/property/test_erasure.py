@@ -10,9 +10,9 @@ from hypothesis import strategies as st
 
 from dataplane.contracts.storage import ErasureProfile
 from dataplane.erasure.codec import codec_for
+from dataplane.erasure.frames import BadFrame, frame_head, open_frame, shard_seed
 from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, StripeLayout
 from dataplane.shards.blob_ids import new_blob_id
-from dataplane.shards.frames import BadFrame, frame_head, open_frame, shard_seed
 from dataplane.shards.plan import QuorumDecision, ReadPlan, WritePlan
 
 profiles = st.builds(ErasureProfile, st.integers(1, 12), st.integers(1, 6))

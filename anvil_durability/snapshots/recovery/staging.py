@@ -16,8 +16,8 @@ from anvil_durability.backup.snapshot import Connection
 from anvil_durability.snapshots.introspection import has_table
 from anvil_durability.snapshots.local_files import StorePath, shards_in
 from anvil_durability.snapshots.reader import ShardFiles
+from dataplane.erasure.frames import BadFrame, unpack_header
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES
-from dataplane.shards.frames import BadFrame, unpack_header
 from dataplane.shards.snapshot_ids import is_snapshot_id
 from dataplane.shards.store.walk import FoundShard
 

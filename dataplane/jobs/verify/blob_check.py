@@ -16,12 +16,12 @@ from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope, SegmentCipher
 from dataplane.crypto.keys import DecryptionError
 from dataplane.erasure.codec import codec_for
+from dataplane.erasure.frames import BadFrame, open_frame, shard_seed
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.errors import EncryptionKeyMissing
 from dataplane.jobs.verify.verdicts import HEALTHY, BadShard, Redundancy, VerifyDepth, VerifyResult, VerifyTotals
 from dataplane.objects.digests import ContentHash, DigestFeed
 from dataplane.ports import Digest
-from dataplane.shards.frames import BadFrame, open_frame, shard_seed
 from dataplane.shards.maintenance.inspect import (
     ShardFinding,
     ShardState,

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 
 from dataplane.contracts.storage import BlobRecord
 from dataplane.erasure.codec import codec_for
+from dataplane.erasure.frames import BadFrame, ShardHeader, frame_head, open_frame, pack_header, shard_seed
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES, StripeLayout
-from dataplane.shards.frames import BadFrame, ShardHeader, frame_head, open_frame, pack_header, shard_seed
 from dataplane.transport.base import BatchTransport, ShardFailure, ShardName
 
 

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from dataplane.contracts.storage import BlobRecord
+from dataplane.erasure.frames import BadFrame, ShardHeader, open_frame, shard_seed, unpack_header
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES, StripeLayout
-from dataplane.shards.frames import BadFrame, ShardHeader, open_frame, shard_seed, unpack_header
 from dataplane.transport.base import (
     Extent,
     ReadGroup,

@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 
 from dataplane.contracts.storage import BlobRecord
 from dataplane.erasure.codec import codec_for
+from dataplane.erasure.frames import ShardHeader, frame_head, pack_header, shard_seed
 from dataplane.erasure.stripes import StripeLayout
-from dataplane.shards.frames import ShardHeader, frame_head, pack_header, shard_seed
 from dataplane.shards.maintenance.inspect import ThrottleCallback
 from dataplane.shards.reading.coded_segments import BACKGROUND_TIMEOUTS
 from dataplane.shards.reading.fragments import (

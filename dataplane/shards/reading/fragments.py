@@ -14,9 +14,9 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from dataplane.contracts.storage import BlobRecord, RepairReason
+from dataplane.erasure.frames import BadFrame, ShardHeader, open_frame, shard_seed, unpack_header
 from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, StripeLayout
 from dataplane.runtime.read_ahead import FIRST_SPAN_SEGMENTS
-from dataplane.shards.frames import BadFrame, ShardHeader, open_frame, shard_seed, unpack_header
 from dataplane.shards.plan import ReadPlan
 from dataplane.telemetry import metrics
 from dataplane.transport.base import (

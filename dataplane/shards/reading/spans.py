@@ -14,9 +14,9 @@ from uuid import UUID
 
 from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope
+from dataplane.erasure.frames import ShardHeader, pack_header
 from dataplane.erasure.stripes import SegmentRange, StripeLayout
 from dataplane.runtime.failpoints import hit
-from dataplane.shards.frames import ShardHeader, pack_header
 from dataplane.shards.native_read import NativeRead, native_read
 from dataplane.telemetry import metrics, tracing
 from dataplane.transport.base import StoreFailed

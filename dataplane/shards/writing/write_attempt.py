@@ -17,13 +17,13 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataplane.contracts.storage import BlobRecord, Encryption, StoreRecord
 from dataplane.crypto.envelope import Envelope, SegmentCipher
 from dataplane.erasure.codec import codec_for
+from dataplane.erasure.frames import ShardHeader, frame_head, pack_header, shard_seed
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.errors import QuorumNotReached, StorageFull
 from dataplane.placement.domains import node_count, spread
 from dataplane.placement.rendezvous import rank_stores
 from dataplane.placement.stripe import Stripe, Topology
 from dataplane.shards.blob_ids import new_blob_id
-from dataplane.shards.frames import ShardHeader, frame_head, pack_header, shard_seed
 from dataplane.shards.plan import QuorumDecision, WritePlan
 from dataplane.shards.writing.store_selection import WriteSettings, shard_bytes
 from dataplane.telemetry import metrics

@@ -14,8 +14,8 @@ from pathlib import Path
 
 from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope
+from dataplane.erasure.frames import BadFrame, pack_header, unpack_header
 from dataplane.errors import ObjectDamaged
-from dataplane.shards.frames import BadFrame, pack_header, unpack_header
 from dataplane.shards.maintenance.inspect import ShardState, inspect_source
 from dataplane.shards.reading.reader import ShardReader
 from dataplane.shards.store.identity import IDENTITY_FILE, NotAStore, read_identity

@@ -17,11 +17,11 @@ import pytest
 
 from dataplane.contracts.storage import BlobRecord, RepairReason
 from dataplane.crypto.envelope import Envelope
+from dataplane.erasure.frames import frame_head, shard_seed
 from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, StripeLayout
 from dataplane.errors import ObjectDamaged
 from dataplane.runtime import failpoints
 from dataplane.shards.blob_ids import new_blob_id
-from dataplane.shards.frames import frame_head, shard_seed
 from dataplane.shards.maintenance.rebuild import rebuild_shards
 from dataplane.shards.reading.fragments import FragmentTimeouts
 from dataplane.shards.reading.reader import ReadSettings, ShardReader

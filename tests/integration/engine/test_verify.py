@@ -20,6 +20,7 @@ from dataplane.contracts.seals import CustomerKey
 from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
+from dataplane.erasure.frames import frame_head, shard_seed
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES, StripeLayout
 from dataplane.jobs.verify.blob_check import BlobVerifier
 from dataplane.jobs.verify.verdicts import Redundancy, VerifyDepth, VerifyFinding, VerifyTotals
@@ -28,7 +29,6 @@ from dataplane.metadata.listings.inventory import Inventory, InventoryCursor
 from dataplane.metadata.store import MetadataStore
 from dataplane.objects.checksums import finish_checksum
 from dataplane.objects.settings import ObjectSettings
-from dataplane.shards.frames import frame_head, shard_seed
 from dataplane.shards.maintenance.inspect import ShardFinding, ShardState
 from dataplane.shards.writing.store_selection import WriteSettings
 from tests.support.crashes.damage import flip, shard_file, swap, truncate

@@ -7,8 +7,7 @@ from uuid import UUID
 import pytest
 
 from dataplane.contracts.storage import ErasureProfile
-from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, StripeLayout
-from dataplane.shards.frames import (
+from dataplane.erasure.frames import (
     BadFrame,
     ShardHeader,
     frame_head,
@@ -17,6 +16,7 @@ from dataplane.shards.frames import (
     shard_seed,
     unpack_header,
 )
+from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, StripeLayout
 
 BLOB = UUID("01890a5d-ac96-774b-bcce-b302099a8057")
 HEADER = ShardHeader(BLOB, 5, StripeLayout(123_456_789_012, 1 << 20, ErasureProfile(4, 2), sealed=True))

@@ -13,8 +13,8 @@ import pytest
 from dataplane.contracts.storage import ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.object_keys import ObjectCipher
+from dataplane.erasure.frames import unpack_header
 from dataplane.errors import QuorumNotReached, StorageFull
-from dataplane.shards.frames import unpack_header
 from dataplane.shards.reading.reader import ShardReader
 from dataplane.shards.writing.store_selection import WriteSettings
 from dataplane.shards.writing.writer import ShardWriter, WrittenBlob
