@@ -42,10 +42,15 @@ class Committer:
         else:
             task = asyncio.create_task(self._guarded(stored, work))
             self._running.add(task)
-            task.add_done_callback(self._running.discard)
+            task.add_done_callback(self._forget)
             result = await asyncio.shield(task)
         hit("objects.after_commit")
         return result
+
+    def _forget(self, task: asyncio.Task[Any]) -> None:
+        self._running.discard(task)
+        if not task.cancelled():
+            task.exception()  # If the client has gone, asyncio would log even a failed precondition as an error.
 
     async def _guarded(self, stored: StoredBody, work: Callable[[], Awaitable[Result]]) -> Result:
         try:
