@@ -310,6 +310,10 @@ cluster-proof: $(DEV_STAMP) system-packages ## Kill, cut off, add and drain node
 production-proof: $(DEV_STAMP) system-packages ## Kill, freeze, cut off and wipe each node of a three-node cluster: ARGS="-k frozen"
 	@$(BIN)/pytest -q -s -x tests/cluster/proof_of_production_cluster.py $(ARGS)
 
+.PHONY: pause-proof
+pause-proof: $(DEV_STAMP) test-tools ## Fail the primary's machine under real clients, and print their pauses: ARGS="-k run1"
+	@$(BIN)/pytest -q -s -x tests/cluster/proof_of_fast_failover.py $(ARGS)
+
 .PHONY: stripe-proof
 stripe-proof: $(DEV_STAMP) system-packages ## Upgrade three machines of four drives to 8+4, then take drives and machines away
 	@$(BIN)/pytest -q -s tests/cluster/proof_of_wide_stripes.py $(ARGS)

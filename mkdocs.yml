@@ -117,6 +117,7 @@ nav:
       - design/request-paths.md
       - design/durability.md
       - design/cluster.md
+      - design/cluster-failover.md
       - design/database-failover.md
       - design/crash-recovery.md
       - design/background-work.md

@@ -9,10 +9,11 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Protocol
 
-from anvil_durability.cluster.database.state import DatabaseFiles
+from anvil_durability.cluster.database.state import DatabaseFiles, standby_url
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import REGIONAL_ALIAS
 from anvil_durability.databases.in_thread import in_thread
+from anvil_durability.databases.postgres import REGIONAL_DATABASE
 from anvil_durability.node_state.primary_store import find_layout
 from anvil_site.cluster.option_defaults import CLUSTER_MIN_PROFILE, PENDING_MIN_PROFILE_VARIABLE
 from anvil_site.configuration.options import Options
@@ -76,13 +77,14 @@ async def open_engine(
     """Open the engine with `pool_size` connections to the regional database.
 
     Closing waits for in-flight commits and shard writes. A worker passes `buckets_of`, its own lookup of a tenant's
-    buckets. Only workers use the read replica.
+    buckets. Only workers use the read replica and the standbys.
     """
     metadata = MetadataStore(
         urls_by_alias(options)[REGIONAL_ALIAS],
         pool_size=pool_size,
         prepare=options.prepared_statements,
         replica=options.regional_database_replica_url if buckets_of is not None else None,
+        standby=member_standby_url(options, node, REGIONAL_DATABASE) if buckets_of is not None else None,
     )
     own_stores = LocalTransport(_directories(options, node))
     region = region_transport(options, node, own_stores)
@@ -134,6 +136,11 @@ async def open_engine(
             await region.close()
         own_stores.close()
         await metadata.close()
+
+
+def member_standby_url(options: Options, node: RunningNode, database: str) -> str | None:
+    """Return the URL for reads during a failover, or None outside a self-managed cluster."""
+    return standby_url(DatabaseFiles(find_layout(options.storage_paths)).sockets, database) if node.is_member else None
 
 
 def write_settings(options: Options) -> WriteSettings:

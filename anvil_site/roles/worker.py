@@ -20,10 +20,11 @@ from typing import Any
 from starlette.types import ASGIApp
 
 from anvil_durability.databases.configured_urls import urls_by_alias
-from anvil_durability.databases.database_urls import to_writable
+from anvil_durability.databases.database_urls import django_database, to_writable
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_durability.databases.migration_state import expected_migrations
 from anvil_durability.databases.mirrors.status import read_database_status
+from anvil_durability.databases.postgres import GLOBAL_DATABASE
 from anvil_durability.node_state.primary_store import find_layout
 from anvil_http.grpc.server import GrpcServer, start_grpc
 from anvil_http.limits import ListenerLimits, limits_for
@@ -40,7 +41,7 @@ from anvil_site.node.cluster.peers import peer_application, peer_protocol
 from anvil_site.node.cluster.region_endpoints import RegionEndpoints
 from anvil_site.node.database_access import install_deployment
 from anvil_site.node.delegation import open_access_logs
-from anvil_site.node.engine import Engine, open_engine, write_settings
+from anvil_site.node.engine import Engine, member_standby_url, open_engine, write_settings
 from anvil_site.node.features.accounts import build_accounts
 from anvil_site.node.features.console_store import store_access
 from anvil_site.node.features.embeddings import create_embedder
@@ -62,7 +63,7 @@ from anvil_site.web.health import HealthApplication, Readiness, database_check, 
 from anvil_site.web.minio_health import ClusterHealth, RegionStores
 from anvil_site.web.tls_required import TlsOnlyCalls, console_refusal, require_tls
 from control.deployment import get_deployment, install
-from control.directory.invalidation import InvalidationListener
+from control.directory.invalidation import PING_SECONDS, InvalidationListener
 from control.directory.lookups import DjangoDirectory
 from control.iam.dispatcher import DjangoAccounts
 from control.relations.adapter import DjangoPermissions, DjangoRelations
@@ -110,7 +111,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
     install_deployment(options)
     async with AsyncExitStack() as stack:
         await stack.enter_async_context(_background_task(flush_periodically(), "write-metrics"))
-        directory, listener = await stack.enter_async_context(_open_directory(options))
+        directory, listener = await stack.enter_async_context(_open_directory(options, node))
         engine = await stack.enter_async_context(
             open_engine(options, node, pool_size=options.database_pool_size, buckets_of=directory.bucket_ids)
         )
@@ -364,10 +365,14 @@ async def _protect_active_reads(engine: Engine, options: Options) -> None:
 
 
 @asynccontextmanager
-async def _open_directory(options: Options) -> AsyncIterator[tuple[DjangoDirectory, InvalidationListener]]:
+async def _open_directory(
+    options: Options, node: RunningNode
+) -> AsyncIterator[tuple[DjangoDirectory, InvalidationListener]]:
     """Yield the directory and the listener that invalidates its cache."""
     deployment = get_deployment()
+    standby = member_standby_url(options, node, GLOBAL_DATABASE)
     directory = DjangoDirectory(
+        standby=django_database(standby) if standby else None,
         key_ring=deployment.key_ring,
         vault=deployment.vault,
         regional=deployment.regional,
@@ -375,7 +380,12 @@ async def _open_directory(options: Options) -> AsyncIterator[tuple[DjangoDirecto
         accountless_tenant=options.accountless_tenant,
     )
     url, direct_url = urls_by_alias(options)[GLOBAL_ALIAS], options.global_database_direct_url or ""
-    listener = InvalidationListener(url, directory, listen_url=to_writable(direct_url) if direct_url else "")
+    listener = InvalidationListener(
+        url,
+        directory,
+        listen_url=to_writable(direct_url) if direct_url else "",
+        ping_seconds=PING_SECONDS if node.is_member else None,  # A member's Unix socket leads to another machine.
+    )
     try:
         async with _background_task(listener.run(), "invalidation-listener"):
             yield directory, listener

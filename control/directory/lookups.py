@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable, Collection, Mapping
 from datetime import datetime
 from functools import partial
+from typing import Any
 
 from django.db import transaction
 from django.db.models import Prefetch, QuerySet
@@ -19,6 +20,7 @@ from control.directory.identities import credential_principal, load_app, load_co
 from control.directory.lookup_cache import LookupCache
 from control.directory.orm_threads import WAITING_LIMIT, OrmThreadPool
 from control.directory.sessions import SessionResolver
+from control.directory.standby_threads import StandbyThreadPool
 from control.directory.vault_keys import VaultKeyCache
 from control.models import Bucket, BucketDocument, BucketPhase
 from control.models import Credential as CredentialRow
@@ -69,13 +71,18 @@ class DjangoDirectory:
         negative_ttl_seconds: float = NEGATIVE_TTL_SECONDS,
         capacity: int = CAPACITY,
         accountless_tenant: str = "",
+        standby: dict[str, Any] | None = None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        """Create the caches and thread pools. `accountless_tenant` is the tenant whose ARNs have no account."""
+        """Create the caches and thread pools. `accountless_tenant` is the tenant whose ARNs have no account.
+
+        `standby` has Django's settings for the database that answers reads during a failover.
+        """
         self._key_ring = key_ring
         self._regional = regional
         self._accountless_tenant = accountless_tenant
-        self._readers = OrmThreadPool("directory-read", READ_THREADS, repeatable=True)
+        readers = OrmThreadPool("directory-read", READ_THREADS, repeatable=True)
+        self._readers = readers if standby is None else StandbyThreadPool(readers, standby)
         self._writers = OrmThreadPool("directory-write", WRITE_THREADS, repeatable=False)
         cache = partial(
             LookupCache,
@@ -102,9 +109,7 @@ class DjangoDirectory:
         console_users.cap_age(DISCONNECTED_TTL_SECONDS)
         self._sessions = SessionResolver(key_ring, self.credential, self._roles.get, console_users.get, self._apps.get)
         self._buckets: LookupCache[BucketRecord] = cache(
-            "buckets",
-            lambda name: self._readers.submit(load_bucket, name),
-            capacity=capacity,
+            "buckets", lambda name: self._readers.submit(load_bucket, name), capacity=capacity
         )
         self._documents: LookupCache[str] = cache(
             "documents",

@@ -40,6 +40,7 @@ from dataplane.metadata.buckets import bucket_rows
 from dataplane.metadata.database.batcher import DEFAULT_LIMITS, Batcher, BatchLimits
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.replica import DatabaseReader, ReplicaReader
+from dataplane.metadata.database.standby_reads import StandbyReader
 from dataplane.metadata.journal.restored_journal import RestoredJournal
 from dataplane.metadata.listings import listing, version_listing
 from dataplane.metadata.records import lookup, range_lookup
@@ -63,6 +64,9 @@ VERSIONED_CACHE_SIZE = 4096
 TRANSACTION_POOL_DIVISOR = 2
 """The divisor of the pool size that limits single-key transactions, so that they cannot starve batches."""
 
+UNBATCHED_BYTES = 16 << 20
+"""The size from which a put gets its own transaction, which can be repeated if it meets a failed primary."""
+
 MAX_WAITING_TRANSACTIONS = 2048
 DELETE_CONCURRENCY = 256
 """The maximum number of items of one delete request that are processed concurrently."""
@@ -72,7 +76,7 @@ class MetadataStore:
     """Reads and writes the metadata of objects, multipart uploads and buckets.
 
     It uses up to `pool_size` connections to the primary, and as many to `replica`. `prepare` is passed to
-    `MetadataPool`.
+    `MetadataPool`. Lookups and listings use `standby` during a failover.
     """
 
     def __init__(
@@ -85,6 +89,7 @@ class MetadataStore:
         statement_seconds: float = 30.0,
         limits: BatchLimits = DEFAULT_LIMITS,
         replica: str | None = None,
+        standby: str | None = None,
     ) -> None:
         self._pool = MetadataPool(
             dsn,
@@ -95,7 +100,9 @@ class MetadataStore:
             on_connect=RestoredJournal().take_over,
         )
         self._replica = ReplicaReader(self._pool, replica, size=pool_size, prepare=prepare) if replica else None
-        self.reads: DatabaseReader = self._replica or self._pool
+        self._standby = StandbyReader(self._pool, standby) if standby else None
+        self._current: DatabaseReader = self._standby or self._pool
+        self.reads: DatabaseReader = self._replica or self._current
         """The source for listings and searches, which uses the replica if one is configured."""
         self._puts: Batcher[NewVersion, CommitResult | BatchFallback] = Batcher(
             "puts",
@@ -112,7 +119,7 @@ class MetadataStore:
             limits=limits,
         )
         self._lookups: Batcher[KeyLookup, ObjectVersion | None] = Batcher(
-            "lookups", lambda batch: lookup.current_batch(self._pool, batch), limits=limits
+            "lookups", lambda batch: lookup.current_batch(self._current, batch), limits=limits
         )
         self._deletes: Batcher[removal.PlainDelete, bool | BatchFallback] = Batcher(
             "deletes",
@@ -135,6 +142,8 @@ class MetadataStore:
         await asyncio.gather(self._puts.drain(), self._versions.drain(), self._lookups.drain(), self._deletes.drain())
         if self._replica is not None:
             await self._replica.close()
+        if self._standby is not None:
+            await self._standby.close()
         await self._pool.close()
 
     @property
@@ -161,7 +170,7 @@ class MetadataStore:
         if "\0" in key or "\0" in version_id:
             return None
         for _ in range(MAX_LOOKUP_ATTEMPTS):
-            found = await lookup.version(self._pool, KeyLookup(bucket.id, key, content), version_id)
+            found = await lookup.version(self._current, KeyLookup(bucket.id, key, content), version_id)
             if found is None or not content or lookup.has_all_parts(found):
                 return found
         raise OperationAborted(f"the key {key!r}")
@@ -172,7 +181,7 @@ class MetadataStore:
         """Return a version with only the parts that overlap `wanted`. A `version_id` of None means the current one."""
         if "\0" in key or "\0" in (version_id or ""):
             return None
-        return await range_lookup.version_of_range(self._pool, KeyLookup(bucket.id, key), version_id, wanted)
+        return await range_lookup.version_of_range(self._current, KeyLookup(bucket.id, key), version_id, wanted)
 
     async def list_objects(
         self, bucket: BucketRecord, *, prefix: str = "", delimiter: str = "", after: str = "", limit: int = 1000
@@ -212,7 +221,7 @@ class MetadataStore:
         raised if a shared blob was deleted concurrently), InvalidKey, Overloaded, MetadataUnavailable or PutBefore.
         """
         _require_storable(new.key)
-        if not conditions and put_batch_versioned.is_batchable(new):
+        if not conditions and new.size < UNBATCHED_BYTES and put_batch_versioned.is_batchable(new):
             outcome = await self._put_in_batch(bucket, new)
             if isinstance(outcome, CommitResult):
                 return outcome
@@ -426,7 +435,7 @@ class MetadataStore:
     # Buckets and blobs
 
     async def bucket_state(self, bucket_id: int) -> BucketState | None:
-        return await bucket_rows.bucket_state(self._pool, bucket_id)
+        return await bucket_rows.bucket_state(self._current, bucket_id)
 
     async def set_versioning(self, bucket_id: int, versioning: Versioning) -> None:
         """Enable or suspend versioning.

@@ -34,7 +34,7 @@ from anvil_durability.cluster.database.state import (
     socket_path,
 )
 from anvil_durability.cluster.database.status import ClusterDatabaseStatus
-from anvil_durability.cluster.database.tunnel import TlsContexts, TunnelServer
+from anvil_durability.cluster.database.tunnel import ReadState, TlsContexts, TunnelServer
 from anvil_durability.cluster.membership import ClusterError, ClusterFiles, Member, Role, require_membership
 from anvil_durability.drive_calls import free_bytes
 from anvil_durability.storage_layout import StorageError, StorageLayout
@@ -86,7 +86,15 @@ class DatabaseAgent:
         self._stop: _Stopped | None = None
         self._tls = TlsContexts(ClusterFiles(layout))
         server_socket = socket_path(self._files.sockets, SERVER_PORT)
-        local = TunnelServer(self._record.node, server_socket, self._report, self._is_primary, self._newest_copy)
+        local = TunnelServer(
+            self._record.node,
+            server_socket,
+            self._report,
+            self._is_open,
+            self._newest_copy,
+            term=self._term,
+            read_state=self._read_state,
+        )
         self._router = Router(self._tls, self._files.sockets, self._state.generation, local)
 
     def run(self, listener: socket.socket) -> int:
@@ -122,10 +130,16 @@ class DatabaseAgent:
     def _hosts(self) -> tuple[Member, ...]:
         return self._record.database_members if self._is_standalone or not self._state.hosts else self._state.hosts
 
-    def _is_primary(self) -> bool:
+    def _is_open(self) -> bool:
         if self._is_standalone:
             return not self._state.former_hosts or (self._has_asked_others and self._rival() is None)
         return self._host is not None and self._host.gate.is_open()
+
+    def _term(self) -> int:
+        return 0 if self._host is None else self._host.gate.term()
+
+    async def _read_state(self) -> ReadState | None:
+        return None if self._host is None else await self._host.failover.reads.current_state()
 
     def _rival(self) -> Member | None:
         """Return a node that runs another generation of the database beside this recovered one."""
@@ -150,7 +164,8 @@ class DatabaseAgent:
 
     def _report(self) -> AgentReport:
         """Return the report for other nodes. The router's thread calls this, so it must not touch a drive."""
-        host, is_primary = self._host, self._is_primary()
+        host, term = self._host, self._term()
+        is_primary = self._is_open() if self._is_standalone else term > 0
         view = host.view if host is not None and is_primary else AgentReport()
         problems = (*view.problems, *(host.problems if host else self._missing), self._problem)
         copies = self._copies
@@ -159,6 +174,8 @@ class DatabaseAgent:
             generation=self._state.generation,
             hosts=self._hosts,
             is_primary=is_primary,
+            term=term,
+            offers_reads=host is not None and host.failover.watch.offers_reads,
             is_standalone=self._is_standalone,
             is_recovering=bool(self._state.pending),
             has_copy=self._has_copy,
@@ -237,13 +254,15 @@ class DatabaseAgent:
             from anvil_durability.cluster.database.host import DatabaseHost  # noqa: PLC0415 - needs the extra `cluster`
 
             self._host = DatabaseHost(self._layout, self._record, self._state.scope, self._tls, self._settings)
+            self._host.failover.start(self._router.poll_now)
         if node not in self._hosts:
             is_replaced = primary is not None and len(primary.synchronous) >= 2
             self._host.retire(delete=is_replaced and self._record.role == Role.STORAGE)
         elif primary is None or not primary.is_standalone:
             self._host.keep_running(self._record, self._hosts, primary)
-        if not self._host.gate.is_open():
+        if not self._host.gate.term():
             self._host.view = AgentReport()
+        if not self._host.gate.is_open():
             return
         self._save_hosts(self._host.coordinate(self._record, self._router.reports))
         if self._hosts == (node,):

@@ -6,14 +6,17 @@ import base64
 import dataclasses
 import http.client
 import json
-from collections.abc import Callable, Sequence
+import time
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from anvil_durability.cluster.database.tunnel import TlsContexts
 from anvil_durability.cluster.membership import Member
 
 _TIMEOUT_SECONDS = 1.5
-"""This allows several attempts during an election in etcd before the primary's gate closes."""
+_MAX_DETOUR_SECONDS = 30.0
+_DEFRAGMENT_BYTES = 32 << 20
+"""The unused space in etcd's file from which it is rewritten."""
 
 
 class ServiceError(Exception):
@@ -22,15 +25,22 @@ class ServiceError(Exception):
 
 class HttpsClient:
     def __init__(self, tls: TlsContexts, address: str, port: int, timeout_seconds: float = _TIMEOUT_SECONDS) -> None:
+        self.timeout_seconds = timeout_seconds
         self._connect: Callable[[], http.client.HTTPSConnection] = lambda: http.client.HTTPSConnection(
-            address, port, timeout=timeout_seconds, context=tls.client
+            address, port, timeout=self.timeout_seconds, context=tls.client
         )
         self._connection: http.client.HTTPSConnection | None = None
+
+    def close(self) -> None:
+        if self._connection is not None:
+            self._connection.close()
 
     def call(self, path: str, document: object = None) -> bytes:
         """Send a GET, or a POST if there is a document, and return the response body. Raises `ServiceError`."""
         if self._connection is None or self._connection.sock is None:
             self._connection = self._connect()
+        else:
+            self._connection.sock.settimeout(self.timeout_seconds)
         body = None if document is None else json.dumps(document).encode()
         try:
             self._connection.request("GET" if body is None else "POST", path, body)
@@ -53,43 +63,80 @@ class EtcdMember:
     is_learner: bool
 
 
+@dataclasses.dataclass(frozen=True, slots=True)
+class EtcdValue:
+    text: str = ""
+    revision: int = 0
+    """The revision of the key's last change, or 0 if it is absent."""
+    lease: str = ""
+
+
 def peer_url(member: Member) -> str:
     return f"https://{member.endpoint(member.etcd_peer_port)}"
 
 
 class EtcdClient:
-    """A client that keeps to one server and moves to the next after a failure. Methods raise `ServiceError`."""
+    """A client that prefers the first server, and uses the others while that fails. Methods raise `ServiceError`."""
 
     def __init__(self, tls: TlsContexts, servers: Callable[[], Sequence[Member]], scope: str) -> None:
+        self.scope = scope
+        self.prefix = f"/service/{scope}/"
+        """The prefix of Patroni's keys."""
+        self.timeout_seconds = _TIMEOUT_SECONDS
         self._tls = tls
         self._servers = servers
-        self._prefix = f"/service/{scope}/"
-        self._server: Member | None = None
-        self._current: HttpsClient | None = None
+        self._clients: dict[Member, HttpsClient] = {}
+        self._failures = 0
+        self._return_at = 0.0
 
-    def get(self, name: str) -> tuple[str, str]:
-        """Read one of Patroni's keys with a quorum. Return its value and lease ID, which are empty if it is absent."""
-        found = self._find_server(name).get("kvs", [{}])[0]
-        return base64.b64decode(found.get("value", "")).decode(), found.get("lease", "")
+    def close(self) -> None:
+        for client in self._clients.values():
+            client.close()
+
+    def transact(
+        self, revisions: Mapping[str, int], changes: Mapping[str, str | None], prefixes: Sequence[str]
+    ) -> tuple[bool, dict[str, EtcdValue]]:
+        """Apply the changes if the keys have the given revisions, in one attempt. None deletes a key.
+
+        Return whether they were applied, and the resulting keys that start with one of the prefixes.
+        """
+        reads = [{"request_range": {"key": _encode(key), "range_end": _encode(key + "\x7f")}} for key in prefixes]
+        writes = [
+            {"request_delete_range": {"key": _encode(key)}}
+            if text is None
+            else {"request_put": {"key": _encode(key), "value": _encode(text)}}
+            for key, text in changes.items()
+        ]
+        compare = [{"key": _encode(key), "target": "MOD", "mod_revision": number} for key, number in revisions.items()]
+        reply = self._call_or_move_on(
+            "kv/txn", compare=compare, success=writes + reads, failure=reads if compare else []
+        )
+        found = {
+            _decode(each["key"]): EtcdValue(
+                _decode(each.get("value", "")), int(each["mod_revision"]), each.get("lease", "")
+            )
+            for response in reply["responses"]
+            for each in response.get("response_range", {}).get("kvs", ())
+        }
+        return bool(reply.get("succeeded")), found
 
     def find_working_server(self) -> Member:
         """Return the first server that has a quorum."""
-        self._current = None
-        self.get("leader")
-        assert self._server is not None
+        self._failures = 0
+        self._get("leader")
         return self._server
 
     def get_document(self, name: str) -> dict[str, Any]:
-        return dict(json.loads(self.get(name)[0] or "{}"))
+        return dict(json.loads(self._get(name) or "{}"))
 
     def put_document(self, name: str, document: object) -> None:
-        self._call("kv/put", key=_encode(self._prefix + name), value=_encode(json.dumps(document)))
+        self._call_or_move_on("kv/put", key=_encode(self.prefix + name), value=_encode(json.dumps(document)))
 
     def remaining_seconds(self, lease: str) -> int:
-        return int(self._call("lease/timetolive", ID=lease).get("TTL", 0))
+        return int(self._call_or_move_on("lease/timetolive", ID=lease).get("TTL", 0))
 
     def members(self) -> list[EtcdMember]:
-        self.get("leader")  # The list is served without a quorum, so first make sure that the server is up to date.
+        self._get("leader")  # The list is served without a quorum, so first make sure that the server is up to date.
         return _members(self._call("cluster/member/list"))
 
     def add_learner(self, member: Member) -> list[EtcdMember]:
@@ -107,22 +154,45 @@ class EtcdClient:
     def transfer_leadership(self, target: EtcdMember) -> None:
         self._call("maintenance/transfer-leadership", targetID=target.id)
 
-    def _find_server(self, name: str) -> dict[str, Any]:
-        failure = ServiceError("no etcd server is known")
-        for server in filter(None, (self._server if self._current else None, *self._servers())):
-            self._server = server
-            self._current = self._current or HttpsClient(self._tls, server.address, server.etcd_client_port)
+    def defragment_if_needed(self) -> None:
+        """Shrink the server's file, which compaction never does. This blocks it only to copy the few live keys."""
+        status = self._call("maintenance/status")
+        if int(status["dbSize"]) - int(status["dbSizeInUse"]) >= _DEFRAGMENT_BYTES:
+            self._call("maintenance/defragment")
+
+    @property
+    def _server(self) -> Member:
+        """The server to ask. The first gets two attempts, because all servers fail briefly during an election."""
+        servers = self._servers()
+        return servers[max(0, self._failures % (len(servers) + 1) - 1)]
+
+    def _get(self, name: str) -> str:
+        """Read one of Patroni's keys from any server that has a quorum. An absent key is empty."""
+        for _ in range(len(self._servers()) + 1):
             try:
-                return self._call("kv/range", key=_encode(self._prefix + name))
+                found = self._call_or_move_on("kv/range", key=_encode(self.prefix + name))
+                return _decode(found.get("kvs", [{}])[0].get("value", ""))
             except ServiceError as error:
-                self._current, failure = None, error
+                failure = error
         raise ServiceError(f"no etcd server with a quorum responds (last error: {failure})")
 
+    def _call_or_move_on(self, path: str, **document: object) -> dict[str, Any]:
+        if (began := time.monotonic()) >= self._return_at:
+            self._failures = 0
+        try:
+            return self._call(path, **document)
+        except ServiceError:
+            # A server that hangs is expensive to try, so it is avoided for longer than one that refuses.
+            ended = time.monotonic()
+            self._failures += 1
+            self._return_at = max(self._return_at, ended + min(2 + 20 * (ended - began), _MAX_DETOUR_SECONDS))
+            raise
+
     def _call(self, path: str, **document: object) -> dict[str, Any]:
-        if self._current is None:
-            self._find_server("leader")
-        assert self._current is not None
-        return dict(json.loads(self._current.call(f"/v3/{path}", document)))
+        if (server := self._server) not in self._clients:
+            self._clients[server] = HttpsClient(self._tls, server.address, server.etcd_client_port)
+        self._clients[server].timeout_seconds = self.timeout_seconds
+        return dict(json.loads(self._clients[server].call(f"/v3/{path}", document)))
 
 
 def _members(response: dict[str, Any]) -> list[EtcdMember]:
@@ -134,3 +204,7 @@ def _members(response: dict[str, Any]) -> list[EtcdMember]:
 
 def _encode(text: str) -> str:
     return base64.b64encode(text.encode()).decode()
+
+
+def _decode(text: str) -> str:
+    return base64.b64decode(text).decode()

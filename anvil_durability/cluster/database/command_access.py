@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from anvil_durability.cluster.database.copies import WalEnd
+from anvil_durability.cluster.database.relay import Stream
 from anvil_durability.cluster.database.report import AgentReport
 from anvil_durability.cluster.database.router import NO_PRIMARY, Router
 from anvil_durability.cluster.database.state import (
@@ -24,7 +25,7 @@ from anvil_durability.cluster.database.state import (
     DatabaseState,
     socket_path,
 )
-from anvil_durability.cluster.database.tunnel import CONNECTION_ERRORS, Stream, TlsContexts, open_tunnel, request_report
+from anvil_durability.cluster.database.tunnel import CONNECTION_ERRORS, TlsContexts, open_tunnel, request_report
 from anvil_durability.cluster.membership import ClusterFiles, Member, require_membership
 from anvil_durability.storage_layout import StorageError, StorageLayout
 

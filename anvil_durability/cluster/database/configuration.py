@@ -94,7 +94,7 @@ def node_configuration(
                 "restart_after_crash": "off",
                 "wal_sender_timeout": "10s",
                 "wal_receiver_timeout": "10s",
-                "wal_retrieve_retry_interval": "1s",
+                "wal_retrieve_retry_interval": "250ms",
             },
         },
     }

@@ -147,7 +147,7 @@ class EtcdServer:
             skip_san_flag(program): "true",
             "pre-vote": "true",  # A member that returns from a partition must not force an election.
             "heartbeat-interval": 200,
-            "election-timeout": 1500,
+            "election-timeout": 1000,
             "auto-compaction-retention": "1h",
             "snapshot-count": 10000,
             "max-wals": 2,

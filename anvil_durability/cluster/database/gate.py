@@ -1,30 +1,42 @@
 """Admits clients to the local server only while it is certain that Patroni has not chosen another primary.
 
 Synchronous replication keeps a deposed primary from acknowledging writes, but not from answering reads. The gate
-elects nobody: it follows the lease of Patroni's leader key, and closes before that lease can expire.
+elects nobody: it holds a short grant that depends on Patroni's leader key, and closes before either can expire.
 """
 
 from __future__ import annotations
 
-import contextlib
-import logging
-import threading
 import time
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
 import psycopg
 
-from anvil_durability.cluster.database.clients import EtcdClient, ServiceError
+from anvil_durability.cluster.database.clients import ServiceError
+from anvil_durability.cluster.database.grants import Grant, GrantStore, now
 from anvil_durability.databases.postgres import socket_url
 
-logger = logging.getLogger(__name__)
-
-_GRANT_SECONDS = 8.0
+_MIN_GRANT_SECONDS = 1.2
+_MAX_GRANT_SECONDS = 8.0
 """This is less than Patroni's `retry_timeout`, so the gate closes before a demotion interrupts waiting commits."""
-_MARGIN_SECONDS = 2.0
-_OPEN_POLL_SECONDS = 1.0
-_CLOSED_POLL_SECONDS = 0.25
+_CLOCK_MARGIN = 0.98
+_LEASE_MARGIN_SECONDS = 2.0
+_HOLD_SECONDS = 8.0
+"""The time for which sessions wait for the renewal of an expired grant."""
+_RENEW_SECONDS = 0.3
+_RETRY_SECONDS = 0.05
+_SETTLE_SECONDS = 0.5
+
+_SERVER_STATE = b"""
+    SELECT current_setting('synchronous_standby_names'), CASE WHEN NOT pg_is_in_recovery()
+        THEN (pg_split_walfile_name(pg_walfile_name(pg_current_wal_lsn()))).timeline_id END
+    """
+_REPLICATED_COMMIT = b"SELECT pg_logical_emit_message(true, 'anvil', '')"
+_RUNNING_WRITES = b"""
+    SELECT 1 FROM pg_stat_activity WHERE backend_type = 'client backend' AND state = 'active'
+        AND backend_xid IS NOT NULL AND wait_event_type IS DISTINCT FROM 'Lock'
+    """
 
 
 class LocalSession:
@@ -38,51 +50,93 @@ class LocalSession:
         """Run a statement and return its rows. Raises psycopg.Error."""
         if self._connection is None or self._connection.closed:
             self._connection = psycopg.connect(self._url, autocommit=True, connect_timeout=5)
-        return self._connection.execute(statement).fetchall()
+        cursor = self._connection.execute(statement)
+        return cursor.fetchall() if cursor.description else []
 
 
 class PrimaryGate:
-    def __init__(self, name: str, sockets: Path, etcd: EtcdClient) -> None:
+    def __init__(self, name: str, session: LocalSession, store: GrantStore, others: Callable[[], set[str]]) -> None:
+        """Create a closed gate. `others` returns the names of the other database nodes."""
         self.is_suspended = False
         """Set this to close the gate before a planned stop of the server."""
         self._name = name
-        self._etcd = etcd
-        self._session = LocalSession(sockets)
-        self._open_until = 0.0
-
-    def start(self) -> None:
-        threading.Thread(target=self._run, name="primary-gate", daemon=True).start()
+        self._session = session
+        self._store = store
+        self._others = others
+        self._term = 0
+        self._open_until = self._lease_until = 0.0
+        self._grant_seconds = _MIN_GRANT_SECONDS
 
     def is_open(self) -> bool:
-        return _now() < self._open_until and not self.is_suspended
+        return now() < self._open_until and not self.is_suspended
 
-    def _run(self) -> None:
-        while True:
-            try:
-                with contextlib.suppress(ServiceError):  # The current grant remains valid until it expires.
-                    self._open_until = self._renew()
-            except psycopg.Error:
-                self._open_until = 0.0
-            except Exception:  # The node could never be primary again if this thread ended.
-                logger.exception("Cannot check the leader lease")
-            time.sleep(_OPEN_POLL_SECONDS if self.is_open() else _CLOSED_POLL_SECONDS)
+    def term(self) -> int:
+        """Return the revision of the leader key while the gate is open or may soon reopen for it, and otherwise 0."""
+        return self._term if now() < self._open_until + _HOLD_SECONDS and not self.is_suspended else 0
 
-    def _renew(self) -> float:
-        """Return the time until which the server may serve clients."""
-        statement = b"SELECT pg_is_in_recovery(), current_setting('synchronous_standby_names')"
-        [(is_standby, standby_names)] = self._session.query(statement)
+    def step(self) -> float | None:
+        """Renew the grant and return the pause until the next step, or return None if the node is not the leader.
+
+        Raises `ServiceError` or psycopg.Error.
+        """
+        self._store.etcd.timeout_seconds = self._grant_seconds * 0.6
+        began = now()
+        try:
+            view = self._store.view if self.is_open() else self._store.read()
+            if view.leader.revision != self._term:
+                self._close()
+            if view.leader.text != self._name:
+                self._adapt(0.0)
+                return None
+            self._renew()
+        except psycopg.Error:
+            self._close()
+            raise
+        except ServiceError:
+            self._adapt(min(now() - began, self._grant_seconds / 2))
+            raise
+        return _RENEW_SECONDS if self.is_open() else _RETRY_SECONDS
+
+    def _close(self) -> None:
+        self._term, self._open_until, self._lease_until = 0, 0.0, 0.0
+
+    def _adapt(self, step_seconds: float) -> None:
+        """Lengthen the grants while etcd or this machine is slow, so that load delays a failover but no request."""
+        self._grant_seconds = min(
+            max(_MIN_GRANT_SECONDS, self._grant_seconds * 0.95, 3 * step_seconds), _MAX_GRANT_SECONDS
+        )
+
+    def _renew(self) -> None:
+        store, view = self._store, self._store.view
+        [(standby_names, timeline)] = self._session.query(_SERVER_STATE)
         # After a restart, Patroni can run a strict primary without requiring a standby until one connects.
-        if is_standby or (not standby_names and self._etcd.get_document("config").get("synchronous_mode_strict")):
-            return 0.0
+        if timeline is None or (view.is_strict and not standby_names):
+            self._close()
+            return
         if not self.is_open():
-            # A restart publishes commits that no standby has confirmed. This commit waits until they are replicated.
-            self._session.query(b"SELECT pg_logical_emit_message(true, 'anvil', '')")
-        asked_at = _now()
-        leader, lease = self._etcd.get("leader")
-        if leader != self._name:
-            return 0.0
-        return asked_at + min(self._etcd.remaining_seconds(lease) - _MARGIN_SECONDS, _GRANT_SECONDS)
+            is_free = view.grant.node == self._name or store.has_grant_expired
+            if not is_free or not view.is_promotion_recorded(self._name, timeline):
+                return
+            self._session.query(_REPLICATED_COMMIT)  # A restart publishes commits that no standby has confirmed.
+        asked_at = now()
+        if self._lease_until < asked_at + _MAX_GRANT_SECONDS:
+            self._lease_until = asked_at + store.etcd.remaining_seconds(view.leader.lease) - _LEASE_MARGIN_SECONDS
+        # If the response is lost, the previous deadline stays in force, so the new grant must cover it.
+        seconds = max(self._grant_seconds, (self._open_until - asked_at) / _CLOCK_MARGIN)
+        others = self._others()
+        standbys = sorted(others) if view.synchronous_standbys(self._name) == others else []
+        if self._lease_until > asked_at and store.renew(Grant(self._name, view.leader.revision, seconds, standbys)):
+            if not self.is_open():
+                self._publish_waiting_commits()
+            self._term = view.leader.revision
+            self._open_until = min(asked_at + seconds * _CLOCK_MARGIN, self._lease_until)
+        elif store.view.leader.revision != self._term:
+            self._close()
+        self._adapt(now() - asked_at)
 
-
-def _now() -> float:
-    return time.clock_gettime(time.CLOCK_BOOTTIME)  # This clock also advances while the machine is suspended.
+    def _publish_waiting_commits(self) -> None:
+        """Let the commits finish that this server still hides, because standbys may have shown them meanwhile."""
+        self._session.query(_REPLICATED_COMMIT)
+        deadline = now() + _SETTLE_SECONDS
+        while self._session.query(_RUNNING_WRITES) and now() < deadline:
+            time.sleep(_RETRY_SECONDS)

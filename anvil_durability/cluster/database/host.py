@@ -2,17 +2,23 @@
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
+import functools
 import logging
 import shutil
 import time
 from collections.abc import Collection, Mapping
 
-from anvil_durability.cluster.database.clients import EtcdClient, HttpsClient
+import psycopg
+
+from anvil_durability.cluster.database.clients import EtcdClient, HttpsClient, ServiceError
 from anvil_durability.cluster.database.configuration import node_configuration, shared_settings
 from anvil_durability.cluster.database.coordinator import Coordinator
 from anvil_durability.cluster.database.etcd import EtcdServer, delete_member_data
-from anvil_durability.cluster.database.gate import LocalSession, PrimaryGate
+from anvil_durability.cluster.database.failover import Failover
+from anvil_durability.cluster.database.gate import LocalSession
+from anvil_durability.cluster.database.grants import GrantStore
 from anvil_durability.cluster.database.patroni import PatroniServer
 from anvil_durability.cluster.database.report import AgentReport
 from anvil_durability.cluster.database.state import DatabaseFiles
@@ -27,6 +33,9 @@ _PATRONI_STOP_SECONDS = 22.0
 _ETCD_STOP_SECONDS = 3.0
 _SWITCHOVER_SECONDS = 30.0
 _MAINTENANCE_SECONDS = 5.0
+_DEFRAGMENT_SECONDS = 3600.0
+_CHECKPOINT_SECONDS = 5.0
+_ELECTION_SECONDS = 3.0
 
 
 class DatabaseHost:
@@ -44,23 +53,27 @@ class DatabaseHost:
         self._first_etcd = node
         self._certificate = b""
         self._maintain_at = 0.0
+        self._defragment_at = time.monotonic() + _DEFRAGMENT_SECONDS
 
         def servers() -> list[Member]:
             return list(dict.fromkeys([node, *self._hosts]))
 
         self._client = EtcdClient(tls, servers, scope)
-        self.gate = PrimaryGate(node.name, files.sockets, EtcdClient(tls, servers, scope))
+        self._new_local_client = functools.partial(EtcdClient, tls, lambda: [node], scope)
+        self._local_client = self._new_local_client()
+        self._name = node.name
+        self.failover = Failover(servers, files.sockets, tls, scope)
+        self.gate = self.failover.gate
         self._etcd = EtcdServer(files, record, scope, self._client)
         self._patroni = PatroniServer(files, HttpsClient(tls, node.address, node.patroni_port, 3.0), self._etcd.program)
         self._coordinator = Coordinator(
             self._client,
-            EtcdClient(tls, lambda: [node], scope),
+            self._local_client,
             HttpsClient(tls, node.address, node.patroni_port, _SWITCHOVER_SECONDS),
             LocalSession(files.sockets),
             self.gate,
             int(settings["max_connections"]),
         )
-        self.gate.start()
 
     @property
     def problems(self) -> list[str]:
@@ -85,7 +98,7 @@ class DatabaseHost:
             node_configuration(
                 self._files, record, self._scope, hosts, self._settings, etcd=self._first_etcd, may_lead=is_member
             ),
-            is_behind=primary is not None and bool(primary.voters) and not is_streaming and not self.gate.is_open(),
+            is_behind=primary is not None and bool(primary.voters) and not is_streaming and not self.gate.term(),
         )
         if is_streaming and self._files.outdated_data.exists():
             shutil.rmtree(self._files.outdated_data)
@@ -93,6 +106,9 @@ class DatabaseHost:
         is_voter = is_member and not self._etcd.program.failures and (primary is None or name in primary.voters)
         if not is_voter and record.node in record.database_members and self._is_strict(primary):
             self._etcd.join()
+        if is_voter and primary is not None and time.monotonic() >= self._defragment_at:
+            self._defragment_at = time.monotonic() + _DEFRAGMENT_SECONDS
+            self._local_client.defragment_if_needed()
 
     def coordinate(self, record: MembershipRecord, reachable: Collection[Member]) -> tuple[Member, ...]:
         """Do the primary's duties and return the new hosts. Raises `ServiceError` or psycopg.Error."""
@@ -111,8 +127,11 @@ class DatabaseHost:
 
     def stop(self, *, gracefully: bool) -> None:
         """Stop the services. After a graceful stop of the primary, a standby takes over at once."""
+        deadline = time.monotonic() + _PATRONI_STOP_SECONDS * gracefully
+        if gracefully and self.gate.is_open() and self.view.is_strict:
+            self._hand_over(deadline)
         self.gate.is_suspended = True
-        self._patroni.stop(_PATRONI_STOP_SECONDS * gracefully)
+        self._patroni.stop(max(0.0, deadline - time.monotonic()))
         self._etcd.program.stop(_ETCD_STOP_SECONDS * gracefully)
 
     def retire(self, *, delete: bool) -> None:
@@ -124,6 +143,24 @@ class DatabaseHost:
             self._files.control_file.unlink(missing_ok=True)
             shutil.rmtree(self._files.data)
             logger.info("Deleted the local copy of the database, because other nodes have taken over its role")
+
+    def _hand_over(self, deadline: float) -> None:
+        """Stop the primary's server with little left to flush, and start the election as soon as it has exited."""
+        with contextlib.suppress(psycopg.Error):
+            session = LocalSession(self._files.sockets)
+            session.query(b"SET statement_timeout = %d" % (_CHECKPOINT_SECONDS * 1000))
+            session.query(b"CHECKPOINT")
+        self.gate.is_suspended = True
+        if not self._patroni.stop_server_directly(deadline):
+            return
+        # The signal to stop may have interrupted a request of the other clients. If etcd fails, the grant expires.
+        with contextlib.suppress(ServiceError), contextlib.closing(self._new_local_client()) as etcd:
+            store = GrantStore(etcd)
+            store.resign(self._name)
+            # The standbys' Patroni may be using this node's etcd for the election.
+            deadline = min(deadline, time.monotonic() + _ELECTION_SECONDS)
+            while not store.read().is_grant_of_leader and time.monotonic() < deadline:
+                time.sleep(0.2)
 
     def _is_strict(self, primary: AgentReport | None) -> bool:
         if primary is not None:

@@ -89,6 +89,18 @@ class PatroniServer:
         self._has_responded = False
         _end_processes(self._descendants())
 
+    def stop_server_directly(self, deadline: float) -> bool:
+        """Kill Patroni, shut PostgreSQL down cleanly, and return whether that has ended by the monotonic deadline.
+
+        A Patroni that stops its server leaves its port open without answering, which delays an election by a second.
+        """
+        if (server := self._find_server()) is None:
+            return False
+        self.program.stop(0)
+        with contextlib.suppress(psutil.NoSuchProcess):
+            server.send_signal(signal.SIGINT)
+        return not psutil.wait_procs([server], timeout=max(0.0, deadline - time.monotonic()))[1]
+
     def _start(self) -> None:
         lock = os.open(self._files.directory, os.O_RDONLY | os.O_DIRECTORY)
         try:
@@ -110,11 +122,17 @@ class PatroniServer:
 
     def _end_orphaned_server(self) -> None:
         """End a server that is left because the previous agent was killed."""
+        with contextlib.suppress(psutil.Error):
+            if (server := self._find_server()) is not None:
+                _end_processes([server, *server.children()])
+
+    def _find_server(self) -> psutil.Process | None:
         with contextlib.suppress(OSError, ValueError, IndexError, psutil.Error):
             pid = abs(int((self._files.data / "postmaster.pid").read_text().split()[0]))
             server = psutil.Process(pid)
             if server.name() == "postgres" and os.fspath(self._files.data) in server.cmdline():
-                _end_processes([server, *server.children()])
+                return server
+        return None
 
     def _check_liveness(self) -> None:
         try:

@@ -31,7 +31,11 @@ class AgentReport:
     """The ID of the node's primary store."""
     mirror_store: str = ""
     mirror_position: int = 0
+    offers_reads: bool = False
+    """Whether the node answers reads, because no primary does."""
     # Only the primary reports the remaining fields.
+    term: int = 0
+    """A number that grows with each election, or 0 for a standalone database and for version 0.1."""
     is_strict: bool = False
     voters: Sequence[str] = ()
     lag_bytes: Mapping[str, int] = dataclasses.field(default_factory=dict)
@@ -53,10 +57,10 @@ class AgentReport:
 
 
 def find_primary(reports: Mapping[Member, AgentReport], generation: int) -> Member | None:
-    """Return the primary of the newest known generation. `reports` are ordered by arrival, and the latest wins."""
+    """Return the primary of the newest known generation and term. Among equals, the last of the `reports` wins."""
     newest = max([generation, *(report.generation for report in reports.values())])
     claims = [member for member, report in reports.items() if report.is_primary and report.generation == newest]
-    return claims[-1] if claims else None
+    return max(reversed(claims), key=lambda member: reports[member].term, default=None)
 
 
 def is_handover_complete(wanted: Sequence[Member], primary: Member, report: AgentReport) -> bool:

@@ -16,6 +16,7 @@ from anvil_durability.storage_layout import StorageError, StorageLayout
 
 MANUAL = "docs/operate/cluster-database.md"
 SERVER_PORT = 5432
+STANDBY_PORT = 6433
 PRIMARY_PORT = 6432
 """Like all port numbers in this module, this only names a Unix socket."""
 _PEER_PORTS = range(10000, 65000)
@@ -116,6 +117,11 @@ def primary_url(directory: Path, database: str) -> str:
     """Return the URL of a database on the primary, through the router that listens in `directory`."""
     options = f"port={PRIMARY_PORT}&target_session_attrs=read-write&connect_timeout={_CONNECT_SECONDS}"
     return f"{socket_url(directory, database)}&{options}"
+
+
+def standby_url(directory: Path, database: str) -> str:
+    """Return the URL for reads during a failover. It refuses connections while a primary serves."""
+    return f"{socket_url(directory, database)}&port={STANDBY_PORT}&connect_timeout=2"
 
 
 def peer_ports(hosts: Iterable[Member]) -> dict[Member, int]:

@@ -2,28 +2,32 @@
 
 A client sends one line of JSON that names a service, and the server accepts it with an empty line. The service
 `primary` is for Anvil's processes, `replication` is for Patroni and PostgreSQL, and `report` answers each further line
-with the agent's report. `newest-copy` returns the end of the WAL in the node's most recent copy.
+with the agent's report. `newest-copy` returns the end of the WAL in the node's most recent copy. `standby` is for
+reads while no primary serves.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import json
 import socket
 import ssl
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import cast
 
+from anvil_durability.cluster.database.relay import Barrier, Stream, relay
 from anvil_durability.cluster.database.report import AgentReport
 from anvil_durability.cluster.membership import ClusterFiles, Member
 
-Stream = tuple[asyncio.StreamReader, asyncio.StreamWriter]
+ReadState = tuple[int, int]
+"""The revision of an expired grant, and the WAL position at which a standby answers reads."""
 
 TIMEOUT_SECONDS = 6.0
 CONNECTION_ERRORS = (OSError, EOFError, ValueError, RuntimeError)
 """uvloop raises RuntimeError for a write to a closed connection."""
+_GATE_POLL_SECONDS = 0.05
 _KEEPALIVE = ((socket.TCP_KEEPIDLE, 5), (socket.TCP_KEEPINTVL, 2), (socket.TCP_KEEPCNT, 3))
 
 
@@ -52,43 +56,6 @@ class TlsContexts:
 
     def _select_current(self, connection: ssl.SSLObject | ssl.SSLSocket, _name: str | None, _context: object) -> None:
         connection.context = self.server
-
-
-class _RelayEnd(asyncio.Protocol):
-    def __init__(self, target: asyncio.Transport, may_forward: Callable[[], bool], closed: asyncio.Event) -> None:
-        self._target = target
-        self._may_forward = may_forward
-        self._closed = closed
-
-    def data_received(self, data: bytes) -> None:
-        if self._target.is_closing():
-            return
-        if self._may_forward():
-            self._target.write(data)
-        else:
-            self._target.abort()
-
-    def pause_writing(self) -> None:
-        if not self._target.is_closing():
-            self._target.pause_reading()
-
-    def resume_writing(self) -> None:
-        if not self._target.is_closing():
-            self._target.resume_reading()
-
-    def connection_lost(self, exc: Exception | None) -> None:
-        self._closed.set()
-
-
-async def relay(client: Stream, server: Stream, may_forward: Callable[[], bool] = lambda: True) -> None:
-    """Copy data in both directions until one side closes or `may_forward` is false. Neither may have unread data."""
-    closed = asyncio.Event()
-    with contextlib.closing(client[1]), contextlib.closing(server[1]):
-        if any(reader.at_eof() or writer.is_closing() for reader, writer in (client, server)):
-            return
-        for (_, source), (_, target) in ((client, server), (server, client)):
-            source.transport.set_protocol(_RelayEnd(cast("asyncio.Transport", target.transport), may_forward, closed))
-        await closed.wait()
 
 
 async def open_tunnel(tls: TlsContexts, member: Member, service: str, generation: int = 0) -> Stream:
@@ -122,22 +89,34 @@ def _keep_alive(writer: asyncio.StreamWriter) -> None:
         connection.setsockopt(socket.IPPROTO_TCP, option, value)
 
 
+async def _no_reads() -> None:
+    return None
+
+
 class TunnelServer:
-    """The entrance to this node's PostgreSQL server. Clients of `primary` are served only while `is_primary` holds."""
+    """The entrance to this node's PostgreSQL server.
+
+    Clients of `primary` are served while `is_open` holds. Otherwise they wait as long as `term` stays the same.
+    """
 
     def __init__(
         self,
         node: Member,
         server_socket: Path,
         report: Callable[[], AgentReport],
-        is_primary: Callable[[], bool],
+        is_open: Callable[[], bool],
         newest_copy: Callable[[], tuple[int, int]] = lambda: (0, 0),
+        *,
+        term: Callable[[], int] = lambda: 0,
+        read_state: Callable[[], Awaitable[ReadState | None]] = _no_reads,
     ) -> None:
         self._newest_copy = newest_copy
         self.node = node
-        self.server_socket = server_socket
+        self._server_socket = server_socket
         self.report = report
-        self.is_primary = is_primary
+        self._is_open = is_open
+        self._term = term
+        self._read_state = read_state
         self._tasks: set[object] = set()
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -167,9 +146,27 @@ class TunnelServer:
             writer.write(json.dumps(await asyncio.to_thread(self._newest_copy)).encode() + b"\n")
             await writer.drain()
         else:
-            checks: dict[str, Callable[[], bool]] = {"primary": self.is_primary, "replication": lambda: True}
-            may_forward = checks[service]
-            if may_forward():
-                server = await asyncio.open_unix_connection(str(self.server_socket))
-                writer.write(b"\n")
-                await relay((reader, writer), server, may_forward)
+            server, requests, responses = await self.connect(service)
+            writer.write(b"\n")
+            await relay((reader, writer), server, requests, responses)
+
+    async def connect(self, service: str) -> tuple[Stream, Barrier | None, Barrier | None]:
+        """Return a connection to the server, with the barriers for requests and responses. Raises OSError."""
+        requests = responses = None
+        if service == "primary" and self._is_open():
+            requests = responses = Barrier(self._is_open, functools.partial(self._wait_for_gate, self._term()))
+        elif service == "standby" and (state := await self._read_state()) is not None:
+            responses = Barrier(lambda: False, functools.partial(self._is_unchanged, state))
+        elif service != "replication":
+            raise ConnectionRefusedError(f"{self.node.name} does not offer the service {service!r} now")
+        return await asyncio.open_unix_connection(str(self._server_socket)), requests, responses
+
+    async def _wait_for_gate(self, term: int) -> bool:
+        while term and self._term() == term:
+            if self._is_open():
+                return True
+            await asyncio.sleep(_GATE_POLL_SECONDS)
+        return False
+
+    async def _is_unchanged(self, state: ReadState) -> bool:
+        return await self._read_state() == state

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import select
 from typing import Any, cast
 
 from django.db.backends.postgresql import base
 from psycopg import IsolationLevel
 
-from dataplane.metadata.database.failover_connection import FailoverConnection
+from dataplane.metadata.database.failover_connection import FailoverConnection, is_closed_by_server
 
 
 class DatabaseWrapper(base.DatabaseWrapper):
@@ -21,14 +20,9 @@ class DatabaseWrapper(base.DatabaseWrapper):
         return FailoverConnection.connect(**conn_params)
 
     def _take_from_pool(self, conn_params: dict[str, Any]) -> Any:
-        """Take a connection, but replace the pool's connections first if the server has closed this one.
-
-        An idle connection becomes readable when it is closed. Unlike Django's health check, this needs no round trip.
-        """
+        """Take a connection, but replace the pool's connections first if the server has closed this one."""
         connection = super().get_new_connection(conn_params)
-        poller = select.poll()
-        poller.register(connection.fileno(), select.POLLIN)
-        if not poller.poll(0):
+        if not is_closed_by_server(connection):
             return connection
         pool = cast("Any", self).pool
         pool.drain()

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from dataplane.contracts.buckets import BucketState, DefaultRetention, Versioning
 from dataplane.errors import InvalidArgument, NoSuchBucket, VersioningImmutable, VersioningRequired
-from dataplane.metadata.database.pool import Connection, MetadataPool
+from dataplane.metadata.database.pool import Connection
+from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.database.tables import BUCKET_STATE, columns, statement
 from dataplane.metadata.models import BucketStateRow
 from dataplane.metadata.records.rows import DEFAULT_RETENTION_FIELDS, read_default_retention
@@ -39,7 +40,7 @@ SET_OBJECT_LOCK = statement(
 )
 
 
-async def bucket_state(pool: MetadataPool, bucket_id: int) -> BucketState | None:
+async def bucket_state(pool: DatabaseReader, bucket_id: int) -> BucketState | None:
     rows = await pool.read(GET_STATE, {"bucket_id": bucket_id})
     if not rows:
         return None

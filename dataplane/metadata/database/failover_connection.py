@@ -10,6 +10,7 @@ transaction to other sessions, although a failover can still lose it.
 from __future__ import annotations
 
 import asyncio
+import select
 import time
 from collections.abc import Iterator
 from typing import Any, Final, Self
@@ -148,3 +149,12 @@ class AsyncFailoverConnection(psycopg.AsyncConnection[TupleRow]):
         """Cancel the statement if that is safe. Otherwise callers wait briefly for its result, and then disconnect."""
         if self.is_cancellable:
             await super().cancel_safe(timeout=timeout)
+
+
+def is_closed_by_server(connection: psycopg.BaseConnection[Any]) -> bool:
+    """Return whether an idle connection has ended. That makes it readable, so the check needs no round trip."""
+    if connection.closed:
+        return True
+    poller = select.poll()
+    poller.register(connection.fileno(), select.POLLIN)
+    return bool(poller.poll(0))

@@ -19,7 +19,7 @@ from prometheus_client import Histogram
 from psycopg import AsyncCursor
 from psycopg import errors as pg
 from psycopg.conninfo import conninfo_to_dict
-from psycopg.pq import TransactionStatus
+from psycopg.pq import ConnStatus, TransactionStatus
 from psycopg.rows import TupleRow
 from psycopg_pool import AsyncConnectionPool, PoolClosed, PoolTimeout, TooManyRequests
 
@@ -27,6 +27,7 @@ from dataplane.errors import DomainError, InvalidArgument, MetadataUnavailable, 
 from dataplane.metadata.database import session_settings
 from dataplane.metadata.database.arrays import register_types
 from dataplane.metadata.database.direct_statements import DirectStatements
+from dataplane.metadata.database.failover_connection import is_closed_by_server
 from dataplane.metadata.database.slow_queries import SlowQueryThreshold, format_query, log_slow_query
 from dataplane.metadata.database.timeout_connection import (
     MAX_IDLE_SECONDS,
@@ -60,7 +61,7 @@ SAMPLE_EVERY_SECONDS = 1.0
 SAMPLE_IDLE_SECONDS = 60.0
 """The sampling interval while the pool is idle."""
 
-_SETTINGS = {
+SESSION_SETTINGS = {
     **session_settings.REQUIRED,
     **session_settings.NO_TIMEOUTS,
     # Every statement uses an index. Without these settings, a plan made for an empty table would later scan all of it.
@@ -109,7 +110,7 @@ class MetadataPool:
         self._is_measured = is_measured
         self._on_connect = on_connect
         self._wait_seconds = wait_seconds
-        settings = _SETTINGS | {
+        settings = SESSION_SETTINGS | {
             "statement_timeout": f"{statement_seconds:.0f}s",
             "lock_timeout": f"{lock_seconds:.0f}s",
             "idle_in_transaction_session_timeout": session_settings.IDLE_TRANSACTION_TIMEOUT,
@@ -181,9 +182,20 @@ class MetadataPool:
             _raise_domain_error(error)
 
     async def _take(self) -> Connection:
+        """Return a connection that is not known to be closed. A write on a closed one would have no known outcome."""
         self._used.set()
-        if self._idle:
+        if self._idle and self._idle[-1].pgconn.status == ConnStatus.OK:
             return self._idle.pop()
+        connection = self._idle.pop() if self._idle else await self._take_from_pool()
+        if not is_closed_by_server(connection):
+            return connection
+        try:
+            await self._drain(connection)
+        finally:
+            await self._release(connection)
+        return await self._take_from_pool()
+
+    async def _take_from_pool(self) -> Connection:
         task = asyncio.current_task()
         assert task is not None
         cancellations = task.cancelling()
@@ -375,8 +387,12 @@ class MetadataPool:
         what: str,
         timed_as: Histogram = metrics.DATABASE_OTHER,
     ) -> Result:
-        """Run `work` in a READ COMMITTED transaction, and retry if it loses a race. `what` names it in errors."""
-        for _ in range(MAX_ATTEMPTS):
+        """Run `work` in a READ COMMITTED transaction. `what` names it in errors.
+
+        It is repeated if it loses a race, or if its connection ends before the commit is sent, as in a failover.
+        """
+        for attempts_left in reversed(range(MAX_ATTEMPTS)):
+            is_committing = False
             try:
                 async with self.connection() as connection:
                     began = perf_counter()
@@ -386,7 +402,7 @@ class MetadataPool:
                                 await connection.execute(session_settings.SET, self._settings)
                             connection.is_cancellable = True
                             result = await work(connection)
-                            connection.is_cancellable = False
+                            connection.is_cancellable, is_committing = False, True
                             hit("metadata.before_commit")
                         hit("metadata.after_commit")
                         return result
@@ -394,6 +410,10 @@ class MetadataPool:
                         _measure(timed_as, perf_counter() - began, f"transaction: {what}")
             except WriteRaceError:
                 continue
+            except MetadataUnavailable as error:
+                has_ended = is_connection_lost(error.__cause__) and not isinstance(error.__cause__, DatabaseTimeout)
+                if is_committing or not has_ended or not attempts_left:
+                    raise
             except OperationAborted as error:
                 if not _is_retryable(error):
                     raise
@@ -433,9 +453,11 @@ class MetadataPool:
         respond.
         """
         # A read-only server is a demoted primary, or a standby at the primary's old address.
-        if (
-            is_connection_lost(error) or isinstance(error, pg.ReadOnlySqlTransaction)
-        ) and connection.generation == self._generation:
+        if is_connection_lost(error) or isinstance(error, pg.ReadOnlySqlTransaction):
+            await self._drain(connection)
+
+    async def _drain(self, failed: Connection) -> None:
+        if failed.generation == self._generation:
             self._generation += 1
             await self._pool.drain()
             await self._return_idle()

@@ -12,7 +12,7 @@ from typing import Any
 
 from dataplane.contracts.objects import NULL_VERSION, ObjectVersion, PartRecord
 from dataplane.metadata.database.arrays import BoolArray, Int8Array, TextArray
-from dataplane.metadata.database.pool import MetadataPool
+from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.database.tables import (
     BLOB,
     BUCKET_STATE,
@@ -124,7 +124,7 @@ def read_row(item: KeyLookup, row: Sequence[Any]) -> ObjectVersion:
     return replace(found, in_versioned_bucket=True) if row[0] else found
 
 
-async def current_batch(pool: MetadataPool, batch: Sequence[KeyLookup]) -> list[ObjectVersion | None]:
+async def current_batch(pool: DatabaseReader, batch: Sequence[KeyLookup]) -> list[ObjectVersion | None]:
     """Return the current version of each key in input order, with None for keys that have none."""
     found: list[ObjectVersion | None] = [None] * len(batch)
     if len(batch) == 1:
@@ -147,7 +147,7 @@ async def current_batch(pool: MetadataPool, batch: Sequence[KeyLookup]) -> list[
     return await _with_parts(pool, found, [item.content for item in batch])
 
 
-async def version(pool: MetadataPool, item: KeyLookup, version_id: str) -> ObjectVersion | None:
+async def version(pool: DatabaseReader, item: KeyLookup, version_id: str) -> ObjectVersion | None:
     """Return the version with the given id, current or not, or None. The id "" denotes the null version."""
     parameters: dict[str, Any] = {"bucket_id": item.bucket_id, "key": item.key, "content": item.content}
     if version_id != NULL_VERSION:
@@ -160,7 +160,7 @@ async def version(pool: MetadataPool, item: KeyLookup, version_id: str) -> Objec
 
 
 async def _with_parts(
-    pool: MetadataPool, versions: Sequence[ObjectVersion | None], wanted: Sequence[bool]
+    pool: DatabaseReader, versions: Sequence[ObjectVersion | None], wanted: Sequence[bool]
 ) -> list[ObjectVersion | None]:
     """Return the versions with their parts loaded.
 

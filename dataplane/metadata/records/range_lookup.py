@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import Any
 
 from dataplane.contracts.objects import NULL_VERSION, ObjectVersion
-from dataplane.metadata.database.pool import MetadataPool
+from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.database.tables import BLOB, VERSION_PART, Statement, columns, statement
 from dataplane.metadata.models import BlobRow, VersionPartRow
 from dataplane.metadata.records.lookup import BY_ID, IS_CURRENT, IS_NULL_VERSION, KeyLookup, read_row, version_query
@@ -49,7 +49,7 @@ RANGE_OF_NULL_VERSION = _of_range(IS_NULL_VERSION)
 
 
 async def version_of_range(
-    pool: MetadataPool, item: KeyLookup, version_id: str | None, wanted: Portion
+    pool: DatabaseReader, item: KeyLookup, version_id: str | None, wanted: Portion
 ) -> ObjectVersion | None:
     """Return a version with only the parts that overlap `wanted`. A `version_id` of None means the current one."""
     parameters: dict[str, Any] = {"bucket_id": item.bucket_id, "key": item.key, "content": True}

@@ -21,20 +21,23 @@ from psycopg.conninfo import conninfo_to_dict
 
 from anvil_durability.cluster.certificates import CertificateAuthority, ensure_key
 from anvil_durability.cluster.database import router
+from anvil_durability.cluster.database.relay import Stream, relay
 from anvil_durability.cluster.database.report import AgentReport
 from anvil_durability.cluster.database.router import Router
-from anvil_durability.cluster.database.state import SERVER_PORT, primary_url, socket_path
+from anvil_durability.cluster.database.state import SERVER_PORT, primary_url, socket_path, standby_url
 from anvil_durability.cluster.database.tunnel import (
     CONNECTION_ERRORS,
-    Stream,
+    ReadState,
     TlsContexts,
     TunnelServer,
     open_tunnel,
-    relay,
 )
 from anvil_durability.cluster.membership import ClusterFiles, Member
 from anvil_durability.databases.postgres import EmbeddedPostgres
 from anvil_durability.storage_layout import StorageLayout
+from dataplane.errors import MetadataUnavailable
+from dataplane.metadata.database.pool import Connection, MetadataPool
+from dataplane.metadata.database.standby_reads import StandbyReader
 from dataplane.metadata.database.timeout_connection import SERVER_OPTIONS
 from tests.support.waiting import wait_until
 
@@ -56,11 +59,22 @@ class Tunnel:
         self.member = Member("first", "127.0.0.1", port - 2)
         self.files = certify(directory, self.member)
         self.has_lease = self.reports_primary = True
+        self.term = 0
+        self.has_checked_term = False
+        self.readable: ReadState | None = None
 
     def report(self) -> AgentReport:
-        return AgentReport(GENERATION, is_primary=self.reports_primary)
+        return AgentReport(GENERATION, is_primary=self.reports_primary, offers_reads=True)
 
-    def connect(self) -> psycopg.Connection[Any]:
+    def current_term(self) -> int:
+        self.has_checked_term = True
+        return self.term
+
+    async def read_state(self) -> ReadState | None:
+        return self.readable
+
+    def connect(self, term: int = 0) -> psycopg.Connection[Any]:
+        self.term, self.readable = term, None
         self.has_lease = self.reports_primary = True
         return psycopg.connect(primary_url(self.directory, "postgres"), autocommit=True)
 
@@ -72,7 +86,14 @@ def tunnel() -> Iterator[Tunnel]:
         server, tls = EmbeddedPostgres(tunnel.directory / "postgres"), TlsContexts(tunnel.files)
         server.start()
         path = socket_path(server.socket_dir, SERVER_PORT)
-        entrance = TunnelServer(tunnel.member, path, tunnel.report, lambda: tunnel.has_lease)
+        entrance = TunnelServer(
+            tunnel.member,
+            path,
+            tunnel.report,
+            lambda: tunnel.has_lease,
+            term=tunnel.current_term,
+            read_state=tunnel.read_state,
+        )
         with (
             closing(Router(tls, server.socket_dir, GENERATION, entrance)) as remote,
             closing(Router(tls, tunnel.directory, GENERATION)) as local,
@@ -99,7 +120,7 @@ def test_a_slow_primary_admits_all_pools_that_reconnect(tunnel: Tunnel, monkeypa
         await latency.wait()
         return await open_tunnel(*arguments)
 
-    async def slow_relay(client: Stream, server: Stream) -> None:
+    async def slow_relay(client: Stream, server: Stream, *_barriers: None) -> None:
         transport = cast("asyncio.Transport", server[1].transport)
         transport.pause_reading()
         asyncio.get_running_loop().call_later(2, lambda: transport.is_closing() or transport.resume_reading())
@@ -130,6 +151,67 @@ def test_a_primary_without_a_lease_answers_no_read(tunnel: Tunnel) -> None:
         tunnel.has_lease = False
         with pytest.raises(psycopg.OperationalError):
             connection.execute("SELECT 1")
+
+
+@pytest.mark.parametrize("next_term", [5, 6])
+def test_a_session_outlasts_an_expired_grant_only_within_its_term(tunnel: Tunnel, next_term: int) -> None:
+    with tunnel.connect(term=5) as connection, ThreadPoolExecutor() as pool:
+        tunnel.has_lease = tunnel.has_checked_term = False
+        read = pool.submit(lambda: connection.execute("SELECT 1").fetchone())
+        wait_until(lambda: tunnel.has_checked_term, "the statement waits at the gate")
+        assert not read.done()
+        tunnel.term, tunnel.has_lease = next_term, True
+        assert read.result() == (1,) if next_term == 5 else isinstance(read.exception(), psycopg.OperationalError)
+
+
+@pytest.mark.parametrize("later", [None, (8, 100), (7, 101)])
+def test_a_standby_answers_only_while_its_state_holds(tunnel: Tunnel, later: ReadState | None) -> None:
+    tunnel.connect().close()
+    url = standby_url(tunnel.directory, "postgres")
+    with pytest.raises(psycopg.OperationalError):
+        psycopg.connect(url)
+    tunnel.readable = 7, 100
+    with psycopg.connect(url, autocommit=True, connect_timeout=60) as connection:
+        assert connection.execute("SELECT repeat('x', 3000000)").fetchone() == ("x" * 3_000_000,)
+        tunnel.readable = later
+        with pytest.raises(psycopg.OperationalError):
+            connection.execute("SELECT 1")
+
+
+async def test_reads_move_to_a_standby_and_back(tunnel: Tunnel) -> None:
+    tunnel.connect(term=5).close()
+    pool = MetadataPool(primary_url(tunnel.directory, "postgres"), is_measured=False)
+    reader = StandbyReader(pool, standby_url(tunnel.directory, "postgres"))
+    is_standby = b"SELECT current_setting('transaction_read_only')::bool"
+    await pool.open()
+    try:
+        for is_held in (False, True, True, False):
+            tunnel.has_lease, tunnel.readable = not is_held, (7, 100) if is_held else None
+            assert await reader.read(is_standby, {}) == [(is_held,)]
+    finally:
+        await reader.close()
+        await pool.close()
+
+
+@pytest.mark.parametrize("moment", ["before the commit", "during the commit"])
+async def test_a_transaction_is_repeated_only_if_it_cannot_have_committed(tunnel: Tunnel, moment: str) -> None:
+    tunnel.connect().close()
+    pool, attempts = MetadataPool(primary_url(tunnel.directory, "postgres"), is_measured=False), []
+
+    async def work(connection: Connection) -> None:
+        attempts.append(connection.info.backend_pid)
+        if len(attempts) == 1:
+            with tunnel.connect() as other:
+                other.execute("SELECT pg_terminate_backend(%s, 60000)", attempts)
+        if moment == "before the commit":
+            await connection.execute("SELECT 1")
+
+    await pool.open()
+    [result] = await asyncio.gather(pool.transaction(work, what="a test"), return_exceptions=True)
+    await pool.close()
+    assert (len(attempts), type(result)) == (
+        (2, type(None)) if moment == "before the commit" else (1, MetadataUnavailable)
+    )
 
 
 def test_a_waiting_client_is_disconnected_from_a_former_primary(tunnel: Tunnel) -> None:

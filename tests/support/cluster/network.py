@@ -96,6 +96,14 @@ class Network:
             yield
 
     @contextmanager
+    def cut_ports(self, one: Host, others: Collection[Host], ports: Collection[int]) -> Iterator[None]:
+        """Drop the TCP packets between the two sides that come from or go to one of the ports."""
+        drop = ("--protocol", "tcp", "-m", "multiport", "--ports", ",".join(map(str, ports)), "--jump", "DROP")
+        sources = ",".join(host.address for host in others)
+        with self._filtered([one], "--source", sources, *drop), self._filtered(others, "--source", one.address, *drop):
+            yield
+
+    @contextmanager
     def losing(self, hosts: Collection[Host], share: float) -> Iterator[None]:
         """`share` of all packets to these hosts get lost."""
         chance = ("-m", "statistic", "--mode", "random", "--probability", str(share))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import http.client
+import itertools
 import json
 import signal
 import socket
@@ -26,6 +27,7 @@ CANARY = "canary"
 """An object that is overwritten during each fault. The failed node must never return its old content afterwards."""
 RECENT_SECONDS = 15.0
 BOOT_INTERVAL_SECONDS = 10.0
+_STALL_SECONDS = itertools.cycle((2.0, 4.0, 5.0, 3.0, 6.0))
 
 
 def _assert_no_stale_read(cluster: ProductionCluster, machine: ClusterMachine) -> None:
@@ -71,6 +73,42 @@ def cut_off(load: Load, victim: ClusterMachine) -> Iterator[None]:
         _assert_no_stale_read(cluster, victim)
         acknowledged = load.writers[victim].since(began)
         assert not acknowledged, f"a cut-off node acknowledged {acknowledged}"
+
+
+@contextmanager
+def restarted(load: Load, victim: ClusterMachine) -> Iterator[None]:
+    victim.stop()
+    yield
+    victim.start()
+
+
+@contextmanager
+def cut_from_one(load: Load, victim: ClusterMachine) -> Iterator[None]:
+    """Separate the machine from only one other for a while. That one cannot write if the machine is the primary."""
+    with load.cluster.network.cut([victim.host], [load.cluster.others(victim)[0].host]):
+        _wait_until_time(time.monotonic() + RECENT_SECONDS)
+    yield
+
+
+@contextmanager
+def cut_from_etcd(load: Load, victim: ClusterMachine) -> Iterator[None]:
+    """Separate the machine from the others' etcd. Replication and its Patroni stay reachable."""
+    cluster, ports = load.cluster, (victim.member.etcd_client_port, victim.member.etcd_peer_port)
+    with cluster.network.cut_ports(victim.host, [other.host for other in cluster.others(victim)], ports):
+        _wait_until_time(time.monotonic() + RECENT_SECONDS)
+        yield
+        _assert_no_stale_read(cluster, victim)
+
+
+@contextmanager
+def stalled(load: Load, victim: ClusterMachine) -> Iterator[None]:
+    """Freeze the machine so briefly that it wakes up while standbys answer reads, or during their election."""
+    victim.send_signal(signal.SIGSTOP)
+    try:
+        _wait_until_time(time.monotonic() + next(_STALL_SECONDS))
+    finally:
+        victim.send_signal(signal.SIGCONT)
+    yield
 
 
 @contextmanager

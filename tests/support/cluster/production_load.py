@@ -68,11 +68,13 @@ class Writer(ClientThreads):
 
 
 class Load:
-    def __init__(self, cluster: ProductionCluster) -> None:
+    def __init__(self, cluster: ProductionCluster, *, is_dense: bool = False) -> None:
+        """With `is_dense`, more register clients send more requests, so that some are active at any moment."""
         self.cluster = cluster
         apps = {machine: cluster.app(machine, REQUEST_SECONDS) for machine in cluster.machines}
         self.writers = {machine: Writer(app, machine.host.name) for machine, app in apps.items()}
-        self.registers = RegisterClients(list(apps.values()), "production", count=3, pause_seconds=PAUSE_SECONDS)
+        count, pause_seconds = (12, 1.5) if is_dense else (3, PAUSE_SECONDS)
+        self.registers = RegisterClients(list(apps.values()), "production", count=count, pause_seconds=pause_seconds)
 
     def wait_for_writes(self, machines: Sequence[ClusterMachine]) -> None:
         """Wait until each of the machines has acknowledged new objects of both sizes."""
@@ -104,9 +106,9 @@ class Load:
 
 
 @contextmanager
-def under_load(cluster: ProductionCluster) -> Iterator[Load]:
+def under_load(cluster: ProductionCluster, *, is_dense: bool = False) -> Iterator[Load]:
     """Run the load during the block. Afterwards, check all acknowledged objects and the whole history."""
-    first, load = cluster.machines[0], Load(cluster)
+    first, load = cluster.machines[0], Load(cluster, is_dense=is_dense)
     assert retry(cluster.app(first), "PUT", "").status == 200
     clients = [*load.writers.values(), load.registers]
     for client in clients:

@@ -1,0 +1,74 @@
+"""Runs the gate and the standby's watch of a database node, in a thread that waits for none of the agent's work."""
+
+from __future__ import annotations
+
+import json
+import logging
+import threading
+import time
+from collections.abc import Callable, Sequence
+from pathlib import Path
+
+import psycopg
+
+from anvil_durability.cluster.database.clients import EtcdClient, HttpsClient, ServiceError
+from anvil_durability.cluster.database.gate import LocalSession, PrimaryGate
+from anvil_durability.cluster.database.grants import GrantStore
+from anvil_durability.cluster.database.standby import DEPOSE_AFTER_SECONDS, GrantWatch, ReadCheck
+from anvil_durability.cluster.database.tunnel import TlsContexts
+from anvil_durability.cluster.membership import Member
+
+logger = logging.getLogger(__name__)
+
+_RETRY_SECONDS = 0.1
+_PROBE_PAUSE_SECONDS = 0.5
+
+
+class Failover:
+    def __init__(self, hosts: Callable[[], Sequence[Member]], sockets: Path, tls: TlsContexts, scope: str) -> None:
+        """`hosts` returns the database nodes, starting with this one."""
+        name, session, store = hosts()[0].name, LocalSession(sockets), GrantStore(EtcdClient(tls, hosts, scope))
+        self.gate = PrimaryGate(name, session, store, lambda: {host.name for host in hosts()[1:]})
+        self.watch = GrantWatch(name, session, store, self._is_primary)
+        self.reads = ReadCheck(name, LocalSession(sockets), GrantStore(EtcdClient(tls, hosts, scope)))
+        self._hosts = hosts
+        self._tls = tls
+
+    def start(self, on_change: Callable[[], None]) -> None:
+        """Start the thread, which calls `on_change` when the node starts or ceases to serve."""
+        threading.Thread(target=self._run, args=(on_change,), name="failover", daemon=True).start()
+
+    def _run(self, on_change: Callable[[], None]) -> None:
+        previous = 0, False
+        while True:
+            pause_seconds = self._step()
+            if (state := (self.gate.term(), self.watch.offers_reads)) != previous:
+                previous = state
+                on_change()
+            time.sleep(pause_seconds)
+
+    def _step(self) -> float:
+        if not self.gate.is_suspended:
+            try:
+                gate_seconds, watch_seconds = self.gate.step(), self.watch.step()
+                return gate_seconds or watch_seconds
+            except (ServiceError, psycopg.Error) as error:
+                logger.debug("Cannot check the serving grant", extra={"reason": str(error)})
+            except Exception:  # The node could never be primary again if this thread ended.
+                logger.exception("Cannot check the serving grant")
+        self.watch.offers_reads = False
+        return _RETRY_SECONDS
+
+    def _is_primary(self, name: str) -> bool:
+        host = next((host for host in self._hosts() if host.name == name), None)
+        if host is None:
+            return False
+        patroni = HttpsClient(self._tls, host.address, host.patroni_port, DEPOSE_AFTER_SECONDS)
+        try:
+            status = json.loads(patroni.call("/patroni"))
+        except (ServiceError, ValueError):
+            return False
+        finally:
+            patroni.close()
+        time.sleep(_PROBE_PAUSE_SECONDS)  # A primary that is merely overloaded must not be flooded with probes.
+        return bool(status.get("state") == "running" and status.get("role") == "primary")

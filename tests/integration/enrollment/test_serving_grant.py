@@ -1,0 +1,250 @@
+"""A primary P and its standbys A and B on a real etcd. The tests play Patroni, PostgreSQL and the clock."""
+
+from __future__ import annotations
+
+import base64
+import json
+import shutil
+import subprocess
+import uuid
+from collections.abc import Iterator
+from contextlib import closing, suppress
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from anvil_durability.cluster.database import clients, gate, grants
+from anvil_durability.cluster.database.clients import EtcdClient, HttpsClient, ServiceError
+from anvil_durability.cluster.database.gate import LocalSession, PrimaryGate
+from anvil_durability.cluster.database.grants import GrantStore
+from anvil_durability.cluster.database.standby import GrantWatch, ReadCheck
+from anvil_durability.cluster.database.tunnel import TlsContexts
+from anvil_durability.cluster.membership import Member
+from tests.integration.enrollment.test_database_tunnel import certify
+from tests.support.programs.local_cluster import free_port_block
+from tests.support.waiting import wait_until
+
+Etcd = tuple[TlsContexts, Member]
+
+
+@pytest.fixture(scope="module")
+def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Etcd]:
+    if shutil.which("etcd") is None:
+        pytest.skip("etcd is not installed")
+    directory, member = tmp_path_factory.mktemp("etcd"), Member("etcd", "127.0.0.1", free_port_block(1))
+    files, url = certify(directory, member), f"https://{member.endpoint(member.etcd_client_port)}"
+    flags = [f"--listen-client-urls={url}", f"--advertise-client-urls={url}", "--listen-peer-urls=http://127.0.0.1:0"]
+    flags += [f"--cert-file={files.certificate}", f"--key-file={files.key}"]
+    tls = TlsContexts(files)
+
+    def responds() -> Member | None:
+        with suppress(ServiceError), closing(EtcdClient(tls, lambda: [member], "")) as client:
+            return client.find_working_server()
+        return None
+
+    with subprocess.Popen(["etcd", *flags], cwd=directory, stderr=subprocess.DEVNULL) as server:
+        try:
+            wait_until(responds, "etcd has started")
+            yield tls, member
+        finally:
+            server.kill()
+
+
+class Node(LocalSession):
+    """The gate and the watch of a node, with itself as their PostgreSQL session."""
+
+    def __init__(self, name: str, client: EtcdClient) -> None:
+        super().__init__(Path())
+        self.name, self.position, self.finds_primary, self.commits = name, 100, False, 0
+        self.timeline: int | None = None
+        self.store = GrantStore(client)
+        self.gate = PrimaryGate(name, self, self.store, lambda: set("PAB") - {name})
+        self.watch = GrantWatch(name, self, self.store, lambda _: self.finds_primary)
+        self.reads = ReadCheck(name, self, self.store)
+
+    def query(self, statement: bytes) -> list[Any]:
+        self.commits += b"emit_message" in statement
+        if b"synchronous_standby_names" in statement:
+            return [("ANY 1", self.timeline)]
+        return [(self.position,)] if b"receive_lsn" in statement else []
+
+    def step(self) -> None:
+        self.gate.step()
+        self.watch.step()
+
+    def has_probed(self) -> bool:
+        self.step()
+        view = self.store.view
+        return not view.is_grant_of_leader or view.observation(self.name).finds_primary is not None
+
+
+class Cluster:
+    def __init__(self, etcd: Etcd) -> None:
+        tls, member = etcd
+        self.now = 1000.0
+        self.client = EtcdClient(tls, lambda: [member], uuid.uuid4().hex)
+        self.http = HttpsClient(tls, member.address, member.etcd_client_port)
+        self.p, self.a, self.b = (Node(name, self.client) for name in "PAB")
+
+    def call(self, path: str, **document: object) -> Any:
+        return json.loads(self.http.call(f"/v3/{path}", document))
+
+    @property
+    def leader(self) -> str:
+        return GrantStore(self.client).read().leader.text
+
+    def elect(self, node: Node, timeline: int, lease_seconds: int = 3600) -> None:
+        key, value = (base64.b64encode(text.encode()).decode() for text in (f"{self.client.prefix}leader", node.name))
+        self.call("kv/put", key=key, value=value, lease=self.call("lease/grant", TTL=lease_seconds)["ID"])
+        node.timeline = timeline
+
+    def record_standbys(self, leader: str, standbys: str) -> None:
+        self.client.put_document(
+            "sync", {"leader": leader, "sync_standby": ",".join(standbys), "quorum": len(standbys) - 1}
+        )
+
+    def pass_in_silence(self, seconds: float) -> None:
+        """Let the standbys see the current grant, and act after it has expired."""
+        for node in (self.a, self.b):
+            node.step()
+        self.now += seconds
+        for node in (self.a, self.b):
+            wait_until(node.has_probed, "the standby has looked for the primary")
+
+
+@pytest.fixture
+def cluster(etcd: Etcd, monkeypatch: pytest.MonkeyPatch) -> Iterator[Cluster]:
+    # On a busy machine, etcd may take longer than the gate allows.
+    monkeypatch.setattr(HttpsClient, "timeout_seconds", property(lambda _: 60, lambda *_: None), raising=False)
+    cluster = Cluster(etcd)
+    for module in (gate, grants):
+        monkeypatch.setattr(module, "now", lambda: cluster.now)
+    cluster.client.put_document("config", {"synchronous_mode_strict": True})
+    cluster.record_standbys("P", "AB")
+    cluster.elect(cluster.p, timeline=1)
+    cluster.p.step()
+    assert cluster.p.gate.is_open()
+    with closing(cluster.client), closing(cluster.http):
+        yield cluster
+
+
+async def test_standbys_answer_from_the_expiry_until_a_successor_serves(cluster: Cluster) -> None:
+    p, a, b = cluster.p, cluster.a, cluster.b
+    for _ in range(2):
+        a.step()
+        b.step()
+        assert p.gate.is_open() and await a.reads.current_state() is None
+        cluster.now += 1
+    cluster.pass_in_silence(0)
+    assert (cluster.leader, p.gate.is_open()) == ("P", False)
+    assert await a.reads.current_state()
+    cluster.pass_in_silence(1)
+    assert cluster.leader == ""
+    commits = p.commits
+    p.step()
+    assert (p.gate.term(), p.commits) == (0, commits)
+
+    cluster.elect(a, timeline=2)
+    a.step()
+    cluster.record_standbys("A", "B")
+    a.step()
+    assert not a.gate.is_open() and await b.reads.current_state()
+    cluster.client.put_document("history", [[1, 100, "promoted"]])
+    a.step()
+    assert a.gate.is_open() and await b.reads.current_state() is None
+
+
+async def test_a_renewal_ends_the_reads_and_defeats_a_delayed_deposal(cluster: Cluster) -> None:
+    cluster.pass_in_silence(2)
+    assert cluster.b.store.view.may_depose()
+    cluster.p.step()
+    assert not cluster.b.store.depose()
+    assert cluster.p.gate.is_open() and await cluster.a.reads.current_state() is None
+
+
+@pytest.mark.parametrize("position", [0, 99, 101])
+async def test_standbys_at_different_positions_answer_no_read(cluster: Cluster, position: int) -> None:
+    cluster.b.position = position
+    cluster.pass_in_silence(2)
+    assert [await node.reads.current_state() for node in (cluster.a, cluster.b)] == [None, None]
+
+
+def test_a_primary_that_one_standby_finds_stays(cluster: Cluster) -> None:
+    cluster.b.finds_primary = True
+    cluster.pass_in_silence(10)
+    assert cluster.leader == "P"
+
+
+@pytest.mark.parametrize("case", ["a leader without a grant", "commits without a standby"])
+async def test_standbys_do_nothing_without_the_guarantees(cluster: Cluster, case: str) -> None:
+    if case == "a leader without a grant":
+        cluster.elect(cluster.p, timeline=1)  # This is what a rollback to version 0.1 leaves.
+    else:
+        cluster.client.put_document("config", {})
+        cluster.p.step()
+        cluster.p.step()
+    cluster.pass_in_silence(10)
+    assert (cluster.leader, await cluster.a.reads.current_state()) == ("P", None)
+
+
+def test_a_second_deposal_waits_for_slow_candidates_of_the_first(cluster: Cluster) -> None:
+    cluster.pass_in_silence(3)
+    cluster.elect(cluster.p, timeline=1)
+    cluster.p.step()
+    assert cluster.p.gate.is_open()
+    cluster.pass_in_silence(19)
+    assert cluster.leader == "P"
+    cluster.pass_in_silence(1)
+    assert cluster.leader == ""
+
+
+@pytest.mark.parametrize("has_resigned", [False, True])
+def test_a_new_leader_waits_for_the_end_of_the_previous_grant(cluster: Cluster, has_resigned: bool) -> None:
+    if has_resigned:
+        cluster.p.store.resign("P")
+    cluster.elect(cluster.a, timeline=2)
+    cluster.a.step()
+    assert cluster.a.gate.is_open() == has_resigned
+    cluster.now += 1.25
+    cluster.a.step()
+    assert cluster.a.gate.is_open() and not cluster.p.gate.is_open()
+
+
+def test_the_gate_stays_closed_if_patronis_lease_is_about_to_expire(cluster: Cluster) -> None:
+    cluster.elect(cluster.p, timeline=1, lease_seconds=2)
+    cluster.now += 2
+    cluster.p.step()
+    assert not cluster.p.gate.is_open()
+
+
+def test_a_slow_etcd_makes_grants_longer_instead_of_closing_the_gate(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    transact = cluster.client.transact
+
+    def slow(*arguments: Any) -> object:
+        cluster.now += 2
+        return transact(*arguments)
+
+    monkeypatch.setattr(cluster.client, "transact", slow)
+    cluster.p.step()
+    assert not cluster.p.gate.is_open()
+    cluster.p.step()
+    cluster.now += 2
+    assert cluster.p.gate.is_open()
+
+
+def test_unused_space_in_etcd_is_returned(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(clients, "_DEFRAGMENT_BYTES", 1 << 20)
+    for size in (500_000,) * 8 + (0,):
+        cluster.client.put_document("filler", "x" * size)
+    cluster.call("kv/compaction", revision=cluster.call("maintenance/status")["header"]["revision"], physical=True)
+    assert int(cluster.call("maintenance/status")["dbSize"]) > 3 << 20
+
+    def has_shrunk() -> bool:
+        cluster.client.put_document("filler", "")  # etcd counts pages as free only after later commits.
+        cluster.client.defragment_if_needed()
+        return int(cluster.call("maintenance/status")["dbSize"]) < 1 << 20
+
+    wait_until(has_shrunk, "the file has shrunk")
