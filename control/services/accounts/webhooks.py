@@ -27,6 +27,7 @@ from dataplane.notifications.brokers.address import (
     destination_kind,
     parse_broker_url,
     require_library,
+    validate_names,
 )
 
 WEBHOOKS_PER_TENANT_LIMIT = 100
@@ -106,7 +107,7 @@ def update(
     `credential` needs `key_ring`. An empty credential removes the stored one.
     """
     if url is not None:
-        _validate_destination(url)
+        _validate_destination(url, is_new=url != webhook.url)
         if destination_kind(url) != destination_kind(webhook.url):
             reason = f"rules refer to this destination as {webhook.minio_arn}; create a new one for another protocol."
             raise _invalid_url(url, reason)
@@ -203,7 +204,7 @@ def _validate_characters(url: str) -> None:
         raise _invalid_url(url, reason)
 
 
-def _validate_destination(url: str) -> None:
+def _validate_destination(url: str, *, is_new: bool = True) -> None:
     if url.lower().startswith(("http:", "https:")):
         validate_url(url)
         return
@@ -211,7 +212,10 @@ def _validate_destination(url: str) -> None:
         raise _invalid_url(url, f"it must begin with http://, https:// or one of {'://, '.join(BROKER_KINDS)}://.")
     _validate_characters(url)
     try:
-        require_library(parse_broker_url(url).kind)
+        address = parse_broker_url(url)
+        require_library(address.kind)
+        if is_new:
+            validate_names(address)
     except ValueError as error:
         raise _invalid_url(url, str(error)) from None
 

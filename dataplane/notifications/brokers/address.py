@@ -12,6 +12,7 @@ from urllib.parse import parse_qsl, unquote, urlsplit
 HTTP_KIND: Final = "webhook"
 """The kind of an HTTP destination, as MinIO's ARNs spell it."""
 
+_AMQP_NAME_BYTES: Final = 255
 _SWITCH: Final = ("on", "off")
 _TLS_OPTIONS: Final[Mapping[str, tuple[str, ...]]] = {
     "tls_verify": _SWITCH,
@@ -130,6 +131,21 @@ def parse_broker_url(url: str) -> BrokerAddress:
     if name == "amqp" and options.keys().isdisjoint(("exchange", "routing_key")):
         raise ValueError("it needs the option exchange, the option routing_key, or both.")
     return BrokerAddress(name, tls, unquote(user), servers, unquote(path), options)
+
+
+def validate_names(address: BrokerAddress) -> None:
+    """Raise ValueError for a name with which every delivery would fail.
+
+    This is not part of `parse_broker_url`, which must accept the URLs that earlier versions have stored.
+    """
+    if address.kind != "amqp":
+        return
+    names = {f"the option {name}": address.options.get(name, "") for name in ("routing_key", "exchange_type")}
+    for description, name in (names | {"the virtual host": address.path}).items():
+        if (size := len(name.encode())) > _AMQP_NAME_BYTES:
+            raise ValueError(f"{description} has {size} bytes, and AMQP allows at most {_AMQP_NAME_BYTES}.")
+    if not re.fullmatch(r"[\w .:@#,/+-]{0,127}", address.options.get("exchange", ""), re.ASCII):
+        raise ValueError("the option exchange allows at most 127 ASCII letters, digits, spaces and any of '-_.:@#,/+'.")
 
 
 def _server(text: str, default_port: int) -> Server:

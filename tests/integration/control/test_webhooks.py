@@ -74,6 +74,8 @@ def test_commands_lead_it_through_its_life(key_ring: KeyRing) -> None:
         ("https:///events", "names no host"),
         ("http://user:password@example.com", "user name or password"),
         ("amqp://user:secret@mq/?exchange=x", r"'amqp://\*\*\*@mq/': it must not contain a password"),
+        pytest.param("amqp://mq/?routing_key=" + "%C3%A9" * 128, "routing_key has 256 bytes", id="routing key"),
+        ("amqp://mq/?exchange=a*b", "exchange allows at most 127"),
         ("nats://broker/a.*", "without spaces or wildcards"),
         ("mqtt://broker/a?retain=on", "'retain' is unknown"),
         ("kafka://broker/a?ca_file=ca.pem", "needs TLS"),
@@ -88,6 +90,15 @@ def test_urls_that_cannot_be(tenant: Tenant, key_ring: KeyRing, origin: AuditOri
     with pytest.raises(InvalidArgument, match=reason):
         webhooks.create(tenant, "hook", url, key_ring=key_ring, origin=origin)
     assert not Webhook.objects.exists()
+
+
+def test_a_stored_long_routing_key_does_not_prevent_a_start(
+    tenant: Tenant, key_ring: KeyRing, origin: AuditOrigin
+) -> None:
+    url = "amqp://user@mq/?routing_key=" + "a" * 256
+    webhooks.create(tenant, "hook", url[:-1], key_ring=key_ring, origin=origin)
+    Webhook.objects.update(url=url)
+    assert webhooks.ensure(tenant, "hook", url, "password", key_ring=key_ring, origin=origin).url == url
 
 
 def test_names_are_a_tenants_own(tenant: Tenant, key_ring: KeyRing, origin: AuditOrigin) -> None:
