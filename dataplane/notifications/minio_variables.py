@@ -26,7 +26,8 @@ _SETTINGS: Final = {
     "AMQP": "URL EXCHANGE EXCHANGE_TYPE ROUTING_KEY MANDATORY DURABLE NO_WAIT INTERNAL AUTO_DELETED DELIVERY_MODE "
     "PUBLISHER_CONFIRMS",
     "NATS": "ADDRESS SUBJECT USERNAME PASSWORD TOKEN TLS TLS_SKIP_VERIFY PING_INTERVAL CERT_AUTHORITY CLIENT_CERT "
-    "CLIENT_KEY JETSTREAM STREAMING STREAMING_ASYNC STREAMING_MAX_PUB_ACKS_IN_FLIGHT STREAMING_CLUSTER_ID",
+    "CLIENT_KEY JETSTREAM STREAMING STREAMING_ASYNC STREAMING_MAX_PUB_ACKS_IN_FLIGHT STREAMING_CLUSTER_ID "
+    "TLS_HANDSHAKE_FIRST",
     "MQTT": "BROKER TOPIC USERNAME PASSWORD QOS KEEP_ALIVE_INTERVAL RECONNECT_INTERVAL",
 }
 """All settings, including unsupported ones. They are needed to tell where a target's ID begins."""
@@ -203,7 +204,8 @@ def _nats(settings: _Settings) -> tuple[str, str]:
     user = settings.take("USERNAME")
     credential = settings.take("PASSWORD" if user else "TOKEN")
     options = {"jetstream": "on" if settings.is_on("JETSTREAM") else "", "ca_file": settings.take("CERT_AUTHORITY")}
-    if tls := settings.is_on("TLS") or bool(options["ca_file"]) or "CLIENT_CERT" in settings.values:
+    tls_first = settings.take_if("TLS_HANDSHAKE_FIRST", *_ON, *_OFF) in _ON  # The publisher detects the order.
+    if tls := settings.is_on("TLS") or tls_first or bool(options["ca_file"]) or "CLIENT_CERT" in settings.values:
         options |= _tls_options(settings, "CLIENT_CERT", "CLIENT_KEY")
     return _url("nats", user, settings.require("ADDRESS"), settings.require("SUBJECT"), options, tls=tls), credential
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import subprocess
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -14,10 +13,9 @@ from typing import Any
 
 import pytest
 
-from dataplane.notifications.brokers.connections import BrokerConnections
-from dataplane.notifications.brokers.publisher import BrokerError, BrokerMessage
+from dataplane.notifications.brokers.publisher import BrokerError
 from tests.support.node_process import RunningNode, running_node
-from tests.support.programs.brokers import BROKERS, PASSWORD, Broker
+from tests.support.programs.brokers import BROKERS, Broker, publish
 from tests.support.programs.foreign_programs import accepts
 from tests.support.programs.other_stores import OtherStore, minio_server, program
 from tests.support.programs.webhook_receiver import webhook_receiver
@@ -93,18 +91,6 @@ def comparable(value: Any) -> Any:
         return value
     names = sorted(value.keys() - {"content-length"})  # MinIO sometimes adds the length of its response.
     return {name: type(value[name]) if name in REQUEST_FIELDS else comparable(value[name]) for name in names}
-
-
-def publish(url: str, credential: str = PASSWORD) -> None:
-    async def run() -> None:
-        connections = BrokerConnections()
-        try:
-            message = BrokerMessage("direct/k", "test", b'{"Key": "direct/k", "EventName": "test"}')
-            await connections.publish(url, credential, [message], timeout_seconds=30)
-        finally:
-            await connections.close()
-
-    asyncio.run(run())
 
 
 @pytest.mark.parametrize(

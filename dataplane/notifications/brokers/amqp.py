@@ -9,7 +9,7 @@ from urllib.parse import quote
 
 from aio_pika import Connection, DeliveryMode, Message
 from aio_pika.abc import AbstractExchange
-from aio_pika.exceptions import PublishError
+from aio_pika.exceptions import AMQPError, AuthenticationError, PublishError
 from yarl import URL
 
 from dataplane.notifications.brokers.address import BrokerAddress
@@ -26,10 +26,14 @@ class AmqpPublisher:
         self._address = address
         login = f"{quote(address.user, safe='')}:{quote(credential, safe='')}@" if address.user else ""
         url = f"{'amqps' if tls else 'amqp'}://{login}{address.servers[0]}/{quote(address.path, safe='')}"
-        self._connection = Connection(URL(url), ssl_context=tls)
+        self._url, self._tls = URL(url), tls
+        self._connection = Connection(self._url, ssl_context=tls)
 
     async def connect(self) -> None:
-        await self._connection.connect()
+        if "cert_file" in self._address.options and not self._address.user:
+            await self._sign_in_with_certificate()
+        else:
+            await self._connection.connect()
         channel = await self._connection.channel(publisher_confirms=True, on_return_raises=True)
         name = self._address.options.get("exchange", "")
         if exchange_type := self._address.options.get("exchange_type"):
@@ -56,6 +60,20 @@ class AmqpPublisher:
 
     async def close(self) -> None:
         await self._connection.close()
+
+    async def _sign_in_with_certificate(self) -> None:
+        """Use SASL EXTERNAL, or else the user `guest`, because a broker may need the certificate only for TLS."""
+        reasons = []
+        for mechanism, description in (("external", "with the certificate"), ("plain", "as guest")):
+            await self._connection.close()
+            self._connection = Connection(self._url.with_query(auth=mechanism), ssl_context=self._tls)
+            try:
+                return await self._connection.connect()
+            except AuthenticationError:
+                reasons.append(f"cannot sign in {description}: the broker does not offer {mechanism.upper()}")
+            except AMQPError as error:
+                reasons.append(f"cannot sign in {description}: {error}")
+        raise BrokerError("; ".join(reasons))
 
     def _message(self, message: BrokerMessage) -> Message:
         persistent = self._address.is_on("persistent", default=True)

@@ -13,15 +13,45 @@ from typing import Any
 from aiomqtt import Client, MqttError, ProtocolVersion
 
 from dataplane.notifications.brokers.address import BrokerAddress
-from dataplane.notifications.brokers.publisher import BrokerError, BrokerMessage, wait_for_all
+from dataplane.notifications.brokers.publisher import (
+    CLOSED_BY_BROKER,
+    BrokerError,
+    BrokerMessage,
+    ConnectionFailure,
+    wait_for_all,
+)
 
 logging.getLogger("mqtt").setLevel(logging.ERROR)  # It warns whenever more than ten messages are in flight.
 
 
 class _Client(Client):
-    """A client that records negative acknowledgements, which aiomqtt treats as success."""
+    """A client that handles what aiomqtt ignores: Receive Maximum, disconnections and negative acknowledgements."""
 
-    rejection = ""
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        super().__init__(*arguments, **options)
+        self.failure = ConnectionFailure()
+        self.rejection = ""
+        self._disconnected.add_done_callback(self._report_disconnection)
+
+    def _on_connect(self, client: Any, userdata: Any, flags: Any, reason_code: Any, properties: Any = None) -> None:
+        # The limit of paho-mqtt cannot be changed once the connection is open.
+        if receive_maximum := getattr(properties, "ReceiveMaximum", None):
+            self._outgoing_calls_sem = asyncio.Semaphore(receive_maximum)
+        super()._on_connect(client, userdata, flags, reason_code, properties)
+
+    def _on_disconnect(self, client: Any, userdata: Any, flags: Any, reason_code: Any, properties: Any = None) -> None:
+        if not self._connected.done() and self._lock.locked():
+            advice = "check the port, the TLS settings and the option version"
+            self._connected.set_exception(MqttError(f"{CLOSED_BY_BROKER} during the handshake; {advice}"))
+        elif self._connected.done() and not self._connected.cancelled():
+            has_reason = flags.is_disconnect_packet_from_server
+            self.failure.report(f"{CLOSED_BY_BROKER}: {reason_code}" if has_reason else CLOSED_BY_BROKER)
+            super()._on_disconnect(client, userdata, flags, reason_code, properties)
+
+    def _report_disconnection(self, disconnected: asyncio.Future[None]) -> None:
+        """Report the errors of the socket, which do not always reach `_on_disconnect`."""
+        if not disconnected.cancelled() and (error := disconnected.exception()):
+            self.failure.report(f"the connection failed: {error}")
 
     def _on_publish(self, client: Any, userdata: Any, mid: int, reason_code: Any, properties: Any) -> None:
         if reason_code.is_failure:
@@ -64,7 +94,8 @@ class MqttPublisher:
         await asyncio.shield(self._connecting)
 
     async def publish(self, messages: Sequence[BrokerMessage]) -> None:
-        await wait_for_all(self._client.publish(self._topic, each.body, qos=1) for each in messages)
+        confirmations = (self._client.publish(self._topic, each.body, qos=1) for each in messages)
+        await self._client.failure.guard(wait_for_all(confirmations))
         if self._client.rejection:
             raise BrokerError(f"publishing to {self._topic!r} was rejected: {self._client.rejection}")
 

@@ -5,9 +5,11 @@ from __future__ import annotations
 import asyncio
 import ssl
 from collections.abc import Awaitable, Iterable, Sequence
-from typing import NamedTuple, Protocol
+from typing import Any, Final, NamedTuple, Protocol
 
 from dataplane.notifications.brokers.address import BrokerAddress
+
+CLOSED_BY_BROKER: Final = "the broker closed the connection"
 
 
 class BrokerError(Exception):
@@ -44,3 +46,27 @@ async def wait_for_all(confirmations: Iterable[Awaitable[object]]) -> None:
             raise BrokerError("the connection was closed")
         if isinstance(result, BaseException):
             raise result
+
+
+class ConnectionFailure:
+    """Passes a failure that a client library reports by callback to the operation that would otherwise time out."""
+
+    def __init__(self) -> None:
+        self._reason: asyncio.Future[str] = asyncio.get_running_loop().create_future()
+
+    def report(self, reason: str) -> None:
+        """Record a failure, unless there has been one already."""
+        if not self._reason.done():
+            self._reason.set_result(reason)
+
+    async def guard(self, operation: Awaitable[object]) -> None:
+        """Wait for the operation, but cancel it and raise `BrokerError` as soon as there is a failure."""
+        task: asyncio.Future[Any] = asyncio.ensure_future(operation)
+        try:
+            await asyncio.wait([task, self._reason], return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            task.cancel()
+            await asyncio.gather(task, return_exceptions=True)
+        if self._reason.done():
+            raise BrokerError(self._reason.result())
+        task.result()

@@ -15,18 +15,21 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
+from urllib.parse import quote
 
 import aio_pika
 import aiomqtt
 import nats
+import trustme
 from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition
 
+from dataplane.notifications.brokers.connections import BrokerConnections
+from dataplane.notifications.brokers.publisher import BrokerMessage
 from tests.support.ports import free_ports
 from tests.support.programs.certificates import make_certificate
 from tests.support.programs.foreign_programs import Program, accepts, installed, running
 
 PASSWORD = "broker-pass@/1"
-_ENCODED_PASSWORD = "broker-pass%40%2F1"
 
 
 @dataclass
@@ -38,6 +41,20 @@ class Broker:
     """A function that returns messages that it has not returned before."""
     program: Program | None = None
     tls_url: str = ""
+
+
+def publish(url: str, credential: str = PASSWORD, *, count: int = 1) -> None:
+    """Publish messages over a new connection, as a node would."""
+
+    async def run() -> None:
+        connections = BrokerConnections()
+        try:
+            message = BrokerMessage("direct/k", "test", b'{"Key": "direct/k", "EventName": "test"}')
+            await connections.publish(url, credential, [message] * count, timeout_seconds=30)
+        finally:
+            await connections.close()
+
+    asyncio.run(run())
 
 
 @contextmanager
@@ -67,7 +84,7 @@ def nats_broker(folder: Path) -> Iterator[Broker]:
 
 
 @contextmanager
-def mqtt_broker(folder: Path) -> Iterator[Broker]:
+def mqtt_broker(folder: Path, setting: str = "") -> Iterator[Broker]:
     (port, tls_port), (certificate, key) = free_ports(2), make_certificate(folder)
     subprocess.run(
         [installed("mosquitto_passwd", "mosquitto"), "-c", "-b", folder / "users", "anvil", PASSWORD], check=True
@@ -75,7 +92,8 @@ def mqtt_broker(folder: Path) -> Iterator[Broker]:
     (folder / "acl").write_text("user anvil\ntopic readwrite events\n")
     (folder / "conf").write_text(
         f"user {getpass.getuser()}\npassword_file {folder}/users\nacl_file {folder}/acl\nmax_queued_messages 10000\n"
-        f"persistence true\npersistence_location {folder}/\nlistener {port} 127.0.0.1\nlistener {tls_port} 127.0.0.1\n"
+        f"persistence true\npersistence_location {folder}/\nlistener {port} 127.0.0.1\n{setting}\n"
+        f"listener {tls_port} 127.0.0.1\n"
         f"certfile {certificate}\nkeyfile {key}\ncafile {certificate}\nrequire_certificate true\n"
     )
 
@@ -96,12 +114,20 @@ def mqtt_broker(folder: Path) -> Iterator[Broker]:
 
 
 @contextmanager
-def amqp_broker(folder: Path) -> Iterator[Broker]:
+def amqp_broker(folder: Path, user: str = "anvil", password: str = PASSWORD) -> Iterator[Broker]:
     (port, tls_port, epmd_port, node_port), (certificate, key) = free_ports(4), make_certificate(folder)
     (folder / "rabbitmq.conf").write_text(
-        f"listeners.tcp.1 = 127.0.0.1:{port}\nlisteners.ssl.1 = 127.0.0.1:{tls_port}\ndefault_user = anvil\n"
-        f"default_pass = {PASSWORD}\nssl_options.certfile = {certificate}\nssl_options.keyfile = {key}\n"
+        f"listeners.tcp.1 = 127.0.0.1:{port}\nlisteners.ssl.1 = 127.0.0.1:{tls_port}\ndefault_user = {user}\n"
+        f"default_pass = {password}\nssl_options.certfile = {certificate}\nssl_options.keyfile = {key}\n"
+        f"ssl_options.cacertfile = {folder}/clients.pem\nssl_options.verify = verify_peer\n"
+        "ssl_options.fail_if_no_peer_cert = false\nssl_cert_login_from = common_name\n"
+        "auth_mechanisms.1 = PLAIN\nauth_mechanisms.2 = EXTERNAL\n"
     )
+    (folder / "plugins").write_text("[rabbitmq_auth_mechanism_ssl].")
+    authority = trustme.CA()
+    authority.cert_pem.write_to_path(folder / "clients.pem")
+    client = authority.issue_cert("localhost", common_name="anvil")
+    client.private_key_and_cert_chain_pem.write_to_path(folder / "client.pem")
     environment = {
         "PATH": os.environ["PATH"],
         "HOME": str(folder),
@@ -116,7 +142,7 @@ def amqp_broker(folder: Path) -> Iterator[Broker]:
         "RABBITMQ_MNESIA_BASE": str(folder / "data"),
         "RABBITMQ_LOG_BASE": str(folder),
     }
-    plain_url = f"amqp://anvil:{_ENCODED_PASSWORD}@127.0.0.1:{port}"
+    plain_url = f"amqp://{user}:{quote(password, safe='')}@127.0.0.1:{port}"
 
     async def receive() -> list[Any]:
         found = []

@@ -28,6 +28,7 @@ def environment(kind: str, settings: str) -> dict[str, str]:
             ("TYPE_A:amqp", "amqps://u@mq/v?exchange=x&durable=off", "p@"),
         ),
         ("NATS", "ENABLE=true ADDRESS=n:1 SUBJECT=a.b TOKEN=t", ("_:nats", "nats://n:1/a.b", "t")),
+        ("NATS", "ENABLE=on ADDRESS=n:1 SUBJECT=a TLS_HANDSHAKE_FIRST=on", ("_:nats", "nats+tls://n:1/a", "")),
         ("MQTT", "ENABLE=on BROKER=ssl://m:1 TOPIC=/a/b", ("_:mqtt", "mqtts://m:1//a/b?version=3.1.1", "")),
     ],
 )
