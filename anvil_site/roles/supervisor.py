@@ -63,6 +63,7 @@ from anvil_site.tls.directory import TlsFileError
 from anvil_site.tls.reloading import SharedCertificate, open_certificate
 from control.services.origin import AuditOrigin
 from dataplane.crypto.keys import KeyRing
+from dataplane.crypto.vault_rejections import REJECTION_FILE
 from dataplane.erasure.profile import choose_profile
 from dataplane.errors import DomainError
 from dataplane.runtime import failpoints
@@ -347,6 +348,7 @@ class Supervisor:
     def _make_socket_dir(self, layout: StorageLayout) -> Path:
         """Create the directory for Unix sockets: `run/`, or a private temporary directory if that path is too long."""
         make_private_directory(layout.run)
+        (layout.run / REJECTION_FILE).unlink(missing_ok=True)  # After a restart, the node tries Vault again.
         if len(os.fsencode(layout.run)) <= _SOCKET_DIR_LIMIT_BYTES:
             return layout.run
         self._short_socket_dir = tempfile.TemporaryDirectory(prefix="anvil-")

@@ -7,6 +7,7 @@ the home directory of whoever runs the process.
 from __future__ import annotations
 
 import base64
+import hashlib
 import json
 import math
 import re
@@ -14,12 +15,14 @@ import sys
 import threading
 import time
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from http import HTTPStatus
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import urlsplit
 
+from dataplane.crypto.vault_rejections import REJECTION_FILE, Rejection, RejectionRecord
 from dataplane.errors import InvalidArgument, VaultUnavailable
 
 KEY_NAME: Final = re.compile(r"\w([\w.-]{0,126}\w)?", re.ASCII)
@@ -31,7 +34,10 @@ _AEAD_TYPES: Final = ("aes256-gcm96", "aes128-gcm96", "chacha20-poly1305", "xcha
 """The key types that authenticate associated data."""
 _TRANSIENT_STATUSES: Final = (HTTPStatus.PRECONDITION_FAILED, HTTPStatus.TOO_MANY_REQUESTS)
 _SIGN_IN_PAUSE_SECONDS: Final = 60.0
-"""The minimum time before a valid token is replaced or a rejected secret ID is sent again."""
+"""The minimum time before a valid token is replaced or a refused sign-in is repeated."""
+_WRONG_CREDENTIAL: Final = re.compile(r"invalid (role|secret)", re.IGNORECASE)
+_WRONG_CREDENTIAL_PAUSE_SECONDS: Final = 3600.0
+"""The pause after a failure that counts towards the lockout. With three nodes, Vault's counter resets in between."""
 _MAX_CREDENTIAL_BYTES: Final = 64 << 10
 _MAX_REASON_CHARACTERS: Final = 300
 
@@ -78,8 +84,11 @@ class VaultTransit:
         self._lock = threading.Lock()
         self._token = ""
         self._signed_in_at = -math.inf
-        self._rejected: tuple[str, float, _Response] | None = None
-        """The last secret ID that Vault rejected, with the time and the response."""
+        self._rejections = RejectionRecord()
+
+    def share_rejections(self, directory: Path) -> None:
+        """Avoid sending a secret ID that Vault has rejected in another process that uses the same directory."""
+        self._rejections.path = directory / REJECTION_FILE
 
     def wrap(self, name: str, keys: Sequence[tuple[bytes, str]]) -> list[str]:
         """Encrypt (key, associated data) pairs with the transit key `name`, and return the ciphertexts.
@@ -93,12 +102,26 @@ class VaultTransit:
         # The caller discards its plaintext, so a policy that allows only encryption must fail now.
         if self.unwrap(name, list(zip(ciphertexts, contexts, strict=True))) != [key for key, _ in keys]:
             raise self._error(f"did not return what it had encrypted with the transit key {name!r}.")
+        if bound := [text for text, context in zip(ciphertexts, contexts, strict=True) if context]:
+            self._require_binding(name, bound[0])
         return ciphertexts
 
     def unwrap(self, name: str, wrapped: Sequence[tuple[str, str]]) -> list[bytes]:
         """Decrypt (ciphertext, associated data) pairs with the transit key `name`, in one request."""
         batch = [{"ciphertext": text, "associated_data": _encode(context.encode())} for text, context in wrapped]
         return [base64.b64decode(text) for text in self._run_batch("decrypt", name, batch, "plaintext")]
+
+    def _require_binding(self, name: str, ciphertext: str) -> None:
+        """Check that the ciphertext cannot be decrypted without its associated data.
+
+        Vault before 1.13 ignores that parameter, and its ciphertexts would stop working when it is upgraded.
+        """
+        response = self._call("post", f"{self.settings.transit_mount}/decrypt/{name}", {"ciphertext": ciphertext})
+        if response.status == HTTPStatus.OK:
+            raise self._error(
+                "ignores associated data, which named keys need. Upgrade it to 1.13 or later, after moving existing "
+                "named keys out of it with `anvil admin encryption-keys rewrap --without-vault`."
+            )
 
     def _require_key(self, name: str) -> None:
         """Check that the key exists, because Vault creates an unknown key when it is asked to encrypt with it."""
@@ -162,18 +185,42 @@ class VaultTransit:
         path = f"auth/{settings.auth_mount or settings.auth_method}/login"
         if settings.auth_method == "kubernetes":
             response = self._send("post", path, {"role": settings.role, "jwt": credential})
-        elif self._rejected and self._rejected[0] == credential and now - self._rejected[1] < _SIGN_IN_PAUSE_SECONDS:
-            response = self._rejected[2]  # After a few failures, Vault locks the role out for all nodes.
         else:
-            response = self._send("post", path, {"role_id": settings.role, "secret_id": credential})
-            self._rejected = None if response.status == HTTPStatus.OK else (credential, now, response)
+            response = self._send_secret_id(path, credential)
         if not (token := (response.document.get("auth") or {}).get("client_token")):
-            raise self._error(
-                f"refused the sign-in at {path}: {response.reason}. Check the role, VAULT_AUTH_MOUNT and the "
-                f"credential in {settings.credential_file}."
-            )
+            raise self._sign_in_error(path, response.reason)
         self._signed_in_at = now
         return str(token)
+
+    def _send_secret_id(self, path: str, secret_id: str) -> _Response:
+        """Sign in with AppRole, unless Vault has recently rejected this version of the credential file."""
+        settings, modified_ns = self.settings, 0
+        with suppress(OSError):
+            modified_ns = settings.credential_file.stat().st_mtime_ns
+        digest = hashlib.sha256(f"{settings.role} {secret_id} {modified_ns}".encode()).hexdigest()
+        with self._rejections.locked(settings.timeout_seconds):
+            last, now = self._rejections.last, time.monotonic()
+            if last is None or last.digest != digest or now >= last.retry_at:
+                response = self._send("post", path, {"role_id": settings.role, "secret_id": secret_id})
+                if response.status == HTTPStatus.OK:
+                    return response
+                is_wrong = bool(_WRONG_CREDENTIAL.search(response.reason))
+                pause_seconds = _WRONG_CREDENTIAL_PAUSE_SECONDS if is_wrong else _SIGN_IN_PAUSE_SECONDS
+                last = self._rejections.last = Rejection(digest, now + pause_seconds, response.reason, is_wrong)
+        if last.is_wrong_credential:
+            # A starting node must wait instead of exiting, because each restart would count towards the lockout.
+            advice = "A node tries again when that file is modified, or after an hour."
+        else:
+            advice = "If they are correct, see whether the role is locked out: vault read sys/locked-users"
+        raise self._sign_in_error(path, last.reason, advice, is_transient=last.is_wrong_credential)
+
+    def _sign_in_error(
+        self, path: str, reason: str, advice: str = "", *, is_transient: bool = False
+    ) -> VaultUnavailable:
+        check = f"Check the role, VAULT_AUTH_MOUNT and the credential in {self.settings.credential_file}."
+        return self._error(
+            f"refused the sign-in at {path}: {reason}. {check} {advice}".rstrip(), is_transient=is_transient
+        )
 
     def _send(self, method: str, path: str, body: Mapping[str, Any] | None, token: str = "") -> _Response:
         """Send one request. Return Vault's answer, unless it means that Vault cannot serve requests now."""

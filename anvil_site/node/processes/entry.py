@@ -14,6 +14,7 @@ import os
 import sys
 from collections.abc import Sequence
 from contextlib import nullcontext
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 from anvil_durability.databases.database_urls import POOL_VARIABLE
@@ -93,6 +94,8 @@ def _serve(options: Options, arguments: argparse.Namespace) -> None:
     )
     failpoints.arm_from(os.environ)
     node = read_running_node(layout)
+    if options.vault is not None:
+        options.vault.share_rejections(Path(node.socket_dir))
     role = importlib.import_module(f"anvil_site.roles.{arguments.role}")
     traces = export_traces(os.environ, node.node_id, node.region) if arguments.role == "worker" else nullcontext()
     with traces, asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:

@@ -6,16 +6,21 @@ import json
 import threading
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import jwt
 import pytest
 import trustme
 from cryptography.hazmat.primitives.asymmetric import ec
+from hvac.adapters import RawAdapter
 
 from anvil_site.configuration.option_sources import load_options
+from anvil_site.node.start import vault_keys
+from dataplane.crypto.vault import VaultTransit
 from dataplane.errors import InvalidArgument, VaultUnavailable
 from tests.support.programs.vault_server import VaultServer
 
@@ -87,16 +92,61 @@ def test_approle_signs_in_again_only_when_its_token_is_gone(vault: VaultServer) 
     assert client.wrap(name, PLAIN)
 
 
-def test_retries_with_a_wrong_secret_id_do_not_lock_the_role(vault: VaultServer) -> None:
-    client, name = vault.client(), vault.new_key()
-    file = client.settings.credential_file
+@pytest.mark.parametrize("processes", [1, 8])
+def test_retries_with_a_wrong_secret_id_do_not_lock_the_role(
+    vault: VaultServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, processes: int
+) -> None:
+    settings, name = vault.client().settings, vault.new_key()
+    clients, correct = [VaultTransit(settings) for _ in range(processes)], settings.credential_file.read_text()
+    for client in clients if processes > 1 else ():
+        client.share_rejections(tmp_path)
+    settings.credential_file.write_text("outdated")
+    with ThreadPoolExecutor(processes) as pool:
+        for seconds in range(0, 900, 120):
+            monkeypatch.setattr("dataplane.crypto.vault.time", Mock(monotonic=Mock(return_value=seconds)))
+            for attempt in [pool.submit(client.wrap, name, PLAIN) for client in clients]:
+                assert "invalid role or secret ID" in str(attempt.exception())
+    settings.credential_file.write_text(correct)
+    assert all(client.wrap(name, PLAIN) for client in clients)
+
+
+def test_a_starting_node_waits_for_a_valid_secret_id(vault: VaultServer, monkeypatch: pytest.MonkeyPatch) -> None:
+    name = vault.new_key()
+    [key] = vault.client().wrap(name, [(SECRET, "")])
+    environ = vault.options(VAULT_TRANSIT_KEY=name, ANVIL_SECRET_ENCRYPTION_KEY=key)
+    file = Path(environ["VAULT_SECRET_ID_FILE"])
     correct = file.read_text()
     file.write_text("outdated")
-    for _ in range(8):
-        with pytest.raises(VaultUnavailable, match="refused the sign-in"):
-            client.wrap(name, PLAIN)
-    file.write_text(correct)
-    assert client.wrap(name, PLAIN)
+    monkeypatch.setattr(vault_keys, "time", Mock(wraps=time, sleep=lambda _: file.write_text(correct)))
+    vault_keys.wait_for_server_keys(load_options(environ))
+    assert file.read_text() == correct
+
+
+def test_a_lockout_is_explained(vault: VaultServer) -> None:
+    client = vault.client()
+    for attempt in range(6):
+        client.settings.credential_file.write_text(f"outdated-{attempt}")
+        with pytest.raises(VaultUnavailable, match="invalid role" if attempt < 5 else "sys/locked-users"):
+            client.wrap("anvil-any", PLAIN)
+
+
+def test_a_vault_that_ignores_associated_data_wraps_only_server_keys(
+    vault: VaultServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Dropping the parameter from each request imitates Vault before 1.13."""
+    send = RawAdapter.request
+
+    def request(*arguments: Any, json: Any) -> Any:
+        for item in (json or {}).get("batch_input", ()):
+            del item["associated_data"]
+        return send(*arguments, json=json)
+
+    monkeypatch.setattr(RawAdapter, "request", request)
+    client, name = vault.client(), vault.new_key()
+    with pytest.raises(VaultUnavailable, match="ignores associated data"):
+        client.wrap(name, PLAIN)
+    [text] = client.wrap(name, [(SECRET, "")])
+    assert client.unwrap(name, [(text, "row 1")]) == [SECRET]
 
 
 @pytest.fixture

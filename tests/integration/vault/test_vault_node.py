@@ -24,6 +24,7 @@ import pytest
 from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, running_socket_dir, socket_url
 from anvil_durability.node_state.secret_shares import combine_shares, read_shares
 from anvil_site.configuration.option_sources import load_options
+from dataplane.crypto.vault_rejections import REJECTION_FILE
 from tests.integration.node.conftest import Node
 from tests.support import snapshots
 from tests.support.bucket_logs import let_logs_in, log_into
@@ -163,6 +164,11 @@ def test_no_plaintext_key_remains_and_backups_name_vault(site: Site, vault: Vaul
 def test_the_failure_counter_exists_before_the_first_failure(site: Site) -> None:
     """Prometheus sees no increase in a series that first appears with a positive value."""
     assert b'anvil_vault_unwraps_total{outcome="failed"}' in site.node.get("/metrics")[1]
+
+
+def test_workers_coordinate_their_sign_ins(site: Site) -> None:
+    site.wait_for(200)
+    assert Path(site.node.description["socket_dir"], REJECTION_FILE).exists()
 
 
 def test_vault_is_not_called_for_each_object(site: Site) -> None:
