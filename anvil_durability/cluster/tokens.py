@@ -22,6 +22,7 @@ _FINGERPRINT_BYTES = 32
 _SECRET_BYTES = 16
 _CHECKSUM_BYTES = 4
 _MAX_ENDPOINTS = 5
+_ID_DIGITS = 12
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -35,6 +36,11 @@ class JoinToken:
     @property
     def cluster_id(self) -> str:
         return cluster_id_of(self.fingerprint)
+
+    @property
+    def id(self) -> str:
+        """The name of the token in listings and in the audit log. It does not reveal the secret."""
+        return secret_digest(self.secret)[:_ID_DIGITS]
 
     def encode(self) -> str:
         payload = self.fingerprint + self.secret + ",".join(map(format_endpoint, self.endpoints)).encode()
@@ -68,6 +74,16 @@ def parse_token(text: str) -> JoinToken:
         return _decode(base64.urlsafe_b64decode(match[2] + "=" * (-len(match[2]) % 4)))
     except ValueError:
         raise ClusterError("The join token is incomplete or mistyped. Copy it again.") from None
+
+
+def parse_token_id(text: str) -> str:
+    """Return a token's ID, given the ID or the token. Raises `ClusterError`, whose message never contains the text."""
+    text = text.strip()
+    if text.startswith(_PREFIX):
+        return parse_token(text).id
+    if not re.fullmatch(f"[0-9a-f]{{{_ID_DIGITS}}}", text):
+        raise ClusterError("This is neither a join token nor its ID. `anvil cluster list-tokens` shows the IDs.")
+    return text
 
 
 def read_token_file(path: Path) -> JoinToken | None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from django.db import models
 from django.db.models.functions import Now
+from django.utils import timezone
 
 
 class MemberRole(models.TextChoices):
@@ -47,3 +48,10 @@ class ClusterToken(models.Model):
 
     def __str__(self) -> str:
         return self.digest[:12]
+
+    @property
+    def state(self) -> str:
+        """One of `valid`, `used` and `expired`."""
+        if self.used_by_id is not None:
+            return "used"
+        return "expired" if self.expires_at <= timezone.now() else "valid"

@@ -44,9 +44,16 @@ class Command(ControlCommand):
             raise CommandError(str(error), returncode=EXIT_FAILURE) from error
         if given["format"] != "table":
             self.show(
-                {"token": None if path else token.encode(), "cluster": token.cluster_id, "expires_at": expires_at}
+                {
+                    "token": None if path else token.encode(),
+                    "cluster": token.cluster_id,
+                    "expires_at": expires_at,
+                    "id": token.id,
+                }
             )
             return
         if path is None:
             self.stdout.write(token.encode())
-        self.stderr.write(f"The token works once, until {expires_at:%Y-%m-%dT%H:%M:%SZ}.", style_func=str)
+        self.stderr.write(
+            f"The token works once, until {expires_at:%Y-%m-%dT%H:%M:%SZ}. Its ID is {token.id}.", style_func=str
+        )

@@ -14,7 +14,7 @@ from django.utils import timezone
 from control.models import ClusterMember, ClusterToken, MemberRole, Node, NodeState
 from control.services import audit
 from control.services.origin import AuditOrigin
-from dataplane.errors import AccessDenied, NoSuchResource
+from dataplane.errors import AccessDenied, InvalidArgument, NoSuchResource
 
 _ADVICE = "Create a new one with `anvil cluster token` on any node."
 _TOKEN_RETENTION = timedelta(days=90)
@@ -64,6 +64,27 @@ def add_token(digest: str, expires_at: datetime, *, origin: AuditOrigin) -> None
         token, created = ClusterToken.objects.get_or_create(digest=digest, defaults={"expires_at": expires_at})
         if created:
             audit.record(origin, "cluster_token.create", str(token), after={"expires_at": _format_time(expires_at)})
+
+
+def revoke_token(token_id: str, *, origin: AuditOrigin) -> None:
+    """Revoke a join token. Raises `NoSuchResource`, or `InvalidArgument` if a machine has already used it."""
+    with membership_lock():
+        token = ClusterToken.objects.filter(digest__startswith=token_id).first()
+        if token is None or str(token) != token_id:
+            raise NoSuchResource("join token", token_id)
+        if (member := token.used_by) is not None:
+            advice = f"To remove that node, run `anvil cluster remove {member.name}`."
+            raise InvalidArgument("join token", token_id, f"the node {member.name} has already used it. {advice}")
+        _revoke(token, origin)
+
+
+def revoke_unused_tokens(*, origin: AuditOrigin) -> list[str]:
+    """Revoke all unused join tokens and return their IDs. This includes expired ones, because clocks can differ."""
+    with membership_lock():
+        tokens = list(ClusterToken.objects.filter(used_by=None).order_by("digest"))
+        for token in tokens:
+            _revoke(token, origin)
+    return [str(token) for token in tokens]
 
 
 def admit(
@@ -148,13 +169,19 @@ def membership_lock() -> Iterator[None]:
         yield
 
 
+def _revoke(token: ClusterToken, origin: AuditOrigin) -> None:
+    """Delete the token instead of marking it, so that nodes of earlier versions refuse it too."""
+    ClusterToken.objects.filter(pk=token.pk).delete()
+    audit.record(origin, "cluster_token.revoke", str(token), before={"expires_at": _format_time(token.expires_at)})
+
+
 def _usable_token(digest: str, member: ClusterMember | None) -> ClusterToken:
     token = ClusterToken.objects.filter(digest=digest).first()
     if token is None:
-        raise AccessDenied(f"The join token is not known to the cluster. {_ADVICE}")
+        raise AccessDenied(f"The join token is not known to the cluster, or has been revoked. {_ADVICE}")
     if token.used_by is not None and token.used_by != member:
         raise AccessDenied(f"The join token has already been used by the node {token.used_by.name}. {_ADVICE}")
-    if token.used_by is None and token.expires_at <= timezone.now():
+    if token.state == "expired":
         valid_until = _format_time(token.expires_at)
         raise AccessDenied(f"The join token has expired: it was valid until {valid_until}. {_ADVICE}")
     return token

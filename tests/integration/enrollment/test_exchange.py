@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import dataclasses
+import io
+import json
 import secrets
 import socket
 import time
@@ -10,8 +12,10 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from typing import Any
 
 import pytest
+from django.core.management import CommandError, call_command
 from pytest_django import DjangoDbBlocker
 
 from anvil_durability.cluster import protocol
@@ -37,7 +41,7 @@ from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
 from anvil_site.node.cluster.member_stores import member_environment
 from anvil_site.node.state.secret_files import ensure_secrets
-from control.models import ClusterMember, Node, NodeState
+from control.models import AuditEntry, ClusterMember, Node, NodeState
 from control.services.origin import AuditOrigin
 from control.services.topology import cluster_members, regions
 from tests.support.cluster.enrollment import EXPIRED, reissue
@@ -103,6 +107,12 @@ def join(candidate: Candidate, token: JoinToken) -> MembershipRecord:
     return join_cluster(candidate, token, wait_seconds=0, report=print)
 
 
+def run(*arguments: str) -> Any:
+    output = io.StringIO()
+    call_command(*arguments, "--format=json", stdout=output)
+    return json.loads(output.getvalue())
+
+
 def stored_bytes(files: ClusterFiles) -> bytes:
     return b"".join(path.read_bytes() for path in files.layout.root.rglob("*") if path.is_file())
 
@@ -146,6 +156,32 @@ def test_expired_reused_unknown_and_foreign_tokens_are_refused(machines: Machine
             machines.join(3, wrong)
     assert list(machines.files(3).directory.iterdir()) == [machines.files(3).key]
     assert ClusterMember.objects.count() == 2
+
+
+def test_tokens_are_listed_and_revoked_for_all_nodes(machines: Machines) -> None:
+    used, first = machines.init()
+    machines.join(1, used)
+    machines.start(1)
+    second, third, expired = machines.token(1), machines.token(1), machines.token(lifetime=EXPIRED)
+    assert run("cluster_revoke_token", first.id) == {"revoked": [first.id]}
+    assert run("cluster_revoke_token", second.encode()) == {"revoked": [second.id]}
+    for wrong, message in (
+        (used.id, "anvil cluster remove node-2"),
+        (first.id, "There is no join token"),
+        (third.id[:4], "neither a join token nor its ID"),
+        (third.encode()[:-5], "incomplete or mistyped"),
+    ):
+        with pytest.raises(CommandError, match=message):
+            run("cluster_revoke_token", wrong)
+    listed = {row["id"]: (row["state"], row["used_by"]) for row in run("cluster_list_tokens")}
+    assert listed == {used.id: ("used", "node-2"), third.id: ("valid", None), expired.id: ("expired", None)}
+    assert run("cluster_revoke_token", "--all") == {"revoked": sorted([third.id, expired.id])}
+    for token in (first, second, third):
+        for endpoint in third.endpoints:
+            with pytest.raises(ClusterError, match="has been revoked"):
+                machines.join(2, dataclasses.replace(token, endpoints=(endpoint,)))
+    audited = AuditEntry.objects.filter(action="cluster_token.revoke").values_list("target", flat=True)
+    assert set(audited) == {first.id, second.id, third.id, expired.id}
 
 
 def test_a_cluster_that_requires_https_refuses_a_machine_without_it(machines: Machines, tmp_path: Path) -> None:
