@@ -18,7 +18,7 @@ from control.services.repair.redundancy import Redundancy
 from control.services.repair.repair_pause import RepairPauseInfo
 from control.services.repair.repair_status import RepairStatus, StoreStatus
 from control.services.repair.repair_totals import RepairTotals
-from control.services.topology import shard_counts, striping
+from control.services.topology import clock_skew, shard_counts, striping
 from control.services.topology.capacity import Capacity, total_capacity
 from control.services.topology.shard_counts import ShardCount
 from control.services.topology.striping import Striping
@@ -46,6 +46,11 @@ class NodeStatus:
     @property
     def name(self) -> str:
         return self.row.hostname or self.row.node_id
+
+    @property
+    def label(self) -> str:
+        """The name for messages. It includes the ID, because nodes on one machine share its name."""
+        return f"{self.row.hostname} ({self.row.node_id})" if self.row.hostname else self.row.node_id
 
     @property
     def state(self) -> str:
@@ -100,6 +105,8 @@ class ClusterStatus:
     cluster_database: ClusterDatabase | None
     striping: Striping
     protection: Protection
+    clock_offsets: Mapping[str, float]
+    """The seconds by which each node's clock is ahead of the database's, by node ID."""
 
     @property
     def stores(self) -> Mapping[str, Sequence[int]]:
@@ -126,6 +133,8 @@ class ClusterStatus:
         if self.cluster_database is not None:
             found += self.cluster_database.problems
         found += self.striping.problems
+        measured = [node for node in self.nodes if node.row.node_id in self.clock_offsets]
+        found.append(clock_skew.problem({node.label: self.clock_offsets[node.row.node_id] for node in measured}))
         if shards := self.healing.short.shards:
             found.append(f"{shards:,} {'shard is' if shards == 1 else 'shards are'} missing, corrupt or unreachable.")
         active_nodes = sum(node.state == NodeState.ACTIVE for node in self.nodes)
@@ -196,6 +205,7 @@ def status() -> ClusterStatus:
         get_deployment().cluster_database(),
         stripes,
         protection(stripes.policy, lost, count),
+        clock_skew.offsets(),
     )
 
 
@@ -242,8 +252,7 @@ def _rebalancing(repair: RepairStatus, count: ShardCount | None) -> tuple[ShardT
 
 
 def _member_problem(node: NodeStatus) -> str:
-    # Nodes on one machine share its name, and `cluster status` lists their ids.
-    label = f"{node.row.hostname} ({node.row.node_id})" if node.row.hostname else node.row.node_id
+    label = node.label
     if node.state == "removed":
         return f"The node {label} was removed and still runs: stop it."
     if node.member in ("", "alive") or node.state == "drained":

@@ -222,6 +222,10 @@ GOSSIP_REFUSED = _counter(
     ("what",),
 )
 GOSSIP_BYTES = _counter("anvil_gossip_bytes_total", "Bytes of gossip: sent, received.", ("direction",))
+CLOCK_OFFSET_SECONDS = _gauge(
+    "anvil_clock_offset_seconds",
+    "How far a cluster node's clock is ahead of the database server's, measured each minute. Negative if it is behind.",
+)
 
 # Stores, by their number.
 STORE_CAPACITY_BYTES = _gauge(

@@ -115,6 +115,15 @@ groups:
         annotations:
           summary: "The cluster's {{ $labels.certificate }} certificate on {{ $labels.instance }} expires within 14 days or has expired. Check the node's clock and log."
           runbook: docs/operate/monitor.md#cluster-database
+  - name: anvil-clocks
+    rules:
+      - alert: AnvilClockSkew
+        # The clamps include the database server, whose offset is 0.
+        expr: clamp_min(max by (job) (anvil_clock_offset_seconds), 0) - clamp_max(min by (job) (anvil_clock_offset_seconds), 0) > 5
+        for: 5m
+        annotations:
+          summary: "Two clocks in the cluster differ by {{ $value | humanizeDuration }}. Run anvil cluster status to see which, and check NTP."
+          runbook: docs/operate/monitor.md#clock-skew
   - name: anvil-background-work
     rules:
       - alert: AnvilTaskDead

@@ -9,6 +9,7 @@ from anvil_durability.backup.tables import DEPLOYMENT_LEASE, RESTORE_LEASE
 from anvil_durability.snapshots.catalog import LEASE_NAME as METADATA_SNAPSHOT
 from control.services.repair.repair_rate import NAME as REPAIR_RATE
 from control.services.repair.repair_totals import NAME as HEALING_TALLY
+from control.services.topology.clock_skew import NAME as CLOCK_OFFSETS
 from control.services.topology.shard_counts import NAME as HELD_SHARDS
 from dataplane.jobs.cleanup.lifecycle import NAME as LIFECYCLE
 from dataplane.jobs.key_usage import NAME as SERVER_KEY
@@ -86,7 +87,7 @@ LEASES: Final = (
     ),
     ((SERVER_KEY,), "warns well before the server key reaches its usage limit"),
     (
-        (HELD_SHARDS, REPAIR_RATE, HEALING_TALLY),
+        (HELD_SHARDS, REPAIR_RATE, HEALING_TALLY, CLOCK_OFFSETS),
         "store figures for the [cluster status](../operate/nodes.md#status); no process holds these leases",
     ),
 )

@@ -22,6 +22,7 @@ RULES = ROOT / "deploy/prometheus/alerts.yml"
 _SERIES = re.compile(r"(\w+)\{(.*)\}")
 
 FIRING = {
+    "AnvilClockSkew": ["anvil_clock_offset_seconds{} -6"],
     "AnvilStoreLost": ['anvil_store_lost{store="3",node="anvil1",path="/data/d3",reason="missing"} 1'],
     "AnvilDatabaseMirrorsMissing": ['anvil_database_mirrors{state="current"} 1', "anvil_database_mirrors_wanted{} 2"],
     "AnvilDatabaseProblem": ["anvil_database_problems{} 1"],
@@ -59,6 +60,7 @@ FIRING = {
     "AnvilOrphansHeld": ['anvil_orphan_files{store="3",kind="held"} 1'],
 }
 SILENT = {
+    "AnvilClockSkew": ["anvil_clock_offset_seconds{} 4"],
     "AnvilDatabaseNoPrimary": ["anvil_cluster_database_has_primary{} 1"],
     "AnvilDatabaseNoFailover": ["anvil_cluster_database_tolerated_failures{} 1"],
     "AnvilDatabaseStandbyLags": ['anvil_cluster_database_lag_bytes{member="anvil2"} 1000000'],

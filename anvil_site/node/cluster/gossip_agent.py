@@ -19,6 +19,7 @@ from functools import partial
 
 from django.db import Error
 
+from anvil_durability.databases.in_thread import in_thread
 from anvil_durability.durable_files import write_private
 from anvil_durability.node_state.primary_store import find_layout
 from anvil_durability.node_state.stores import load_identity
@@ -30,6 +31,7 @@ from anvil_site.node.cluster.membership import Membership, join_wait_reason
 from anvil_site.node.cluster.membership_feed import MembershipFeed, feed_path
 from anvil_site.node.cluster.registered_nodes import POLL_INTERVAL_SECONDS, RegisteredNodes
 from anvil_site.node.processes.running_node import RunningNode
+from control.services.topology import clock_skew
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 from dataplane.transport.base import known_spaces
@@ -115,10 +117,15 @@ async def open_cluster(
                 PeriodicJob("find-members", partial(registered.look, agent.look_now), POLL_INTERVAL_SECONDS),
                 PeriodicJob("remember-members", saved.write, SAVE_INTERVAL_SECONDS),
                 PeriodicJob("count-gossip", GossipMetrics(agent).run, METRICS_INTERVAL_SECONDS),
+                PeriodicJob("measure-clock", partial(_measure_clock, node.node_id), clock_skew.INTERVAL_SECONDS),
             )
         finally:
             for task in watching:
                 task.cancel()
+
+
+async def _measure_clock(node_id: str) -> None:
+    metrics.CLOCK_OFFSET_SECONDS.set(await in_thread(clock_skew.measure, node_id))
 
 
 async def _load_registered_nodes(node: RunningNode, publish: Callable[[MembershipView], None]) -> RegisteredNodes:
