@@ -123,7 +123,7 @@ def test_mqtt_delivers_more_messages_than_the_receive_maximum(tmp_path: Path) ->
 
 @pytest.mark.long
 @pytest.mark.parametrize("user", ["anvil", "guest"])
-def test_amqp_signs_in_with_the_certificate_or_else_as_guest(tmp_path: Path, user: str) -> None:
+def test_amqp_signs_in_as_guest_or_else_with_the_certificate(tmp_path: Path, user: str) -> None:
     """The broker has only one user, and the certificate names `anvil`."""
     with amqp_broker(tmp_path, user, "guest") as broker:
         url = broker.tls_url.replace("anvil@", "", 1)

@@ -62,9 +62,9 @@ class AmqpPublisher:
         await self._connection.close()
 
     async def _sign_in_with_certificate(self) -> None:
-        """Use SASL EXTERNAL, or else the user `guest`, because a broker may need the certificate only for TLS."""
+        """Sign in as `guest`, like any URL without a user, and use SASL EXTERNAL if the broker refuses that."""
         reasons = []
-        for mechanism, description in (("external", "with the certificate"), ("plain", "as guest")):
+        for mechanism, description in (("plain", "as guest"), ("external", "with the certificate")):
             await self._connection.close()
             self._connection = Connection(self._url.with_query(auth=mechanism), ssl_context=self._tls)
             try:
