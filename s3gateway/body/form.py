@@ -5,7 +5,6 @@ As in S3, anything after the file is read and ignored, so a truncated form store
 
 from __future__ import annotations
 
-import re
 from typing import Final
 
 from python_multipart.exceptions import FormParserError
@@ -19,7 +18,6 @@ MAX_FIELD_BYTES: Final = 20 * 1024
 """AWS's limit on the form data before the file. It applies separately to the data after the file."""
 _FORM_TYPE: Final = b"multipart/form-data"
 _FILE: Final = "file"
-_PATH: Final = re.compile(r".*[/\\]", re.DOTALL)
 
 
 def form_boundary(content_type: bytes) -> bytes:
@@ -147,7 +145,8 @@ class UploadForm:
                 raise S3Error("IncorrectNumberOfFilesInPostRequest")
             self._file_started = True
             self._other_bytes = 0
-            self.file_name = _PATH.sub("", raw_header_text(options.get(b"filename", b"")))
+            path = raw_header_text(options.get(b"filename", b""))
+            self.file_name = path.replace("\\", "/").rpartition("/")[2]
 
     def _on_data(self, data: bytes, start: int, end: int) -> None:
         if self._name == _FILE:

@@ -87,7 +87,8 @@ def run_form_type(data: bytes) -> None:
 def _form_seeds() -> list[bytes]:
     fields = {"key": "${filename}", "AWSAccessKeyId": "a", "policy": "e30=", "signature": "s", "key ": "twice"}
     forms = (form_body(fields, b"meow\r\n-"), form_body({"key": "k"}, b"", after={"submit": "Go"}), form_body({}, None))
-    return [bytes((9, 40, 90, 200)) + form for form in forms]
+    long_name = forms[0].replace(b"cat.txt", b"c" * 15_000)  # Removing its path must not take quadratic time.
+    return [bytes((9, 40, 90, 200)) + form for form in (*forms, long_name)]
 
 
 def _policy_seeds() -> list[bytes]:
