@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import zipfile
+from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
@@ -10,6 +11,7 @@ from urllib.parse import quote
 
 import duckdb
 import pytest
+from selenium.common.exceptions import TimeoutException
 from selenium.webdriver.common.by import By
 from selenium.webdriver.remote.webdriver import WebDriver
 from selenium.webdriver.support.select import Select
@@ -59,9 +61,11 @@ def downloaded_archive(path: Path) -> dict[str, bytes]:
 
 
 def await_names(console: WebDriver, expected: list[str]) -> None:
-    """Also while the page is loaded again."""
-    waiting = page_wait(console)
-    waiting.until(lambda _: names(console) == expected)
+    """Wait until the listing shows these names, also across a navigation."""
+    with suppress(TimeoutException):
+        page_wait(console).until(lambda _: names(console) == expected)
+        return
+    assert names(console) == expected, f"{console.current_url}\n{console.find_element(By.TAG_NAME, 'body').text}"
 
 
 def test_folders_lead_to_files_of_any_name(console: WebDriver, s3: Any, bucket: str) -> None:
