@@ -104,24 +104,6 @@ class ErasureCodec:
             self._check(found, segment_bytes)
         return [found[index] for index in wanted]
 
-    def partial(
-        self, fragments: Mapping[int, Fragment], segment_bytes: int, sources: Sequence[int], target: int
-    ) -> memoryview:
-        """Return what `fragments` contribute when fragment `target` is computed from the k `sources`.
-
-        The code is linear, so the other sources count as zeros here, and `add_partials` of all parts is the target.
-        """
-        self._check(fragments, segment_bytes)
-        indexes, k = {*sources, target}, self.profile.k
-        is_valid = len(sources) == k and len(indexes) == k + 1 and indexes <= set(range(self.profile.shards))
-        if self._driver is None or not is_valid or not fragments.keys() <= set(sources):
-            raise ValueError(f"{self.profile} cannot compute fragment {target} from {sorted(fragments)} of {sources}")
-        zeros = _encoded_zeros(self.profile, segment_bytes)
-        whole = self._with_headers(fragments, list(fragments), segment_bytes)
-        whole += [zeros[index] for index in sources if index not in fragments]
-        [result] = self._driver.reconstruct(whole, [target])
-        return memoryview(result)[PYECLIB_HEADER_BYTES:]
-
     def _check(self, fragments: Mapping[int, Fragment], segment_bytes: int) -> None:
         size = self.fragment_bytes(segment_bytes)
         for index, fragment in fragments.items():
@@ -145,27 +127,6 @@ class ErasureCodec:
 def codec_for(profile: ErasureProfile) -> ErasureCodec:
     """Return the codec for a profile, cached per process."""
     return ErasureCodec(profile)
-
-
-def add_partials(partials: Sequence[Fragment]) -> memoryview:
-    """Return the sum of results of `ErasureCodec.partial`, which is their XOR."""
-    if len(set(map(len, partials))) != 1:
-        raise ValueError("partial fragments must have the same length")
-    if len(partials) == 1:
-        return memoryview(partials[0])
-    return memoryview(_xor_driver(len(partials)).encode(b"".join(partials))[-1])[PYECLIB_HEADER_BYTES:]
-
-
-@lru_cache(maxsize=MAX_SHARDS)
-def _xor_driver(count: int) -> ECDriver:
-    """Return a driver whose parity is the XOR of its data, because a Vandermonde matrix starts with a row of ones."""
-    return ECDriver(k=count, m=1, ec_type="isa_l_rs_vand", chksum_type="none")
-
-
-@lru_cache(maxsize=2)
-def _encoded_zeros(profile: ErasureProfile, segment_bytes: int) -> tuple[bytes, ...]:
-    size = codec_for(profile).fragment_bytes(segment_bytes)
-    return tuple(header + bytes(size) for header in _headers(profile, segment_bytes))
 
 
 @lru_cache(maxsize=MAX_CACHED_HEADERS)

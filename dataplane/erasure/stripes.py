@@ -72,11 +72,6 @@ class StripeLayout:
     def frame_bytes(self, index: int) -> int:
         return FRAME_HEAD_BYTES + self.fragment_bytes(index)
 
-    def frames_extent(self, segments: range) -> tuple[int, int]:
-        """Return the offset and length of the frames of consecutive segments."""
-        length = (len(segments) - 1) * self.full_frame_bytes + self.frame_bytes(segments[-1])
-        return self.frame_offset(segments[0]), length
-
     @property
     def shard_bytes(self) -> int:
         """The length of each shard file."""

@@ -152,7 +152,7 @@ SHARD_DELETES = _counter(
 SHARD_DELETES_DONE = SHARD_DELETES.labels("done")
 SHARD_DELETES_FAILED = SHARD_DELETES.labels("failed")
 
-# Requests to other nodes for shards on their stores. `request` is the operation, such as write or read.
+# Requests to other nodes for shards on their stores. `request`: write, read, lengths or delete.
 PEER_SECONDS = _histogram(
     "anvil_peer_request_seconds", "Duration of requests to other nodes; for writes, of each segment.", ("request",)
 )

@@ -16,7 +16,6 @@ from typing import Protocol
 from uuid import UUID
 
 from dataplane.contracts.storage import StoreRecord
-from dataplane.erasure.stripes import StripeLayout
 from dataplane.placement.policy import StripePolicy
 
 Buffer = bytes | bytearray | memoryview
@@ -236,28 +235,6 @@ class ReadGroup(Protocol):
     def close(self) -> None: ...
 
 
-@dataclass(frozen=True, slots=True)
-class PartialRequest:
-    """A request for what the shards of one node contribute to a lost shard."""
-
-    blob_id: UUID
-    stripes: StripeLayout
-    stores: Mapping[int, int]
-    """The node's sources, as index -> store number."""
-    sources: Sequence[int]
-    """The indexes of the k sources on all nodes."""
-    target: int
-    segments: range
-
-    @property
-    def lengths(self) -> list[int]:
-        return [self.stripes.fragment_bytes(segment) for segment in self.segments]
-
-
-PartialResult = Sequence[memoryview] | dict[int, ShardFailure]
-"""A partial fragment for each segment, or the failures of sources by index."""
-
-
 class ShardTransport(Protocol):
     """Reads, writes and deletes shards on a set of stores, which are addressed by number."""
 
@@ -287,10 +264,6 @@ class ShardTransport(Protocol):
 
     def read_groups(self, blob_id: UUID, stores: Mapping[int, int]) -> list[ReadGroup]:
         """Group the shards `stores` (index -> store number), cheapest first. Unknown stores fail when they are read."""
-        ...
-
-    async def read_partial(self, request: PartialRequest) -> PartialResult:
-        """Return a partial fragment for each segment, computed from verified frames on the node that holds them."""
         ...
 
     async def lengths(self, names: Sequence[ShardName]) -> list[int | ShardFailure]:

@@ -29,8 +29,6 @@ from dataplane.transport.base import (
     Buffer,
     Extent,
     OpenShard,
-    PartialRequest,
-    PartialResult,
     PendingShard,
     ReadGroup,
     ShardFailure,
@@ -43,7 +41,6 @@ from dataplane.transport.base import (
     write_refusal,
 )
 from dataplane.transport.drive_executor import DriveExecutor
-from dataplane.transport.partials import compute_partial
 from dataplane.transport.probes import SpaceProbe, StoreProbes
 
 Result = TypeVar("Result")
@@ -235,14 +232,6 @@ class LocalTransport:
 
         with tracing.tracer.step("read shards", drive=self._executors[number].name):
             return await self._executors[number].read(job)
-
-    async def read_partial(self, request: PartialRequest) -> PartialResult:
-        groups = self.read_groups(request.blob_id, request.stores)
-        try:
-            return await compute_partial(groups, request)
-        finally:
-            for group in groups:
-                group.close()
 
     async def lengths(self, names: Sequence[ShardName]) -> list[int | ShardFailure]:
         return await self._read_each(names, lambda place, store: store.length(*names[place][:2]))

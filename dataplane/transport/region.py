@@ -22,8 +22,6 @@ from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.transport.base import (
     Buffer,
     Extent,
-    PartialRequest,
-    PartialResult,
     ReadGroup,
     ShardFailure,
     ShardFailures,
@@ -40,7 +38,6 @@ from dataplane.transport.peers.client import (
     delete_on_peer,
     peer_lengths,
     read_peer_files,
-    read_peer_partial,
     write_peer_files,
 )
 from dataplane.transport.peers.link import PeerLink, PeerSession
@@ -190,11 +187,6 @@ class RegionTransport:
         if split.away and not self._membership_known.is_set():
             groups.append(_EarlyReadGroup(self, blob_id, {index: stores[index] for index in split.away}))
         return [*self._local.read_groups(blob_id, split.own), *groups]
-
-    async def read_partial(self, request: PartialRequest) -> PartialResult:
-        if peers := self._split(request.stores).at_peers:
-            return await read_peer_partial(peers[0][0], request)
-        return await self._local.read_partial(request)
 
     async def lengths(self, names: Sequence[ShardName]) -> list[int | ShardFailure]:
         return await self._on_nodes(names, names, self._local.lengths, peer_lengths)

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dataplane.contracts.storage import ErasureProfile
-from dataplane.erasure.codec import add_partials, codec_for
+from dataplane.erasure.codec import codec_for
 from dataplane.erasure.frames import BadFrame, frame_head, open_frame, shard_seed
 from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, StripeLayout
 from dataplane.shards.blob_ids import new_blob_id
@@ -37,17 +37,6 @@ def test_fewer_than_k_fragments_are_refused(profile: ErasureProfile, segment: by
     chosen = chance.sample(range(profile.shards), profile.k - 1)
     with pytest.raises(ValueError, match="needs"):
         codec.decode({i: fragments[i] for i in chosen}, len(segment))
-
-
-@given(profiles, st.binary(min_size=1, max_size=3000), st.randoms(use_true_random=False))
-def test_partial_results_add_up_to_the_lost_fragment(
-    profile: ErasureProfile, segment: bytes, chance: random.Random
-) -> None:
-    codec = codec_for(profile)
-    fragments, nodes = codec.encode(segment), chance.randint(1, profile.k)
-    target, *sources = chance.sample(range(profile.shards), profile.k + 1)
-    held = [{index: fragments[index] for index in sources[node::nodes]} for node in range(nodes)]
-    assert add_partials([codec.partial(each, len(segment), sources, target) for each in held]) == fragments[target]
 
 
 @given(stripes)

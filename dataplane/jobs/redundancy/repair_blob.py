@@ -22,7 +22,7 @@ from dataplane.jobs.redundancy.repair_plan import RepairFailureReason, RepairPla
 from dataplane.jobs.redundancy.repair_throttle import RepairThrottle
 from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.failpoints import hit
-from dataplane.shards.maintenance.inspect import ShardFinding, ShardState, inspect_headers, inspect_shard
+from dataplane.shards.maintenance.inspect import ShardFinding, ShardState, inspect_shard
 from dataplane.shards.maintenance.rebuild import rebuild_shards
 from dataplane.shards.reading.fragments import TooFewFragmentsError
 from dataplane.tasks.registry import FailedWithPriority, TaskDefinition, TaskPayload
@@ -208,16 +208,18 @@ class _RepairRound:
         await self._owner.throttle.pace(count, is_urgent=self.is_urgent)
 
     async def _inspect(self) -> None:
-        transport = self._owner.transport
+        async def inspect_one(index: int) -> None:
+            self._found[index] = await inspect_shard(
+                self._owner.transport,
+                self._blob,
+                index,
+                full=index in self._suspects,
+                pace=self._pace,
+            )
 
-        async def read_in_full(index: int) -> None:
-            self._found[index] = await inspect_shard(transport, self._blob, index, full=True, pace=self._pace)
-
-        self._found = await inspect_headers(transport, self._blob)
         async with asyncio.TaskGroup() as group:
-            for index, finding in self._found.items():
-                if index in self._suspects and finding.state is ShardState.GOOD:
-                    group.create_task(read_in_full(index))
+            for index in range(len(self._blob.stores)):
+                group.create_task(inspect_one(index))
 
     async def _rebuild(self, targets: Mapping[int, int]) -> None:
         bad = [index for index, finding in self._found.items() if finding.state is not ShardState.GOOD]

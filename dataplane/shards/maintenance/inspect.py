@@ -6,7 +6,6 @@ requests.
 
 from __future__ import annotations
 
-import asyncio
 import enum
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import dataclass
@@ -20,7 +19,6 @@ from dataplane.transport.base import (
     ReadGroup,
     ShardFailure,
     ShardMissing,
-    ShardReadResult,
     ShardTransport,
     ShardUnreadable,
     StoreFailed,
@@ -70,25 +68,6 @@ async def inspect_shard(
         return await inspect_source(source, blob, index, full=full, pace=pace, piece_bytes=TRANSPORT_PIECE_BYTES)
     finally:
         source.close()
-
-
-async def inspect_headers(transport: ShardTransport, blob: BlobRecord) -> dict[int, ShardFinding]:
-    """Check the lengths and headers of all shards, with two messages to each node."""
-    stripes, stores = StripeLayout.of(blob), dict(enumerate(blob.stores))
-    lengths = await transport.lengths([(blob.shards_id, index, number) for index, number in stores.items()])
-    complete = {index: number for index, number in stores.items() if lengths[index] == stripes.shard_bytes}
-    headers: dict[int, ShardReadResult] = dict.fromkeys(stores, StoreFailed("the store is unreachable"))
-    groups = transport.read_groups(blob.shards_id, complete)
-    try:
-        for found in await asyncio.gather(*(group.read(group.indexes, [(0, SHARD_HEADER_BYTES)]) for group in groups)):
-            headers |= found
-    finally:
-        for group in groups:
-            group.close()
-    return {
-        index: await inspect_source(_FetchedHeader(lengths[index], headers[index]), blob, index, full=False)
-        for index in stores
-    }
 
 
 async def inspect_source(
@@ -167,24 +146,6 @@ def _verify(piece: _Piece, data: bytes | memoryview, blob: BlobRecord, index: in
         offset = stripes.frame_offset(segment) - start
         frame = view[offset : offset + stripes.frame_bytes(segment)]
         open_frame(seed, segment, frame, stripes.fragment_bytes(segment))
-
-
-@dataclass(frozen=True, slots=True)
-class _FetchedHeader:
-    """A `ShardSource` for a length and a header that have already been read."""
-
-    found_length: int | ShardFailure
-    header: ShardReadResult
-
-    async def length(self) -> int:
-        if isinstance(self.found_length, ShardFailure):
-            raise self.found_length
-        return self.found_length
-
-    async def read(self, extents: Sequence[Extent]) -> Sequence[bytes | memoryview]:
-        if isinstance(self.header, ShardFailure):
-            raise self.header
-        return self.header
 
 
 class _TransportSource:

@@ -1,4 +1,4 @@
-"""Rebuilds shards from any k verified fragments, with only a few batches of segments in memory at a time.
+"""Rebuilds shards from any k verified fragments, with only one batch of segments in memory at a time.
 
 A shard's content is deterministic, so overwriting it is always safe. The existing file remains until the new one is
 complete and durable. The caller must verify the result.
@@ -6,8 +6,7 @@ complete and durable. The caller must verify the result.
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Collection, Mapping, Sequence
-from contextlib import aclosing
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from dataplane.contracts.storage import BlobRecord
@@ -15,7 +14,6 @@ from dataplane.erasure.codec import codec_for
 from dataplane.erasure.frames import ShardHeader, frame_head, pack_header, shard_seed
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.shards.maintenance.inspect import ThrottleCallback
-from dataplane.shards.maintenance.partial_rebuild import read_lost_shard
 from dataplane.shards.reading.coded_segments import BACKGROUND_TIMEOUTS
 from dataplane.shards.reading.fragments import (
     FragmentReader,
@@ -57,14 +55,7 @@ async def rebuild_shards(
     codec = codec_for(blob.profile)
     stripes = writer.stripes
     try:
-        written = 0
-        if len(targets) == 1:
-            [target] = targets
-            lost = read_lost_shard(transport, blob, target, bad, pace=pace, on_damage=on_damage)
-            written = await _write_fragments(writer, target, lost)
-        for segment in range(written, stripes.segments):
-            if not writer.groups:
-                break
+        for segment in range(stripes.segments):
             if pace is not None:
                 await pace(stripes.frame_bytes(segment) * (blob.profile.k + len(writer.groups)))
             good = await fragments.take_next(segment)
@@ -73,6 +64,8 @@ async def rebuild_shards(
             coded = codec.reconstruct(good, stripes.coded_bytes(segment), wanted)
             del good
             await writer.append(segment, dict(zip(wanted, coded, strict=True)))
+            if not writer.groups:
+                break
         if stripes.segments == 0:
             await writer.publish_empty()
     except BaseException:
@@ -81,19 +74,6 @@ async def rebuild_shards(
     finally:
         await fragments.close()
     return writer.rebuilt
-
-
-async def _write_fragments(writer: ShardSetWriter, target: int, fragments: AsyncGenerator[memoryview, None]) -> int:
-    """Write the first fragments of a shard, and return their number."""
-    segment = 0
-    async with aclosing(fragments):
-        async for fragment in fragments:
-            writer.rebuilt.bytes_read += writer.stripes.frame_bytes(segment) * writer.stripes.profile.k
-            await writer.append(segment, {target: fragment})
-            segment += 1
-            if not writer.groups:
-                break
-    return segment
 
 
 class ShardSetWriter:

@@ -262,8 +262,13 @@ class FragmentReader:
             for group, shards in shards_of.items()
         }
 
+    def _frames_extent(self, segments: range) -> Extent:
+        stripes = self._stripes
+        length = (len(segments) - 1) * stripes.full_frame_bytes + stripes.frame_bytes(segments[-1])
+        return stripes.frame_offset(segments[0]), length
+
     def _extents(self, segments: range, wanted: Sequence[int]) -> list[Extent]:
-        offset, length = self._stripes.frames_extent(segments)
+        offset, length = self._frames_extent(segments)
         if self._header_seen.issuperset(wanted):
             return [(offset, length)]
         if segments[0] == 0:
@@ -322,7 +327,7 @@ class FragmentReader:
     def _frames(self, batch: _Batch, shard: int, found: Sequence[bytes | memoryview]) -> list[memoryview]:
         """Split a shard's response into frames. Raises `BadFrame`."""
         segments, frames = batch.segments, memoryview(found[-1])
-        if len(found) == 2 or len(frames) > self._stripes.frames_extent(segments)[1]:
+        if len(found) == 2 or len(frames) > self._frames_extent(segments)[1]:
             header = unpack_header(found[0][:SHARD_HEADER_BYTES])
             if header != ShardHeader(self._blob.shards_id, shard, self._stripes):
                 raise BadFrame(f"the file says it is shard {header.index} of blob {header.blob_id}, or of other sizes")

@@ -11,19 +11,9 @@ import asyncio
 from collections.abc import AsyncIterator, Mapping, Sequence
 from uuid import UUID
 
-from dataplane.erasure.frames import ShardHeader, pack_header
 from dataplane.runtime.tracebacks import drop_tracebacks
 from dataplane.telemetry import tracing
-from dataplane.transport.base import (
-    Buffer,
-    Extent,
-    PartialRequest,
-    PartialResult,
-    ShardFailure,
-    ShardFailures,
-    ShardName,
-    ShardReadResult,
-)
+from dataplane.transport.base import Buffer, Extent, ShardFailure, ShardFailures, ShardName, ShardReadResult
 from dataplane.transport.peers.link import Conversation, Description, PeerFailed, PeerLink, PeerRequest
 from dataplane.transport.peers.messages import (
     ACCEPT_UNSIGNED,
@@ -32,7 +22,6 @@ from dataplane.transport.peers.messages import (
     LENGTHS,
     READ,
     READ_FILES,
-    READ_PARTIAL,
     SENDFILE_BYTES,
     WRITE,
     WRITE_FILES,
@@ -251,21 +240,6 @@ class PeerReadGroup:
 
     def close(self) -> None:
         """Do nothing, because the peer holds no files open between reads."""
-
-
-async def read_peer_partial(link: PeerLink, request: PartialRequest) -> PartialResult:
-    """Return the partial fragments that a peer computes from its shards, or the failure."""
-    description = {
-        "header": pack_header(ShardHeader(request.blob_id, request.target, request.stripes)).hex(),
-        "shards": request.stores,
-        "sources": request.sources,
-        "segments": [request.segments.start, request.segments.stop],
-    }
-    try:
-        reply = await link.request(READ_PARTIAL, description)
-    except PeerFailed as failure:
-        return dict.fromkeys(request.stores, drop_tracebacks(failure))
-    return _failures(reply) or split_payload(reply.payload, request.lengths)
 
 
 async def peer_lengths(link: PeerLink, names: Sequence[ShardName]) -> list[int | ShardFailure]:

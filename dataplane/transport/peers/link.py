@@ -31,7 +31,6 @@ from dataplane.transport.peers.messages import (
     LENGTHS,
     READ,
     READ_FILES,
-    READ_PARTIAL,
     WRITE,
     WRITE_FILES,
     BadMessage,
@@ -63,7 +62,7 @@ MAX_REASON_BYTES = 1000
 _UPGRADE_HEADERS = {"Connection": "Upgrade", "Upgrade": PROTOCOL}
 _SECONDS = {
     path: metrics.PEER_SECONDS.labels(path.rpartition("/")[2])
-    for path in (WRITE, READ, LENGTHS, DELETE, READ_FILES, WRITE_FILES, READ_PARTIAL)
+    for path in (WRITE, READ, LENGTHS, DELETE, READ_FILES, WRITE_FILES)
 }
 
 

@@ -36,8 +36,7 @@ from dataplane.transport.base import (
 WRITE, READ, LENGTHS, DELETE = "/shards/write", "/shards/read", "/shards/lengths", "/shards/delete"
 """The paths of the peer operations, which `server` describes."""
 READ_FILES, WRITE_FILES = "/shards/read-files", "/shards/write-files"
-READ_PARTIAL = "/shards/read-partial"
-"""The operations that only repair uses. Version 0.1 does not serve them."""
+"""The operations on whole files of many blobs. Version 0.1 does not serve them."""
 
 ACCEPT_UNSIGNED: Final = "accept_unsigned"
 """The field of a read request that permits unsigned data. Earlier releases ignore it and sign the data."""

@@ -5,7 +5,6 @@
     POST /shards/lengths    returns the sizes of any shards
     POST /shards/delete     deletes shards of one blob
     POST /shards/read-files, /shards/write-files    read or replace whole shards of many blobs
-    POST /shards/read-partial    returns what some shards of a blob contribute to a lost one
 
 Each request is one exchange of messages, except for a write, which stays open between its steps. If its connection ends
 before the last step, the unpublished shards are discarded. Unauthenticated requests receive an empty 403 before any of
@@ -24,14 +23,12 @@ from uuid import UUID
 
 from starlette.types import Receive, Send
 
-from dataplane.erasure.frames import unpack_header
 from dataplane.runtime.budget import ByteBudget
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.telemetry import tracing
 from dataplane.transport.base import (
     Buffer,
     Extent,
-    PartialRequest,
     ShardFailure,
     ShardName,
     ShardReadResult,
@@ -41,7 +38,6 @@ from dataplane.transport.base import (
     write_refusal,
 )
 from dataplane.transport.local import LocalTransport
-from dataplane.transport.partials import PARTIAL_READ_BYTES
 from dataplane.transport.peers.auth import AuthenticatedRequest, PeerAuthError, PeerKeys, PeerRequestRejected
 from dataplane.transport.peers.exchange import Exchange, HttpExchange, PeerDisconnected, StartedExchange
 from dataplane.transport.peers.messages import (
@@ -52,7 +48,6 @@ from dataplane.transport.peers.messages import (
     MAX_PAYLOAD_BYTES,
     READ,
     READ_FILES,
-    READ_PARTIAL,
     SENDFILE_BYTES,
     WRITE,
     WRITE_FILES,
@@ -105,7 +100,6 @@ class PeerServer:
             LENGTHS: self._lengths,
             DELETE: self._delete,
             READ_FILES: self._read_files,
-            READ_PARTIAL: self._read_partial,
             WRITE_FILES: self._write_files,
         }
 
@@ -226,15 +220,6 @@ class PeerServer:
             await exchange.respond({"shards": [], "failures": _encode_failures({index: failure})})
             return True
 
-    async def _read_partial(self, exchange: Exchange) -> None:
-        request = _parse_partial_request((await exchange.receive_message()).description)
-        await exchange.hold(sum(request.lengths) + max(PARTIAL_READ_BYTES, request.stripes.segment_bytes))
-        found = await self._stores.read_partial(request)
-        if isinstance(found, dict):
-            await exchange.respond({"failures": _encode_failures(found)})
-        else:
-            await exchange.respond({"failures": {}}, found)
-
     async def _lengths(self, exchange: Exchange) -> None:
         request = (await exchange.receive_message()).description
         names = [(UUID(blob), int(index), int(number)) for blob, index, number in request["names"]]
@@ -323,17 +308,6 @@ def _parse_files(message: PeerMessage) -> list[tuple[ShardName, int]]:
     ]
     _extents([(0, length) for _, length in files], 1)
     return files
-
-
-def _parse_partial_request(description: Mapping[str, Any]) -> PartialRequest:
-    """Parse a request for partial fragments. Raises `BadMessage` if it names no data, or too much."""
-    header, stores = unpack_header(bytes.fromhex(description["header"])), _parse_placement(description["shards"])
-    stripes, (start, stop) = header.stripes, map(int, description["segments"])
-    if not (stores and stripes.profile.k and stripes.segment_bytes and 0 <= start < stop <= stripes.segments):
-        raise BadMessage("the request names no shards or no segments of the blob")
-    _extents([stripes.frames_extent(range(start, stop))], len(stores))
-    sources = [int(index) for index in description["sources"]]
-    return PartialRequest(header.blob_id, stripes, stores, sources, header.index, range(start, stop))
 
 
 def _unknown_store(number: int) -> ShardFailure:

@@ -17,9 +17,7 @@ from pathlib import Path
 from typing import Any
 from uuid import UUID
 
-from dataplane.contracts.storage import ErasureProfile, StoreRecord
-from dataplane.erasure.frames import ShardHeader, pack_header
-from dataplane.erasure.stripes import StripeLayout
+from dataplane.contracts.storage import StoreRecord
 from dataplane.shards.store.files import StoreDirectory
 from dataplane.shards.store.identity import prepare_store
 from dataplane.transport.local import LocalTransport
@@ -36,7 +34,6 @@ from dataplane.transport.peers.messages import (
     LENGTHS,
     READ,
     READ_FILES,
-    READ_PARTIAL,
     WRITE,
     WRITE_FILES,
     ConnectionAuthenticator,
@@ -57,7 +54,7 @@ KEYS = PeerKeys(["secret"])
 CLOCK = ManualClock()
 NOW = CLOCK.now().timestamp()
 BLOB = str(UUID(int=7))
-PATHS = (WRITE, READ, LENGTHS, DELETE, READ_FILES, WRITE_FILES, READ_PARTIAL)
+PATHS = (WRITE, READ, LENGTHS, DELETE, READ_FILES, WRITE_FILES)
 
 
 def _call(path: str, number: int) -> SignedFields:
@@ -211,7 +208,6 @@ def run_connection(data: bytes) -> None:
 def _requests() -> list[bytes]:
     shards = {"0": 1}
     begun = {"blob": BLOB, "shards": shards, "expected": 100, "replacing": False, "parts": [[0, 64, 3]]}
-    header = pack_header(ShardHeader(UUID(BLOB), 2, StripeLayout(12, 12, ErasureProfile(2, 1), False))).hex()
     asked = [
         (WRITE, {**begun, "last": True}, b"h" * 64 + b"abc"),
         (READ, {"blob": BLOB, "shards": shards, "extents": [[0, 64], [64, 3]]}, b""),
@@ -219,7 +215,6 @@ def _requests() -> list[bytes]:
         (LENGTHS, {"names": [[BLOB, 0, 1], [BLOB, 1, 2]]}, b""),
         (WRITE_FILES, {"files": [[BLOB, 0, 1, 90], [BLOB, 1, 2, 70]]}, bytes(160)),
         (READ_FILES, {"files": [[BLOB, 0, 1, 90], [BLOB, 1, 2, 70]]}, b""),
-        (READ_PARTIAL, {"header": header, "shards": shards, "sources": [0, 1], "segments": [0, 1]}, b""),
         (DELETE, {"blob": BLOB, "shards": shards}, b""),
     ]
     return [
