@@ -19,7 +19,7 @@ from prometheus_client import Histogram
 from psycopg import AsyncCursor
 from psycopg import errors as pg
 from psycopg.conninfo import conninfo_to_dict
-from psycopg.pq import ConnStatus, TransactionStatus
+from psycopg.pq import TransactionStatus
 from psycopg.rows import TupleRow
 from psycopg_pool import AsyncConnectionPool, PoolClosed, PoolTimeout, TooManyRequests
 
@@ -184,8 +184,6 @@ class MetadataPool:
     async def _take(self) -> Connection:
         """Return a connection that is not known to be closed. A write on a closed one would have no known outcome."""
         self._used.set()
-        if self._idle and self._idle[-1].pgconn.status == ConnStatus.OK:
-            return self._idle.pop()
         connection = self._idle.pop() if self._idle else await self._take_from_pool()
         if not is_closed_by_server(connection):
             return connection

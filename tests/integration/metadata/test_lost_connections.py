@@ -1,4 +1,4 @@
-"""A database that was restarted: reads do not notice, a write fails once at most, and what failed may be repeated."""
+"""Reads and writes continue after the database has closed their idle connections, or has stopped responding."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from tests.support.waiting import until
 async def cut_all_connections(regional_url: str) -> None:
     async with await psycopg.AsyncConnection.connect(regional_url, autocommit=True) as connection:
         await connection.execute(
-            "SELECT pg_terminate_backend(pid) FROM pg_stat_activity"
+            "SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity"
             " WHERE datname = current_database() AND pid <> pg_backend_pid()"
         )
 
@@ -39,12 +39,11 @@ async def test_reads_go_on(store: MetadataStore, regional_url: str) -> None:
         assert len((await store.list_objects(bucket)).objects) == 20
 
 
-async def test_a_write_fails_once_and_the_next_goes_through(store: MetadataStore, regional_url: str) -> None:
+async def test_no_write_is_sent_on_a_closed_connection(store: MetadataStore, regional_url: str) -> None:
     bucket = make_bucket(regional_url)
     await asyncio.gather(*(store.put(bucket, make_inline(bucket, f"k{number}")) for number in range(20)))
     await cut_all_connections(regional_url)
-    with pytest.raises(MetadataUnavailable):
-        await store.put(bucket, make_inline(bucket, "k0"))
+    await store.put(bucket, make_inline(bucket, "k0"))
     await asyncio.gather(*(store.put(bucket, make_inline(bucket, f"k{number}")) for number in range(20)))
     assert_consistent(regional_url)
 
