@@ -300,6 +300,6 @@ def test_every_command_of_control_is_a_noun_and_a_verb_with_the_shared_base() ->
     for name in ours:
         command = load_command_class("control", name)
         assert isinstance(command, ControlCommand), name
-        verb = name.partition("_")[2] or name
+        verb = name.split("_")[:2][-1]
         only_looks = verb in {"check", "list", "objects", "show", "status", "subjects", "trace", "validate"}
         assert command.modifies_state != only_looks, name
