@@ -34,6 +34,7 @@ def main() -> None:
             is_standalone=given["is_standalone"],
             stores=[Path(path) for path in given.get("stores", ())],
             min_free_bytes=given.get("min_free_bytes", 0),
+            workers=given.get("workers", 1),
         )
         status = agent.run(socket.socket(fileno=given["listener"]))
     logging.shutdown()

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import dataclasses
 import logging
+import os
 import signal
 import socket
 import time
@@ -21,6 +22,9 @@ import psycopg
 from anvil_durability.cluster.database.agent_process import REOPEN_STATUS
 from anvil_durability.cluster.database.clients import ServiceError
 from anvil_durability.cluster.database.copies import LocalCopies, WalEnd, newest_copy
+from anvil_durability.cluster.database.forwarder import ForwarderSettings
+from anvil_durability.cluster.database.forwarders import Forwarders
+from anvil_durability.cluster.database.gate_state import GateState
 from anvil_durability.cluster.database.report import AgentReport, find_primary, is_database_full, summarize
 from anvil_durability.cluster.database.requirements import missing_programs
 from anvil_durability.cluster.database.router import Router
@@ -46,6 +50,7 @@ logger = logging.getLogger(__name__)
 
 _ROUND_SECONDS = 1.0
 _REAP_SECONDS = 0.2
+_MAX_FORWARDERS = 8
 _PUBLISH_SECONDS = 5.0
 _REPORTED_FAILURES = 20
 """The number of consecutive failed rounds that is logged. Shorter series are normal during starts and elections."""
@@ -66,6 +71,7 @@ class DatabaseAgent:
         is_standalone: bool,
         stores: Sequence[Path],
         min_free_bytes: int,
+        workers: int,
     ) -> None:
         self._stores = stores
         self._min_free_bytes = min_free_bytes
@@ -95,7 +101,13 @@ class DatabaseAgent:
             term=self._term,
             read_state=self._read_state,
         )
-        self._router = Router(self._tls, self._files.sockets, self._state.generation, local)
+        sockets, generation, shared = self._files.sockets, self._state.generation, os.memfd_create("gate")
+        self._gate = GateState.map(shared)
+        forwarders = Forwarders(
+            0 if is_standalone else min(workers // 2 + 1, _MAX_FORWARDERS),  # A standalone server has no grant.
+            ForwarderSettings(self._record.node, str(layout.root), str(sockets), generation, shared),
+        )
+        self._router = Router(self._tls, sockets, generation, local, forwarders)
 
     def run(self, listener: socket.socket) -> int:
         """Run until a signal arrives or the supervisor must reopen the database. Return the exit status."""
@@ -133,10 +145,10 @@ class DatabaseAgent:
     def _is_open(self) -> bool:
         if self._is_standalone:
             return not self._state.former_hosts or (self._has_asked_others and self._rival() is None)
-        return self._host is not None and self._host.gate.is_open()
+        return self._gate.is_open()
 
     def _term(self) -> int:
-        return 0 if self._host is None else self._host.gate.term()
+        return self._gate.term()
 
     async def _read_state(self) -> ReadState | None:
         return None if self._host is None else await self._host.failover.reads.current_state()
@@ -253,7 +265,9 @@ class DatabaseAgent:
             self._follow_generation(self._router.reports)
             from anvil_durability.cluster.database.host import DatabaseHost  # noqa: PLC0415 - needs the extra `cluster`
 
-            self._host = DatabaseHost(self._layout, self._record, self._state.scope, self._tls, self._settings)
+            self._host = DatabaseHost(
+                self._layout, self._record, self._state.scope, self._tls, self._settings, gate=self._gate
+            )
             self._host.failover.start(self._router.poll_now)
         if node not in self._hosts:
             is_replaced = primary is not None and len(primary.synchronous) >= 2

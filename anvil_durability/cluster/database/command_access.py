@@ -17,7 +17,8 @@ from typing import TypeVar
 from anvil_durability.cluster.database.copies import WalEnd
 from anvil_durability.cluster.database.relay import Stream
 from anvil_durability.cluster.database.report import AgentReport
-from anvil_durability.cluster.database.router import NO_PRIMARY, Router
+from anvil_durability.cluster.database.router import Router
+from anvil_durability.cluster.database.sessions import NO_PRIMARY
 from anvil_durability.cluster.database.state import (
     HOLD_SECONDS,
     PRIMARY_PORT,

@@ -10,7 +10,8 @@ from collections.abc import Collection
 from anvil_durability.cluster.database.clients import EtcdClient, EtcdMember, HttpsClient, peer_url
 from anvil_durability.cluster.database.configuration import shared_settings
 from anvil_durability.cluster.database.copies import LagWindow
-from anvil_durability.cluster.database.gate import LocalSession, PrimaryGate
+from anvil_durability.cluster.database.gate import LocalSession
+from anvil_durability.cluster.database.gate_state import GateState
 from anvil_durability.cluster.database.report import AgentReport, is_handover_complete, next_hosts
 from anvil_durability.cluster.membership import Member, MembershipRecord
 
@@ -34,7 +35,7 @@ class Coordinator:
     local_etcd: EtcdClient
     patroni: HttpsClient
     session: LocalSession
-    gate: PrimaryGate
+    gate: GateState
     node_connections: int
     window: LagWindow = dataclasses.field(default_factory=LagWindow)
 

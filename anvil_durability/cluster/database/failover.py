@@ -13,6 +13,7 @@ import psycopg
 
 from anvil_durability.cluster.database.clients import EtcdClient, HttpsClient, ServiceError
 from anvil_durability.cluster.database.gate import LocalSession, PrimaryGate
+from anvil_durability.cluster.database.gate_state import GateState
 from anvil_durability.cluster.database.grants import GrantStore
 from anvil_durability.cluster.database.standby import DEPOSE_AFTER_SECONDS, GrantWatch, ReadCheck
 from anvil_durability.cluster.database.tunnel import TlsContexts
@@ -21,14 +22,17 @@ from anvil_durability.cluster.membership import Member
 logger = logging.getLogger(__name__)
 
 _RETRY_SECONDS = 0.1
+_SUSPENDED_SECONDS = 1.0
 _PROBE_PAUSE_SECONDS = 0.5
 
 
 class Failover:
-    def __init__(self, hosts: Callable[[], Sequence[Member]], sockets: Path, tls: TlsContexts, scope: str) -> None:
+    def __init__(
+        self, hosts: Callable[[], Sequence[Member]], sockets: Path, tls: TlsContexts, scope: str, state: GateState
+    ) -> None:
         """`hosts` returns the database nodes, starting with this one."""
         name, session, store = hosts()[0].name, LocalSession(sockets), GrantStore(EtcdClient(tls, hosts, scope))
-        self.gate = PrimaryGate(name, session, store, lambda: {host.name for host in hosts()[1:]})
+        self._gate = PrimaryGate(name, session, store, lambda: {host.name for host in hosts()[1:]}, state)
         self.watch = GrantWatch(name, session, store, self._is_primary)
         self.reads = ReadCheck(name, LocalSession(sockets), GrantStore(EtcdClient(tls, hosts, scope)))
         self._hosts = hosts
@@ -42,22 +46,22 @@ class Failover:
         previous = 0, False
         while True:
             pause_seconds = self._step()
-            if (state := (self.gate.term(), self.watch.offers_reads)) != previous:
+            if (state := (self._gate.state.term(), self.watch.offers_reads)) != previous:
                 previous = state
                 on_change()
             time.sleep(pause_seconds)
 
     def _step(self) -> float:
-        if not self.gate.is_suspended:
+        if not self._gate.state.is_suspended:
             try:
-                gate_seconds, watch_seconds = self.gate.step(), self.watch.step()
+                gate_seconds, watch_seconds = self._gate.step(), self.watch.step()
                 return gate_seconds or watch_seconds
             except (ServiceError, psycopg.Error) as error:
                 logger.debug("Cannot check the serving grant", extra={"reason": str(error)})
             except Exception:  # The node could never be primary again if this thread ended.
                 logger.exception("Cannot check the serving grant")
         self.watch.offers_reads = False
-        return _RETRY_SECONDS
+        return _SUSPENDED_SECONDS if self._gate.state.is_suspended else _RETRY_SECONDS
 
     def _is_primary(self, name: str) -> bool:
         host = next((host for host in self._hosts() if host.name == name), None)

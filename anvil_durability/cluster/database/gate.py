@@ -14,7 +14,8 @@ from typing import Any
 import psycopg
 
 from anvil_durability.cluster.database.clients import ServiceError
-from anvil_durability.cluster.database.grants import Grant, GrantStore, now
+from anvil_durability.cluster.database.gate_state import GateState, now
+from anvil_durability.cluster.database.grants import Grant, GrantStore
 from anvil_durability.databases.postgres import socket_url
 
 _MIN_GRANT_SECONDS = 1.2
@@ -22,8 +23,6 @@ _MAX_GRANT_SECONDS = 8.0
 """This is less than Patroni's `retry_timeout`, so the gate closes before a demotion interrupts waiting commits."""
 _CLOCK_MARGIN = 0.98
 _LEASE_MARGIN_SECONDS = 2.0
-_HOLD_SECONDS = 8.0
-"""The time for which sessions wait for the renewal of an expired grant."""
 _RENEW_SECONDS = 0.3
 _RETRY_SECONDS = 0.05
 _SETTLE_SECONDS = 0.5
@@ -55,24 +54,17 @@ class LocalSession:
 
 
 class PrimaryGate:
-    def __init__(self, name: str, session: LocalSession, store: GrantStore, others: Callable[[], set[str]]) -> None:
-        """Create a closed gate. `others` returns the names of the other database nodes."""
-        self.is_suspended = False
-        """Set this to close the gate before a planned stop of the server."""
+    def __init__(
+        self, name: str, session: LocalSession, store: GrantStore, others: Callable[[], set[str]], state: GateState
+    ) -> None:
+        """Control the gate that has `state`. `others` returns the names of the other database nodes."""
+        self.state = state
         self._name = name
         self._session = session
         self._store = store
         self._others = others
-        self._term = 0
-        self._open_until = self._lease_until = 0.0
+        self._lease_until = 0.0
         self._grant_seconds = _MIN_GRANT_SECONDS
-
-    def is_open(self) -> bool:
-        return now() < self._open_until and not self.is_suspended
-
-    def term(self) -> int:
-        """Return the revision of the leader key while the gate is open or may soon reopen for it, and otherwise 0."""
-        return self._term if now() < self._open_until + _HOLD_SECONDS and not self.is_suspended else 0
 
     def step(self) -> float | None:
         """Renew the grant and return the pause until the next step, or return None if the node is not the leader.
@@ -82,8 +74,8 @@ class PrimaryGate:
         self._store.etcd.timeout_seconds = self._grant_seconds * 0.6
         began = now()
         try:
-            view = self._store.view if self.is_open() else self._store.read()
-            if view.leader.revision != self._term:
+            view = self._store.view if self.state.is_open() else self._store.read()
+            if view.leader.revision != self.state.leader_revision:
                 self._close()
             if view.leader.text != self._name:
                 self._adapt(0.0)
@@ -95,10 +87,10 @@ class PrimaryGate:
         except ServiceError:
             self._adapt(min(now() - began, self._grant_seconds / 2))
             raise
-        return _RENEW_SECONDS if self.is_open() else _RETRY_SECONDS
+        return _RENEW_SECONDS if self.state.is_open() else _RETRY_SECONDS
 
     def _close(self) -> None:
-        self._term, self._open_until, self._lease_until = 0, 0.0, 0.0
+        self.state.open_until, self.state.leader_revision, self._lease_until = 0.0, 0, 0.0
 
     def _adapt(self, step_seconds: float) -> None:
         """Lengthen the grants while etcd or this machine is slow, so that load delays a failover but no request."""
@@ -113,7 +105,7 @@ class PrimaryGate:
         if timeline is None or (view.is_strict and not standby_names):
             self._close()
             return
-        if not self.is_open():
+        if not self.state.is_open():
             is_free = view.grant.node == self._name or store.has_grant_expired
             if not is_free or not view.is_promotion_recorded(self._name, timeline):
                 return
@@ -122,15 +114,15 @@ class PrimaryGate:
         if self._lease_until < asked_at + _MAX_GRANT_SECONDS:
             self._lease_until = asked_at + store.etcd.remaining_seconds(view.leader.lease) - _LEASE_MARGIN_SECONDS
         # If the response is lost, the previous deadline stays in force, so the new grant must cover it.
-        seconds = max(self._grant_seconds, (self._open_until - asked_at) / _CLOCK_MARGIN)
+        seconds = max(self._grant_seconds, (self.state.open_until - asked_at) / _CLOCK_MARGIN)
         others = self._others()
         standbys = sorted(others) if view.synchronous_standbys(self._name) == others else []
         if self._lease_until > asked_at and store.renew(Grant(self._name, view.leader.revision, seconds, standbys)):
-            if not self.is_open():
+            if not self.state.is_open():
                 self._publish_waiting_commits()
-            self._term = view.leader.revision
-            self._open_until = min(asked_at + seconds * _CLOCK_MARGIN, self._lease_until)
-        elif store.view.leader.revision != self._term:
+            self.state.leader_revision = view.leader.revision
+            self.state.open_until = min(asked_at + seconds * _CLOCK_MARGIN, self._lease_until)
+        elif store.view.leader.revision != self.state.leader_revision:
             self._close()
         self._adapt(now() - asked_at)
 

@@ -4,18 +4,14 @@ from __future__ import annotations
 
 import dataclasses
 import json
-import time
 from collections.abc import Mapping, Sequence
 from typing import Any
 
 from anvil_durability.cluster.database.clients import EtcdClient, EtcdValue
+from anvil_durability.cluster.database.gate_state import now
 
 _PATRONI_KEYS = ("leader", "sync", "history", "config")
 _ABSENT = EtcdValue()
-
-
-def now() -> float:
-    return time.clock_gettime(time.CLOCK_BOOTTIME)  # This clock also advances while the machine is suspended.
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -32,12 +28,14 @@ class Grant:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Observation:
-    """What a standby found after the grant with the given revision had expired."""
+    """The state of a standby after the expiry of the grant with the given revision."""
 
     revision: int = 0
     position: int = 0
     """The end of the standby's WAL, or 0 unless it has replayed all of it."""
     finds_primary: bool | None = None
+    is_candidate: bool = False
+    """Whether the standby had this position before the election began, while all standbys were synchronous."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -74,6 +72,13 @@ class GrantView:
         names = sync.get("sync_standby") if self.is_strict and sync.get("leader") == primary else None
         return set(names.split(",") if names else ())
 
+    @property
+    def awaits_majority_election(self) -> bool:
+        """Whether no election has begun, and its winner must compare itself with a majority of the nodes."""
+        standbys, quorum = set(self.grant.standbys), int(self._document("sync").get("quorum") or 0)
+        are_synchronous = self.synchronous_standbys(self.grant.node) == standbys
+        return self.is_grant_of_leader and are_synchronous and quorum >= len(standbys) // 2
+
     def observation(self, node: str) -> Observation:
         """Return the node's observation, which is empty unless it concerns the current grant."""
         found = Observation(**self._document(f"observed/{node}"))
@@ -95,15 +100,19 @@ class GrantView:
     def may_read(self, node: str, position: int) -> bool:
         """Return whether a standby whose WAL ends at `position` may answer reads.
 
-        One of the standbys has each acknowledged commit. If all stand at the same position, each has all of them, and
-        no election can undo what it shows.
+        One of the standbys has each acknowledged commit, so the most advanced one has all of them. No election can
+        undo what it shows if the others have it too, or if as many candidates have it as a commit requires.
         """
         grant = self.grant
         # Any other leader may run a version that serves without a grant.
         if not (self.is_grant_of_leader or self.leader.text in ("", *grant.standbys)):
             return False
-        positions = {self.observation(name).position for name in grant.standbys}
-        return node in grant.standbys and position > 0 and positions == {position}
+        observed = [self.observation(name) for name in grant.standbys]
+        if node not in grant.standbys or not all(0 < each.position <= position for each in observed):
+            return False
+        level = [each for each in observed if each.position == position]
+        has_majority = 2 * sum(each.is_candidate for each in level) >= len(observed)  # The primary counts too.
+        return len(level) == len(observed) or has_majority
 
 
 class GrantStore:
@@ -134,17 +143,26 @@ class GrantStore:
         return self._change(("leader", "grant"), {"grant": grant})
 
     def observe(self, node: str, observation: Observation) -> None:
-        self._change(("grant",), {f"observed/{node}": observation})
+        self._change(("leader", "grant", "sync"), {f"observed/{node}": observation})
 
     def depose(self) -> bool:
         """Delete Patroni's leader key, which starts its election, unless the grant has been renewed."""
         return self._change(("leader", "grant", "sync", "deposed"), {"leader": None, "deposed": self.view.grant})
 
+    def end_grant(self, node: str) -> None:
+        """End the grant of a node whose gate stays closed, so that the standbys can answer reads at once."""
+        for _ in range(2):  # The node's last renewal may still be under way.
+            grant = self.read().grant
+            if grant.node != node or not grant.seconds:
+                return
+            if self._change(("grant",), {"grant": dataclasses.replace(grant, seconds=0.0)}):
+                return
+
     def resign(self, node: str) -> None:
         """End the grant and the leadership of a node whose server has stopped."""
-        view = self.read()
-        if view.is_grant_of_leader and view.grant.node == node:
-            self._change(("leader", "grant"), {"leader": None, "grant": dataclasses.replace(view.grant, seconds=0.0)})
+        self.end_grant(node)
+        if self.view.is_grant_of_leader and self.view.grant.node == node:
+            self._change(("leader",), {"leader": None})
 
     def _key(self, name: str) -> str:
         return (self.etcd.prefix if name in _PATRONI_KEYS else self._prefix) + name

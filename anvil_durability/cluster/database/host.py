@@ -18,6 +18,7 @@ from anvil_durability.cluster.database.coordinator import Coordinator
 from anvil_durability.cluster.database.etcd import EtcdServer, delete_member_data
 from anvil_durability.cluster.database.failover import Failover
 from anvil_durability.cluster.database.gate import LocalSession
+from anvil_durability.cluster.database.gate_state import GateState
 from anvil_durability.cluster.database.grants import GrantStore
 from anvil_durability.cluster.database.patroni import PatroniServer
 from anvil_durability.cluster.database.report import AgentReport
@@ -40,7 +41,14 @@ _ELECTION_SECONDS = 3.0
 
 class DatabaseHost:
     def __init__(
-        self, layout: StorageLayout, record: MembershipRecord, scope: str, tls: TlsContexts, settings: Mapping[str, str]
+        self,
+        layout: StorageLayout,
+        record: MembershipRecord,
+        scope: str,
+        tls: TlsContexts,
+        settings: Mapping[str, str],
+        *,
+        gate: GateState,
     ) -> None:
         node, files = record.node, DatabaseFiles(layout)
         self.view = AgentReport()
@@ -62,8 +70,8 @@ class DatabaseHost:
         self._new_local_client = functools.partial(EtcdClient, tls, lambda: [node], scope)
         self._local_client = self._new_local_client()
         self._name = node.name
-        self.failover = Failover(servers, files.sockets, tls, scope)
-        self.gate = self.failover.gate
+        self.failover = Failover(servers, files.sockets, tls, scope, gate)
+        self.gate = gate
         self._etcd = EtcdServer(files, record, scope, self._client)
         self._patroni = PatroniServer(files, HttpsClient(tls, node.address, node.patroni_port, 3.0), self._etcd.program)
         self._coordinator = Coordinator(
@@ -151,11 +159,12 @@ class DatabaseHost:
             session.query(b"SET statement_timeout = %d" % (_CHECKPOINT_SECONDS * 1000))
             session.query(b"CHECKPOINT")
         self.gate.is_suspended = True
-        if not self._patroni.stop_server_directly(deadline):
-            return
         # The signal to stop may have interrupted a request of the other clients. If etcd fails, the grant expires.
         with contextlib.suppress(ServiceError), contextlib.closing(self._new_local_client()) as etcd:
             store = GrantStore(etcd)
+            store.end_grant(self._name)
+            if not self._patroni.stop_server_directly(deadline):
+                return
             store.resign(self._name)
             # The standbys' Patroni may be using this node's etcd for the election.
             deadline = min(deadline, time.monotonic() + _ELECTION_SECONDS)

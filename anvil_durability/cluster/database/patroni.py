@@ -171,7 +171,13 @@ class PatroniServer:
         return self._last_segment != previous or bool(_WORKING.search(titles))
 
     def _descendants(self) -> list[psutil.Process]:
-        return [process for process in psutil.Process().children(recursive=True) if process.pid != self._etcd.pid]
+        """Return the processes of Patroni and PostgreSQL. Unlike the forwarders, they have left the agent's session."""
+        found = []
+        for process in psutil.Process().children(recursive=True):
+            with contextlib.suppress(ProcessLookupError):
+                if process.pid != self._etcd.pid and os.getsid(process.pid) != os.getsid(0):
+                    found.append(process)
+        return found
 
 
 def _end_processes(processes: list[psutil.Process]) -> None:

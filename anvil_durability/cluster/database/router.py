@@ -4,21 +4,24 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import functools
 import os
 import socket
-import struct
 import threading
-import time
 from collections.abc import Coroutine, Iterable, Mapping
 from pathlib import Path
 from typing import Any, TypeVar
 
 import uvloop
 
-from anvil_durability.cluster.database.relay import Stream, relay
+from anvil_durability.cluster.database.forwarders import Forwarders
 from anvil_durability.cluster.database.report import AgentReport, find_primary
-from anvil_durability.cluster.database.state import HOLD_SECONDS, MANUAL, PRIMARY_PORT, STANDBY_PORT, socket_path
+from anvil_durability.cluster.database.sessions import NETWORK, Entrance, Routes, Sessions
+from anvil_durability.cluster.database.state import (
+    AGENT_PORT,
+    PRIMARY_PORT,
+    STANDBY_PORT,
+    socket_path,
+)
 from anvil_durability.cluster.database.tunnel import (
     CONNECTION_ERRORS,
     TlsContexts,
@@ -30,21 +33,23 @@ from anvil_durability.cluster.membership import Member
 
 _T = TypeVar("_T")
 
-NO_PRIMARY = f"The cluster's database has no primary. Start a majority of the database nodes, or see {MANUAL}."
 _POLL_SECONDS = 1.0
 _SEARCH_SECONDS = 0.1
-_CANCEL_REQUEST = struct.pack("!I", 80877102)
-_MAX_STARTUP_BYTES = 10000
 _BACKLOG = 1024
-_MAX_HANDSHAKES = 2
-"""After a failover all pools reconnect at once. A busy primary would finish no handshake before its timeout."""
 
 
 class Router:
-    """Polls the database agents and relays connections, in a thread of its own. Other threads call its methods."""
+    """Polls the database agents and accepts connections, in a thread of its own. Other threads call its methods."""
 
-    def __init__(self, tls: TlsContexts, directory: Path, generation: int, local: TunnelServer | None = None) -> None:
-        """Listen in `directory`. Connections to the node of `local` bypass the network."""
+    def __init__(
+        self,
+        tls: TlsContexts,
+        directory: Path,
+        generation: int,
+        local: TunnelServer | None = None,
+        forwarders: Forwarders | None = None,
+    ) -> None:
+        """Listen in `directory`. The router itself serves connections while none of the `forwarders` runs."""
         self.reports: Mapping[Member, AgentReport] = {}
         """The last reports of the members that respond."""
         self.primary: Member | None = None
@@ -55,17 +60,12 @@ class Router:
         self._watched: set[Member] = set()
         self._polled: set[Member] = set()
         self._pollers: dict[Member, asyncio.Task[None]] = {}
-        self._listeners: dict[tuple[Member | None, int], asyncio.Server] = {}
-        self._sessions: dict[asyncio.StreamWriter, tuple[Member, str]] = {}
-        """The node and the service that each client uses."""
-        self._readers: list[Member] = []
-        """The standbys that offer reads, starting with the local one."""
-        self._connecting: set[asyncio.Timeout] = set()
+        self._listeners: dict[Entrance, asyncio.Task[None]] = {}
+        self._forwarders = forwarders
+        self._sessions = Sessions(tls, local, self._wake_pollers)
+        self._sessions.reroute(Routes(generation))
         self._poll_early = asyncio.Event()
-        self._tasks: set[object] = set()
-        self._handshakes = asyncio.Semaphore(_MAX_HANDSHAKES)
         self._loop = uvloop.new_event_loop()
-        self._server: asyncio.Server | None = None
         self._thread = threading.Thread(target=self._loop.run_forever, name="database-router", daemon=True)
         self._thread.start()
 
@@ -76,8 +76,8 @@ class Router:
     def accept(self, listener: socket.socket) -> None:
         """Serve other nodes on a bound TCP socket."""
         assert self._local is not None
-        server = asyncio.start_server(self._local.serve, sock=listener, ssl=self._tls.server, backlog=_BACKLOG)
-        self._server = self._call(server)
+        listener.listen(_BACKLOG)
+        self._call(self._start(listener))
 
     def poll_now(self) -> None:
         self._loop.call_soon_threadsafe(self._wake_pollers)
@@ -101,25 +101,57 @@ class Router:
         return asyncio.run_coroutine_threadsafe(work, self._loop).result()
 
     async def _close(self) -> None:
-        for server in filter(None, (self._server, *self._listeners.values())):
-            server.close()
         tasks = asyncio.all_tasks() - {asyncio.current_task()}
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
 
+    async def _start(self, listener: socket.socket) -> None:
+        self._listeners[NETWORK] = asyncio.create_task(self._accept(NETWORK, listener))
+        if self._forwarders is not None:
+            self._listen(Entrance(AGENT_PORT))
+            self._forwarders.start(self._sessions.routes, self._wake_pollers)
+
     async def _configure(self, watched: set[Member], peers: Mapping[Member, int]) -> None:
         self._watched = watched
         self._start_pollers()
-        routes: set[tuple[Member | None, int]] = {(None, PRIMARY_PORT), (None, STANDBY_PORT), *peers.items()}
-        for route in self._listeners.keys() - routes:
-            self._listeners.pop(route).close()
-        for member, port in routes - self._listeners.keys():
-            path, serve = socket_path(self._directory, port), functools.partial(self._serve, member, port)
-            path.unlink(missing_ok=True)
-            self._listeners[member, port] = await asyncio.start_unix_server(serve, str(path), backlog=_BACKLOG)
+        wanted = {
+            Entrance(PRIMARY_PORT),
+            Entrance(STANDBY_PORT),
+            *(Entrance(port, peer) for peer, port in peers.items()),
+        }
+        for entrance in self._listeners.keys() - wanted:
+            if entrance.peer is not None:
+                self._listeners.pop(entrance).cancel()
+        for entrance in wanted - self._listeners.keys():
+            self._listen(entrance)
+
+    def _listen(self, entrance: Entrance) -> None:
+        path = socket_path(self._directory, entrance.port)
+        path.unlink(missing_ok=True)
+        with contextlib.ExitStack() as on_failure:
+            listener = on_failure.enter_context(socket.socket(socket.AF_UNIX))
+            listener.bind(str(path))
+            listener.listen(_BACKLOG)
             if os.geteuid() == 0:
                 os.chown(path, self._directory.stat().st_uid, -1, follow_symlinks=False)
+            on_failure.pop_all()
+        self._listeners[entrance] = asyncio.create_task(self._accept(entrance, listener))
+
+    async def _accept(self, entrance: Entrance, listener: socket.socket) -> None:
+        forwarders = None if entrance.port in (AGENT_PORT, STANDBY_PORT) else self._forwarders
+        with listener:
+            listener.setblocking(False)
+            while True:
+                try:
+                    connection, _ = await self._loop.sock_accept(listener)
+                except OSError:  # The process may have run out of descriptors.
+                    await asyncio.sleep(_SEARCH_SECONDS)
+                    continue
+                if forwarders is not None and forwarders.hand_over(entrance, connection):
+                    connection.close()
+                else:
+                    self._sessions.adopt(entrance, connection)
 
     def _members(self) -> set[Member]:
         """Return the watched members and the hosts that they know, in case this node's list is outdated."""
@@ -154,8 +186,9 @@ class Router:
             stream[1].transport.abort()
 
     async def _pause(self) -> None:
+        is_settled = self.primary and not self._sessions.routes.readers
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(_POLL_SECONDS if self.primary and not self._readers else _SEARCH_SECONDS):
+            async with asyncio.timeout(_POLL_SECONDS if is_settled else _SEARCH_SECONDS):
                 await self._poll_early.wait()
 
     def _record(self, member: Member, report: AgentReport | None) -> None:
@@ -167,86 +200,12 @@ class Router:
             host for host, found in self.reports.items() if found.offers_reads and found.generation == self._generation
         ]
         readers.sort(key=lambda host: (host != local, host.name))
-        if (primary, readers) != (self.primary, self._readers):
-            self._reroute(primary, readers)
-        self._start_pollers()
-
-    def _reroute(self, primary: Member | None, readers: list[Member]) -> None:
-        if primary != self.primary:
-            while self._connecting:
-                self._connecting.pop().reschedule(0)
-        self.primary, self._readers = primary, readers
-        routes = {(primary, "primary"), *((reader, "standby") for reader in readers)}
-        for writer in [writer for writer, route in self._sessions.items() if route not in routes]:
-            writer.transport.abort()
-        self._wake_pollers()
-
-    async def _serve(
-        self, peer: Member | None, port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
-    ) -> None:
-        self._tasks.add(task := asyncio.current_task())  # The event loop holds only a weak reference.
-        try:
-            with contextlib.closing(writer), contextlib.suppress(*CONNECTION_ERRORS, asyncio.CancelledError):
-                header = await reader.readexactly(4)
-                startup = header + await reader.readexactly(min(int.from_bytes(header), _MAX_STARTUP_BYTES) - 4)
-                if startup[4:8] == _CANCEL_REQUEST:
-                    # A cancelled wait for a standby would publish the commit and report success without a copy.
-                    return
-                if port == STANDBY_PORT:
-                    await self._relay_to_standby((reader, writer), startup)
-                elif peer is None:
-                    await self._relay_to_primary((reader, writer), startup)
-                else:
-                    server = await open_tunnel(self._tls, peer, "replication", self._generation)
-                    server[1].write(startup)
-                    await relay((reader, writer), server)
-        finally:
-            self._sessions.pop(writer, None)
-            self._tasks.discard(task)
-
-    async def _relay_to_primary(self, client: Stream, startup: bytes) -> None:
-        deadline = time.monotonic() + HOLD_SECONDS
-        while not client[0].at_eof() and not client[1].is_closing():
-            if (primary := self.primary) is not None:
-                with contextlib.suppress(*CONNECTION_ERRORS):
-                    await self._relay_to(primary, "primary", client, startup)
-                    return
-                self._wake_pollers()
-            if time.monotonic() >= deadline:
-                break
-            await asyncio.sleep(_SEARCH_SECONDS)
-        if not client[1].is_closing():
-            fields = f"SFATAL\0VFATAL\0C57P03\0M{NO_PRIMARY}\0\0".encode()
-            client[1].write(b"E" + struct.pack("!I", len(fields) + 4) + fields)
-
-    async def _relay_to_standby(self, client: Stream, startup: bytes) -> None:
-        for standby in self._readers:
-            with contextlib.suppress(*CONNECTION_ERRORS):
-                await self._relay_to(standby, "standby", client, startup)
-                return
-
-    async def _relay_to(self, host: Member, service: str, client: Stream, startup: bytes) -> None:
-        requests = responses = None
-        if self._local is not None and self._local.node == host:
-            server, requests, responses = await self._local.connect(service)
-        elif service == "primary":
-            server = await self._connect_to_primary(host, client)
-        else:
-            server = await open_tunnel(self._tls, host, service, self._generation)
-        self._sessions[client[1]] = host, service
-        server[1].write(startup)
-        await relay(client, server, requests, responses)
-
-    async def _connect_to_primary(self, primary: Member, client: Stream) -> Stream:
-        """Open a tunnel in turn with other clients. A change of the primary raises TimeoutError at once."""
         # A command follows a newer generation. A node must restart first, because its caches are outdated.
-        generation = self.reports[primary].generation if self._local is None else self._generation
-        async with asyncio.timeout(None) as attempt:
-            self._connecting.add(attempt)
-            try:
-                async with self._handshakes:
-                    if client[0].at_eof():
-                        raise ConnectionAbortedError
-                    return await open_tunnel(self._tls, primary, "primary", generation)
-            finally:
-                self._connecting.discard(attempt)
+        generation = self.reports[primary].generation if primary and self._local is None else self._generation
+        if (routes := Routes(generation, primary, tuple(readers))) != self._sessions.routes:
+            self.primary = primary
+            self._sessions.reroute(routes)
+            if self._forwarders is not None:
+                self._forwarders.reroute(routes)
+            self._wake_pollers()
+        self._start_pollers()

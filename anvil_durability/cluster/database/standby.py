@@ -1,4 +1,4 @@
-"""What a standby does when the primary's grant expires: it answers reads, and starts Patroni's election early."""
+"""Lets a standby answer reads and start Patroni's election early once the primary's grant has expired."""
 
 from __future__ import annotations
 
@@ -25,9 +25,10 @@ _POLL_SECONDS = 0.25
 _URGENT_POLL_SECONDS = 0.05
 _URGENT_SECONDS = 10.0
 
+# After a restart, the receiver begins at the start of a segment, so only the replayed position is the end of the WAL.
 _REPLAYED_END = b"""
-    SELECT CASE WHEN pg_last_wal_replay_lsn() >= received THEN (received - '0/0')::bigint ELSE 0 END
-    FROM pg_last_wal_receive_lsn() AS received
+    SELECT CASE WHEN replayed >= pg_last_wal_receive_lsn() THEN (replayed - '0/0')::bigint ELSE 0 END
+    FROM pg_last_wal_replay_lsn() AS replayed
     """
 
 
@@ -53,12 +54,13 @@ class GrantWatch:
         [(position,)] = self._session.query(_REPLAYED_END)
         seen = known = view.observation(self._name)
         # Once there is a new leader, the position stays, so that the others can still answer reads at theirs.
-        if view.is_grant_of_leader or not known.position:
-            seen = Observation(view.revision("grant"), position, known.finds_primary)
+        if (view.is_grant_of_leader or not known.position) and (position != known.position or not known.revision):
+            seen = Observation(view.revision("grant"), position, known.finds_primary, view.awaits_majority_election)
         if view.is_grant_of_leader and (found := self._probe_result()) is not None:
             seen = dataclasses.replace(seen, finds_primary=found)
         if seen != known:
             store.observe(self._name, seen)
+            logger.info("The primary's grant has expired", extra=dataclasses.asdict(seen))
         self.offers_reads = store.view.may_read(self._name, position)
         is_due = (
             overdue_seconds >= DEPOSE_AFTER_SECONDS and store.unchanged_seconds("deposed") >= _BETWEEN_DEPOSALS_SECONDS

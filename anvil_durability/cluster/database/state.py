@@ -16,6 +16,7 @@ from anvil_durability.storage_layout import StorageError, StorageLayout
 
 MANUAL = "docs/operate/cluster-database.md"
 SERVER_PORT = 5432
+AGENT_PORT = 6434
 STANDBY_PORT = 6433
 PRIMARY_PORT = 6432
 """Like all port numbers in this module, this only names a Unix socket."""

@@ -109,7 +109,10 @@ class TunnelServer:
         *,
         term: Callable[[], int] = lambda: 0,
         read_state: Callable[[], Awaitable[ReadState | None]] = _no_reads,
+        agent_socket: Path | None = None,
     ) -> None:
+        """A forwarder passes `agent_socket`, to which it relays the services that need the agent's state."""
+        self._agent_socket = agent_socket
         self._newest_copy = newest_copy
         self.node = node
         self._server_socket = server_socket
@@ -120,21 +123,36 @@ class TunnelServer:
         self._tasks: set[object] = set()
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Serve a TLS connection of another node."""
+        await self._run(writer, self._serve(reader, writer))
+
+    async def serve_forwarded(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Serve a connection that a forwarder has authenticated."""
+        await self._run(writer, self._answer(reader, writer))
+
+    async def _run(self, writer: asyncio.StreamWriter, work: Awaitable[None]) -> None:
         self._tasks.add(task := asyncio.current_task())  # The event loop holds only a weak reference.
         try:
             with contextlib.closing(writer), contextlib.suppress(*CONNECTION_ERRORS, KeyError, TypeError):
-                await self._serve(reader, writer)
+                await work
         finally:
             self._tasks.discard(task)
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         _keep_alive(writer)
+        await self._answer(reader, writer)
+
+    async def _answer(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         async with asyncio.timeout(TIMEOUT_SECONDS):
-            request = json.loads(await reader.readline())
+            request = json.loads(line := await reader.readline())
         service = request["service"]
         if request["name"] != self.node.name:
             return  # The client wants a former member that had this address.
-        if service == "report":
+        if self._agent_socket is not None and service not in ("primary", "replication"):
+            agent = await asyncio.open_unix_connection(str(self._agent_socket))
+            agent[1].write(line)
+            await relay((reader, writer), agent)
+        elif service == "report":
             writer.write(b"\n")
             while await reader.readline():
                 writer.write(self.report().encode())

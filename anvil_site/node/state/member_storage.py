@@ -150,6 +150,7 @@ class MemberStorage(NodeStorage):
             "settings": {"max_wal_size": max_wal_size(self.layout.root), **self._settings},
             "stores": [str(store.path) for store in self.stores],
             "min_free_bytes": reserved_bytes(self.layout.root) // 2,
+            "workers": self._options.workers,
             "is_standalone": self.database is not None,
             "listener": self._listener.fileno(),
             "log_level": self._options.log_level,

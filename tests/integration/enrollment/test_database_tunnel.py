@@ -19,8 +19,7 @@ import psycopg
 import pytest
 from psycopg.conninfo import conninfo_to_dict
 
-from anvil_durability.cluster.certificates import CertificateAuthority, ensure_key
-from anvil_durability.cluster.database import router
+from anvil_durability.cluster.database import sessions
 from anvil_durability.cluster.database.relay import Stream, relay
 from anvil_durability.cluster.database.report import AgentReport
 from anvil_durability.cluster.database.router import Router
@@ -32,25 +31,18 @@ from anvil_durability.cluster.database.tunnel import (
     TunnelServer,
     open_tunnel,
 )
-from anvil_durability.cluster.membership import ClusterFiles, Member
+from anvil_durability.cluster.membership import Member
 from anvil_durability.databases.postgres import EmbeddedPostgres
-from anvil_durability.storage_layout import StorageLayout
 from dataplane.errors import MetadataUnavailable
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.standby_reads import StandbyReader
 from dataplane.metadata.database.timeout_connection import SERVER_OPTIONS
+from tests.support.cluster.tunnel import certify
 from tests.support.waiting import wait_until
 
 GENERATION = 7
 # Closing a router abandons the TLS connections that are still shutting down.
 pytestmark = pytest.mark.filterwarnings("ignore::ResourceWarning")
-
-
-def certify(directory: Path, member: Member) -> ClusterFiles:
-    files = ClusterFiles(StorageLayout(directory))
-    files.directory.mkdir()
-    files.certificate.write_bytes(CertificateAuthority.create(files).issue(member, ensure_key(files.key).public_key()))
-    return files
 
 
 class Tunnel:
@@ -127,8 +119,8 @@ def test_a_slow_primary_admits_all_pools_that_reconnect(tunnel: Tunnel, monkeypa
         await relay(client, server)
 
     tunnel.connect().close()
-    monkeypatch.setattr(router, "open_tunnel", slow_handshake)
-    monkeypatch.setattr(router, "relay", slow_relay)
+    monkeypatch.setattr(sessions, "open_tunnel", slow_handshake)
+    monkeypatch.setattr(sessions, "relay", slow_relay)
     options: dict[str, Any] = {**SERVER_OPTIONS, **conninfo_to_dict(primary_url(tunnel.directory, "postgres"))}
     clients, deadline = 40, time.monotonic() + 60
 

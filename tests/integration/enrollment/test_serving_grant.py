@@ -14,14 +14,15 @@ from typing import Any
 
 import pytest
 
-from anvil_durability.cluster.database import clients, gate, grants
+from anvil_durability.cluster.database import clients, gate, gate_state, grants
 from anvil_durability.cluster.database.clients import EtcdClient, HttpsClient, ServiceError
 from anvil_durability.cluster.database.gate import LocalSession, PrimaryGate
+from anvil_durability.cluster.database.gate_state import GateState
 from anvil_durability.cluster.database.grants import GrantStore
 from anvil_durability.cluster.database.standby import GrantWatch, ReadCheck
 from anvil_durability.cluster.database.tunnel import TlsContexts
 from anvil_durability.cluster.membership import Member
-from tests.integration.enrollment.test_database_tunnel import certify
+from tests.support.cluster.tunnel import certify
 from tests.support.programs.local_cluster import free_port_block
 from tests.support.waiting import wait_until
 
@@ -59,7 +60,8 @@ class Node(LocalSession):
         self.name, self.position, self.finds_primary, self.commits = name, 100, False, 0
         self.timeline: int | None = None
         self.store = GrantStore(client)
-        self.gate = PrimaryGate(name, self, self.store, lambda: set("PAB") - {name})
+        self.gate = GateState()
+        self.renewal = PrimaryGate(name, self, self.store, lambda: set("PAB") - {name}, self.gate)
         self.watch = GrantWatch(name, self, self.store, lambda _: self.finds_primary)
         self.reads = ReadCheck(name, self, self.store)
 
@@ -70,7 +72,7 @@ class Node(LocalSession):
         return [(self.position,)] if b"receive_lsn" in statement else []
 
     def step(self) -> None:
-        self.gate.step()
+        self.renewal.step()
         self.watch.step()
 
     def has_probed(self) -> bool:
@@ -118,7 +120,7 @@ def cluster(etcd: Etcd, monkeypatch: pytest.MonkeyPatch) -> Iterator[Cluster]:
     # On a busy machine, etcd may take longer than the gate allows.
     monkeypatch.setattr(HttpsClient, "timeout_seconds", property(lambda _: 60, lambda *_: None), raising=False)
     cluster = Cluster(etcd)
-    for module in (gate, grants):
+    for module in (gate, gate_state, grants):
         monkeypatch.setattr(module, "now", lambda: cluster.now)
     cluster.client.put_document("config", {"synchronous_mode_strict": True})
     cluster.record_standbys("P", "AB")
@@ -163,11 +165,35 @@ async def test_a_renewal_ends_the_reads_and_defeats_a_delayed_deposal(cluster: C
     assert cluster.p.gate.is_open() and await cluster.a.reads.current_state() is None
 
 
-@pytest.mark.parametrize("position", [0, 99, 101])
-async def test_standbys_at_different_positions_answer_no_read(cluster: Cluster, position: int) -> None:
+async def readers(cluster: Cluster) -> str:
+    return "".join([node.name for node in (cluster.a, cluster.b) if await node.reads.current_state()])
+
+
+@pytest.mark.parametrize(("position", "expected"), [(0, ""), (99, "A"), (100, "AB"), (101, "B")])
+async def test_only_the_most_advanced_standby_answers(cluster: Cluster, position: int, expected: str) -> None:
     cluster.b.position = position
+    for _ in ("before the election", "during the election"):
+        cluster.pass_in_silence(2)
+        assert await readers(cluster) == expected
+
+
+@pytest.mark.parametrize("case", ["arrived late", "observed late", "no longer synchronous"])
+async def test_a_standby_shows_no_commit_that_the_election_may_miss(cluster: Cluster, case: str) -> None:
+    if case == "arrived late":
+        cluster.pass_in_silence(3)
+    elif case == "observed late":
+        cluster.p.store.resign("P")
+    else:
+        cluster.record_standbys("P", "A")
+    cluster.b.position = 101
     cluster.pass_in_silence(2)
-    assert [await node.reads.current_state() for node in (cluster.a, cluster.b)] == [None, None]
+    assert await readers(cluster) == ("A" if case == "arrived late" else "")
+
+
+async def test_standbys_answer_while_the_primary_shuts_down(cluster: Cluster) -> None:
+    cluster.p.store.end_grant("P")
+    cluster.pass_in_silence(0)
+    assert (cluster.leader, await readers(cluster)) == ("P", "AB")
 
 
 def test_a_primary_that_one_standby_finds_stays(cluster: Cluster) -> None:
