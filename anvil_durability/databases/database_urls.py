@@ -6,6 +6,8 @@ import re
 from typing import Any, Final, NamedTuple
 from urllib.parse import parse_qsl, unquote
 
+ORM_POOL_SIZE = 10
+"""The full size of Django's pool for each database, which covers the directory's threads and the console."""
 POOL_VARIABLE = "DJANGO_DATABASE_POOL_SIZE"
 """The variable that enables Django's connection pool.
 

@@ -67,12 +67,12 @@ class DataOptions:
         aliases=("DATABASE_REPLICA_URL",),
         secret=True,
     )
-    database_pool_size: int = _option(
+    database_pool_size: int | None = _option(
         "DATABASE_POOL_SIZE",
         kinds.integer(1, 100),
-        "8",
-        "Pool size: connections of each worker to the regional database. More connections lower the throughput of a "
-        "small machine.",
+        "",
+        "Pool size: connections of each worker to the regional database. By default 8, and down to 4 on a cluster's "
+        "node with many workers. More connections lower the throughput of a small machine.",
         unit="connections",
     )
     prepared_statements: bool = _option(

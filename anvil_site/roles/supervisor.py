@@ -47,6 +47,7 @@ from anvil_site.configuration.options import Options
 from anvil_site.configuration.wrapped_keys import export_unwrapped_keys
 from anvil_site.node.cluster.cluster_port import ClusterPort, open_cluster_port
 from anvil_site.node.cluster.member_stores import is_member
+from anvil_site.node.connection_budget import node_connections
 from anvil_site.node.database_access import configure_django_databases, install_deployment, use_embedded
 from anvil_site.node.drives.storage_lock import StorageLock
 from anvil_site.node.processes.child import ChildProcess
@@ -74,14 +75,6 @@ logger = logging.getLogger(__name__)
 _STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT)
 _SHUTDOWN_GRACE_SECONDS = 5.0
 """The additional time that children get after draining to release their resources."""
-_BASE_CONNECTIONS = 40
-_CONNECTIONS_PER_WORKER = 24
-"""The number of database connections that a worker needs in addition to its regional pool.
-
-They serve the ORM threads, health checks and the invalidation listener.
-"""
-
-
 _SOCKET_DIR_LIMIT_BYTES = 84
 """The maximum length of the socket directory's path. It leaves room for socket names within the 107-byte limit."""
 
@@ -296,7 +289,6 @@ class Supervisor:
         """Open the stores and the embedded database, and prepare the primary store for the children."""
         assert self._lock is not None
         options = self._options
-        sessions = _BASE_CONNECTIONS + options.workers * (options.database_pool_size + _CONNECTIONS_PER_WORKER)
         tuned = dict(setting.split("=", 1) for setting in options.embedded_database_settings)
 
         def on_failure(found: StorageFailure) -> None:
@@ -304,7 +296,7 @@ class Supervisor:
                 self._failure = found
                 self._wakeup_writer.send(b"\0")
 
-        settings = {**tuned, "max_connections": str(max(100, sessions))}
+        settings = {**tuned, "max_connections": str(max(100, node_connections(options)))}
         storage = self._storage = self._storage_type(options, self._lock, settings, on_failure)
         storage.open(accept_loss=self._accept_loss and failure is None, failure=failure, remembered=record)
         layout = self._layout = storage.layout

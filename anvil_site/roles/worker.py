@@ -11,7 +11,7 @@ import contextlib
 import logging
 import os
 import signal
-from collections.abc import AsyncIterator, Coroutine
+from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
@@ -24,7 +24,7 @@ from anvil_durability.databases.database_urls import django_database, to_writabl
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_durability.databases.migration_state import expected_migrations
 from anvil_durability.databases.mirrors.status import read_database_status
-from anvil_durability.databases.postgres import GLOBAL_DATABASE
+from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE
 from anvil_durability.node_state.primary_store import find_layout
 from anvil_http.grpc.server import GrpcServer, start_grpc
 from anvil_http.limits import ListenerLimits, limits_for
@@ -39,6 +39,7 @@ from anvil_site.node.cluster.membership import Membership, initial_wait_reason
 from anvil_site.node.cluster.membership_feed import feed_path, follow_feed
 from anvil_site.node.cluster.peers import peer_application, peer_protocol
 from anvil_site.node.cluster.region_endpoints import RegionEndpoints
+from anvil_site.node.connection_budget import limit_orm_pools, worker_pools
 from anvil_site.node.database_access import install_deployment
 from anvil_site.node.delegation import open_access_logs
 from anvil_site.node.engine import Engine, member_standby_url, open_engine, write_settings
@@ -59,7 +60,15 @@ from anvil_site.observability.metrics_endpoint import MetricsRenderer
 from anvil_site.tls.reloading import CertificateReloader, SharedCertificate
 from anvil_site.web.authzen import AuthZenApplication
 from anvil_site.web.console_address import ConsoleAddress
-from anvil_site.web.health import HealthApplication, Readiness, database_check, members_check, storage_check
+from anvil_site.web.health import (
+    HealthApplication,
+    HealthCheck,
+    Readiness,
+    database_check,
+    members_check,
+    storage_check,
+    with_standby,
+)
 from anvil_site.web.minio_health import ClusterHealth, RegionStores
 from anvil_site.web.tls_required import TlsOnlyCalls, console_refusal, require_tls
 from control.deployment import get_deployment, install
@@ -109,11 +118,12 @@ def preload() -> None:
 
 async def serve(options: Options, node: RunningNode, arguments: argparse.Namespace) -> None:
     install_deployment(options)
+    limit_orm_pools(options)
     async with AsyncExitStack() as stack:
         await stack.enter_async_context(_background_task(flush_periodically(), "write-metrics"))
         directory, listener = await stack.enter_async_context(_open_directory(options, node))
         engine = await stack.enter_async_context(
-            open_engine(options, node, pool_size=options.database_pool_size, buckets_of=directory.bucket_ids)
+            open_engine(options, node, pool_size=worker_pools(options).objects, buckets_of=directory.bucket_ids)
         )
         await stack.enter_async_context(_background_task(engine.stores.run(listener.changes), "watch-stores"))
         await stack.enter_async_context(_background_task(_protect_active_reads(engine, options), "keep-what-is-read"))
@@ -443,12 +453,16 @@ def _readiness(
     options: Options, node: RunningNode, membership: Membership, listener: InvalidationListener
 ) -> Readiness:
     urls = urls_by_alias(options)
+
+    def database(alias: str, name: str, remark: Callable[[], str] = str) -> HealthCheck:
+        check = database_check(urls[alias], expected_migrations(alias), remark=remark)
+        standby = member_standby_url(options, node, name)
+        return check if standby is None else with_standby(check, database_check(standby, expected_migrations(alias)))
+
     return Readiness(
         {
-            "global_database": database_check(
-                urls[GLOBAL_ALIAS], expected_migrations(GLOBAL_ALIAS), remark=lambda: listener.problem
-            ),
-            "regional_database": database_check(urls[REGIONAL_ALIAS], expected_migrations(REGIONAL_ALIAS)),
+            "global_database": database(GLOBAL_ALIAS, GLOBAL_DATABASE, lambda: listener.problem),
+            "regional_database": database(REGIONAL_ALIAS, REGIONAL_DATABASE),
             "storage": storage_check(node.stores),
             "members": members_check(membership.alive, lambda: membership.waiting, lambda: membership.apart),
         }

@@ -7,6 +7,8 @@ concurrent requests and cached for a second, so frequent probes are cheap.
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import functools
 import json
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -25,7 +27,9 @@ from anvil_site.observability.logs import redact_secrets
 from anvil_site.observability.metrics_endpoint import CONTENT_TYPE, MetricsRenderer
 from anvil_site.observability.process_statistics import age_seconds
 from dataplane.contracts.storage import StoreRecord
+from dataplane.errors import MetadataUnavailable
 from dataplane.metadata.database.failover_connection import AsyncFailoverConnection
+from dataplane.metadata.database.standby_reads import StandbyFallback
 from dataplane.shards.store.store_health import StoreProber
 
 CACHE_SECONDS = 1.0
@@ -200,6 +204,27 @@ def database_check(url: str, expected: frozenset[Migration], *, remark: Callable
         return "; ".join(filter(None, ("answers", "migrations applied", remark())))
 
     return check
+
+
+def with_standby(primary: HealthCheck, standby: HealthCheck) -> HealthCheck:
+    """Return a check that also passes while a standby serves reads, so that load balancers keep the surviving nodes."""
+
+    fallback = StandbyFallback()
+
+    async def on_primary() -> str:
+        async with asyncio.timeout(CHECK_TIMEOUT_SECONDS):  # The fallback does not cancel a check that it overtakes.
+            with contextlib.suppress(HealthCheckFailed, psycopg.Error):
+                return await primary()
+            return await primary()  # The first connection may have led to the failed primary.
+
+    async def on_standby() -> str:
+        try:
+            await standby()
+        except (HealthCheckFailed, psycopg.Error) as error:
+            raise MetadataUnavailable(str(error)) from error
+        return "a standby answers reads; writes wait for a new primary"
+
+    return functools.partial(fallback.run, on_primary, on_standby)
 
 
 def storage_check(stores: Sequence[StoreRecord]) -> HealthCheck:

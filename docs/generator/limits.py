@@ -244,7 +244,7 @@ def _inside() -> Rows:
     return [
         (
             "connections of a worker to the regional database",
-            _option("DATABASE_POOL_SIZE"),
+            "4 to 8 (`DATABASE_POOL_SIZE`)",
             f"waits up to {pool.WAIT_SECONDS:g} s in a queue of {pool.MAX_WAITING:,}, then 503",
         ),
         (

@@ -17,7 +17,7 @@ from contextlib import nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from anvil_durability.databases.database_urls import POOL_VARIABLE
+from anvil_durability.databases.database_urls import ORM_POOL_SIZE, POOL_VARIABLE
 from anvil_durability.node_state.primary_store import find_layout
 from anvil_site.node.processes.prefork import PREFORK_FLAG, fork_children
 from anvil_site.node.processes.process_setup import lower_priority, name_process, parse_arguments, prepare_process
@@ -25,8 +25,6 @@ from anvil_site.node.processes.process_setup import lower_priority, name_process
 if TYPE_CHECKING:
     from anvil_site.configuration.options import Options
 
-DJANGO_POOL_SIZE = 10
-"""The size of Django's pool for each database, which covers the directory's threads and the console."""
 ROLES = ("worker", "steward")
 
 
@@ -52,7 +50,7 @@ def _set_up_django() -> Options:
 
     import_unwrapped_keys(sys.stdin.buffer.read())
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "anvil_site.settings")
-    os.environ[POOL_VARIABLE] = str(DJANGO_POOL_SIZE)
+    os.environ[POOL_VARIABLE] = str(ORM_POOL_SIZE)
     options = _load_options()
     django.setup()
     return options

@@ -1,0 +1,45 @@
+"""Divides a node's database connections among its workers, so that more workers do not need more connections."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from django.db import connections
+
+from anvil_durability.databases.database_urls import ORM_POOL_SIZE
+from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
+from anvil_site.configuration.options import Options
+
+_BASE_CONNECTIONS = 40
+"""The connections of the steward, the supervisor, the database agent, health checks and commands."""
+_LISTEN_CONNECTIONS = 1
+
+
+class WorkerPools(NamedTuple):
+    objects: int
+    global_orm: int
+    regional_orm: int
+
+
+def worker_pools(options: Options) -> WorkerPools:
+    """Return the pool sizes of each worker. A single node has its database to itself and keeps the full sizes."""
+    workers = 1 if options.cluster_secret is None else options.workers
+
+    def share(total: int, least: int, most: int) -> int:
+        return min(max(total // workers, least), most)
+
+    objects = options.database_pool_size or share(32, 4, 8)
+    return WorkerPools(objects, share(32, 4, ORM_POOL_SIZE), share(16, 2, ORM_POOL_SIZE))
+
+
+def node_connections(options: Options) -> int:
+    """Return the number of connections to reserve for this node."""
+    return _BASE_CONNECTIONS + options.workers * (sum(worker_pools(options)) + _LISTEN_CONNECTIONS)
+
+
+def limit_orm_pools(options: Options) -> None:
+    """Limit Django's pools to the share of this worker. Call this before they grow."""
+    pools = worker_pools(options)
+    for alias, size in ((GLOBAL_ALIAS, pools.global_orm), (REGIONAL_ALIAS, pools.regional_orm)):
+        if (pool := getattr(connections[alias], "pool", None)) is not None:
+            pool.resize(pool.min_size, size)
