@@ -281,6 +281,10 @@ start-time: $(DEV_STAMP) ## Measure whether a node's second start takes under th
 mirror-cost: $(DEV_STAMP) ## Measure what the database's mirrors cost, and the time of a recovery: ARGS="--help"
 	$(BIN)/python -m benchmarks.mirror_cost $(ARGS)
 
+.PHONY: tunnel-cost
+tunnel-cost: $(DEV_STAMP) ## Measure how many statements a second the database tunnel can carry
+	$(BIN)/python -m benchmarks.tunnel_cost $(ARGS)
+
 .PHONY: limits
 limits: $(SERVE_STAMP) ## Load fresh nodes to their bounds and check memory, latencies and drains: ARGS="--help"
 	$(BIN)/python -m benchmarks.limits $(ARGS)
@@ -313,6 +317,10 @@ production-proof: $(DEV_STAMP) system-packages ## Kill, freeze, cut off and wipe
 .PHONY: pause-proof
 pause-proof: $(DEV_STAMP) test-tools ## Fail the primary's machine under real clients, and print their pauses: ARGS="-k run1"
 	@$(BIN)/pytest -q -s -x tests/cluster/proof_of_fast_failover.py $(ARGS)
+
+.PHONY: load-proof
+load-proof: $(DEV_STAMP) test-tools ## Show that an hour of full load causes no failover: MINUTES=10
+	@$(BIN)/pytest -q -s tests/cluster/proof_of_full_load.py
 
 .PHONY: stripe-proof
 stripe-proof: $(DEV_STAMP) system-packages ## Upgrade three machines of four drives to 8+4, then take drives and machines away

@@ -18,7 +18,7 @@ from tests.support.cluster.failover_clients import large_uploads, repeating, sma
 from tests.support.cluster.production import production_cluster
 from tests.support.cluster.production_load import Load, retry, under_load
 
-FAULTS = [faults.frozen, faults.killed, faults.cut_off, faults.restarted]
+FAULTS = [faults.frozen, faults.killed, faults.cut_off, faults.restarted, faults.lost_drive]
 RUNS = [f"run{number}" for number in range(1, 6)]
 FAULT_SECONDS = 14.0
 """With the recovery, this keeps elections 20 s apart. A second one within that time has to wait."""
@@ -52,6 +52,14 @@ def test_large_uploads_succeed(load: Load, fault: faults.Fault, tmp_path: Path) 
     with repeating(large_uploads(cluster, cluster.others(primary)[0], tmp_path / "large")) as clients:
         faults.survive(load, fault, primary)
     assert [name for name in clients if retry(cluster.app(primary), "GET", name).body != content] == []
+
+
+@pytest.mark.parametrize("fault", [faults.killed, faults.frozen])
+def test_load_balancers_keep_the_survivors(load: Load, fault: faults.Fault) -> None:
+    cluster, primary, results = load.cluster, load.cluster.primary, []
+    with repeating({"probe": lambda: results.append(cluster.is_ready(cluster.others(primary)[0]))}):
+        faults.survive(load, fault, primary, min_seconds=FAULT_SECONDS)
+    assert all(results)
 
 
 def test_one_standby_cannot_depose_the_primary(load: Load) -> None:

@@ -16,6 +16,7 @@ from contextlib import AbstractContextManager, closing, contextmanager
 
 from anvil_durability.cluster.database.state import DatabaseState
 from anvil_durability.cluster.membership import ClusterFiles
+from tests.support.cluster.drive_losses import destroy, replace_drives, wait_until_healed
 from tests.support.cluster.production import ClusterMachine, ProductionCluster
 from tests.support.cluster.production_load import Load, request, retry
 from tests.support.node_process import READY_SECONDS
@@ -109,6 +110,17 @@ def stalled(load: Load, victim: ClusterMachine) -> Iterator[None]:
     finally:
         victim.send_signal(signal.SIGCONT)
     yield
+
+
+@contextmanager
+def lost_drive(load: Load, victim: ClusterMachine) -> Iterator[None]:
+    """Destroy the drive of the database while the machine keeps running. Afterwards, replace the drive."""
+    lost = [victim.layout.root]
+    destroy(load.cluster, lost)
+    yield
+    wait_until(lambda: load.cluster.is_ready(victim), "the node runs on its other drives", READY_SECONDS, 0.5)
+    replace_drives(victim, lost)
+    wait_until_healed(load.cluster)
 
 
 @contextmanager
