@@ -96,6 +96,7 @@ nav:
       - operate/limits.md
       - operate/back-up.md
       - operate/cluster-database.md
+      - operate/cluster-certificates.md
       - operate/recover.md
       - operate/upgrade.md
       - operate/release-notes.md

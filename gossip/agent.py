@@ -14,7 +14,7 @@ import socket
 import time
 from collections import Counter
 from collections.abc import Callable, Coroutine, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from gossip.addresses import ClusterAddress
@@ -108,6 +108,7 @@ class GossipAgent:
         self._own_addresses: set[object] = set()
         self._leave_sent = asyncio.Event()
         self._malformed = 0
+        self._removed: frozenset[str] = frozenset()
         self._changes: Counter[str] = Counter()
 
     def counts(self) -> Counter[tuple[str, str]]:
@@ -158,6 +159,15 @@ class GossipAgent:
         self._swim.broadcast(payload, self._loop.time())
         self._process_output()
 
+    def set_removed(self, node_ids: frozenset[str]) -> None:
+        """Exchange no messages with these nodes, and show them as having left."""
+        if node_ids != self._removed:
+            self._removed = node_ids
+            self._schedule_view()
+
+    def _is_removed(self, node: NodeId) -> bool:
+        return bool(self._removed) and format_node_id(node) in self._removed
+
     def look_now(self) -> None:
         """Wake the join loop because a discovery source has new addresses."""
         self._join_loop.look_now()
@@ -174,7 +184,8 @@ class GossipAgent:
     def _process_output(self) -> None:
         """Process the core's pending datagrams, events and exchanges, and reschedule its timer."""
         for node, data in self._swim.datagrams_to_send():
-            self._dialer.send(node, data)
+            if not self._is_removed(node):
+                self._dialer.send(node, data)
         while (event := self._swim.next_event()) is not None:
             if isinstance(event, MemberChanged):
                 self._on_member_changed(event)
@@ -210,6 +221,8 @@ class GossipAgent:
     # --- What comes in ------------------------------------------------------------------------------------------------
 
     def _on_datagram(self, data: bytes, sender: NodeId) -> None:
+        if self._is_removed(sender):
+            return
         try:
             self._swim.receive_datagram(data, sender, self._loop.time())
         except MalformedGossipError as error:
@@ -218,10 +231,12 @@ class GossipAgent:
             self._process_output()
 
     def _on_exchange(self, state: bytes, sender: NodeId) -> bytes | None:
-        """Merge the state that another node sent and return ours, or None if its state is malformed."""
+        """Merge the state that another node sent and return ours, or None if its state is refused."""
         return self._swim.state(self._loop.time()) if self._merge_state(state, sender) else None
 
     def _merge_state(self, state: bytes, sender: NodeId) -> bool:
+        if self._is_removed(sender):
+            return False
         try:
             self._swim.receive_state(state, sender, self._loop.time())
         except MalformedGossipError as error:
@@ -269,6 +284,8 @@ class GossipAgent:
     async def _exchange_over(self, link: GossipConnection) -> None:
         """Exchange membership state over a connection. Raises `MemberUnreachable` on failure."""
         assert link.peer is not None
+        if self._is_removed(link.peer):
+            raise MemberUnreachable("the node there was removed from the cluster")
         try:
             async with asyncio.timeout(EXCHANGE_SECONDS):
                 response = await link.exchange(self._swim.state(self._loop.time()))
@@ -327,9 +344,9 @@ class GossipAgent:
             for member in members
         }
         waiting = f"no other node has been reached yet: {self._join_loop.reason}" if self._must_join else ""
-        self._on_view(
-            MembershipView(tuple(to_member_view(member, self._since[member.id][1]) for member in members), waiting)
-        )
+        views = (to_member_view(member, self._since[member.id][1]) for member in members)
+        shown = tuple(replace(view, state="left") if view.node_id in self._removed else view for view in views)
+        self._on_view(MembershipView(shown, waiting, removed=tuple(sorted(self._removed))))
 
 
 async def _log_errors(work: Coroutine[Any, Any, None], name: str) -> None:

@@ -40,6 +40,8 @@ class MembershipView:
     """The reason why the node must not serve yet, or "" if it may."""
     apart: tuple[str, ...] = ()
     """The IDs of cluster nodes that are known by other means to be alive, but that this node cannot reach."""
+    removed: tuple[str, ...] = ()
+    """The IDs of the nodes that were removed from the cluster, and whose requests must be refused."""
 
     @property
     def me(self) -> MemberView:
@@ -55,8 +57,9 @@ def load_view(line: bytes) -> MembershipView:
     try:
         document = json.loads(line)
         members = [MemberView(**{**each, "addresses": tuple(each["addresses"])}) for each in document["members"]]
-        # A node that still runs an older release omits `apart`.
-        return MembershipView(tuple(members), document["waiting"], tuple(document.get("apart", ())))
+        # A node that still runs an older release omits these.
+        apart, removed = (tuple(document.get(name, ())) for name in ("apart", "removed"))
+        return MembershipView(tuple(members), document["waiting"], apart, removed)
     except (KeyError, TypeError) as error:
         raise ValueError(f"a view of a cluster of another version: {error!r}") from error
 

@@ -12,10 +12,13 @@ from django.db import Error, connections
 
 from anvil_durability.cluster import renewal
 from anvil_durability.cluster.addresses import format_endpoint
-from anvil_durability.cluster.certificates import key_fingerprint, load_key
-from anvil_durability.cluster.issuer import Issuer, describe_members
-from anvil_durability.cluster.membership import ClusterError, ClusterFiles, MembershipRecord, require_membership
-from anvil_durability.cluster.protocol import EnrollmentServer
+from anvil_durability.cluster.authority import AuthorityState, files_lock
+from anvil_durability.cluster.certificates import key_fingerprint, load_key, remaining_validity
+from anvil_durability.cluster.database.state import DatabaseState
+from anvil_durability.cluster.issuer import Issuer, describe_members, record_certificate
+from anvil_durability.cluster.membership import ClusterError, ClusterFiles, MembershipRecord, Role, require_membership
+from anvil_durability.cluster.protocol import EnrollmentServer, MemberRemoved
+from anvil_durability.cluster.revocations import RemovedMember, Revocations
 from anvil_durability.cluster.shared_values import JoinPolicy
 from anvil_durability.storage_layout import StorageLayout
 from control.services.origin import AuditOrigin
@@ -40,6 +43,8 @@ class MemberAgent:
         self._node_id = node_id
         self._origin = AuditOrigin(f"node:{node_id}")
         self._refresh_at = 0.0
+        self._revision: int | None = None
+        """The latest revision of the authority that a database node has reported."""
         self._server: EnrollmentServer | None = None
         self._stopping = threading.Event()
 
@@ -91,6 +96,7 @@ class MemberAgent:
     def _round(self) -> None:
         try:
             members = describe_members(require_membership(self._layout).node.name)
+            self._follow_certificates()
         except Error:
             members = None  # The database may have moved to nodes that only the other members know.
         finally:
@@ -100,10 +106,31 @@ class MemberAgent:
         if members is not None:
             renewal.update_members(self._layout, members)
         is_due = renewal.needs_renewal(self._files, require_membership(self._layout))
+        is_due |= self._revision not in (None, AuthorityState.load(self._files).revision)
         if (is_due or members is None) and time.monotonic() >= self._refresh_at:
             self._refresh_at = time.monotonic() + _REFRESH_SECONDS
             try:
-                renewal.refresh(self._layout)
+                renewal.refresh(self._layout, self._revision or 0)
             except ClusterError as error:
-                if is_due:
+                if is_due or isinstance(error, MemberRemoved):
                     logger.warning("Cannot renew the cluster certificate", extra={"reason": str(error)})
+
+    def _follow_certificates(self) -> None:
+        """Report this member's certificate, and read the removed members and the progress of a rotation."""
+        name = require_membership(self._layout).node.name
+        if remaining_validity(self._files.certificate):
+            record_certificate(name, self._files.certificate.read_bytes(), AuthorityState.load(self._files).revision)
+        active = cluster_members.active_members()
+        revision = max((row.authority_revision for row in active if row.role == Role.DATABASE), default=None)
+        if revision != self._revision:
+            self._revision, self._refresh_at = revision, 0.0
+        in_use = {row.node_id for row in active}
+        removed = {
+            row.name: RemovedMember("" if row.node_id in in_use else row.node_id, sorted(row.certificates))
+            for row in cluster_members.removed_members()
+        }
+        # A node that was mistaken for lost may be the primary or a needed voter, so it first hands over its role.
+        exempt = [name, *(host.name for host in DatabaseState.load(self._layout).hosts)]
+        with files_lock(self._files):
+            if not self._stopping.is_set():
+                Revocations(removed, [row.public_key for row in active]).without(exempt).save(self._files)

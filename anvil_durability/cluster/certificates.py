@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import hashlib
 import ipaddress
+import re
+from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -26,22 +28,38 @@ _RESTORE_ADVICE = "A node with several stores restores it when it starts. Otherw
 
 
 @dataclass(frozen=True, slots=True)
+class PeerIdentity:
+    name: str
+    key: str
+    """The fingerprint of the public key."""
+    issuer: str
+
+
+@dataclass(frozen=True, slots=True)
 class CertificateAuthority:
     certificate: x509.Certificate
     key: ec.EllipticCurvePrivateKey
 
     @classmethod
-    def load(cls, files: ClusterFiles) -> CertificateAuthority:
-        """Read the authority of a database node. Raises OSError or `ClusterError`."""
-        return cls(load_certificate(files.ca_certificate), load_key(files.ca_key))
+    def load(cls, files: ClusterFiles, certificate: x509.Certificate | None = None) -> CertificateAuthority:
+        """Read an authority of a database node, by default the issuing one. Raises OSError or `ClusterError`."""
+        certificate = certificate or load_certificate(files.ca_certificate)
+        for block in split_pem(files.ca_key.read_bytes()):
+            if (key := _parse_key(block, files.ca_key)).public_key() == certificate.public_key():
+                return cls(certificate, key)
+        raise ClusterError(f"{files.ca_key} lacks the key of the certificate authority. Copy it from a database node.")
+
+    @classmethod
+    def generate(cls, key: ec.EllipticCurvePrivateKey | None = None) -> CertificateAuthority:
+        """Return a new authority without storing it."""
+        key = key or ec.generate_private_key(ec.SECP256R1())
+        name = _name(f"Anvil cluster {key_fingerprint(key.public_key())[:12]}")
+        return cls(_builder(name, name, key.public_key(), _CA_LIFETIME, is_authority=True).sign(key, SHA256()), key)
 
     @classmethod
     def create(cls, files: ClusterFiles) -> CertificateAuthority:
-        """Create the authority, or load the one that an interrupted attempt has created."""
-        key = ensure_key(files.ca_key)
-        name = _name(f"Anvil cluster {key_fingerprint(key.public_key())[:12]}")
-        certificate = _builder(name, name, key.public_key(), _CA_LIFETIME, is_authority=True).sign(key, SHA256())
-        create_private(files.ca_certificate, certificate.public_bytes(_PEM))
+        """Create the first authority, or load the one that an interrupted attempt has created."""
+        create_private(files.ca_certificate, cls.generate(ensure_key(files.ca_key)).certificate.public_bytes(_PEM))
         return cls.load(files)
 
     def issue(self, member: Member, public_key: ec.EllipticCurvePublicKey, lifetime: timedelta = LIFETIME) -> bytes:
@@ -61,14 +79,17 @@ class CertificateAuthority:
 def ensure_key(path: Path) -> ec.EllipticCurvePrivateKey:
     """Load a private key, creating it if the file does not exist."""
     make_private_directory(path.parent)
-    key = ec.generate_private_key(ec.SECP256R1())
-    create_private(path, key.private_bytes(_PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()))
+    create_private(path, encode_private_key(ec.generate_private_key(ec.SECP256R1())).encode())
     return load_key(path)
 
 
 def load_key(path: Path) -> ec.EllipticCurvePrivateKey:
+    return _parse_key(path.read_bytes(), path)
+
+
+def _parse_key(content: bytes, path: Path) -> ec.EllipticCurvePrivateKey:
     try:
-        key = serialization.load_pem_private_key(path.read_bytes(), password=None)
+        key = serialization.load_pem_private_key(content, password=None)
     except (ValueError, TypeError) as error:
         raise ClusterError(f"The private key {path} is damaged. {_RESTORE_ADVICE}") from error
     if not isinstance(key, ec.EllipticCurvePrivateKey):
@@ -106,6 +127,45 @@ def certificate_fingerprint(certificate: x509.Certificate) -> bytes:
     return certificate.fingerprint(SHA256())
 
 
+def split_pem(content: bytes) -> list[bytes]:
+    return re.findall(rb"-----BEGIN [A-Z ]+-----[^-]+-----END [A-Z ]+-----", content)
+
+
+def identify_peer(der: bytes) -> PeerIdentity:
+    """Describe the certificate that a TLS handshake has verified. Raises ValueError."""
+    certificate = x509.load_der_x509_certificate(der)
+    if not isinstance(key := certificate.public_key(), ec.EllipticCurvePublicKey):
+        raise ValueError("the certificate has no ECDSA key")
+    [name] = certificate.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
+    return PeerIdentity(str(name.value), key_fingerprint(key), certificate.issuer.rfc4514_string())
+
+
+def authority_names(bundle: bytes) -> set[str]:
+    return {each.subject.rfc4514_string() for each in x509.load_pem_x509_certificates(bundle)}
+
+
+def revocation_list(files: ClusterFiles, serials: Iterable[int]) -> bytes:
+    """Return a CRL for the local etcd, in DER format.
+
+    The node signs it, because etcd reads only the serial numbers and may run before the authority's key has arrived.
+    """
+    now = datetime.now(UTC)
+    builder = x509.CertificateRevocationListBuilder().issuer_name(load_certificate(files.certificate).subject)
+    for serial in sorted(serials):
+        entry = x509.RevokedCertificateBuilder().serial_number(serial).revocation_date(now).build()
+        builder = builder.add_revoked_certificate(entry)
+    signed = builder.last_update(now).next_update(now + _CA_LIFETIME).sign(load_key(files.key), SHA256())
+    return signed.public_bytes(serialization.Encoding.DER)
+
+
+def encode_certificate(certificate: x509.Certificate) -> str:
+    return certificate.public_bytes(_PEM).decode()
+
+
+def encode_private_key(key: ec.EllipticCurvePrivateKey) -> str:
+    return key.private_bytes(_PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()).decode()
+
+
 def encode_public_key(key: ec.EllipticCurvePublicKey) -> bytes:
     return key.public_bytes(serialization.Encoding.X962, serialization.PublicFormat.UncompressedPoint)
 
@@ -129,7 +189,7 @@ def _builder(
         encipher_only=False,
         decipher_only=False,
     )
-    # The authority cannot be renewed, so it must stay valid if a clock that was ahead is corrected.
+    # The authority is not renewed, so it must stay valid if a clock that was ahead is corrected.
     valid_from = datetime(2020, 1, 1, tzinfo=UTC) if is_authority else now - _BACKDATING
     return (
         x509.CertificateBuilder()

@@ -14,19 +14,20 @@ from datetime import datetime
 from pathlib import Path
 
 from cryptography import x509
-from cryptography.hazmat.primitives.serialization import Encoding
 
 from anvil_durability.cluster import protocol
 from anvil_durability.cluster.addresses import Endpoint, format_endpoint
+from anvil_durability.cluster.authority import AuthorityState, install_authority
 from anvil_durability.cluster.certificates import (
     CertificateAuthority,
     certificate_fingerprint,
+    encode_certificate,
     ensure_key,
     load_certificate,
 )
 from anvil_durability.cluster.membership import ClusterError, ClusterFiles, Member, MembershipRecord, save_membership
 from anvil_durability.cluster.protocol import ClusterUnavailable, Message
-from anvil_durability.cluster.renewal import with_members
+from anvil_durability.cluster.renewal import offered_authority, with_members
 from anvil_durability.cluster.shared_values import SharedOptions, save_shared_options
 from anvil_durability.cluster.tokens import (
     JoinToken,
@@ -167,27 +168,30 @@ def _identify(endpoint: Endpoint, token: JoinToken) -> str:
     except (KeyError, TypeError, ValueError) as error:
         raise ClusterUnavailable(f"{format_endpoint(endpoint)} is not the enrollment port of a node.") from error
     if (fingerprint := certificate_fingerprint(certificate)) != token.fingerprint:
+        if (cluster_id := response.get("cluster_id", cluster_id_of(fingerprint))) == token.cluster_id:
+            raise ForeignToken(
+                "The join token names a certificate authority that the cluster does not use now, because of `anvil "
+                "cluster rotate-ca`. Create a new token with `anvil cluster token`."
+            )
         raise ForeignToken(
             f"The join token belongs to another cluster: it is for {token.cluster_id}, but the node at "
-            f"{format_endpoint(endpoint)} is in {cluster_id_of(fingerprint)}. Create a token with `anvil cluster "
+            f"{format_endpoint(endpoint)} is in {cluster_id}. Create a token with `anvil cluster "
             "token` on a node of the cluster that you want to join."
         )
     skew_seconds = min(max(cluster_time, sent_at), time.time()) - cluster_time
     if abs(skew_seconds) > MAX_CLOCK_SKEW_SECONDS:
         raise ClusterError(protocol.clock_skew_message(skew_seconds))
     # The unauthenticated response may contain further certificates, which must not be trusted.
-    return certificate.public_bytes(Encoding.PEM).decode()
+    return encode_certificate(certificate)
 
 
 def _install(candidate: Candidate, token: JoinToken, ca_certificate: str, response: Message) -> MembershipRecord:
     files = ClusterFiles(candidate.layout)
     write_private(files.joining, b"")
-    for leftover in (files.initial_tokens, files.ca_key):
+    for leftover in (files.initial_tokens, files.ca_key, files.authority):
         leftover.unlink(missing_ok=True)
-    write_private(files.ca_certificate, ca_certificate.encode())
-    write_private(files.certificate, response["certificate"].encode())
-    if response["ca_key"] is not None:
-        write_private(files.ca_key, response["ca_key"].encode())
+    initial = AuthorityState(0, ((ca_certificate, ""),))
+    install_authority(files, offered_authority(response, initial), response["ca_key"], response["certificate"].encode())
     save_shared_options(files.layout, response["options"])
     record = MembershipRecord(
         cluster_id=token.cluster_id,

@@ -7,13 +7,23 @@ import logging
 import time
 from typing import Any
 
+from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePublicKey
 from django.db import Error, connections, transaction
 
 from anvil_durability.cluster import protocol
 from anvil_durability.cluster.addresses import MAX_CLUSTER_PORT, is_loopback, parse_address, parse_name
+from anvil_durability.cluster.authority import AuthorityState, advance_rotation, files_lock
 from anvil_durability.cluster.certificates import CertificateAuthority, key_fingerprint
-from anvil_durability.cluster.membership import PORT_COUNT, ClusterError, ClusterFiles, Member, Role, require_membership
+from anvil_durability.cluster.membership import (
+    PORT_COUNT,
+    ClusterError,
+    ClusterFiles,
+    Member,
+    Role,
+    TlsFiles,
+    require_membership,
+)
 from anvil_durability.cluster.protocol import ClusterUnavailable, MemberRemoved, Message
 from anvil_durability.cluster.shared_values import JoinPolicy
 from anvil_durability.cluster.tokens import secret_digest
@@ -35,19 +45,32 @@ class Issuer:
     def respond(self, message: Message) -> Message:
         """Answer a request or raise `ClusterError`. This closes the calling thread's database connections."""
         if message.get("operation") == "identify":
-            return {"ca_certificate": self._files.ca_certificate.read_text(), "time": time.time()}
+            return self._identify()
         request, key = protocol.verify(message)
         name = require_membership(self._files.layout).node.name
         if not self._files.ca_key.exists():
             raise ClusterUnavailable(f"The node {name} is not a database node.")
         try:
-            return {"join": self._join, "renew": self._renew}[request["operation"]](request, key)
+            operations = {"join": self._join, "renew": self._renew, "rotate-authority": self._rotate_authority}
+            return operations[request["operation"]](request, key)
         except AccessDenied as error:
             raise ClusterError(str(error)) from error
         except Error as error:
             raise ClusterUnavailable(f"The node {name} cannot reach the cluster's database.") from error
         finally:
             connections.close_all()
+
+    def _identify(self) -> Message:
+        """Describe the authority. The response is public, because the client is not authenticated."""
+        with files_lock(self._files):
+            state, tls = AuthorityState.load(self._files), TlsFiles.read(self._files)
+        return {
+            "ca_certificate": tls.authorities.decode(),
+            "time": time.time(),
+            "cluster_id": require_membership(self._files.layout).cluster_id,
+            "authority": state.encode(),
+            "tls_digest": tls.digest,
+        }
 
     def _join(self, request: Message, key: EllipticCurvePublicKey) -> Message:
         record = require_membership(self._files.layout)
@@ -74,24 +97,33 @@ class Issuer:
                 )
             shared = self._policy.options_for(dict(request["option_digests"]))
             response = {**self._credentials(row, key), "database_nodes": record.database_nodes, "options": shared}
+            record_certificate(row.name, response["certificate"].encode(), response["authority"]["revision"])
         logger.info("A node has joined the cluster", extra={"member": row.name, "address": address, "role": row.role})
         return response
 
     def _renew(self, _: Message, key: EllipticCurvePublicKey) -> Message:
-        row = cluster_members.member_with_key(key_fingerprint(key))
-        if row is None:
-            raise ClusterError("The cluster does not know this node's key. Join again with a new token.")
-        if cluster_members.is_removed(row):
-            raise MemberRemoved(cluster_members.removal_message(row.name))
-        return self._credentials(row, key)
+        return self._credentials(_current_member(key), key)
+
+    def _rotate_authority(self, request: Message, key: EllipticCurvePublicKey) -> Message:
+        _current_member(key)
+        advance_rotation(self._files, int(request["revision"]))
+        return {}
 
     def _credentials(self, row: ClusterMember, key: EllipticCurvePublicKey) -> Message:
-        return {
-            "name": row.name,
-            "certificate": CertificateAuthority.load(self._files).issue(_member(row), key).decode(),
-            "ca_key": self._files.ca_key.read_text() if row.role == Role.DATABASE else None,
-            **describe_members(row.name),
-        }
+        members = describe_members(row.name)
+        with files_lock(self._files):
+            return {
+                "name": row.name,
+                "certificate": CertificateAuthority.load(self._files).issue(_member(row), key).decode(),
+                "ca_key": self._files.ca_key.read_text() if row.role == Role.DATABASE else None,
+                "authority": AuthorityState.load(self._files).encode(),
+                **members,
+            }
+
+
+def record_certificate(name: str, pem: bytes, authority_revision: int) -> None:
+    found = x509.load_pem_x509_certificate(pem)
+    cluster_members.record_certificate(name, found.serial_number, found.not_valid_after_utc, authority_revision)
 
 
 def describe_members(name: str) -> dict[str, Any]:
@@ -101,6 +133,15 @@ def describe_members(name: str) -> dict[str, Any]:
         "database_members": [dataclasses.asdict(_member(row)) for row in rows if row.role == Role.DATABASE],
         "member_count": sum(bool(row.node_id) or row.name == name for row in rows),
     }
+
+
+def _current_member(key: EllipticCurvePublicKey) -> ClusterMember:
+    row = cluster_members.member_with_key(key_fingerprint(key))
+    if row is None:
+        raise ClusterError("The cluster does not know this node's key. Join again with a new token.")
+    if cluster_members.is_removed(row):
+        raise MemberRemoved(cluster_members.removal_message(row.name))
+    return row
 
 
 def _member(row: ClusterMember) -> Member:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 import enum
+import hashlib
 import json
 from collections.abc import Mapping
 from pathlib import Path
@@ -103,11 +104,22 @@ class ClusterFiles:
 
     @property
     def ca_certificate(self) -> Path:
+        """The trusted authorities, of which there are two during a rotation. The first issues certificates."""
         return self.directory / "ca.crt"
 
     @property
+    def authority(self) -> Path:
+        """The history of the certificate authority and the progress of its rotation. It is absent before the first."""
+        return self.directory / "authority.json"
+
+    @property
+    def revocations(self) -> Path:
+        """The removed members, as last read from the database."""
+        return self.directory / "revocations.json"
+
+    @property
     def ca_key(self) -> Path:
-        """The private key of the certificate authority, which only database nodes have."""
+        """The private keys of the trusted authorities, which only database nodes have."""
         return self.directory / "ca.key"
 
     @property
@@ -143,8 +155,25 @@ class ClusterFiles:
     @property
     def all(self) -> tuple[Path, ...]:
         """The files that must survive the loss of the primary store. They may change while the node runs."""
-        certificates = self.ca_certificate, self.ca_key, self.key, self.certificate
+        certificates = self.ca_certificate, self.ca_key, self.key, self.certificate, self.authority, self.revocations
         return *certificates, self.secrets, self.database_state, self.record
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class TlsFiles:
+    """The contents of the files that a renewal or a rotation changes."""
+
+    certificate: bytes = b""
+    authorities: bytes = b""
+
+    @classmethod
+    def read(cls, files: ClusterFiles) -> TlsFiles:
+        """Read the certificate first, so that the authorities are at least as recent. Raises OSError."""
+        return cls(files.certificate.read_bytes(), files.ca_certificate.read_bytes())
+
+    @property
+    def digest(self) -> str:
+        return hashlib.sha256(self.certificate + self.authorities).hexdigest()
 
 
 def load_membership(layout: StorageLayout) -> MembershipRecord | None:

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import dataclasses
 import logging
+import ssl
+import threading
 import time
 from datetime import timedelta
 
-from cryptography.hazmat.primitives.serialization import Encoding
-
 from anvil_durability.cluster import protocol
+from anvil_durability.cluster.authority import AuthorityState, files_lock, install_authority
 from anvil_durability.cluster.certificates import (
     LIFETIME,
     CertificateAuthority,
-    load_certificate,
     load_key,
     remaining_validity,
 )
@@ -27,8 +27,9 @@ from anvil_durability.cluster.membership import (
     save_membership,
 )
 from anvil_durability.cluster.protocol import ClusterUnavailable, MemberRemoved, Message
+from anvil_durability.cluster.revocations import Revocations
 from anvil_durability.durable_files import write_private
-from anvil_durability.storage_layout import StorageLayout
+from anvil_durability.storage_layout import StorageError, StorageLayout
 
 logger = logging.getLogger(__name__)
 
@@ -56,30 +57,51 @@ def refresh_before_start(layout: StorageLayout) -> MembershipRecord:
         return require_membership(layout)
 
 
-def refresh(layout: StorageLayout) -> None:
-    """Fetch the members from a database node, and a certificate if one is due.
+def refresh_in_background(layout: StorageLayout) -> None:
+    """Try one refresh for a node that cannot reach the database, perhaps because it has missed a rotation."""
+
+    def attempt() -> None:
+        try:
+            refresh(layout)
+        except ClusterUnavailable:
+            pass
+        except (ClusterError, StorageError, OSError) as error:
+            logger.warning("Cannot renew the cluster certificate", extra={"reason": str(error)})
+
+    threading.Thread(target=attempt, name="member-refresh", daemon=True).start()
+
+
+def refresh(layout: StorageLayout, revision: int = 0) -> None:
+    """Fetch the members, the authority and any due certificate from a database node, preferably one at `revision`.
 
     Raises `MemberRemoved` or `ClusterUnavailable`. If no node answers, a database node first signs a short-lived
     certificate for itself when necessary, because the database cannot start without one.
     """
     files, record = ClusterFiles(layout), require_membership(layout)
+    known = AuthorityState.load(files)
     try:
-        response = _request_renewal(files, record)
+        response = _request_renewal(files, record, known, max(revision, known.revision))
     except MemberRemoved:
         files.ca_key.unlink(missing_ok=True)
         raise
     except ClusterUnavailable:
-        if files.ca_key.exists() and remaining_validity(files.certificate) < _PROVISIONAL_LIFETIME / 2:
-            authority, key = CertificateAuthority.load(files), load_key(files.key).public_key()
-            write_private(files.certificate, authority.issue(record.node, key, _PROVISIONAL_LIFETIME))
-            logger.warning("Issued a provisional cluster certificate, because no database node can renew it yet")
+        with files_lock(files):
+            if files.ca_key.exists() and remaining_validity(files.certificate) < _PROVISIONAL_LIFETIME / 2:
+                authority, key = CertificateAuthority.load(files), load_key(files.key).public_key()
+                write_private(files.certificate, authority.issue(record.node, key, _PROVISIONAL_LIFETIME))
+                logger.warning("Issued a provisional cluster certificate, because no database node can renew it yet")
         raise
-    if response["ca_key"] is not None and not files.ca_key.exists():
-        write_private(files.ca_key, response["ca_key"].encode())
-    if needs_renewal(files, record):
-        write_private(files.certificate, response["certificate"].encode())
-        logger.info("Renewed the cluster certificate")
+    with files_lock(files):
+        if AuthorityState.load(files) == known:  # Otherwise, another thread has taken a step since the request.
+            _store_credentials(files, record, known, response)
+        # A readmitted member may run the database by now, and the current list can only be read through it.
+        Revocations.load(files).without([each["name"] for each in response["database_members"]]).save(files)
     update_members(layout, response)
+
+
+def offered_authority(response: Message, known: AuthorityState) -> AuthorityState:
+    """Return the state in a response, or `known` if the sender's version has no rotations."""
+    return AuthorityState.decode(response["authority"]) if "authority" in response else known
 
 
 def with_members(record: MembershipRecord, description: Message) -> MembershipRecord:
@@ -99,15 +121,51 @@ def update_members(layout: StorageLayout, description: Message) -> None:
         ClusterFiles(layout).ca_key.unlink(missing_ok=True)
 
 
-def _request_renewal(files: ClusterFiles, record: MembershipRecord) -> Message:
-    key, reasons = load_key(files.key), []
-    ca_certificate = load_certificate(files.ca_certificate).public_bytes(Encoding.PEM).decode()
+def _store_credentials(files: ClusterFiles, record: MembershipRecord, known: AuthorityState, response: Message) -> None:
+    certificate = response["certificate"].encode()
+    if (state := offered_authority(response, known)) != known:
+        install_authority(files, state, response["ca_key"], certificate if state.trusted != known.trusted else None)
+        logger.info("Followed a rotation of the certificate authority", extra={"step": state.phase.name.lower()})
+    if response["ca_key"] is not None and not files.ca_key.exists():
+        write_private(files.ca_key, response["ca_key"].encode())
+    if needs_renewal(files, record):
+        write_private(files.certificate, certificate)
+        logger.info("Renewed the cluster certificate")
+
+
+def _request_renewal(files: ClusterFiles, record: MembershipRecord, known: AuthorityState, wanted: int) -> Message:
+    """Return the first response that has the wanted revision of the authority, or else the most recent one."""
+    key, responses, reasons = load_key(files.key), {}, []
     for member in record.database_members:
-        request = protocol.sign(key, {"operation": "renew"})
         try:
-            return protocol.call((member.address, member.enrollment_port), request, ca_certificate, _TIMEOUT_SECONDS)
+            response = _call(member, protocol.sign(key, {"operation": "renew"}), known)
         except MemberRemoved:
             raise
         except ClusterError as error:
             reasons.append(str(error))
+            continue
+        if (revision := offered_authority(response, known).revision) >= wanted:
+            return response
+        responses[revision] = response
+    # A step is undone only if every database node that had taken it has left the cluster.
+    if responses and (max(responses) >= known.revision or not reasons):
+        return responses[max(responses)]
     raise ClusterUnavailable(" ".join(reasons))
+
+
+def _call(member: Member, request: Message, known: AuthorityState) -> Message:
+    """Send a request to a member whose certificate is from a trusted authority or from an endorsed successor."""
+    endpoint = member.address, member.enrollment_port
+    try:
+        return protocol.call(endpoint, request, "".join(known.trusted), _TIMEOUT_SECONDS)
+    except ClusterUnavailable as error:
+        if not isinstance(error.__cause__, ssl.SSLCertVerificationError):
+            raise
+        claim = protocol.call(endpoint, {"operation": "identify"}, None, _TIMEOUT_SECONDS)
+        try:
+            successors = known.endorsed_in(offered_authority(claim, known))
+        except ValueError:
+            successors = []
+        if not successors:
+            raise
+    return protocol.call(endpoint, request, "".join(successors), _TIMEOUT_SECONDS)

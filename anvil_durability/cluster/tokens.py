@@ -16,10 +16,11 @@ from anvil_durability.cluster.certificates import certificate_fingerprint, load_
 from anvil_durability.cluster.membership import ClusterError, ClusterFiles, MembershipRecord
 from anvil_durability.durable_files import write_private
 
-_PREFIX = "anvil1-"
+_PREFIX = "anvil"
 _TOKEN = re.compile(r"anvil([0-9]{1,3})-([A-Za-z0-9_-]{0,4096})")
 _FINGERPRINT_BYTES = 32
 _SECRET_BYTES = 16
+_CLUSTER_ID_BYTES = 8
 _CHECKSUM_BYTES = 4
 _MAX_ENDPOINTS = 5
 _ID_DIGITS = 12
@@ -32,10 +33,12 @@ class JoinToken:
     secret: bytes = dataclasses.field(repr=False)
     endpoints: tuple[Endpoint, ...]
     """The enrollment ports of the database nodes."""
+    original_id: str = ""
+    """The cluster's ID, if a rotation has separated it from the fingerprint. Such a token has the format 2."""
 
     @property
     def cluster_id(self) -> str:
-        return cluster_id_of(self.fingerprint)
+        return self.original_id or cluster_id_of(self.fingerprint)
 
     @property
     def id(self) -> str:
@@ -43,12 +46,14 @@ class JoinToken:
         return secret_digest(self.secret)[:_ID_DIGITS]
 
     def encode(self) -> str:
-        payload = self.fingerprint + self.secret + ",".join(map(format_endpoint, self.endpoints)).encode()
-        return _PREFIX + base64.urlsafe_b64encode(payload + _checksum(payload)).decode().rstrip("=")
+        header = self.fingerprint + self.secret + bytes.fromhex(self.original_id)
+        payload = header + ",".join(map(format_endpoint, self.endpoints)).encode()
+        text = base64.urlsafe_b64encode(payload + _checksum(payload)).decode().rstrip("=")
+        return f"{_PREFIX}{2 if self.original_id else 1}-{text}"
 
 
 def cluster_id_of(fingerprint: bytes) -> str:
-    return fingerprint[:8].hex()
+    return fingerprint[:_CLUSTER_ID_BYTES].hex()
 
 
 def secret_digest(secret: bytes) -> str:
@@ -60,7 +65,8 @@ def new_token(files: ClusterFiles, record: MembershipRecord) -> JoinToken:
     """Return a random token. The cluster accepts it once its digest has been stored."""
     endpoints = tuple((member.address, member.enrollment_port) for member in record.database_members)
     fingerprint = certificate_fingerprint(load_certificate(files.ca_certificate))
-    return JoinToken(fingerprint, secrets.token_bytes(_SECRET_BYTES), endpoints[:_MAX_ENDPOINTS])
+    original_id = record.cluster_id if files.authority.exists() else ""
+    return JoinToken(fingerprint, secrets.token_bytes(_SECRET_BYTES), endpoints[:_MAX_ENDPOINTS], original_id)
 
 
 def parse_token(text: str) -> JoinToken:
@@ -68,10 +74,10 @@ def parse_token(text: str) -> JoinToken:
     match = _TOKEN.fullmatch("".join(text.split()))
     if match is None:
         raise ClusterError(f"This is not a join token. `anvil cluster token` prints one, which starts with {_PREFIX}.")
-    if match[1] != "1":
+    if match[1] not in ("1", "2"):
         raise ClusterError(f"The join token has the format {match[1]}. Install the version that the cluster runs.")
     try:
-        return _decode(base64.urlsafe_b64decode(match[2] + "=" * (-len(match[2]) % 4)))
+        return _decode(base64.urlsafe_b64decode(match[2] + "=" * (-len(match[2]) % 4)), has_id=match[1] == "2")
     except ValueError:
         raise ClusterError("The join token is incomplete or mistyped. Copy it again.") from None
 
@@ -112,8 +118,9 @@ def write_token_file(path: Path, token: JoinToken) -> None:
         raise ClusterError(f"--token-file {path} cannot be written: {error.strerror}.") from error
 
 
-def _decode(content: bytes) -> JoinToken:
-    payload, header_bytes = content[:-_CHECKSUM_BYTES], _FINGERPRINT_BYTES + _SECRET_BYTES
+def _decode(content: bytes, *, has_id: bool) -> JoinToken:
+    secret_end = _FINGERPRINT_BYTES + _SECRET_BYTES
+    payload, header_bytes = content[:-_CHECKSUM_BYTES], secret_end + _CLUSTER_ID_BYTES * has_id
     if content[-_CHECKSUM_BYTES:] != _checksum(payload):
         raise ValueError("the checksum does not match")
     endpoints = []
@@ -122,7 +129,8 @@ def _decode(content: bytes) -> JoinToken:
         if not port.isdigit() or not 0 < int(port) < 65536:
             raise ValueError("the port is invalid")
         endpoints.append((parse_address(host), int(port)))
-    return JoinToken(payload[:_FINGERPRINT_BYTES], payload[_FINGERPRINT_BYTES:header_bytes], tuple(endpoints))
+    fingerprint, secret = payload[:_FINGERPRINT_BYTES], payload[_FINGERPRINT_BYTES:secret_end]
+    return JoinToken(fingerprint, secret, tuple(endpoints), payload[secret_end:header_bytes].hex())
 
 
 def _checksum(payload: bytes) -> bytes:

@@ -16,6 +16,7 @@ from anvil_durability.cluster.agent import MemberAgent
 from anvil_durability.cluster.database.requirements import missing_programs
 from anvil_durability.cluster.database.state import DatabaseFiles, DatabaseState, PendingStep
 from anvil_durability.cluster.database.status import read_cluster_database_status
+from anvil_durability.cluster.renewal import refresh_in_background
 from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE
 from anvil_durability.drive_calls import call_on_drive, call_on_drives, describe_os_error
 from anvil_durability.node_state.record import NodeRecord
@@ -126,6 +127,7 @@ class ClusterMemberStorage(MemberStorage):
             if time.monotonic() >= log_at:
                 log_at = time.monotonic() + _LOG_SECONDS
                 logger.warning("Waiting for the cluster's database", extra={"reason": str(reason)})
+                refresh_in_background(self.layout)
         return False
 
     def _unavailable_reason(self) -> str:

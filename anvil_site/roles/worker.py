@@ -172,6 +172,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
         servers = _client_servers(options, arguments, api, mux_protocol(limits, calls, gateway.refuse), tls)
         if (cluster_fd := arguments.cluster_fd) is not None:
             peers = peer_application(options, node, engine.own_stores, arguments.nonces_fd)
+            peers.is_removed = lambda node_id: node_id in membership.removed
             servers.add(peers, cluster_fd, protocol=peer_protocol(limits, cluster_fd, peers))
         await _run(servers, readiness, grpc, watches, arguments.ready_fd, certificate=certificate)
 

@@ -24,6 +24,10 @@ class ClusterMember(models.Model):
     """The SHA-256 fingerprint of the public key in the member's certificate."""
     node_id = models.CharField(max_length=64, db_collation="C", blank=True)
     """The ID of the member's node, which is empty until the node has started."""
+    certificates = models.JSONField(default=dict, db_default={}, blank=True)
+    """The Unix time at which each recent certificate of the member expires, by its hexadecimal serial number."""
+    authority_revision = models.IntegerField(default=0, db_default=0)
+    """The last step of a rotation of the certificate authority that the member has stored."""
     created_at = models.DateTimeField(db_default=Now(), editable=False)
     removed_at = models.DateTimeField(null=True, blank=True)
 

@@ -100,6 +100,8 @@ class PeerNode:
             self.transport, PeerKeys(secrets), node_id, ReplayCache(create_nonce_table()), clock=clock
         )
         self._application.node = self
+        self.removed: set[str] = set()
+        self._application.is_removed = self.removed.__contains__
         self._server: _Server | None = None
         self.port = 0
 

@@ -180,7 +180,7 @@ class DatabaseAgent:
         is_primary = self._is_open() if self._is_standalone else term > 0
         view = host.view if host is not None and is_primary else AgentReport()
         problems = (*view.problems, *(host.problems if host else self._missing), self._problem)
-        copies = self._copies
+        copies, tls = self._copies, self._tls.loaded
         return dataclasses.replace(
             view,
             generation=self._state.generation,
@@ -195,6 +195,7 @@ class DatabaseAgent:
             problems=tuple(filter(None, (*problems, *self._own_problems()))),
             elects_alone=self._has_copy and (self._is_standalone or self._state.is_sole_voter),
             is_full=self._is_full,
+            tls_digest=tls.digest if host is None or host.has_loaded(tls) else "",
             store=copies.store,
             mirror_store=copies.mirror_store,
             mirror_position=copies.mirror_position,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import contextlib
 import dataclasses
 import http.client
 import json
@@ -26,6 +27,9 @@ class ServiceError(Exception):
 class HttpsClient:
     def __init__(self, tls: TlsContexts, address: str, port: int, timeout_seconds: float = _TIMEOUT_SECONDS) -> None:
         self.timeout_seconds = timeout_seconds
+        self.headers: dict[str, str] = {}
+        self.peer_certificate: bytes | None = None
+        """The server's certificate at the last request, in DER format."""
         self._connect: Callable[[], http.client.HTTPSConnection] = lambda: http.client.HTTPSConnection(
             address, port, timeout=self.timeout_seconds, context=tls.client
         )
@@ -43,7 +47,8 @@ class HttpsClient:
             self._connection.sock.settimeout(self.timeout_seconds)
         body = None if document is None else json.dumps(document).encode()
         try:
-            self._connection.request("GET" if body is None else "POST", path, body)
+            self._connection.request("GET" if body is None else "POST", path, body, self.headers)
+            self.peer_certificate = self._connection.sock.getpeercert(binary_form=True)
             response = self._connection.getresponse()
             content = response.read()
         except (OSError, http.client.HTTPException) as error:
@@ -92,6 +97,10 @@ class EtcdClient:
     def close(self) -> None:
         for client in self._clients.values():
             client.close()
+
+    def only(self, server: Member) -> contextlib.closing[EtcdClient]:
+        """Return a temporary client that uses no other server."""
+        return contextlib.closing(EtcdClient(self._tls, lambda: [server], self.scope))
 
     def transact(
         self, revisions: Mapping[str, int], changes: Mapping[str, str | None], prefixes: Sequence[str]

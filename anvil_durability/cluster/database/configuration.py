@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import base64
+import secrets
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -13,6 +15,9 @@ from anvil_durability.databases.postgres import SERVER_SETTINGS
 
 _PLANNED_NODES = 6
 """Connections are reserved in steps of this many nodes, because raising the limit requires a restart."""
+_API_PASSWORD = secrets.token_hex()
+PATRONI_AUTHORIZATION = "Basic " + base64.b64encode(f"anvil:{_API_PASSWORD}".encode()).decode()
+"""Patroni cannot revoke certificates, so it accepts changes only from the agent process that has started it."""
 
 
 def shared_settings(
@@ -68,6 +73,7 @@ def node_configuration(
             "certfile": certificate,
             "cafile": authority,
             "verify_client": "required",
+            "authentication": {"username": "anvil", "password": _API_PASSWORD},
         },
         "ctl": {"certfile": certificate, "cacert": authority},
         "watchdog": {"mode": "off"},

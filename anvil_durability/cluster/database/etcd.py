@@ -12,9 +12,12 @@ import platform
 import shutil
 import signal
 import subprocess
+import time
+from collections.abc import Sequence
 
 from anvil_durability.cluster.addresses import format_endpoint
-from anvil_durability.cluster.database.clients import EtcdClient, EtcdMember, peer_url
+from anvil_durability.cluster.certificates import split_pem
+from anvil_durability.cluster.database.clients import EtcdClient, EtcdMember, EtcdValue, ServiceError, peer_url
 from anvil_durability.cluster.database.program import Program
 from anvil_durability.cluster.database.state import DatabaseFiles
 from anvil_durability.cluster.membership import Member, MembershipRecord
@@ -24,6 +27,9 @@ from dataplane.shards.store.durable_directory import sync_directory
 logger = logging.getLogger(__name__)
 
 _HELP_SECONDS = 30.0
+_RESTART_KEY = "/etcd-restart"
+_TURN_SECONDS = 4.0
+"""The time within which a node that has written the restart key must stop its server. The others wait that long."""
 _MAX_FAILURES = 5
 """The number of failed starts after which the local data is considered damaged."""
 
@@ -74,6 +80,10 @@ class EtcdServer:
         self._record = record
         self._scope = scope
         self._client = client
+        self._authorities: set[bytes] = set()
+        """The authorities with which the server was started."""
+        self._last_turn = 0, float("-inf")
+        """The revision of the restart key, and the monotonic time at which this node first saw it."""
 
     @property
     def is_founding(self) -> bool:
@@ -88,6 +98,48 @@ class EtcdServer:
         self.program.has_exited()
         if self.program.is_due and self.is_member:
             self.program.start(self._command(), _environment())
+            self._authorities = set(split_pem(self._files.ca_certificate.read_bytes()))
+
+    def trusts(self, authorities: bytes) -> bool:
+        """Return False if the server must restart to trust exactly these authorities."""
+        return self.program.pid is None or self._authorities == set(split_pem(authorities))
+
+    def follow_authorities(self, hosts: Sequence[Member]) -> None:
+        """Restart the server, in turn with the others, if the authorities have changed. It reads them only once."""
+        if self.trusts(authorities := self._files.ca_certificate.read_bytes()):
+            return
+        try:
+            # A server that does not even trust the issuing authority is of no use to the others.
+            if split_pem(authorities)[0] in self._authorities and not self._prepare_restart(hosts):
+                return
+        except ServiceError as error:
+            logger.debug("etcd cannot restart yet", extra={"reason": str(error)})
+            return
+        logger.info("Restarting etcd, because the certificate authorities have changed")
+        self.program.stop(0)  # A graceful stop would keep clients waiting, instead of sending them to another server.
+        self.keep_running()
+
+    def _prepare_restart(self, hosts: Sequence[Member]) -> bool:
+        """Take the turn to restart if all other voters work, and give up the leadership. Raises `ServiceError`."""
+        node, voters = self._record.node, {each.name: each for each in self._client.members() if not each.is_learner}
+        if (own := voters.pop(node.name, None)) is None or not voters:
+            return True
+        others = [host for host in hosts if host.name in voters]
+        turn = self._client.transact({}, {}, [_RESTART_KEY])[1].get(_RESTART_KEY, EtcdValue())
+        if turn.revision != self._last_turn[0]:
+            self._last_turn = turn.revision, time.monotonic()
+        if len(others) < len(voters) or time.monotonic() < self._last_turn[1] + _TURN_SECONDS:
+            return False
+        for host in others:
+            with self._client.only(host) as other:
+                other.find_working_server()
+        deadline = time.monotonic() + _TURN_SECONDS - 1
+        if not self._client.transact({_RESTART_KEY: turn.revision}, {_RESTART_KEY: node.name}, [_RESTART_KEY])[0]:
+            return False
+        with self._client.only(node) as local:
+            if local.leader_id() == own.id:
+                local.transfer_leadership(voters[others[-1].name])
+        return time.monotonic() < deadline
 
     def finish_founding(self) -> None:
         _write_identity(self._files, self._client.members()[0].id, "")
@@ -143,6 +195,8 @@ class EtcdServer:
             "initial-cluster-token": f"{self._record.cluster_id}-{self._scope}",
             **tls,
             **{f"peer-{name}": value for name, value in tls.items()},
+            "client-crl-file": files.revocation_list,
+            "peer-crl-file": files.revocation_list,
             # A machine with several addresses may connect from one that its certificate does not name.
             skip_san_flag(program): "true",
             "pre-vote": "true",  # A member that returns from a partition must not force an election.

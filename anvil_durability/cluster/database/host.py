@@ -7,13 +7,15 @@ import dataclasses
 import functools
 import logging
 import shutil
+import ssl
 import time
 from collections.abc import Collection, Mapping
 
 import psycopg
 
+from anvil_durability.cluster.certificates import revocation_list
 from anvil_durability.cluster.database.clients import EtcdClient, HttpsClient, ServiceError
-from anvil_durability.cluster.database.configuration import node_configuration, shared_settings
+from anvil_durability.cluster.database.configuration import PATRONI_AUTHORIZATION, node_configuration, shared_settings
 from anvil_durability.cluster.database.coordinator import Coordinator
 from anvil_durability.cluster.database.etcd import EtcdServer, delete_member_data
 from anvil_durability.cluster.database.failover import Failover
@@ -24,7 +26,8 @@ from anvil_durability.cluster.database.patroni import PatroniServer
 from anvil_durability.cluster.database.report import AgentReport
 from anvil_durability.cluster.database.state import DatabaseFiles
 from anvil_durability.cluster.database.tunnel import TlsContexts
-from anvil_durability.cluster.membership import ClusterFiles, Member, MembershipRecord
+from anvil_durability.cluster.membership import ClusterFiles, Member, MembershipRecord, TlsFiles
+from anvil_durability.cluster.revocations import Revocations
 from anvil_durability.durable_files import write_private
 from anvil_durability.storage_layout import StorageLayout
 
@@ -59,7 +62,8 @@ class DatabaseHost:
         self._settings = settings
         self._hosts: tuple[Member, ...] = ()
         self._first_etcd = node
-        self._certificate = b""
+        self._tls_files = self._loaded_by_patroni = TlsFiles()
+        self._revoked: frozenset[int] | None = None
         self._maintain_at = 0.0
         self._defragment_at = time.monotonic() + _DEFRAGMENT_SECONDS
 
@@ -73,7 +77,8 @@ class DatabaseHost:
         self.failover = Failover(servers, files.sockets, tls, scope, gate)
         self.gate = gate
         self._etcd = EtcdServer(files, record, scope, self._client)
-        self._patroni = PatroniServer(files, HttpsClient(tls, node.address, node.patroni_port, 3.0), self._etcd.program)
+        self._patroni_api = HttpsClient(tls, node.address, node.patroni_port, 3.0)
+        self._patroni = PatroniServer(files, self._patroni_api, self._etcd.program)
         self._coordinator = Coordinator(
             self._client,
             self._local_client,
@@ -82,10 +87,15 @@ class DatabaseHost:
             self.gate,
             int(settings["max_connections"]),
         )
+        self._coordinator.patroni.headers["Authorization"] = PATRONI_AUTHORIZATION
 
     @property
     def problems(self) -> list[str]:
         return [program.problem for program in (self._etcd.program, self._patroni.program) if program.problem]
+
+    def has_loaded(self, tls: TlsFiles) -> bool:
+        """Return whether etcd and Patroni use these files, as far as they run. This does not touch a drive."""
+        return self._etcd.trusts(tls.authorities) and (not self._patroni.program.pid or self._loaded_by_patroni == tls)
 
     def reap(self) -> None:
         self._patroni.reap()
@@ -95,6 +105,7 @@ class DatabaseHost:
         self._hosts, self.gate.is_suspended, name = hosts, False, record.node.name
         self._copy_certificate()
         self._etcd.keep_running()
+        self._etcd.follow_authorities(hosts)
         if self._etcd.is_founding:
             self._client.put_document("config", shared_settings({}, record, self._coordinator.node_connections))
             self._etcd.finish_founding()
@@ -177,9 +188,18 @@ class DatabaseHost:
         return bool(self._client.get_document("config").get("synchronous_mode_strict"))
 
     def _copy_certificate(self) -> None:
-        """Pass on a renewed certificate. etcd reads it for each new connection, and Patroni when it reloads."""
-        source = self._cluster_files
-        if (certificate := source.certificate.read_bytes()) != self._certificate:
-            write_private(self._files.ca_certificate, source.ca_certificate.read_bytes(), inherit_owner=True)
-            write_private(self._files.certificate, certificate + source.key.read_bytes(), inherit_owner=True)
-            self._certificate, self._patroni.needs_reload = certificate, True
+        """Pass on the TLS files. etcd rereads the certificate and the CRL by itself, and Patroni when it reloads."""
+        source, api = self._cluster_files, self._patroni_api
+        if (tls := TlsFiles.read(source)) != self._tls_files:
+            write_private(self._files.ca_certificate, tls.authorities, inherit_owner=True)
+            write_private(self._files.certificate, tls.certificate + source.key.read_bytes(), inherit_owner=True)
+            self._tls_files, self._patroni.needs_reload = tls, True
+        elif api.peer_certificate is not None:
+            if ssl.DER_cert_to_PEM_cert(api.peer_certificate).encode() == tls.certificate:
+                self._loaded_by_patroni = tls
+            else:  # Patroni overlooks a new certificate if its configuration has changed too.
+                self._patroni.needs_reload = True
+        api.peer_certificate = None
+        if (revoked := Revocations.load(source).serials) != self._revoked:
+            write_private(self._files.revocation_list, revocation_list(source, revoked), inherit_owner=True)
+            self._revoked = revoked

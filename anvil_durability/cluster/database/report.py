@@ -33,6 +33,8 @@ class AgentReport:
     mirror_position: int = 0
     offers_reads: bool = False
     """Whether the node answers reads, because no primary does."""
+    tls_digest: str = ""
+    """The digest of the TLS files that the tunnel, etcd and Patroni all use, or "" while they differ."""
     # Only the primary reports the remaining fields.
     term: int = 0
     """A number that grows with each election, or 0 for a standalone database and for version 0.1."""

@@ -8,8 +8,8 @@ import functools
 import socket
 import struct
 import time
-from collections.abc import Callable, Coroutine
-from typing import Any, NamedTuple
+from collections.abc import Callable
+from typing import NamedTuple
 
 from anvil_durability.cluster.database.relay import Stream, relay
 from anvil_durability.cluster.database.state import (
@@ -20,6 +20,7 @@ from anvil_durability.cluster.database.state import (
 )
 from anvil_durability.cluster.database.tunnel import (
     CONNECTION_ERRORS,
+    Handler,
     TlsContexts,
     TunnelServer,
     open_tunnel,
@@ -84,10 +85,10 @@ class Sessions:
         task.add_done_callback(self._tasks.discard)
 
     async def _adopt(self, entrance: Entrance, connection: socket.socket) -> None:
-        serve: Callable[[asyncio.StreamReader, asyncio.StreamWriter], Coroutine[Any, Any, None]]
+        serve: Handler
         serve, context = functools.partial(self._serve, entrance.peer, entrance.port), None
         if self._local is not None and entrance == NETWORK:
-            serve, context = self._local.serve, self._tls.server
+            serve, context = self._tls.guard(self._local.serve), self._tls.server
         elif self._local is not None and entrance.port == AGENT_PORT:
             serve = self._local.serve_forwarded
         with contextlib.suppress(*CONNECTION_ERRORS):

@@ -102,6 +102,7 @@ class DatabaseFiles:
         self.certificate = self.directory / "node.pem"
         """A copy of the node's key and certificate that the database's account can read."""
         self.ca_certificate = self.directory / "ca.pem"
+        self.revocation_list = self.directory / "revoked.crl"
         self.sockets = EmbeddedPostgres(self.directory).socket_dir
         self.available = layout.run / "cluster-database.available"
         """A marker that exists while the node may use the database."""

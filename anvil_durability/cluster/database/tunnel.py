@@ -17,10 +17,13 @@ import ssl
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
+from anvil_durability.cluster.certificates import PeerIdentity, authority_names, identify_peer
 from anvil_durability.cluster.database.relay import Barrier, Stream, relay
 from anvil_durability.cluster.database.report import AgentReport
-from anvil_durability.cluster.membership import ClusterFiles, Member
+from anvil_durability.cluster.membership import ClusterFiles, Member, TlsFiles
+from anvil_durability.cluster.revocations import Revocations
 
+Handler = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 ReadState = tuple[int, int]
 """The revision of an expired grant, and the WAL position at which a standby answers reads."""
 
@@ -28,24 +31,64 @@ TIMEOUT_SECONDS = 6.0
 CONNECTION_ERRORS = (OSError, EOFError, ValueError, RuntimeError)
 """uvloop raises RuntimeError for a write to a closed connection."""
 _GATE_POLL_SECONDS = 0.05
+_PEER_CHECK_SECONDS = 1.0
 _KEEPALIVE = ((socket.TCP_KEEPIDLE, 5), (socket.TCP_KEEPINTVL, 2), (socket.TCP_KEEPCNT, 3))
 
 
 class TlsContexts:
-    """The TLS contexts of a node, which trust only the cluster's certificate authority."""
+    """The TLS contexts of a node and its check of peers. Both follow from files, so any process can have its own."""
 
     def __init__(self, files: ClusterFiles) -> None:
+        self.loaded = TlsFiles()
         self._files = files
-        self._certificate = b""
         self.reload()
 
     def reload(self) -> None:
-        """Use a renewed certificate for new connections. Raises OSError."""
-        if (certificate := self._files.certificate.read_bytes()) != self._certificate:
-            self.client = self._create(ssl.PROTOCOL_TLS_CLIENT)
-            self.server = self._create(ssl.PROTOCOL_TLS_SERVER)
-            self.server.sni_callback = self._select_current
-            self._certificate = certificate
+        """Follow the certificate, the authorities and the removed members. Call this every second. Raises OSError."""
+        self._revocations = Revocations.load(self._files)
+        if (found := TlsFiles.read(self._files)) != self.loaded:
+            client, server = self._create(ssl.PROTOCOL_TLS_CLIENT), self._create(ssl.PROTOCOL_TLS_SERVER)
+            server.sni_callback = self._select_current
+            self._authorities = authority_names(found.authorities)
+            self.client, self.server, self.loaded = client, server, found
+
+    def admits(self, peer: PeerIdentity) -> bool:
+        """Return whether a connection that has passed the handshake may continue. This does not touch a drive."""
+        is_trusted = peer.issuer in self._authorities or peer.key in self._revocations.member_keys
+        return is_trusted and peer.name not in self._revocations.removed
+
+    def guard(self, serve: Handler) -> Handler:
+        """Wrap a server's handler, so that a connection is served only as long as its peer is admitted."""
+
+        async def guarded(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+            try:
+                peer = self.check_peer(writer)
+            except CONNECTION_ERRORS:
+                writer.transport.abort()
+                return
+            watch = asyncio.create_task(self._abort_when_refused(peer, writer))
+            try:
+                await serve(reader, writer)
+            finally:
+                watch.cancel()
+
+        return guarded
+
+    def check_peer(self, writer: asyncio.StreamWriter) -> PeerIdentity:
+        """Return the other end of a TLS connection if it is admitted, or raise one of `CONNECTION_ERRORS`."""
+        if writer.is_closing():
+            raise ConnectionResetError
+        peer = identify_peer(writer.get_extra_info("ssl_object").getpeercert(binary_form=True))
+        if not self.admits(peer):
+            raise ConnectionRefusedError(f"{peer.name} is no longer a member of the cluster")
+        return peer
+
+    async def _abort_when_refused(self, peer: PeerIdentity, writer: asyncio.StreamWriter) -> None:
+        while True:
+            await asyncio.sleep(_PEER_CHECK_SECONDS)
+            if not self.admits(peer):
+                writer.transport.abort()
+                return
 
     def _create(self, protocol: int) -> ssl.SSLContext:
         context = ssl.SSLContext(protocol)
@@ -64,6 +107,7 @@ async def open_tunnel(tls: TlsContexts, member: Member, service: str, generation
         reader, writer = await asyncio.open_connection(member.address, member.postgres_port, ssl=tls.client)
         try:
             _keep_alive(writer)
+            tls.check_peer(writer)
             request = {"name": member.name, "service": service, "generation": generation}
             writer.write(json.dumps(request).encode() + b"\n")
             await reader.readexactly(1)

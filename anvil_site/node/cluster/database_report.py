@@ -6,12 +6,13 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from anvil_durability.cluster.database.status import ClusterDatabaseStatus, read_cluster_database_status
-from anvil_durability.cluster.membership import ClusterFiles
+from anvil_durability.cluster.membership import ClusterError, ClusterFiles
 from anvil_durability.storage_layout import StorageLayout
 from control.embedded_database import ClusterDatabase
 
 EXPIRY_WARNING = timedelta(days=14)
 _NO_STATUS = "This node has not reported the status of the cluster's database. If that lasts, see the node's log."
+_ROTATING = "The certificate authority is being replaced. If `anvil cluster rotate-ca` has stopped, repeat it."
 _NO_PRIMARY = "This node reaches no database primary. Start the stopped database nodes, and check the network."
 
 
@@ -39,6 +40,7 @@ def read_cluster_database(layout: StorageLayout) -> ClusterDatabase | None:
                 f"The cluster certificate {path} {'expires' if remaining > timedelta() else 'expired'} on "
                 f"{expiry:%Y-%m-%d} and has not been renewed. Check the node's clock and log."
             )
+    problems += _rotation_problems(files)
     return ClusterDatabase(
         primary=status.primary,
         members=status.members,
@@ -49,6 +51,16 @@ def read_cluster_database(layout: StorageLayout) -> ClusterDatabase | None:
         certificate_expiries=expiries,
         copy_stores=status.copy_stores,
     )
+
+
+def _rotation_problems(files: ClusterFiles) -> list[str]:
+    from anvil_durability.cluster.authority import AuthorityState, Phase  # noqa: PLC0415 - only cluster members need it
+
+    try:
+        is_rotating = files.authority.exists() and AuthorityState.load(files).phase != Phase.COMPLETE
+    except (OSError, ClusterError) as error:
+        return [str(error)]
+    return [_ROTATING] if is_rotating else []
 
 
 def _read_expiry(path: Path) -> datetime:

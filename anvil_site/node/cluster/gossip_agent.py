@@ -19,6 +19,8 @@ from functools import partial
 
 from django.db import Error
 
+from anvil_durability.cluster.membership import ClusterFiles
+from anvil_durability.cluster.revocations import Revocations
 from anvil_durability.databases.in_thread import in_thread
 from anvil_durability.durable_files import write_private
 from anvil_durability.node_state.primary_store import find_layout
@@ -53,6 +55,7 @@ PUBLISH_INTERVAL_SECONDS = 30.0
 SAVE_INTERVAL_SECONDS = 5.0
 """The interval at which member addresses are saved, if they have changed."""
 METRICS_INTERVAL_SECONDS = 5.0
+REMOVED_INTERVAL_SECONDS = 1.0
 DISCOVERY_RETRY_SECONDS = 30.0
 MAX_SAVED_MEMBERS = 64
 """The maximum number of member addresses saved across restarts. One reachable member is enough to rejoin."""
@@ -115,6 +118,7 @@ async def open_cluster(
             yield (
                 PeriodicJob("tell-members", publish, PUBLISH_INTERVAL_SECONDS),
                 PeriodicJob("find-members", partial(registered.look, agent.look_now), POLL_INTERVAL_SECONDS),
+                PeriodicJob("refuse-removed", partial(_refuse_removed, agent, layout), REMOVED_INTERVAL_SECONDS),
                 PeriodicJob("remember-members", saved.write, SAVE_INTERVAL_SECONDS),
                 PeriodicJob("count-gossip", GossipMetrics(agent).run, METRICS_INTERVAL_SECONDS),
                 PeriodicJob("measure-clock", partial(_measure_clock, node.node_id), clock_skew.INTERVAL_SECONDS),
@@ -122,6 +126,11 @@ async def open_cluster(
         finally:
             for task in watching:
                 task.cancel()
+
+
+async def _refuse_removed(agent: GossipAgent, layout: StorageLayout) -> None:
+    with contextlib.suppress(OSError):  # The monitor of the primary store reports its faults.
+        agent.set_removed((await asyncio.to_thread(Revocations.load, ClusterFiles(layout))).node_ids)
 
 
 async def _measure_clock(node_id: str) -> None:

@@ -53,6 +53,7 @@ class Membership:
         """The number of members in each state, including this node."""
         self.apart = 0
         """The number of nodes in the region that are alive but unreachable."""
+        self.removed: frozenset[str] = frozenset()
         self._listeners: list[OnPeers] = []
         self._has_view = False
 
@@ -72,6 +73,7 @@ class Membership:
         self.waiting = view.waiting
         self.states = Counter(member.state for member in view.members)
         self.apart = len(view.apart)
+        self.removed = frozenset(view.removed)
         region = view.me.region
         peers = {
             member.node_id: _peer(member)

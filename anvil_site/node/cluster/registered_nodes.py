@@ -46,7 +46,7 @@ class RegisteredNodes:
     def show(self, view: MembershipView) -> None:
         self._view = view
         present = (member.node_id for member in view.members if member.is_present)
-        self._members = frozenset((self._node_id, *present))
+        self._members = frozenset((self._node_id, *present, *view.removed))
         self._unreachable = tuple(node for node in self._unreachable if node not in self._members)
         self._on_view(replace(view, apart=self._unreachable))
 

@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 
 from django.db import connection, transaction
+from django.db.models import Q
 from django.utils import timezone
 
 from control.models import ClusterMember, ClusterToken, MemberRole, Node, NodeState
@@ -35,9 +36,21 @@ def active_members() -> list[ClusterMember]:
 
     A database member stays listed until `remove_member` is called, because it is still a member of etcd.
     """
-    removed_nodes = Node.objects.filter(state=NodeState.REMOVED).values("node_id")
-    members = ClusterMember.objects.filter(removed_at=None)
-    return list(members.exclude(role=MemberRole.STORAGE, node_id__in=removed_nodes))
+    return list(ClusterMember.objects.exclude(_has_left()))
+
+
+def removed_members() -> list[ClusterMember]:
+    """Return the members that `active_members` omits."""
+    return list(ClusterMember.objects.filter(_has_left()))
+
+
+def record_certificate(name: str, serial: int, expires_at: datetime, authority_revision: int) -> None:
+    """Record the certificate that a member uses, so that its removal can revoke it."""
+    rows, key = ClusterMember.objects.filter(name=name), f"{serial:x}"
+    outdated = rows.exclude(certificates__has_key=key, authority_revision=authority_revision)
+    if (known := outdated.values_list("certificates", flat=True).first()) is not None:
+        valid = {each: expiry for each, expiry in known.items() if expiry > timezone.now().timestamp()}
+        rows.update(certificates={**valid, key: expires_at.timestamp()}, authority_revision=authority_revision)
 
 
 def member_with_key(public_key: str) -> ClusterMember | None:
@@ -149,7 +162,7 @@ def set_role(name: str, role: str, *, origin: AuditOrigin) -> ClusterMember:
 
 
 def remove_member(name: str, *, origin: AuditOrigin) -> ClusterMember:
-    """Mark a member as removed, so that it can neither start nor renew its certificate. The call is idempotent."""
+    """Mark a member as removed, so that the other members refuse it. The call is idempotent."""
     with membership_lock():
         member = ClusterMember.objects.filter(name=name).first()
         if member is None:
@@ -167,6 +180,11 @@ def membership_lock() -> Iterator[None]:
     with transaction.atomic(), connection.cursor() as cursor:
         cursor.execute("SELECT pg_advisory_xact_lock(hashtext('anvil cluster members'))")
         yield
+
+
+def _has_left() -> Q:
+    removed_nodes = Node.objects.filter(state=NodeState.REMOVED).values("node_id")
+    return Q(removed_at__isnull=False) | Q(role=MemberRole.STORAGE, node_id__in=removed_nodes)
 
 
 def _revoke(token: ClusterToken, origin: AuditOrigin) -> None:

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Any
 from uuid import UUID
@@ -87,6 +87,8 @@ class PeerServer:
         clock: Clock = SYSTEM_CLOCK,
     ) -> None:
         """Create the server. `step_seconds` limits a write's wait for its next step. Over HTTP, the listener does."""
+        self.is_removed: Callable[[str], bool] = lambda _: False
+        """Returns whether the node with an ID was removed from the cluster."""
         self._stores = stores
         self._keys = keys
         self._node_id = node_id
@@ -133,7 +135,12 @@ class PeerServer:
             admitted = self._authenticate(scope)
         except (PeerAuthError, PeerRequestRejected):
             return None
-        return ServerStream(admitted, self.serve, self._memory, self._step_seconds)
+        return ServerStream(admitted, self._serve_stream, self._memory, self._step_seconds)
+
+    async def _serve_stream(self, path: str, stream: ServerStream) -> None:
+        if self.is_removed(stream.sender):
+            raise ConnectionAbortedError  # The peer learns the reason when it connects again.
+        await self.serve(path, stream)
 
     async def serve(self, path: str, talk: Exchange) -> None:
         """Serve one authenticated request. Raises `BadMessage`, or the error from `talk` if the peer disconnects."""
@@ -153,6 +160,8 @@ class PeerServer:
         admitted = self._keys.admit(
             given.decode("latin-1"), method=scope["method"], path=path, node_id=self._node_id, now=now
         )
+        if self.is_removed(admitted.sender):
+            raise PeerRequestRejected(f"the node {admitted.sender} was removed from the cluster")
         if path not in self._serve or scope["method"] != "POST":
             raise PeerRequestRejected(f"{scope['method']} {path} is not served here: the nodes run different versions")
         if path in _MUTATING_PATHS and not self._replay_cache.is_new(admitted.nonce, now):

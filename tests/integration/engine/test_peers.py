@@ -95,6 +95,17 @@ async def test_a_small_object_costs_one_request_for_each_peer(make_region: MakeR
         assert [node.requests for node in region.nodes.values()] == [[], ["/shards/write"], ["/shards/write"]]
 
 
+@pytest.mark.parametrize("old", [(), ("n2", "n3")], ids=["messages", "http"])
+async def test_a_removed_node_is_refused_on_its_open_connections(make_region: MakeRegion, old: Collection[str]) -> None:
+    async with make_region(3, old=old) as region:
+        await put(region, data_of(1000))
+        for node in region.nodes.values():
+            node.removed.add("n1")
+        with pytest.raises(QuorumNotReached):
+            await put(region, data_of(1000))
+        await is_clean(region, files=3)
+
+
 async def test_peers_that_die_before_a_write_are_replaced(make_region: MakeRegion) -> None:
     async with make_region(5) as region:
         await region.nodes["n4"].kill()

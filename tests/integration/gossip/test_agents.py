@@ -89,6 +89,17 @@ async def test_the_secret_can_be_rotated_node_by_node(agents: list[AgentProcess]
     await new.sees("left", old)
 
 
+async def test_a_removed_node_is_ignored_until_it_is_readmitted(agents: list[AgentProcess]) -> None:
+    first, removed = await cluster(agents, 2)
+    first.agent.set_removed(frozenset({removed.id}))
+    removed.agent.broadcast(b"ignored")
+    await first.sees("left", removed)
+    await removed.sees("suspect", first)
+    assert not first.heard
+    first.agent.set_removed(frozenset())
+    await first.sees("alive", removed)
+
+
 async def test_a_crashed_node_is_suspected_and_then_declared_dead(agents: list[AgentProcess]) -> None:
     first, second, gone = await cluster(agents, 3)
     await gone.end()

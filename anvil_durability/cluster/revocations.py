@@ -1,0 +1,55 @@
+"""The node's copy of the list of removed members, which its services consult without the database."""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+from collections.abc import Collection, Mapping
+
+from anvil_durability.cluster.membership import ClusterFiles
+from anvil_durability.durable_files import write_private
+
+_FORMAT = 1
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class RemovedMember:
+    node_id: str
+    serials: list[str]
+    """The hexadecimal serial numbers of the member's last certificates."""
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Revocations:
+    removed: Mapping[str, RemovedMember] = dataclasses.field(default_factory=dict)
+    """The removed members by name."""
+    member_keys: list[str] = dataclasses.field(default_factory=list)
+    """The key fingerprints of the other members, whose open connections outlive a replaced authority."""
+
+    @classmethod
+    def load(cls, files: ClusterFiles) -> Revocations:
+        """Read the list. One that cannot be parsed is empty until the member agent rewrites it. Raises OSError."""
+        try:
+            found = json.loads(files.revocations.read_bytes())
+            if found["format"] != _FORMAT:
+                return cls()
+            return cls({name: RemovedMember(**each) for name, each in found["removed"].items()}, found["member_keys"])
+        except (FileNotFoundError, ValueError, KeyError, TypeError, AttributeError):
+            return cls()
+
+    def save(self, files: ClusterFiles) -> None:
+        """Write the list if it has changed. Raises OSError."""
+        if self != self.load(files):
+            document = {"format": _FORMAT, **dataclasses.asdict(self)}
+            write_private(files.revocations, json.dumps(document, indent=1).encode() + b"\n")
+
+    def without(self, names: Collection[str]) -> Revocations:
+        return Revocations({name: each for name, each in self.removed.items() if name not in names}, self.member_keys)
+
+    @property
+    def node_ids(self) -> frozenset[str]:
+        return frozenset(each.node_id for each in self.removed.values() if each.node_id)
+
+    @property
+    def serials(self) -> frozenset[int]:
+        return frozenset(int(serial, 16) for each in self.removed.values() for serial in each.serials)
