@@ -154,6 +154,10 @@ class GossipAgent:
         self._process_output()
         self._schedule_view()
 
+    def set_secrets(self, secrets: Sequence[ClusterSecret]) -> None:
+        """Replace the accepted secrets. Members whose connections used a revoked one are dialed again."""
+        self._port.set_secrets(secrets)
+
     def broadcast(self, payload: bytes) -> None:
         """Send up to `MAX_PAYLOAD_BYTES` to all other members. Delivery is best effort, usually within a second."""
         self._swim.broadcast(payload, self._loop.time())

@@ -86,8 +86,9 @@ class QuicEndpoint(asyncio.DatagramProtocol):
         self.on_datagram = on_datagram
         self.on_exchange = on_exchange
         self.traffic = GossipTraffic()
-        self._secrets = list(secrets)
-        self._tickets = {ticket.ticket: ticket for ticket in map(_ticket, secrets)}
+        self._ticket_names: dict[GossipConnection, bytes] = {}
+        """The name of the secret with which each connection was opened."""
+        self.set_secrets(secrets)
         self._server_config = _server_configuration()
         self._transport: asyncio.DatagramTransport | None = None
         self._by_connection_id: dict[bytes, GossipConnection] = {}
@@ -106,6 +107,15 @@ class QuicEndpoint(asyncio.DatagramProtocol):
         if self._transport is not None:
             self._transport.close()
 
+    def set_secrets(self, secrets: Sequence[ClusterSecret]) -> None:
+        """Accept only these secrets, and close the connections that were opened with another one."""
+        self._secrets = list(secrets)
+        self._tickets = {ticket.ticket: ticket for ticket in map(_ticket, secrets)}
+        for connection, name in list(self._ticket_names.items()):
+            if name not in self._tickets:
+                connection.close("the cluster secret has been revoked")
+                connection.drop("the cluster secret has been revoked")
+
     def link(self, node: NodeId) -> GossipConnection | None:
         """Return the most recent open connection to the node, if any."""
         return self._links.get(node)
@@ -117,9 +127,12 @@ class QuicEndpoint(asyncio.DatagramProtocol):
         """
         reason = ""
         for secret in list(self._secrets):
+            if secret not in self._secrets:
+                continue  # It was revoked during the previous attempt.
             if len(self._all) >= MAX_CONNECTIONS:
                 raise MemberUnreachable(f"the limit of {MAX_CONNECTIONS} connections is reached")
             connection = self._begin(QuicConnection(configuration=self._dialling(secret, log := SessionSecret())), log)
+            self._ticket_names[connection] = secret.name.encode()
             connection.connect(address)
             try:
                 async with asyncio.timeout(DIAL_SECONDS):
@@ -161,6 +174,7 @@ class QuicEndpoint(asyncio.DatagramProtocol):
             before.drop("replaced by a newer connection")
 
     def ended(self, connection: GossipConnection) -> None:
+        self._ticket_names.pop(connection, None)
         for name in self._all.pop(connection, ()):
             self._by_connection_id.pop(name, None)
         if connection in self._unauthenticated:
@@ -206,11 +220,17 @@ class QuicEndpoint(asyncio.DatagramProtocol):
     def _accept(self, destination_id: bytes) -> GossipConnection:
         while len(self._unauthenticated) >= MAX_UNAUTHENTICATED:
             next(iter(self._unauthenticated)).drop("too many unauthenticated connections")
+
+        def fetch_ticket(name: bytes) -> SessionTicket | None:
+            if name in self._tickets:
+                self._ticket_names[connection] = name
+            return self._tickets.get(name)
+
         log = SessionSecret()
         quic = QuicConnection(
             configuration=_with_log(self._server_config, log),
             original_destination_connection_id=destination_id,
-            session_ticket_fetcher=self._tickets.get,
+            session_ticket_fetcher=fetch_ticket,
         )
         connection = self._begin(quic, log)
         self.named(connection, destination_id)

@@ -10,7 +10,7 @@ from __future__ import annotations
 import hashlib
 import hmac
 import logging
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -28,7 +28,7 @@ MAX_AGE_SECONDS: Final = 300
 _LABEL: Final = b"anvil relay between regions 1"
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class RelayKeys:
     """The keys derived from the cluster secrets. The first, current one signs, and all are accepted."""
 
@@ -37,6 +37,9 @@ class RelayKeys:
     @classmethod
     def of(cls, *secrets: str) -> RelayKeys:
         return cls(tuple(hmac.digest(secret.encode(), _LABEL, hashlib.sha256) for secret in secrets))
+
+    def replace(self, secrets: Sequence[str]) -> None:
+        self.keys = self.of(*secrets).keys
 
     def mark(self, request: S3Request, origin: ClientOrigin, now_seconds: float) -> bytes:
         """Return the relay header's value: timestamp, client address, TLS flag and signature."""

@@ -96,8 +96,9 @@ class PeerNode:
         """How much later than it could it answers."""
         self.requests: list[str] = []
         """Paths, in the order in which they came."""
+        self.keys = PeerKeys(secrets)
         self._application = _PeerServer(
-            self.transport, PeerKeys(secrets), node_id, ReplayCache(create_nonce_table()), clock=clock
+            self.transport, self.keys, node_id, ReplayCache(create_nonce_table()), clock=clock
         )
         self._application.node = self
         self.removed: set[str] = set()
@@ -171,6 +172,10 @@ class Region:
             self._first.transport, self._session, membership_wait_seconds=first_word_seconds
         )
         self.transport.apply_store_states(self.conditions())
+
+    @property
+    def session(self) -> PeerSession:
+        return self._session
 
     def without(self, *node_ids: str) -> None:
         """Membership has found out that these are gone."""

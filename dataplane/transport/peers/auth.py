@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import hmac
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from cryptography.hazmat.primitives.hashes import SHA256
@@ -48,26 +48,44 @@ class SignedFields(NamedTuple):
         return "\n".join(map(str, self)).encode()
 
 
+@dataclass(eq=False, slots=True)
+class DerivedKeys:
+    """The keys derived from one cluster secret."""
+
+    proof: bytes = field(repr=False)
+    messages: bytes = field(repr=False)
+    is_revoked: bool = False
+
+
 @dataclass(frozen=True, slots=True)
 class AuthenticatedRequest:
     sender: str
     nonce: str
     key: bytes
     """The key that authenticates this request's messages in both directions."""
-
-
-class _Keys(NamedTuple):
-    proof: bytes
-    messages: bytes
+    signed_with: DerivedKeys
+    """The keys of the sender's secret. A connection must accept no further message once they are revoked."""
 
 
 class PeerKeys:
     """The keys derived from the current cluster secret and, during a rotation, from the previous one."""
 
     def __init__(self, secrets: Sequence[str]) -> None:
+        self._by_secret: dict[str, DerivedKeys] = {}
+        self.replace(secrets)
+
+    def replace(self, secrets: Sequence[str]) -> None:
+        """Accept these secrets, of which the first is the current one, and revoke all others."""
         if not secrets or not all(secrets):
             raise ValueError("peers need a secret")
-        self._keys = [_derive_keys(secret) for secret in secrets]
+        for secret, keys in self._by_secret.items():
+            keys.is_revoked = secret not in secrets
+        self._by_secret = {secret: self._by_secret.get(secret) or _derive_keys(secret) for secret in secrets}
+        self._keys = list(self._by_secret.values())
+
+    @property
+    def current(self) -> DerivedKeys:
+        return self._keys[0]
 
     def __len__(self) -> int:
         return len(self._keys)
@@ -108,7 +126,7 @@ class PeerKeys:
                 f"the clock of {sender} is {abs(ahead_seconds):.0f} s {'ahead of' if ahead_seconds > 0 else 'behind'} "
                 f"that of {node_id}; at most {WINDOW_SECONDS:.0f} s are allowed: synchronise them"
             )
-        return AuthenticatedRequest(sender, nonce, hmac.digest(keys.messages, text, "sha256"))
+        return AuthenticatedRequest(sender, nonce, hmac.digest(keys.messages, text, "sha256"), keys)
 
 
 def derive_connection_key(key: bytes, nonce: bytes) -> bytes:
@@ -116,6 +134,6 @@ def derive_connection_key(key: bytes, nonce: bytes) -> bytes:
     return hmac.digest(key, nonce, "sha256")
 
 
-def _derive_keys(secret: str) -> _Keys:
+def _derive_keys(secret: str) -> DerivedKeys:
     both = HKDF(SHA256(), 2 * _KEY_BYTES, salt=None, info=_LABEL).derive(secret.encode())
-    return _Keys(both[:_KEY_BYTES], both[_KEY_BYTES:])
+    return DerivedKeys(both[:_KEY_BYTES], both[_KEY_BYTES:])

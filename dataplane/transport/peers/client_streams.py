@@ -139,6 +139,7 @@ class PeerStreamPool:
         self._keep_seconds = keep_seconds
         self._max_streams = most
         self._all: set[PeerStream] = set()
+        self._retired: set[PeerStream] = set()
         self._idle: deque[tuple[PeerStream, float]] = deque()
         self._timer: asyncio.TimerHandle | None = None
         self._closed = False
@@ -170,14 +171,23 @@ class PeerStreamPool:
         return None
 
     def release(self, stream: PeerStream) -> None:
-        """Return a connection to the pool, or close it if the pool is closed or at its limit."""
-        if self._closed or len(self._all) >= self._max_streams:
+        """Return a connection to the pool, or close it if it is retired or the pool is closed or at its limit."""
+        if self._closed or stream in self._retired or len(self._all) >= self._max_streams:
             # At the connection limit, another request may be waiting to open one.
             stream.abort()
             return
         self._idle.append((stream, asyncio.get_running_loop().time()))
         if self._timer is None:
             self._timer = asyncio.get_running_loop().call_later(self._keep_seconds, self._expire)
+
+    def retire_all(self) -> None:
+        """Stop reusing the existing connections. Those in use are closed when their request finishes."""
+        self._retired = set(self._all)
+        self.close_idle()
+
+    @property
+    def has_retired(self) -> bool:
+        return any(stream.open for stream in self._retired)
 
     def close_idle(self) -> None:
         while (stream := self.take()) is not None:
@@ -200,3 +210,4 @@ class PeerStreamPool:
 
     def _remove(self, stream: PeerStream) -> None:
         self._all.discard(stream)
+        self._retired.discard(stream)

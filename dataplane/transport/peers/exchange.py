@@ -9,6 +9,7 @@ from starlette.types import Receive, Send
 
 from dataplane.runtime.budget import ByteBudget
 from dataplane.transport.base import Buffer, Extent, OpenShard
+from dataplane.transport.peers.auth import AuthenticatedRequest
 from dataplane.transport.peers.messages import HEAD, BadMessage, MessageAuthenticator, PeerMessage, body_bytes
 
 Result = TypeVar("Result")
@@ -92,10 +93,11 @@ class MemoryReservation:
 class HttpExchange:
     """A `Exchange` over the request and response bodies of one HTTP request."""
 
-    def __init__(self, receive: Receive, send: Send, seal: MessageAuthenticator, memory: ByteBudget) -> None:
+    def __init__(self, receive: Receive, send: Send, admitted: AuthenticatedRequest, memory: ByteBudget) -> None:
         self._receive = receive
         self._send = send
-        self._seal = seal
+        self._keys = admitted.signed_with
+        self._seal = MessageAuthenticator(admitted.key, asks=False)
         self._reservation = MemoryReservation(memory)
         self._ended = False
         self._rest = memoryview(b"")
@@ -153,7 +155,7 @@ class HttpExchange:
         if self._ended:
             raise PeerDisconnected
         event = await self._receive()
-        if event["type"] != "http.request":
+        if event["type"] != "http.request" or self._keys.is_revoked:
             raise PeerDisconnected
         self._ended = not event.get("more_body", False)
         self._rest = memoryview(event.get("body", b""))

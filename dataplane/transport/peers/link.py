@@ -12,6 +12,7 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Mapping, Sequenc
 from contextlib import asynccontextmanager
 from types import MappingProxyType
 from typing import Any, NamedTuple, TypeVar
+from weakref import WeakSet
 
 import aiohttp
 from yarl import URL
@@ -102,6 +103,7 @@ class PeerSession:
         self.node_id = node_id
         self.answer_seconds = answer_seconds
         self.clock = clock
+        self.links: WeakSet[PeerLink] = WeakSet()
         self._background_tasks: set[asyncio.Task[Any]] = set()
         self._resolver = CachingResolver()
         self.http = create_session(
@@ -111,6 +113,18 @@ class PeerSession:
             read_bufsize=1 << 20,
             connect_seconds=CONNECT_SECONDS,
         )
+
+    def set_secrets(self, secrets: Sequence[str]) -> None:
+        """Replace the cluster secrets. Requests in progress finish on their connections."""
+        before = self.keys.current
+        self.keys.replace(secrets)
+        if self.keys.current is not before:
+            for link in self.links:
+                link.switch_secret()
+
+    def is_draining(self) -> bool:
+        """Return whether a request still uses a connection from before the current secret."""
+        return any(link.is_draining for link in self.links)
 
     def run_in_background(self, work: Coroutine[Any, Any, Result]) -> asyncio.Task[Result]:
         """Run `work` in a task that survives the cancellation of its caller. The work must have its own timeout."""
@@ -146,6 +160,16 @@ class PeerLink:
         """The start time of each request that is waiting for a response."""
         self._streams = PeerStreamPool(keep_seconds=KEEPALIVE_SECONDS, most=MAX_CONNECTIONS)
         self._upgrade_at = 0.0
+        session.links.add(self)
+
+    def switch_secret(self) -> None:
+        """Send further requests on new connections that are signed with the current secret."""
+        self._secret = 0
+        self._streams.retire_all()
+
+    @property
+    def is_draining(self) -> bool:
+        return self._streams.has_retired
 
     @property
     def hangs(self) -> bool:
@@ -254,9 +278,13 @@ class PeerLink:
         loop = asyncio.get_running_loop()
         if loop.time() < self._upgrade_at:
             return None
+        keys = self.session.keys.current
         response, seal = await self.begin(LENGTHS, {"names": []}, (), headers=_UPGRADE_HEADERS)
         if response.status == 101:
             stream = self._streams.adopt(response, seal.key)
+            if keys is not self.session.keys.current:  # The secret was switched before the pool knew the connection.
+                stream.abort()
+                return await self._connect()
             try:
                 await stream.read_response()
             except BaseException:
@@ -309,8 +337,9 @@ class PeerLink:
         requests are idempotent. Raises `PeerFailed` or aiohttp's errors.
         """
         addresses, keys = self.peer.addresses, self.session.keys
+        secret = self._secret  # Concurrent requests must not advance each other's attempts.
         for left in reversed(range(len(addresses) + len(keys))):
-            authorization, seal = self._sign(path)
+            authorization, seal = self._sign(path, secret)
             message = seal.seal(description, payload)
             sent = {"Authorization": authorization, **headers}
             if more is None:
@@ -332,17 +361,18 @@ class PeerLink:
                 if response.status in (101, 200):
                     return PeerRequest(response, seal)
                 await self._handle_rejection(response)
+                secret = self._secret = (secret + 1) % len(keys)
         raise PeerFailed(f"the node {self.peer.node_id} does not know our CLUSTER_SECRET")
 
-    def _sign(self, path: str) -> tuple[str, MessageAuthenticator]:
+    def _sign(self, path: str, secret: int) -> tuple[str, MessageAuthenticator]:
         session, peer = self.session, self.peer
         milliseconds = int(session.clock.now().timestamp() * 1000)
         call = SignedFields("POST", path, session.node_id, peer.node_id, milliseconds, os.urandom(NONCE_BYTES).hex())
-        authorization, key = session.keys.sign(call, self._secret % len(session.keys))
+        authorization, key = session.keys.sign(call, secret % len(session.keys))
         return authorization, MessageAuthenticator(key, asks=True)
 
     async def _handle_rejection(self, response: aiohttp.ClientResponse) -> None:
-        """Switch to the next cluster secret after a 403, and raise `PeerFailed` for any other rejection.
+        """Raise `PeerFailed` for any rejection but a 403, after which the caller tries the next cluster secret.
 
         During a rotation, a peer may have only one of the two secrets.
         """
@@ -350,7 +380,6 @@ class PeerLink:
             reason = (await response.content.read(MAX_REASON_BYTES)).decode(errors="replace")
         if response.status != 403:
             raise PeerFailed(f"the node {self.peer.node_id} refused: {reason or response.status}")
-        self._secret += 1
 
 
 def _parse_response(data: bytes, seal: MessageAuthenticator) -> PeerMessage:

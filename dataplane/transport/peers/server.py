@@ -52,7 +52,6 @@ from dataplane.transport.peers.messages import (
     WRITE,
     WRITE_FILES,
     BadMessage,
-    MessageAuthenticator,
     PeerMessage,
     encode_failure,
     split_payload,
@@ -115,7 +114,7 @@ class PeerServer:
             logger.warning("Rejected a peer's request", extra={"reason": str(error)})
             await _refuse(send, 421, str(error))
             return
-        exchange = HttpExchange(receive, send, MessageAuthenticator(admitted.key, asks=False), self._memory)
+        exchange = HttpExchange(receive, send, admitted, self._memory)
         try:
             await self.serve(scope["path"], exchange)
         except PeerDisconnected:

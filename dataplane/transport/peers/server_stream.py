@@ -47,6 +47,7 @@ class ServerStream(MessageWire):
         """
         super().__init__(MessageAuthenticator(admitted.key, asks=False))
         self.sender = admitted.sender
+        self._keys = admitted.signed_with
         self._nonce = os.urandom(NONCE_BYTES)
         self._connection_seal = ConnectionAuthenticator(derive_connection_key(admitted.key, self._nonce), asks=False)
         self._serve = serve
@@ -82,6 +83,12 @@ class ServerStream(MessageWire):
         self._connections.discard(self)
         if self._timer is not None:
             self._timer.cancel()
+
+    async def receive(self, hold: Callable[[int], Awaitable[None]] | None = None) -> PeerMessage:
+        message = await super().receive(hold)
+        if self._keys.is_revoked:
+            raise ConnectionAbortedError("the connection's cluster secret has been revoked")
+        return message
 
     def _tick(self) -> None:
         self._timer = self.loop.call_later(IDLE_SECONDS / 2, self._tick)

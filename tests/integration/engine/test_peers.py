@@ -274,6 +274,55 @@ async def test_the_cluster_secret_can_be_rotated_node_by_node(tmp_path: Path) ->
         assert "does not know our CLUSTER_SECRET" in str(failure)
 
 
+async def test_concurrent_requests_all_find_the_secret_that_a_peer_knows(make_region: MakeRegion) -> None:
+    async with make_region(2) as region:
+        region.session.set_secrets(["new", SECRET])
+        results = await asyncio.gather(*(region.transport.lengths([(new_blob_id(), 0, 2)]) for _ in range(32)))
+        assert not [result for [result] in results if isinstance(result, StoreFailed)]
+
+
+async def test_a_write_in_progress_survives_a_switch_of_the_secret_and_delays_it(make_region: MakeRegion) -> None:
+    async with make_region(3) as region:
+        data = data_of(12 * MIB)
+        blob = writer_of(region).begin(len(data))
+        for offset in range(0, 8 * MIB, MIB):
+            await blob.write(data[offset : offset + MIB], last=False)
+        await until(lambda: len(region.temporary_files()) == 3, "all nodes are writing")
+        for node in region.nodes.values():
+            node.keys.replace(["new", SECRET])
+        region.session.set_secrets(["new", SECRET])
+        assert region.session.is_draining()
+        await feed(blob, data, 8 * MIB)
+        written = await blob.finish()
+        await until(lambda: not region.session.is_draining(), "the old connections are closed")
+        for node in region.nodes.values():
+            node.keys.replace(["new"])
+        assert await get(region, written.blob) == data
+
+
+@pytest.mark.parametrize("http_only", [(), ("n2", "n3")])
+async def test_a_revoked_secret_is_refused_on_open_connections(
+    make_region: MakeRegion, http_only: Collection[str]
+) -> None:
+    async with make_region(3, old=http_only) as region:
+        data = data_of(12 * MIB)
+        blob = writer_of(region).begin(len(data))
+        for offset in range(0, 8 * MIB, MIB):
+            await blob.write(data[offset : offset + MIB], last=False)
+        await until(lambda: len(region.temporary_files()) == 3, "all nodes are writing")
+        for node in region.nodes.values():
+            node.keys.replace(["new"])
+
+        async def finish() -> None:
+            await feed(blob, data, 8 * MIB)
+            await blob.finish()
+
+        with pytest.raises(QuorumNotReached):
+            await finish()
+        await blob.discard()
+        await is_clean(region)
+
+
 async def test_nodes_of_two_versions_work_together(make_region: MakeRegion) -> None:
     async with make_region(3, old=["n2"]) as region:
         old, new = region.nodes["n2"], region.nodes["n3"]

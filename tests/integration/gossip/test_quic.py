@@ -15,7 +15,7 @@ from gossip.cluster_secret import derive
 from gossip.core.messages import NodeId
 from gossip.identity import NodeKey
 from gossip.transport import connection
-from gossip.transport.quic import QuicEndpoint
+from gossip.transport.quic import MemberUnreachable, QuicEndpoint
 from tests.support.gossip_agents import SECRET
 from tests.support.waiting import until
 
@@ -128,3 +128,18 @@ async def test_a_packet_that_raises_an_error_closes_only_its_connection(
         await until(lambda: other.link(here.key.id) is None, "the connection is closed")
     (await here.dial(there)).send(b"hello")
     await until(lambda: heard == [b"hello"], "the next one is heard")
+
+
+async def test_revoking_a_secret_closes_only_its_connections(opened: list[QuicEndpoint]) -> None:
+    server, there = await open_port(opened, lambda *_: None)
+    outdated, outdated_address = await open_port(opened, lambda *_: None)
+    updated, _ = await open_port(opened, lambda *_: None)
+    for port in (server, updated):
+        port.set_secrets([derive("new"), derive(SECRET)])
+    incoming, outgoing = await outdated.dial(there), await server.dial(outdated_address)
+    await updated.dial(there)
+    server.set_secrets([derive("new")])
+    await until(lambda: incoming.closed and outgoing.closed, "the connections with the old secret are closed")
+    assert server.link(updated.key.id) is not None
+    with pytest.raises(MemberUnreachable, match="rejected"):
+        await outdated.dial(there)
