@@ -98,6 +98,7 @@ nav:
       - operate/cluster-database.md
       - operate/cluster-certificates.md
       - operate/recover.md
+      - operate/cluster-secret.md
       - operate/upgrade.md
       - operate/release-notes.md
       - operate/troubleshoot.md
@@ -140,6 +141,7 @@ nav:
           - decisions/tls.md
           - decisions/cluster-enrollment.md
           - decisions/cluster-database.md
+          - decisions/cluster-secret.md
           - decisions/direct-statements.md
           - decisions/native-modules.md
           - decisions/large-writes.md

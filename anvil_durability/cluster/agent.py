@@ -19,12 +19,13 @@ from anvil_durability.cluster.issuer import Issuer, describe_members, record_cer
 from anvil_durability.cluster.membership import ClusterError, ClusterFiles, MembershipRecord, Role, require_membership
 from anvil_durability.cluster.protocol import EnrollmentServer, MemberRemoved
 from anvil_durability.cluster.revocations import RemovedMember, Revocations
+from anvil_durability.cluster.secret_sync import synchronize_secrets
 from anvil_durability.cluster.shared_values import JoinPolicy
-from anvil_durability.storage_layout import StorageLayout
+from anvil_durability.storage_layout import StorageError, StorageLayout
 from control.services.origin import AuditOrigin
 from control.services.topology import cluster_members
 from control.services.topology.cluster_members import MemberDetails
-from dataplane.errors import AccessDenied
+from dataplane.errors import AccessDenied, DomainError
 
 logger = logging.getLogger(__name__)
 
@@ -52,6 +53,7 @@ class MemberAgent:
         """Register the member and start the threads. Raises `ClusterError`, OSError or a database error."""
         record = require_membership(self._layout)
         self._register(record)
+        synchronize_secrets(self._layout, self._policy.configured_secrets)
         self._store_initial_tokens()
         endpoint = record.listen_host, record.node.enrollment_port
         issuer = Issuer(self._layout, self._policy, self._origin)
@@ -85,6 +87,12 @@ class MemberAgent:
                 cluster_members.add_token(digest, datetime.fromisoformat(expires_at), origin=self._origin)
             self._files.initial_tokens.unlink()
 
+    def _update_secrets(self) -> None:
+        try:
+            synchronize_secrets(self._layout, self._policy.configured_secrets)
+        except (ClusterError, DomainError, StorageError, OSError) as error:  # The certificate must still be renewed.
+            logger.error("Cannot update the cluster secret", extra={"reason": str(error)})
+
     def _run(self) -> None:
         while not self._stopping.is_set():
             try:
@@ -97,6 +105,7 @@ class MemberAgent:
         try:
             members = describe_members(require_membership(self._layout).node.name)
             self._follow_certificates()
+            self._update_secrets()
         except Error:
             members = None  # The database may have moved to nodes that only the other members know.
         finally:

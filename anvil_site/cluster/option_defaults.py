@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import dataclasses
-import json
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
 from anvil_durability.cluster.addresses import cluster_address
 from anvil_durability.cluster.membership import MembershipRecord
-from anvil_durability.storage_layout import StorageError
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import format_option_value, is_option_set, load_options
 from anvil_site.configuration.options import OPTIONS, Options
@@ -27,13 +25,6 @@ class MemberConfiguration:
     record: MembershipRecord
     shared: Mapping[str, str | None]
     """The content of `secrets.json`, in which None marks an option that the operator must set."""
-
-
-def decode_shared_options(content: bytes, path: Path) -> dict[str, str | None]:
-    try:
-        return dict(json.loads(content))
-    except (ValueError, TypeError) as error:
-        raise StorageError(f"{path} is missing or damaged. Copy it from another node of the cluster.") from error
 
 
 def member_variables(member: MemberConfiguration, environ: Mapping[str, str]) -> dict[str, str]:

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from functools import partial
 
 from anvil_durability.cluster.membership import ClusterError
-from anvil_durability.cluster.shared_values import SERVER_KEY, JoinPolicy, SharedOptions
+from anvil_durability.cluster.shared_values import SERVER_KEY, JoinPolicy, SharedOptions, load_rotated_secrets
 from anvil_durability.storage_layout import StorageLayout
 from anvil_site.configuration.option_sources import format_option_value
 from anvil_site.configuration.options import OPTIONS, Options
@@ -36,7 +36,7 @@ def initial_shared_options(options: Options, layout: StorageLayout) -> SharedOpt
 
 def join_policy(options: Options, layout: StorageLayout) -> JoinPolicy:
     requires_tls = options.tls_directory is not None and options.tls_required
-    return JoinPolicy(requires_tls, partial(_options_for_joining_node, options, layout))
+    return JoinPolicy(requires_tls, partial(_options_for_joining_node, options, layout), options.cluster_secrets)
 
 
 def _shared_options(options: Options, layout: StorageLayout) -> dict[str, str | None]:
@@ -63,12 +63,19 @@ def option_digests(options: Options) -> dict[str, str]:
         values[SERVER_KEY] = json.dumps(sorted((name, key.hex()) for name, key in options.secret_keys[1].items()))
     if options.vault is not None:
         values[_VAULT_AUTH] = "enabled"
+    return _digests(values)
+
+
+def _digests(values: Mapping[str, str]) -> dict[str, str]:
     return {variable: hashlib.sha256(f"{variable}={text}".encode()).hexdigest() for variable, text in values.items()}
 
 
 def _options_for_joining_node(options: Options, layout: StorageLayout, digests: Mapping[str, str]) -> SharedOptions:
     """Return the values to send to a node that has set the options in `digests`. Raises `ClusterError`."""
     shared, expected = _shared_options(options, layout), option_digests(options)
+    if (rotated := load_rotated_secrets(layout)) is not None:
+        shared |= rotated.as_options()
+        expected |= _digests(rotated.as_options())
     if _VAULT_AUTH in expected and _VAULT_AUTH not in digests:
         raise ClusterError(
             f"The cluster keeps keys in Vault. Set {_VAULT_AUTH}, VAULT_ADDR and the credential for Vault on this "

@@ -557,6 +557,13 @@ class Options(SignInOptions):
     )
 
     @property
+    def cluster_secrets(self) -> tuple[str, ...]:
+        """The configured cluster secrets, of which the first one signs. A standalone node has none."""
+        if self.cluster_secret is None:
+            return ()
+        return tuple(secret for secret in (self.cluster_secret, self.cluster_secret_previous) if secret)
+
+    @property
     def embedded_database(self) -> bool:
         """Whether the node runs its own PostgreSQL."""
         return self.global_database_url is None and self.regional_database_url is None

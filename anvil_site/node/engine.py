@@ -17,6 +17,7 @@ from anvil_durability.databases.postgres import REGIONAL_DATABASE
 from anvil_durability.node_state.primary_store import find_layout
 from anvil_site.cluster.option_defaults import CLUSTER_MIN_PROFILE, PENDING_MIN_PROFILE_VARIABLE
 from anvil_site.configuration.options import Options
+from anvil_site.node.cluster.live_secrets import LiveSecrets, open_secrets
 from anvil_site.node.cluster.peers import PeersCallback, region_transport
 from anvil_site.node.drives.reserved_space import cluster_space_check, database_space_check, reserves_by_device
 from anvil_site.node.drives.store_states import StoreStateCache
@@ -68,6 +69,7 @@ class Engine:
     """The callback that must be given the region's live nodes, initially and after every change."""
     is_transferring: Callable[[], bool]
     """Returns whether this process is reading or writing the shards of an object."""
+    secrets: LiveSecrets
 
 
 @asynccontextmanager
@@ -79,6 +81,17 @@ async def open_engine(
     Closing waits for in-flight commits and shard writes. A worker passes `buckets_of`, its own lookup of a tenant's
     buckets. Only workers use the read replica and the standbys.
     """
+    async with (
+        open_secrets(options, node) as secrets,
+        _open_engine(options, node, secrets, pool_size, buckets_of) as engine,
+    ):
+        yield engine
+
+
+@asynccontextmanager
+async def _open_engine(
+    options: Options, node: RunningNode, secrets: LiveSecrets, pool_size: int, buckets_of: BucketsOf | None
+) -> AsyncIterator[Engine]:
     metadata = MetadataStore(
         urls_by_alias(options)[REGIONAL_ALIAS],
         pool_size=pool_size,
@@ -87,7 +100,7 @@ async def open_engine(
         standby=member_standby_url(options, node, REGIONAL_DATABASE) if buckets_of is not None else None,
     )
     own_stores = LocalTransport(_directories(options, node))
-    region = region_transport(options, node, own_stores)
+    region = region_transport(secrets, node, own_stores)
     transport = region or own_stores
     watch = StoreStateCache(
         options.region, transport, grace_seconds=options.repair_grace_seconds, floor=options.min_profile
@@ -128,7 +141,7 @@ async def open_engine(
         def is_transferring() -> bool:
             return objects.is_reading or writer.memory.used_bytes > 0
 
-        yield Engine(metadata, own_stores, transport, objects, watch, set_peers, is_transferring)
+        yield Engine(metadata, own_stores, transport, objects, watch, set_peers, is_transferring, secrets)
     finally:
         await objects.close()
         await repairs.close()

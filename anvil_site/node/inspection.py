@@ -7,7 +7,7 @@ import json
 import os
 from collections.abc import AsyncIterator, Sequence
 from concurrent.futures import wait
-from contextlib import asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -18,6 +18,7 @@ from anvil_durability.databases.in_thread import in_thread
 from anvil_durability.node_state.primary_store import find_layout
 from anvil_durability.storage_layout import StorageLayout
 from anvil_site.configuration.options import Options
+from anvil_site.node.cluster.live_secrets import open_secrets
 from anvil_site.node.cluster.membership import Membership
 from anvil_site.node.cluster.membership_feed import feed_path, fetch_view
 from anvil_site.node.cluster.peers import region_transport
@@ -60,18 +61,15 @@ async def open_inspection(options: Options, stores: Sequence[StoreRecord]) -> As
     """Open the metadata and the `stores` returned by `local_stores`. May raise `MetadataUnavailable`."""
     pool = MetadataPool(urls_by_alias(options)[REGIONAL_ALIAS], size=POOL_SIZE, prepare=options.prepared_statements)
     own = LocalTransport([(store, StoreDirectory(store.number, Path(store.path), store.id)) for store in stores])
-    region = await _region(options, own)
-    try:
+    async with AsyncExitStack() as stack:
+        stack.push_async_callback(pool.close)
+        stack.callback(own.close)
+        region = await _region(options, own, stack)
         await pool.open()
         yield Inspection(pool, region or own, Envelope(KeyRing(*options.secret_keys)))
-    finally:
-        if region is not None:
-            await region.close()
-        own.close()
-        await pool.close()
 
 
-async def _region(options: Options, own: LocalTransport) -> RegionTransport | None:
+async def _region(options: Options, own: LocalTransport, stack: AsyncExitStack) -> RegionTransport | None:
     """Return a transport to the region's stores, or None if the local node is standalone or stopped.
 
     Only a running node knows which peers are alive.
@@ -83,8 +81,9 @@ async def _region(options: Options, own: LocalTransport) -> RegionTransport | No
         view = await asyncio.to_thread(fetch_view, feed_path(node.socket_dir), MEMBERSHIP_TIMEOUT_SECONDS)
     except (OSError, ValueError):
         return None
-    region = region_transport(options, node, own)
+    region = region_transport(await stack.enter_async_context(open_secrets(options, node)), node, own)
     if region is not None:
+        stack.push_async_callback(region.close)
         grace_seconds = options.repair_grace_seconds
         region.apply_store_states(
             await in_thread(lambda: stores_service.conditions(options.region, grace_seconds=grace_seconds))

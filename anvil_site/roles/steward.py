@@ -75,7 +75,6 @@ from dataplane.tasks.changes import CommitWatcher
 from dataplane.tasks.leased import LeaseManager
 from dataplane.tasks.registry import IDLE_INTERVAL_SECONDS, PeriodicJob, TaskDefinition, TaskRegistry
 from dataplane.tasks.worker import run_tasks
-from dataplane.transport.local import LocalTransport
 
 logger = logging.getLogger(__name__)
 
@@ -95,7 +94,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
         engine = await stack.enter_async_context(open_engine(options, node, pool_size=POOL_SIZE))
         membership.subscribe(engine.set_peers)
         membership_jobs = await stack.enter_async_context(
-            _membership(options, node, engine.own_stores, membership, gossip_fd=arguments.cluster_fd, stop=stop)
+            _membership(options, node, engine, membership, gossip_fd=arguments.cluster_fd, stop=stop)
         )
         rows = await stack.enter_async_context(_leases(options))
         pool = engine.metadata.pool
@@ -197,7 +196,7 @@ async def _run_jobs(
 async def _membership(
     options: Options,
     node: RunningNode,
-    transport: LocalTransport,
+    engine: Engine,
     membership: Membership,
     *,
     gossip_fd: int | None,
@@ -211,8 +210,10 @@ async def _membership(
 
     # Report free space first, because peers check it as soon as this node joins.
     with contextlib.suppress(Error):
-        await StoreHeartbeat(options.region, transport, grace_seconds=options.repair_grace_seconds).run()
-    async with open_cluster(options, node, transport, membership, gossip_fd=gossip_fd, stop=stop) as jobs:
+        await StoreHeartbeat(options.region, engine.own_stores, grace_seconds=options.repair_grace_seconds).run()
+    async with open_cluster(
+        options, node, engine.own_stores, membership, secrets=engine.secrets, gossip_fd=gossip_fd, stop=stop
+    ) as jobs:
         yield jobs
 
 

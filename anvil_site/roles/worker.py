@@ -171,7 +171,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
         tls = None if certificate is None else TlsSettings(certificate.context, limits)
         servers = _client_servers(options, arguments, api, mux_protocol(limits, calls, gateway.refuse), tls)
         if (cluster_fd := arguments.cluster_fd) is not None:
-            peers = peer_application(options, node, engine.own_stores, arguments.nonces_fd)
+            peers = peer_application(engine.secrets, node, engine.own_stores, arguments.nonces_fd)
             peers.is_removed = lambda node_id: node_id in membership.removed
             servers.add(peers, cluster_fd, protocol=peer_protocol(limits, cluster_fd, peers))
         await _run(servers, readiness, grpc, watches, arguments.ready_fd, certificate=certificate)
@@ -226,7 +226,7 @@ async def _open_gateway(
     assert options.jwt_secret is not None  # The secret is either configured or generated.
     async with AsyncExitStack() as stack:
         settings = _gateway_settings(options, node, regions)
-        relay_keys = RelayKeys.of(options.cluster_secret) if options.cluster_secret else None
+        relay_keys = _relay_keys(engine)
         relay = None
         if relay_keys is not None and options.cross_region == "proxy":
             relay = RegionRelay(settings, relay_keys)
@@ -268,6 +268,14 @@ async def _open_gateway(
             traffic=traffic.traffic,
         )
         yield S3Gateway(services, bind_request_id=logs.request_id.set)
+
+
+def _relay_keys(engine: Engine) -> RelayKeys | None:
+    if not engine.secrets.accepted:
+        return None
+    keys = RelayKeys.of(*engine.secrets.accepted)
+    engine.secrets.subscribe(keys.replace)
+    return keys
 
 
 def _gateway_settings(options: Options, node: RunningNode, regions: RegionEndpoints) -> GatewaySettings:

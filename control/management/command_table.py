@@ -62,6 +62,7 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "cluster_remove": CommandInfo("cluster remove"),
     "cluster_revoke_token": CommandInfo("cluster revoke-token"),
     "cluster_rotate_ca": CommandInfo("cluster rotate-ca"),
+    "cluster_rotate_secret": CommandInfo("cluster rotate-secret"),
     "cluster_set_tolerance": CommandInfo("cluster set-tolerance"),
     "cluster_status": CommandInfo("cluster status", database=False),
     "cluster_token": CommandInfo("cluster token"),

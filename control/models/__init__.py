@@ -26,6 +26,7 @@ from control.models.outbox import OutboxEntry, OutboxKind
 from control.models.region import Region
 from control.models.relation import Relation, RelationChange, RelationSchema
 from control.models.remote import Remote
+from control.models.secret_rotation import SecretRotation
 from control.models.store import Store
 from control.models.task import Task
 from control.models.tenant import Tenant
@@ -67,6 +68,7 @@ __all__ = [
     "RelationSchema",
     "Remote",
     "Role",
+    "SecretRotation",
     "Store",
     "Task",
     "Tenant",

@@ -30,6 +30,8 @@ class ClusterMember(models.Model):
     """The last step of a rotation of the certificate authority that the member has stored."""
     created_at = models.DateTimeField(db_default=Now(), editable=False)
     removed_at = models.DateTimeField(null=True, blank=True)
+    secret_version = models.BigIntegerField(null=True, blank=True)
+    """The version of the cluster secret that the node uses, or None if its release cannot rotate the secret."""
 
     class Meta:
         ordering = ["id"]

@@ -18,7 +18,7 @@ from control.services.repair.redundancy import Redundancy
 from control.services.repair.repair_pause import RepairPauseInfo
 from control.services.repair.repair_status import RepairStatus, StoreStatus
 from control.services.repair.repair_totals import RepairTotals
-from control.services.topology import clock_skew, shard_counts, striping
+from control.services.topology import clock_skew, secret_rotation, shard_counts, striping
 from control.services.topology.capacity import Capacity, total_capacity
 from control.services.topology.shard_counts import ShardCount
 from control.services.topology.striping import Striping
@@ -107,6 +107,7 @@ class ClusterStatus:
     protection: Protection
     clock_offsets: Mapping[str, float]
     """The seconds by which each node's clock is ahead of the database's, by node ID."""
+    secret_rotation_problem: str
 
     @property
     def stores(self) -> Mapping[str, Sequence[int]]:
@@ -133,6 +134,7 @@ class ClusterStatus:
         if self.cluster_database is not None:
             found += self.cluster_database.problems
         found += self.striping.problems
+        found.append(self.secret_rotation_problem)
         measured = [node for node in self.nodes if node.row.node_id in self.clock_offsets]
         found.append(clock_skew.problem({node.label: self.clock_offsets[node.row.node_id] for node in measured}))
         if shards := self.healing.short.shards:
@@ -206,6 +208,7 @@ def status() -> ClusterStatus:
         stripes,
         protection(stripes.policy, lost, count),
         clock_skew.offsets(),
+        secret_rotation.problem(),
     )
 
 

@@ -29,6 +29,7 @@ from anvil_durability.storage_layout import StorageLayout
 from anvil_site import __version__
 from anvil_site.configuration.options import Options
 from anvil_site.node.cluster.invalidation_broadcast import InvalidationBroadcast, unpack_notices
+from anvil_site.node.cluster.live_secrets import LiveSecrets
 from anvil_site.node.cluster.membership import Membership, join_wait_reason
 from anvil_site.node.cluster.membership_feed import MembershipFeed, feed_path
 from anvil_site.node.cluster.registered_nodes import POLL_INTERVAL_SECONDS, RegisteredNodes
@@ -71,6 +72,7 @@ async def open_cluster(
     transport: LocalTransport,
     membership: Membership,
     *,
+    secrets: LiveSecrets,
     gossip_fd: int,
     stop: asyncio.Event,
 ) -> AsyncIterator[Sequence[PeriodicJob]]:
@@ -86,10 +88,10 @@ async def open_cluster(
             publish(view)
 
     registered = await _load_registered_nodes(node, show)
-    secrets = [derive(secret) for secret in (options.cluster_secret, options.cluster_secret_previous) if secret]
-    watched = _discovery_sources(options, node, [secret.name for secret in secrets])
+    derived = [derive(secret) for secret in secrets.accepted]
+    watched = _discovery_sources(options, node, [secret.name for secret in derived])
     sources: list[DiscoverySource] = [lambda: _seed_addresses(options), saved, registered, *watched]
-    config = JoinSettings(NodeKey(load_identity(layout).private_key), secrets, sources, bool(join_wait_reason(options)))
+    config = JoinSettings(NodeKey(load_identity(layout).private_key), derived, sources, bool(join_wait_reason(options)))
     metadata = MemberMetadata(node.cluster_addresses, options.region, options.cell or "", __version__)
     udp = socket.socket(fileno=gossip_fd)
     agent = GossipAgent(
@@ -99,6 +101,7 @@ async def open_cluster(
         registered.show,
         lambda payload: feed.publish_invalidations(unpack_notices(payload)),
     )
+    secrets.subscribe(lambda accepted: agent.set_secrets([derive(secret) for secret in accepted]))
 
     def broadcast(payload: bytes) -> None:
         feed.publish_invalidations(unpack_notices(payload))

@@ -5,10 +5,12 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import sys
 from collections.abc import Mapping
 from pathlib import Path
 
 from anvil_durability.cluster.membership import ClusterError, ClusterFiles, decode_membership
+from anvil_durability.cluster.shared_values import decode_shared_options, rotated_secrets
 from anvil_durability.drive_calls import START_TIMEOUT_SECONDS, call_on_drives, describe_os_error
 from anvil_durability.node_state import startup_checks
 from anvil_durability.node_state.primary_store import survey_for_command
@@ -17,7 +19,6 @@ from anvil_durability.node_state.survey import StorageSurvey, survey_storage
 from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site.cluster.option_defaults import (
     MemberConfiguration,
-    decode_shared_options,
     member_variables,
     seed_variables,
 )
@@ -39,7 +40,14 @@ def member_environment(environ: Mapping[str, str]) -> dict[str, str]:
         return dict(environ)
     survey = survey_storage(options.storage_paths, START_TIMEOUT_SECONDS)
     if (member := find_member(survey)) is not None:
-        return {**environ, **member_variables(member, environ)}
+        complete = {**environ, **member_variables(member, environ)}
+        rotated = rotated_secrets(member.shared)
+        if rotated is not None and load_options(complete).cluster_secrets != rotated.accepted:
+            sys.stderr.write(
+                "anvil: CLUSTER_SECRET and CLUSTER_SECRET_PREVIOUS are ignored, because `anvil cluster rotate-secret` "
+                "has replaced the secret. Remove them from this node's options.\n"
+            )
+        return complete
     for path, is_joining in call_on_drives(survey.found, _is_joining).items():
         if is_joining is True:
             raise StorageError(f"{path} has begun to join a cluster. Repeat `anvil cluster join` to finish.")

@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 
 from anvil_http.limits import ListenerLimits
 from anvil_http.multiplexer import MuxProtocol, mux_protocol
-from anvil_site.configuration.options import Options
+from anvil_site.node.cluster.live_secrets import LiveSecrets
 from anvil_site.node.processes.running_node import RunningNode
 from dataplane.contracts.storage import Peer
 from dataplane.jobs.cleanup.expire_spool import EXPIRE_AFTER_SECONDS
@@ -25,19 +25,22 @@ _KEEPALIVE_OPTIONS = {socket.TCP_KEEPIDLE: 30, socket.TCP_KEEPINTVL: 10, socket.
 """TCP keepalive settings that detect a dead host after a minute, so that its unfinished writes are discarded."""
 
 
-def region_transport(options: Options, node: RunningNode, own: LocalTransport) -> RegionTransport | None:
+def region_transport(secrets: LiveSecrets, node: RunningNode, own: LocalTransport) -> RegionTransport | None:
     """Create the transport to the region's stores, or return None for a standalone node.
 
     Call this in the event loop that will use it.
     """
-    keys = _keys(options)
-    return None if keys is None else RegionTransport(own, PeerSession(keys, node.node_id))
+    if not secrets.accepted:
+        return None
+    session = PeerSession(PeerKeys(secrets.accepted), node.node_id)
+    secrets.subscribe(session.set_secrets, session.is_draining)
+    return RegionTransport(own, session)
 
 
-def peer_application(options: Options, node: RunningNode, own: LocalTransport, nonces_fd: int) -> PeerServer:
+def peer_application(secrets: LiveSecrets, node: RunningNode, own: LocalTransport, nonces_fd: int) -> PeerServer:
     """Create the server for peers' shard requests. `nonces_fd` refers to the nonce table that the workers share."""
-    keys = _keys(options)
-    assert keys is not None  # The peer socket exists only with a cluster secret.
+    keys = PeerKeys(secrets.accepted)
+    secrets.subscribe(keys.replace)
     return PeerServer(own, keys, node.node_id, ReplayCache(nonces_fd), step_seconds=EXPIRE_AFTER_SECONDS)
 
 
@@ -53,10 +56,3 @@ def peer_protocol(limits: ListenerLimits, listening_fd: int, server: PeerServer)
             listening.setsockopt(socket.IPPROTO_TCP, name, value)
     bounds = ListenerLimits(max_connections=limits.max_connections, body_stall_seconds=EXPIRE_AFTER_SECONDS)
     return mux_protocol(bounds, upgrade=server.upgrade)
-
-
-def _keys(options: Options) -> PeerKeys | None:
-    if options.cluster_secret is None:
-        return None
-    previous = options.cluster_secret_previous
-    return PeerKeys([options.cluster_secret] if previous is None else [options.cluster_secret, previous])

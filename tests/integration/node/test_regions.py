@@ -27,6 +27,12 @@ SECRETS = {
     "ANVIL_SECRET_ENCRYPTION_KEY": os.urandom(32).hex(),
     "CLUSTER_SECRET": os.urandom(24).hex(),
 }
+_NEW_SECRET = os.urandom(24).hex()
+ROTATION = {
+    "america": {"CLUSTER_SECRET_PREVIOUS": _NEW_SECRET},
+    "europe": {"CLUSTER_SECRET": _NEW_SECRET, "CLUSTER_SECRET_PREVIOUS": SECRETS["CLUSTER_SECRET"]},
+}
+"""The regions are at steps 1 and 2 of a rotation of the cluster secret."""
 
 
 class Region:
@@ -73,6 +79,7 @@ def two_regions(
                 folder / region,
                 {
                     **SECRETS,
+                    **ROTATION[region],
                     **options,
                     "GLOBAL_DATABASE_URL": urls[0],
                     "REGIONAL_DATABASE_URL": url,
@@ -166,6 +173,12 @@ def test_a_bucket_is_made_in_the_region_that_is_asked_for(regions: tuple[Region,
     europe.s3.delete_bucket(Bucket="made-from-afar")
     with pytest.raises(ClientError, match="IllegalLocationConstraint"):
         america.s3.create_bucket(Bucket="refused", CreateBucketConfiguration={"LocationConstraint": "europe"})
+
+
+def test_a_forwarded_request_is_recognized_during_a_rotation_of_the_secret(regions: tuple[Region, Region]) -> None:
+    america, europe = regions
+    europe.s3.list_objects_v2(Bucket="in-america")
+    assert "Rejected a request forwarded" not in america.node.log_text()
 
 
 def test_the_other_region_judges_the_caller(regions: tuple[Region, Region]) -> None:
