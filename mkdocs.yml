@@ -100,6 +100,7 @@ nav:
       - operate/recover.md
       - operate/cluster-secret.md
       - operate/upgrade.md
+      - operate/upgrade-postgresql.md
       - operate/release-notes.md
       - operate/troubleshoot.md
   - Security:
@@ -127,6 +128,7 @@ nav:
           - decisions/README.md
           - decisions/backup-ownership.md
           - decisions/database-mirrors.md
+          - decisions/major-upgrades.md
           - decisions/metadata-snapshots.md
           - decisions/one-write-path.md
           - decisions/row-identity.md

@@ -35,6 +35,16 @@ class StorageLayout:
         return self.root / "postgres.restoring"
 
     @property
+    def previewing(self) -> Path:
+        """The directory of the temporary copy of the database that `anvil cluster recover` examines."""
+        return self.root / "postgres.previewing"
+
+    @property
+    def upgrading(self) -> Path:
+        """The directory in which the embedded database is converted to a new major version of PostgreSQL."""
+        return self.root / "postgres.upgrading"
+
+    @property
     def set_aside(self) -> Path:
         """Outdated databases and secrets, which are never used and which only an operator deletes."""
         return self.root / "set-aside"

@@ -58,6 +58,8 @@ MIGRATE = "migrate"
 """The only command besides `anvil_serve` and `recover` that creates a missing database."""
 _NODE_COMMANDS = ("anvil_serve", "server", "cluster_init", "cluster_join", "recover", MIGRATE)
 """The commands that may initialize stores. They never take their options from a running `anvil server`."""
+_MEMBER_COMMANDS = ("cluster_recover", "config", "database_upgrade", "recover", "server_key_wrap")
+"""The commands that need a cluster member's options, although `anvil` opens no database for them."""
 _OVERVIEW = """\
 usage: anvil COMMAND ...
 
@@ -68,6 +70,7 @@ usage: anvil COMMAND ...
   healthcheck        exit 0 if the node is ready
   backup create      back up everything while the nodes run; also list, verify, restore
   recover            rebuild lost databases from the metadata snapshots in the stores
+  database upgrade   convert the embedded database to a new major version of PostgreSQL
   import minio       move a MinIO server: buckets, users, policies and keys
   import s3          copy buckets from another S3 store, with versions and policies
   smoke              try everything that users depend on, after a deployment
@@ -120,7 +123,7 @@ def main(argv: Sequence[str] | None = None) -> None:
         os.environ.update(server_variables(os.environ))
     if arguments[0] != "server":  # It does this once it has found its directories.
         _drop_container_root(arguments)
-    if needs_database(arguments) or arguments[0] in ("config", "recover", "server_key_wrap"):
+    if needs_database(arguments) or arguments[0] in _MEMBER_COMMANDS:
         _inherit_member_options()
     if arguments[0] not in ("anvil_serve", "server", "cluster_init", "cluster_join"):  # They first read their flags.
         _trust_authorities()

@@ -29,11 +29,12 @@ from urllib.parse import quote
 from anvil_durability.child_process import UnixAccount, can_traverse, make_preexec_fn, unprivileged_account
 from anvil_durability.databases.ballast import BALLAST_BYTES, free_ballast_if_needed
 from anvil_durability.databases.binaries import (
-    MAJOR_VERSION,
     EmbeddedPostgresError,
     ProgramUnusable,
+    describe_mismatch,
     find_binaries,
     program_environment,
+    selected_version,
 )
 from anvil_durability.drive_calls import free_bytes
 from dataplane.runtime.failpoints import hit
@@ -292,15 +293,10 @@ class EmbeddedPostgres:
         sync_directory(self._directory)
 
     def _refuse_other_major_version(self) -> None:
-        found = (self._data_dir / "PG_VERSION").read_text(errors="replace").strip()
-        copies = {path.read_text(errors="replace").strip() for path in self._data_dir.glob("base/*/PG_VERSION")}
-        if found != str(MAJOR_VERSION) and str(MAJOR_VERSION) in copies:
+        if (found := data_version(self._directory)) is None:
             raise self._failure(f"cannot use {self._data_dir}: its file PG_VERSION is damaged.")
-        if found != str(MAJOR_VERSION):
-            raise EmbeddedPostgresError(
-                f"{self._data_dir} was created by PostgreSQL {found}, and version {MAJOR_VERSION} is installed; dump "
-                "it with the older release and restore it into an empty storage path."
-            )
+        if found != selected_version():
+            raise EmbeddedPostgresError(describe_mismatch(self._data_dir, found))
 
     def _clear_stale_files(self) -> None:
         """Remove the PID and socket files left by a crashed server.
@@ -309,8 +305,7 @@ class EmbeddedPostgres:
         proves that no server started by Anvil is alive. A manually started server is detected by its working directory.
         """
         pid_file = self._data_dir / "postmaster.pid"
-        pid = _read_pid(pid_file)
-        if pid is not None and _working_directory(pid) == os.path.realpath(self._data_dir):
+        if (pid := server_pid(self._directory)) is not None:
             raise EmbeddedPostgresError(
                 f"A PostgreSQL server (pid {pid}) that Anvil did not start runs in {self._data_dir}; stop it first."
             )
@@ -320,7 +315,7 @@ class EmbeddedPostgres:
     def _spawn(self, binaries: Path, account: UnixAccount | None, *, search: bool) -> None:
         assert self._lock_fd is not None
         command = [str(binaries / "postgres"), "-D", str(self._data_dir), "-k", str(self._socket_dir), "-p", str(_PORT)]
-        for name, value in self._settings.items():
+        for name, value in known_settings(self._settings).items():
             command += ["-c", f"{name}={value}"]
         log_fd = self._open_log()
         try:
@@ -423,6 +418,26 @@ def socket_url(socket_dir: Path, database: str) -> str:
 def is_initialized(directory: Path) -> bool:
     """Return whether `directory` contains an initialized database, running or not."""
     return (directory / "data" / "PG_VERSION").exists()
+
+
+def data_version(directory: Path) -> int | None:
+    """Return the major version of the database, or None if PG_VERSION is missing or damaged. Raises OSError."""
+    if not is_initialized(directory):
+        return None
+    found = (directory / "data" / "PG_VERSION").read_bytes().strip()
+    copies = {path.read_bytes().strip() for path in directory.glob("data/base/*/PG_VERSION")}
+    return int(found) if found.isdigit() and (found in copies or not copies) else None
+
+
+def known_settings(settings: Mapping[str, str]) -> dict[str, str]:
+    """Return the settings without those that the selected version of PostgreSQL does not have."""
+    return {name: value for name, value in settings.items() if name != "io_method" or selected_version() >= 18}
+
+
+def server_pid(directory: Path) -> int | None:
+    """Return the PID of the server that runs in `directory`, no matter who has started it."""
+    pid = _read_pid(directory / "data" / "postmaster.pid")
+    return pid if pid is not None and _working_directory(pid) == os.path.realpath(directory / "data") else None
 
 
 def running_socket_dir(directory: Path) -> Path | None:

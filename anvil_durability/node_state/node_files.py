@@ -110,7 +110,8 @@ def retire_primary(store: Path) -> None:
     for directory in (layout.run, layout.logs):
         shutil.rmtree(directory, ignore_errors=True)
     # `node` goes last: a store that still has it is retired again after a crash.
-    set_aside(store, (layout.postgres, layout.secrets, layout.credentials, ClusterFiles(layout).directory, layout.node))
+    databases = layout.postgres, layout.upgrading
+    set_aside(store, (*databases, layout.secrets, layout.credentials, ClusterFiles(layout).directory, layout.node))
 
 
 def _mutable_paths(layout: StorageLayout) -> tuple[Path, ...]:

@@ -16,6 +16,7 @@ from pathlib import Path
 
 from anvil_durability.child_process import adopting_orphans
 from anvil_durability.cluster.database.agent import DatabaseAgent
+from anvil_durability.maintenance import cluster_upgrade, shard_inventory
 from anvil_durability.storage_layout import StorageLayout
 from anvil_site.observability import logs
 
@@ -27,12 +28,16 @@ def main() -> None:
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))  # Each connection of the cluster needs two descriptors.
     signal.signal(signal.SIGHUP, lambda *_: None)
     logs.configure(given["log_level"], process="database-agent", form=given["log_format"], folder=layout.logs)
+    stores, old = [Path(path) for path in given.get("stores", ())], given.get("old_binaries")
+    hold_reason, queries = cluster_upgrade.hold_if_needed(layout, stores, Path(old) if old else None)
     with adopting_orphans():
         agent = DatabaseAgent(
             layout,
             given["settings"],
             is_standalone=given["is_standalone"],
-            stores=[Path(path) for path in given.get("stores", ())],
+            stores=stores,
+            queries={**queries, shard_inventory.QUERY: lambda: shard_inventory.list_shards(stores)},
+            hold_reason=hold_reason,
             min_free_bytes=given.get("min_free_bytes", 0),
             workers=given.get("workers", 1),
         )

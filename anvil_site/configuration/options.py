@@ -423,8 +423,15 @@ class Options(SignInOptions):
         "EMBEDDED_DATABASE_BINARIES",
         kinds.PATH,
         "",
-        "Directory with the programs of PostgreSQL 18 and pgvector, such as /usr/lib/postgresql/18/bin, to run the "
-        "embedded database with. By default, the programs come from the extra 'embedded'.",
+        "Directory with the programs of PostgreSQL 16 to 18 and pgvector, such as /usr/lib/postgresql/18/bin, to run "
+        "the embedded database with. By default, the programs come from the extra 'embedded'.",
+    )
+    embedded_database_old_binaries: Path | None = _option(
+        "EMBEDDED_DATABASE_OLD_BINARIES",
+        kinds.PATH,
+        "",
+        "Directory with the programs of the PostgreSQL version that `anvil database upgrade` converts from. By "
+        "default, they are looked for in the distribution's directories and in the extra 'embedded'.",
     )
     embedded_database_settings: tuple[str, ...] = _option(
         "EMBEDDED_DATABASE_SETTINGS",

@@ -73,6 +73,7 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "credentials_enable": CommandInfo("admin credentials enable", target="--client-id"),
     "credentials_list": CommandInfo("admin credentials list", read_only=True),
     "credentials_show": CommandInfo("admin credentials show", target="--client-id", read_only=True),
+    "database_upgrade": CommandInfo("database upgrade", database=False),
     "debug_bundle": CommandInfo("debug bundle"),
     "healthcheck": CommandInfo("healthcheck", database=False),
     "import_minio": CommandInfo("import minio", database=False),

@@ -60,6 +60,10 @@ FAILPOINTS: Mapping[str, str] = {
     "recovery.recorded": "the record names the new primary store, whose database does not have its name",
     "cluster.replication_prepared": "the mirrored database is stopped, and the record does not assign it to Patroni",
     "cluster.replication_recorded": "the record assigns the database to Patroni, and etcd has never run",
+    "upgrade.converted": "a copy of the database has the new major version, and nothing else has changed",
+    "upgrade.fenced": "the mirrors and standbys of the old version are out of use, and its database is in place",
+    "upgrade.committed": "the old database is moved away, and the converted one does not have its name",
+    "upgrade.installed": "the converted database is in place, and has no mirrors",
     "node.databases_made": "the databases exist, their tables do not",
     "node.credentials_written": "credentials.env is durable, its rows are not made",
 }

@@ -141,6 +141,9 @@ def _node_state() -> list[tuple[str, str]]:
         (f"`{mirror}/ID/lineage`", "on a database node, the cluster's ID and the generation of its database"),
         (f"`{mirror}/ID/wal/`", "the WAL segments since then, as `pg_receivewal` writes them"),
         ("`postgres.restoring/`", "a database that is being rebuilt; it is deleted if that was interrupted"),
+        ("`postgres.previewing/`", "a temporary copy of the database, which `anvil cluster recover` examines"),
+        ("`postgres.upgrading/`", "the work of `anvil database upgrade`; it may hold the only copy of the database"),
+        ("`postgres/fenced-GENERATION`", "an empty file that keeps this copy out of use after another was upgraded"),
         ("`set-aside/TIME-NUMBER/`", "a database and secrets that were replaced; the node never reads or deletes them"),
     ]
 

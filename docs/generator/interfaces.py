@@ -106,9 +106,9 @@ THINGS: Final = (
         "use `anvil backup`, because a backup can take hours",
     ),
     ManagedResource(
-        "A node's options, start, health, verification, recovery, bug reports",
+        "A node's options, start, health, verification, recovery, database upgrades, bug reports",
         _LOCAL,
-        ("serve", "server", "config", "healthcheck", "smoke", "verify", "recover", "debug"),
+        ("serve", "server", "config", "healthcheck", "smoke", "verify", "recover", "database", "debug"),
         _LOCAL,
     ),
     ManagedResource("Endpoint aliases and shell completion", _LOCAL, ("alias", "completion"), _LOCAL),

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import hashlib
+import json
 import os
 import shlex
 import shutil
@@ -22,7 +24,9 @@ from anvil_durability.cluster.database.requirements import missing_programs
 from anvil_durability.cluster.database.status import ClusterDatabaseStatus, read_cluster_database_status
 from anvil_durability.cluster.database.tunnel import TlsContexts
 from anvil_durability.cluster.membership import ClusterFiles, require_membership
+from anvil_durability.databases.binaries import MAJOR_VERSION, OPTION, find_old_binaries
 from anvil_durability.databases.mirrors.status import read_database_status
+from anvil_durability.databases.postgres import data_version
 from anvil_durability.durable_files import write_private
 from anvil_durability.node_state.primary_store import find_layout
 from tests.faults.kill_cases import REPLICATION_POINTS
@@ -274,6 +278,88 @@ def test_a_snapshot_replaces_the_database_when_every_copy_is_lost(cluster: Clust
     first.start("serve")
     eventually(lambda: second.status.standbys, "the first node has a copy again")
     cluster.check(first)
+
+
+def test_a_major_upgrade_converts_the_newest_copy_and_fences_the_others(cluster: Cluster) -> None:
+    first, second, third = nodes = cluster.nodes[:3]
+    old, upgrade = str(find_old_binaries(16, None)), "anvil database upgrade"
+
+    def restart(node: Node, binaries: str, message: str) -> None:
+        node.stop()
+        node.environment[OPTION] = binaries
+        node.start("serve")
+        eventually(
+            lambda: any(each.startswith(node.name) and message in each for each in node.status.problems), message
+        )
+
+    for node in nodes:
+        node.environment[OPTION] = old
+    cluster.form()
+    third.stop()
+    third.environment[OPTION] = ""
+    assert "not waiting for the upgrade: node1, node2" in third.command(upgrade, 1)
+    cluster.check(first)
+    for node in (second, first):
+        restart(node, "", f"Run `{upgrade}`")
+    assert "The newest copy of the database is on" in third.command(upgrade, 1)
+    restart(third, "", f"Run `{upgrade}`")
+
+    first.stop()
+    first.environment["ANVIL_FAILPOINTS"] = "upgrade.committed=kill"
+    first.command(upgrade, -signal.SIGKILL)
+    del first.environment["ANVIL_FAILPOINTS"]
+    assert f"`{upgrade}` again" in first.command("anvil serve", 1)
+    restart(third, old, "has taken this copy out of use")
+    first.command(upgrade)
+    first.start("serve")
+    eventually(lambda: "node3 has the programs of PostgreSQL 16" in "".join(first.status.problems), "a version problem")
+    third.stop()
+    third.environment[OPTION] = ""
+    third.start("serve")
+    cluster.settle(*nodes)
+    assert {data_version(node.stores[0] / "postgres") for node in nodes} == {MAJOR_VERSION}
+    first.kill()
+    cluster.check(second)
+
+
+def test_a_recovery_lists_the_unreadable_objects_beforehand(cluster: Cluster) -> None:
+    first, second = cluster.nodes[:2]
+    cluster.initialize()
+    cluster.join(second)
+    cluster.check(second)
+    eventually(lambda: len(first.status.copy_stores) == 3, "the database has a standby and a mirror")
+    s3, root = cluster.s3(first), first.log.parent
+    s3.put_bucket_versioning(Bucket="photos", VersioningConfiguration={"Status": "Enabled"})
+
+    def put(key: str) -> tuple[dict[str, Any], set[Path]]:
+        before = set(root.glob("*/*/shards/*/*/*"))
+        version = s3.put_object(Bucket="photos", Key=key, Body=os.urandom(1 << 20))["VersionId"]
+        row = {"bucket": "photos", "key": key, "version": version, "upload": None}
+        return row, set(root.glob("*/*/shards/*/*/*")) - before
+
+    def checksums() -> dict[Path, bytes]:
+        files = (path for store in first.stores for path in store.rglob("*") if path.is_file())
+        return {path: hashlib.sha256(path.read_bytes()).digest() for path in files}
+
+    def preview() -> Any:
+        before = checksums()
+        result = first.run("cluster", "recover", "--format=json")
+        assert result.returncode == 1 and "too few shards" in result.stderr, result.stderr
+        assert checksums() == before
+        return json.loads(result.stdout)
+
+    (lost, all_shards), _, (remote, shards) = put("a"), put("a"), put("b")
+    second.kill()
+    first.stop()
+    for path in all_shards | {path for path in shards if not path.is_relative_to(second.stores[0])}:
+        path.unlink()
+    assert preview() == [row | {"state": "unavailable"} for row in (lost, remote)]
+
+    for node in (first, second):
+        shutil.rmtree(node.stores[0] / "postgres")  # Only the mirror is left.
+    second.start("serve")
+    eventually(lambda: "no primary" in "".join(second.status.problems), "the second node waits")
+    assert preview() == [lost | {"state": "lost"}]
 
 
 def check_renewal(node: Node) -> None:

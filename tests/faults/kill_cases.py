@@ -106,6 +106,8 @@ RECOVERY_POINTS = ("recovery.unpacked", "recovery.replayed", "node.record_writte
 """Hit by the supervisor while it rebuilds the database from a mirror."""
 REPLICATION_POINTS = ("cluster.replication_prepared", "cluster.replication_recorded")
 """Hit by the supervisor of a cluster's first node while it hands its database to Patroni."""
+UPGRADE_POINTS = ("upgrade.converted", "upgrade.fenced", "upgrade.committed", "upgrade.installed")
+"""Hit by `anvil database upgrade`."""
 
 
 def covered() -> set[str]:
@@ -114,4 +116,5 @@ def covered() -> set[str]:
         *MIRROR_POINTS,
         *RECOVERY_POINTS,
         *REPLICATION_POINTS,
+        *UPGRADE_POINTS,
     }

@@ -38,8 +38,9 @@ from anvil_durability.cluster.database.state import (
     socket_path,
 )
 from anvil_durability.cluster.database.status import ClusterDatabaseStatus
-from anvil_durability.cluster.database.tunnel import ReadState, TlsContexts, TunnelServer
+from anvil_durability.cluster.database.tunnel import Query, ReadState, TlsContexts, TunnelServer
 from anvil_durability.cluster.membership import ClusterError, ClusterFiles, Member, Role, require_membership
+from anvil_durability.databases.binaries import selected_version
 from anvil_durability.drive_calls import free_bytes
 from anvil_durability.storage_layout import StorageError, StorageLayout
 
@@ -72,7 +73,10 @@ class DatabaseAgent:
         stores: Sequence[Path],
         min_free_bytes: int,
         workers: int,
+        queries: Mapping[str, Query],
+        hold_reason: str,
     ) -> None:
+        """Create the agent. With a `hold_reason`, it reports that problem and runs neither etcd nor Patroni."""
         self._stores = stores
         self._min_free_bytes = min_free_bytes
         self._is_full = False
@@ -84,7 +88,8 @@ class DatabaseAgent:
         self._files = DatabaseFiles(layout)
         self._record = require_membership(layout)
         self._state = DatabaseState.load(layout)
-        self._missing = missing_programs()
+        self._missing = [hold_reason] if hold_reason else missing_programs()
+        self._postgres_version = 0 if self._missing else selected_version()
         self._has_copy = self._files.control_file.exists()
         self._host: DatabaseHost | None = None
         self._published: tuple[ClusterDatabaseStatus | None, float] = None, 0.0
@@ -101,6 +106,7 @@ class DatabaseAgent:
             term=self._term,
             read_state=self._read_state,
         )
+        local.queries = queries
         sockets, generation, shared = self._files.sockets, self._state.generation, os.memfd_create("gate")
         self._gate = GateState.map(shared)
         forwarders = Forwarders(
@@ -196,6 +202,7 @@ class DatabaseAgent:
             elects_alone=self._has_copy and (self._is_standalone or self._state.is_sole_voter),
             is_full=self._is_full,
             tls_digest=tls.digest if host is None or host.has_loaded(tls) else "",
+            postgres_version=self._postgres_version,
             store=copies.store,
             mirror_store=copies.mirror_store,
             mirror_position=copies.mirror_position,

@@ -12,7 +12,7 @@ import tempfile
 import time
 from collections.abc import Awaitable, Callable, Iterable
 from pathlib import Path
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from anvil_durability.cluster.database.copies import WalEnd
 from anvil_durability.cluster.database.relay import Stream
@@ -70,6 +70,18 @@ def collect_wal_ends(layout: StorageLayout, members: Iterable[Member]) -> dict[M
             return WalEnd(*json.loads(await stream[0].readline()))
 
     return _ask_all(layout, members, "newest-copy", read)
+
+
+def run_query(
+    layout: StorageLayout, members: Iterable[Member], query: str, receive: Callable[[Any], None]
+) -> set[Member]:
+    """Pass each answer of the members' agents to `receive`, and return the members that have answered in full."""
+
+    async def read(stream: Stream) -> None:
+        while (line := await asyncio.wait_for(stream[0].readuntil(), _INSPECTION_SECONDS)) != b"\n":
+            receive(json.loads(line))
+
+    return set(_ask_all(layout, members, query, read))
 
 
 def _ask_all(

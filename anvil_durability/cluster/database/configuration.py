@@ -11,7 +11,7 @@ from anvil_durability.cluster.addresses import format_endpoint
 from anvil_durability.cluster.database.state import SERVER_PORT, DatabaseFiles, peer_ports
 from anvil_durability.cluster.membership import Member, MembershipRecord
 from anvil_durability.databases.binaries import find_binaries
-from anvil_durability.databases.postgres import SERVER_SETTINGS
+from anvil_durability.databases.postgres import SERVER_SETTINGS, known_settings
 
 _PLANNED_NODES = 6
 """Connections are reserved in steps of this many nodes, because raising the limit requires a restart."""
@@ -92,7 +92,7 @@ def node_configuration(
             "basebackup": {"checkpoint": "fast"},
             "remove_data_directory_on_rewind_failure": True,
             "parameters": {
-                **SERVER_SETTINGS,
+                **known_settings(SERVER_SETTINGS),
                 **settings,
                 "unix_socket_directories": str(files.sockets),
                 "max_slot_wal_keep_size": settings["max_wal_size"],

@@ -9,6 +9,7 @@ from collections.abc import Collection, Mapping, Sequence
 from anvil_durability.cluster.database.state import MANUAL
 from anvil_durability.cluster.database.status import ClusterDatabaseStatus, DatabaseMemberStatus, MemberRole
 from anvil_durability.cluster.membership import Member
+from anvil_durability.databases.binaries import OPTION
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -27,6 +28,8 @@ class AgentReport:
     """Whether the node has a copy, and needs no other node to become the primary."""
     is_full: bool = False
     """Whether the drive of the node's copy has used half of its reserve."""
+    postgres_version: int = 0
+    """The major version of the node's programs, or 0 if it is unknown."""
     store: str = ""
     """The ID of the node's primary store."""
     mirror_store: str = ""
@@ -112,6 +115,13 @@ def summarize(
     tolerated = max(0, working - len(view.voters) // 2 - 1) if view.is_strict else 0
     problems = [problem for member in members if (problem := _member_problem(member, view))]
     problems += [f"{host.name}: {text}" for host in hosts if host in reports for text in reports[host].problems]
+    problems += [
+        f"{host.name} has the programs of PostgreSQL {report.postgres_version}, but the primary runs version "
+        f"{view.postgres_version}. Set {OPTION} there to the primary's version, and restart the node. Only "
+        "`anvil database upgrade` changes the version of the database."
+        for host, report in reports.items()
+        if host in hosts and view.postgres_version and report.postgres_version not in (0, view.postgres_version)
+    ]
     if primary is None:
         problems.insert(0, _no_primary_problem(hosts, reports))
     elif not view.is_standalone and not view.lag_bytes:

@@ -3,7 +3,7 @@
 A client sends one line of JSON that names a service, and the server accepts it with an empty line. The service
 `primary` is for Anvil's processes, `replication` is for Patroni and PostgreSQL, and `report` answers each further line
 with the agent's report. `newest-copy` returns the end of the WAL in the node's most recent copy. `standby` is for
-reads while no primary serves.
+reads while no primary serves. Each of the `queries` answers with lines of JSON, followed by an empty line.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ import functools
 import json
 import socket
 import ssl
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from pathlib import Path
 
 from anvil_durability.cluster.certificates import PeerIdentity, authority_names, identify_peer
@@ -24,6 +24,7 @@ from anvil_durability.cluster.membership import ClusterFiles, Member, TlsFiles
 from anvil_durability.cluster.revocations import Revocations
 
 Handler = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
+Query = Callable[[], Iterator[object]]
 ReadState = tuple[int, int]
 """The revision of an expired grant, and the WAL position at which a standby answers reads."""
 
@@ -158,6 +159,7 @@ class TunnelServer:
         """A forwarder passes `agent_socket`, to which it relays the services that need the agent's state."""
         self._agent_socket = agent_socket
         self._newest_copy = newest_copy
+        self.queries: Mapping[str, Query] = {}
         self.node = node
         self._server_socket = server_socket
         self.report = report
@@ -203,6 +205,13 @@ class TunnelServer:
                 await writer.drain()
         elif request["generation"] != self.report().generation:
             return
+        elif service in self.queries:
+            writer.write(b"\n")
+            answers = self.queries[service]()
+            while (answer := await asyncio.to_thread(next, answers, None)) is not None:
+                writer.write(json.dumps(answer).encode() + b"\n")
+                await writer.drain()
+            writer.write(b"\n")
         elif service == "newest-copy":
             writer.write(b"\n")
             writer.write(json.dumps(await asyncio.to_thread(self._newest_copy)).encode() + b"\n")

@@ -6,6 +6,7 @@ checksum of the stream, so a single rename publishes both.
 
 from __future__ import annotations
 
+import contextlib
 import io
 import os
 import re
@@ -56,6 +57,14 @@ class BaseBackup:
                 digest.update(chunk)
         if digest.hexdigest() != self.checksum:
             raise MirrorDamaged(f"the base backup {self.path.name} does not match its checksum")
+
+    def major_version(self) -> int | None:
+        """Return the version of PostgreSQL that wrote the backup, or None if it is unreadable. Raises OSError."""
+        with contextlib.suppress(tarfile.TarError, ValueError), tarfile.open(self.path, "r:") as archive:
+            for member in archive:
+                if member.name.endswith("PG_VERSION") and (file := archive.extractfile(member)) is not None:
+                    return int(file.read(16))
+        return None
 
     def extract(self, target: Path) -> None:
         """Unpack the backup, which must have been verified, into an empty directory. Raises OSError."""

@@ -30,6 +30,7 @@ class PostgresProgram:
         *,
         account: UnixAccount | None = None,
         read_output: bool = False,
+        directory: Path = Path("/"),
     ) -> None:
         """Start the program, as `account` if one is given. Raises OSError."""
         self._name = name
@@ -41,7 +42,7 @@ class PostgresProgram:
                 stdout=subprocess.PIPE if read_output else subprocess.DEVNULL,
                 stderr=self._errors,
                 env=program_environment(),
-                cwd="/",
+                cwd=directory,
                 start_new_session=True,
                 preexec_fn=make_preexec_fn(signal.SIGKILL, account, search_all_paths=account is not None),  # noqa: PLW1509
             )

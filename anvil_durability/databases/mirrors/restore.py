@@ -76,6 +76,11 @@ def _unpack(point: RestorePoint, data: Path) -> None:
             shutil.copy(segment, data / "pg_wal" / segment.name.removesuffix(wal.PARTIAL_SUFFIX))
     for history in point.mirror.wal.glob("*.history"):  # A database that was once replicated has one.
         shutil.copy(history, data / "pg_wal")
+    assign_to_server(data)
+
+
+def assign_to_server(data: Path) -> None:
+    """If this process is root, transfer the directory and its contents to the server's account."""
     if (account := unprivileged_account()) is not None:
         for path in (data, *data.rglob("*")):
             os.chown(path, account.uid, account.gid)

@@ -4,7 +4,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 from uuid import UUID
@@ -80,6 +80,16 @@ class LostObject(NamedTuple):
     may_return: bool
     """Whether it becomes readable if the stores that were not reported come back."""
 
+    def as_row(self, bucket_names: Mapping[int, str]) -> dict[str, Any]:
+        """Return the row that a command prints."""
+        return {
+            "state": "unavailable" if self.may_return else "lost",
+            "bucket": bucket_names.get(self.bucket_id, f"(deleted bucket {self.bucket_id})"),
+            "key": self.key,
+            "version": self.version_id or None,
+            "upload": self.upload_id or None,
+        }
+
 
 def adopt_shards(
     connection: Connection, region: Sequence[StoreRecord], reported: Collection[str], instant_seconds: float
@@ -117,7 +127,7 @@ def adopt_shards(
 
 
 def lost_objects(connection: Connection) -> Iterator[list[LostObject]]:
-    """Yield pages of the versions and uploads that cannot be read. Call it in the transaction of `adopt_shards`."""
+    """Yield pages of the versions and uploads that cannot be read. Their blobs must be in `recovery_lost`."""
     with connection.cursor("lost_objects") as cursor:
         cursor.execute(_LOST_OBJECTS)
         while page := cursor.fetchmany(_PAGE_SIZE):

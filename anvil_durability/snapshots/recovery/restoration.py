@@ -162,13 +162,4 @@ class SnapshotRestore:
 
 def _lost_object_rows(page: Sequence[LostObject]) -> list[dict[str, Any]]:
     names = dict(Bucket.objects.filter(pk__in={lost.bucket_id for lost in page}).values_list("pk", "name"))
-    return [
-        {
-            "state": "unavailable" if lost.may_return else "lost",
-            "bucket": names.get(lost.bucket_id, f"(deleted bucket {lost.bucket_id})"),
-            "key": lost.key,
-            "version": lost.version_id or None,
-            "upload": lost.upload_id or None,
-        }
-        for lost in page
-    ]
+    return [lost.as_row(names) for lost in page]

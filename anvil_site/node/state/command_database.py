@@ -9,6 +9,7 @@ from pathlib import Path
 from anvil_durability.databases.binaries import find_binaries
 from anvil_durability.databases.postgres import PostgresStartFailed, create_databases, running_socket_dir
 from anvil_durability.drive_calls import START_TIMEOUT_SECONDS, describe_os_error
+from anvil_durability.maintenance import version_checks
 from anvil_durability.node_state import startup_checks
 from anvil_durability.node_state.mirrored_server import MirroredServer
 from anvil_durability.node_state.primary_store import survey_for_command
@@ -42,7 +43,7 @@ def run_database(paths: Sequence[Path]) -> tuple[StorageLayout, Path]:
             "succeeds."
         ) from None
     survey = survey_for_command(paths, START_TIMEOUT_SECONDS)
-    layout = StorageLayout(_usable_primary(survey))
+    layout = StorageLayout(usable_primary(survey))
     return layout, start_database(layout, survey)
 
 
@@ -71,7 +72,9 @@ def start_database(layout: StorageLayout, survey: StorageSurvey) -> Path:
     return database.server.socket_dir
 
 
-def _usable_primary(survey: StorageSurvey) -> Path:
+def usable_primary(survey: StorageSurvey) -> Path:
+    """Return the store whose database a command may run. Raises `StorageError`."""
+    version_checks.refuse_interrupted_upgrade(survey)
     startup_checks.refuse_mixed_stores(survey)
     primary = survey.primary
     if survey.record is None:

@@ -11,6 +11,7 @@ from anvil_durability.databases.mirrors.directory import MirrorDamaged
 from anvil_durability.databases.mirrors.placement import MirrorPlacement
 from anvil_durability.databases.mirrors.restore import restore_points
 from anvil_durability.drive_calls import START_TIMEOUT_SECONDS
+from anvil_durability.maintenance import version_checks
 from anvil_durability.node_state import startup_checks
 from anvil_durability.node_state.node_files import read_all_files, repair_files
 from anvil_durability.node_state.recovery import PrimaryRecovery, PrimaryRecoveryFailed, reconstruct_node_files
@@ -39,6 +40,8 @@ def abandon_lost_database(options: Options, require_snapshot: Callable[[Options]
     if options.embedded_database:
         startup_checks.refuse_split_brain(survey)
     if is_lost:
+        version_checks.refuse_interrupted_upgrade(survey)
+        version_checks.refuse_mirrors_of_other_version(survey.current_mirrors)
         _refuse_if_mirrored(survey)
         require_snapshot(with_server_key(options, survey))
     if survey.record is None:

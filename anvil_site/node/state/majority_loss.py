@@ -10,13 +10,17 @@ from pathlib import Path
 import psycopg
 
 from anvil_durability.cluster.database.command_access import collect_reports, collect_wal_ends, known_hosts
-from anvil_durability.cluster.database.copies import DatabaseCopy, WalEnd, newest_copy
+from anvil_durability.cluster.database.copies import DatabaseCopy, WalEnd, lineage_of, mirrors_in, newest_copy
 from anvil_durability.cluster.database.detach import restore_mirror
 from anvil_durability.cluster.database.state import MANUAL, DatabaseState, PendingStep
 from anvil_durability.cluster.membership import ClusterError, ClusterFiles, Member, require_membership, save_membership
-from anvil_durability.databases.binaries import EmbeddedPostgresError
+from anvil_durability.databases.binaries import OPTION, EmbeddedPostgresError, selected_version
 from anvil_durability.databases.mirrors.directory import MirrorDamaged, MirrorDirectory
-from anvil_durability.drive_calls import START_TIMEOUT_SECONDS
+from anvil_durability.databases.postgres import data_version
+from anvil_durability.drive_calls import START_TIMEOUT_SECONDS, call_on_drives
+from anvil_durability.maintenance import version_checks
+from anvil_durability.maintenance.loss_preview import ShowRows, preview_losses
+from anvil_durability.maintenance.scratch import remove_scratch
 from anvil_durability.node_state.node_files import set_aside
 from anvil_durability.node_state.primary_store import survey_for_command
 from anvil_durability.node_state.startup_checks import ACCEPT_FLAG
@@ -25,13 +29,21 @@ from anvil_site.node.cluster.member_stores import is_replicated
 from anvil_site.node.drives.storage_lock import StorageLock, is_claimed
 from dataplane.shards.store.durable_directory import sync_directory
 
+_NO_PREVIEW = "`anvil recover` lists the unreadable objects when it restores the snapshot."
+
 
 def prepare_takeover(
-    paths: Sequence[Path], *, from_snapshot: bool, is_confirmed: bool, notify: Callable[[str], None]
+    paths: Sequence[Path],
+    *,
+    from_snapshot: bool,
+    is_confirmed: bool,
+    notify: Callable[[str], None],
+    show_lost: ShowRows,
 ) -> tuple[str, str]:
     """Record that the next start begins a new generation of the database. Return the node's name and the source.
 
-    Raises `ClusterError`, `StorageError` or OSError.
+    Without confirmation, pass the objects that would be unreadable to `show_lost`, and raise `ClusterError`.
+    Also raises `EmbeddedPostgresError`, `StorageError` or OSError.
     """
     survey = survey_for_command(paths, START_TIMEOUT_SECONDS)
     if survey.primary is None:
@@ -43,6 +55,8 @@ def prepare_takeover(
     record = require_membership(layout)
     if not is_replicated(survey):
         raise ClusterError("This node is already the only database node. If it is stopped, run `anvil serve`.")
+    version_checks.refuse_interrupted_upgrade(survey)
+    _refuse_other_version(layout, survey.paths)
     if is_claimed(survey.paths):
         _, description = _choose_source(layout, survey.paths, from_snapshot=from_snapshot)
         raise ClusterError(f"{description} The node is running. Stop only this node, and repeat the command.")
@@ -52,10 +66,12 @@ def prepare_takeover(
             return record.node.name, "local copy"
         copy, description = _choose_source(layout, survey.paths, from_snapshot=from_snapshot)
         if not is_confirmed:
+            losses = _NO_PREVIEW if copy is None else preview_losses(layout, survey.paths, copy, show_lost, notify)
             raise ClusterError(
-                f"{description} It may lack acknowledged writes, so nothing was changed. Start any other database node "
-                f"that can be repaired, make sure that the rest stay off, and add {ACCEPT_FLAG}."
+                f"{description} It may lack acknowledged writes, so nothing was changed. {losses} Start any other "
+                f"database node that can be repaired, make sure that the rest stay off, and add {ACCEPT_FLAG}."
             )
+        remove_scratch(layout.previewing)
         notify(description)
         source = "snapshot" if copy is None else "local copy"
         if copy is not None and copy.mirror is not None:
@@ -69,6 +85,18 @@ def prepare_takeover(
         return record.node.name, source
     finally:
         lock.release()
+
+
+def _refuse_other_version(layout: StorageLayout, stores: Sequence[Path]) -> None:
+    """Refuse programs that would take the node's intact copies for damaged ones."""
+    if (version := data_version(layout.postgres)) not in (None, selected_version()):
+        raise ClusterError(
+            f"The copy in {layout.postgres} needs PostgreSQL {version}, but the programs are those of version "
+            f"{selected_version()}. Set {OPTION} to the bin directory of version {version}, and repeat the command."
+        )
+    lineage = lineage_of(layout)
+    for found in call_on_drives(stores, lambda store: mirrors_in(store, lineage)).values():
+        version_checks.refuse_mirrors_of_other_version(() if isinstance(found, OSError) else found)
 
 
 def _choose_source(

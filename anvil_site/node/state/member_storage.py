@@ -151,6 +151,7 @@ class MemberStorage(NodeStorage):
             "stores": [str(store.path) for store in self.stores],
             "min_free_bytes": reserved_bytes(self.layout.root) // 2,
             "workers": self._options.workers,
+            "old_binaries": str(self._options.embedded_database_old_binaries or ""),
             "is_standalone": self.database is not None,
             "listener": self._listener.fileno(),
             "log_level": self._options.log_level,

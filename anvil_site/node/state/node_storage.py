@@ -12,6 +12,7 @@ from anvil_durability.databases.mirrors.mirror_set import MirrorMaintenance
 from anvil_durability.databases.mirrors.placement import MirrorPlacement
 from anvil_durability.databases.postgres import PostgresStartFailed, create_databases, is_initialized
 from anvil_durability.drive_calls import START_TIMEOUT_SECONDS, describe_os_error
+from anvil_durability.maintenance import version_checks
 from anvil_durability.node_state import startup_checks
 from anvil_durability.node_state.mirrored_server import MirroredServer
 from anvil_durability.node_state.monitor import NodeStateMonitor
@@ -101,6 +102,7 @@ class NodeStorage:
         startup_checks.refuse_mixed_stores(survey)
         try:
             if self._options.embedded_database:
+                version_checks.refuse_interrupted_upgrade(survey)
                 record = self._open_database(survey, accept_loss=accept_loss, failure=failure)
             else:
                 record = self._open_without_database(survey, accept_loss=accept_loss)
@@ -187,6 +189,7 @@ class NodeStorage:
                 if not record.mirrors:
                     raise
                 reason = str(error)
+        version_checks.refuse_mirrors_of_other_version(survey.current_mirrors)
         logger.error("The embedded database needs recovery", extra={"reason": reason})
         try:
             recovery = PrimaryRecovery(survey, record, self._placement, accept_loss)

@@ -71,7 +71,9 @@ class DriveNode:
     ) -> Node:
         """Start the node without waiting for it."""
         environ = {**self._options, "STORAGE_PATH": ",".join(map(str, paths or self.paths)), **options}
-        self._life = Node(self.paths[0], environ, *flags, from_nothing=self._life is not None, software=software)
+        # The template of a first start has the default version of PostgreSQL.
+        from_nothing = self._life is not None or "EMBEDDED_DATABASE_BINARIES" in environ
+        self._life = Node(self.paths[0], environ, *flags, from_nothing=from_nothing, software=software)
         return self._life
 
     def start(

@@ -65,13 +65,19 @@ def test_missing_programs_are_named(binaries: Path) -> None:
     assert "lacks pg_waldump, pg_rewind." in refusal()
 
 
-@pytest.mark.parametrize("name", ["postgres", "pg_basebackup"])
+@pytest.mark.parametrize("name", ["initdb", "pg_basebackup"])
 def test_a_program_of_another_major_version_is_refused(binaries: Path, name: str) -> None:
     select_binaries(None)
     version_16 = find_binaries().parents[1] / "pginstall" / "bin"  # The wheel has this version too.
     shutil.copy(version_16 / name, binaries)
     select_binaries(binaries)
     assert f"has {name} of version 16." in refusal()
+
+
+@pytest.mark.parametrize("version", ["15.4", "19.0"])
+def test_an_unsupported_version_is_refused(binaries: Path, version: str) -> None:
+    (binaries / "postgres").write_text(f"#!/bin/sh\necho 'postgres (PostgreSQL) {version}'\n")
+    assert f"version {version}, but the embedded database needs PostgreSQL 16 to 18" in refusal()
 
 
 def test_an_old_or_missing_pgvector_is_refused(binaries: Path) -> None:

@@ -99,7 +99,7 @@ def test_a_cluster_of_another_major_version_is_refused_with_advice(tmp_path: Pat
     data = tmp_path / "pg" / "data"
     data.mkdir(parents=True)
     (data / "PG_VERSION").write_text("9\n")
-    with pytest.raises(EmbeddedPostgresError, match=r"PostgreSQL 9.*dump it"):
+    with pytest.raises(EmbeddedPostgresError, match=r"PostgreSQL 9.*Start the release that wrote"):
         EmbeddedPostgres(tmp_path / "pg").start()
 
 
