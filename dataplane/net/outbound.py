@@ -8,11 +8,15 @@ from __future__ import annotations
 
 import base64
 import ipaddress
+import socket
 import ssl
+from contextlib import suppress
 from http.client import HTTP_PORT, HTTPS_PORT, HTTPConnection, HTTPSConnection
 from typing import NamedTuple
 from urllib.parse import SplitResult, unquote, urlsplit
 from urllib.request import getproxies, proxy_bypass
+
+from dataplane.net.public_addresses import connect_public, resolve_public
 
 
 class Proxy(NamedTuple):
@@ -42,6 +46,20 @@ def make_connection(url: SplitResult, tls: ssl.SSLContext, timeout_seconds: floa
         return HTTPSConnection(host, port, timeout=timeout_seconds, context=tls)
     connection = HTTPSConnection(proxy.host, proxy.port, timeout=timeout_seconds, context=tls)
     connection.set_tunnel(host, port, proxy.headers)
+    return connection
+
+
+def make_public_connection(url: SplitResult, tls: ssl.SSLContext, timeout_seconds: float) -> HTTPConnection:
+    """Like `make_connection`, but the call or the connection raises `PrivateAddressError` for a private address.
+
+    A proxy resolves host names itself, so only a literal address can be checked for it.
+    """
+    connection = make_connection(url, tls, timeout_seconds)
+    if select_proxy(url) is None:
+        connection._create_connection = connect_public  # type: ignore[attr-defined]
+    else:
+        with suppress(socket.gaierror):
+            resolve_public(url.hostname or "", socket.AI_NUMERICHOST)
     return connection
 
 
