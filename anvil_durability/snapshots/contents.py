@@ -14,7 +14,16 @@ from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from dataplane.metadata.database.tables import ACCESS_LOG, BUCKET_USAGE, JOURNAL_SEQUENCE, LEASE, STATISTICS, TASK
 
 _BOOKKEEPING: Final = frozenset(
-    {"control_backupschedule", "control_store", ACCESS_LOG, BUCKET_USAGE, LEASE, STATISTICS, TASK}
+    {
+        "control_backupschedule",
+        "control_externalidentity",
+        "control_store",
+        ACCESS_LOG,
+        BUCKET_USAGE,
+        LEASE,
+        STATISTICS,
+        TASK,
+    }
 )
 """Tables that change without any write by a client. What an operator changes in them leaves an audit entry."""
 

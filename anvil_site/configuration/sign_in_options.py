@@ -20,6 +20,20 @@ class SignInOptions(TlsOptions):
         "Console roles for OpenID Connect and LDAP groups, such as ops=SuperAdmin,staff=Member:acme. The first "
         "matching entry applies. A person who matches none cannot sign in.",
     )
+    sign_in_check_seconds: float = option(
+        "SIGN_IN_CHECK_SECONDS",
+        kinds.seconds(1, 86_400),
+        "300",
+        "Interval at which each person is checked against the LDAP directory or the OpenID Connect provider.",
+        unit="seconds",
+    )
+    oidc_private_issuers: tuple[str, ...] = option(
+        "OIDC_PRIVATE_ISSUERS",
+        kinds.list_of(kinds.SERVER_URL),
+        "",
+        "Issuers of web identities that may have a private or loopback address, comma separated. OIDC_ISSUER and "
+        "OIDC_PLAIN_HTTP_ISSUERS are always allowed.",
+    )
     oidc_issuer: str | None = option(
         "OIDC_ISSUER",
         kinds.SERVER_URL,
@@ -46,7 +60,8 @@ class SignInOptions(TlsOptions):
         "OIDC_SCOPES",
         sign_in_kinds.SCOPES,
         "openid,profile,email",
-        "Scopes to request from the provider. Some providers send groups only for the scope groups.",
+        "Scopes to request from the provider. Some providers send groups only for the scope groups. With "
+        "offline_access, people whom the provider removes lose their access without another sign-in.",
         aliases=("MINIO_IDENTITY_OPENID_SCOPES",),
     )
     oidc_groups_claim: str = option(

@@ -37,6 +37,7 @@ from anvil_site.node.drives.repair_pause import RepairProgressReporter
 from anvil_site.node.drives.store_states import StoreHeartbeat
 from anvil_site.node.engine import Engine, open_engine
 from anvil_site.node.features.access_logs import access_log_job
+from anvil_site.node.features.accounts import provider_check_jobs
 from anvil_site.node.features.backups import backup_source
 from anvil_site.node.features.embeddings import open_embedding_jobs
 from anvil_site.node.features.lifecycle import lifecycle_job
@@ -135,7 +136,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
             KeyUsageJob(options.secret_keys[0], journal.latest_number, rows).periodic_job(keeper),
             *map(stack.enter_context, (relation_writers_job(), tenant_vectors_job(pool))),
             *snapshot_jobs(options, engine.transport, rows, keeper, version=__version__),
-            *_admin_jobs(options, node, pool, keeper),
+            *_admin_jobs(options, node, pool, keeper, stack),
             HeapTrimmer().periodic_job(),
         ]
         tune_gc()
@@ -162,8 +163,10 @@ def _event_jobs(
     return jobs, [*deliveries, *replicate, *embedding_tasks]
 
 
-def _admin_jobs(options: Options, node: RunningNode, pool: MetadataPool, keeper: LeaseManager) -> list[PeriodicJob]:
-    """Return the administrative jobs: the outbox, scheduled backups, reports, statistics and log delivery."""
+def _admin_jobs(
+    options: Options, node: RunningNode, pool: MetadataPool, keeper: LeaseManager, stack: AsyncExitStack
+) -> list[PeriodicJob]:
+    """Return the administrative jobs: the outbox, backups, reports, statistics, log delivery and provider checks."""
     layout = find_layout(options.storage_paths)
     return [
         PeriodicJob("outbox", process_outbox, OUTBOX_INTERVAL_SECONDS, IDLE_INTERVAL_SECONDS),
@@ -172,6 +175,7 @@ def _admin_jobs(options: Options, node: RunningNode, pool: MetadataPool, keeper:
         UsageReport(UsageRows(pool), options.region, layout.metrics).periodic_job(),
         StatisticsJob(StatisticsRows(pool), options.region).periodic_job(keeper),
         NodeLogShipper(LogRows(pool), node.node_id, layout.logs).periodic_job(),
+        *stack.enter_context(provider_check_jobs(options)),
     ]
 
 

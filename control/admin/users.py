@@ -8,11 +8,13 @@ from django import forms
 from django.contrib import admin
 from django.contrib.auth.models import Group
 from django.db import transaction
-from django.http import HttpRequest
+from django.http import HttpRequest, HttpResponse
+from django.urls import URLPattern, path
 from rest_framework.authtoken.models import TokenProxy
 from unfold.widgets import UnfoldAdminPasswordWidget, UnfoldBooleanWidget
 
 from control.admin.base import ConsoleAdmin, ServiceForm
+from control.admin.members.user_access import user_access_page
 from control.models import AdminUser, Role
 from control.services.accounts import admin_users, second_factors
 from control.services.origin import AuditOrigin
@@ -100,6 +102,14 @@ class AdminUserAdmin(ConsoleAdmin):
     add_form_class = UserAddForm
     change_form_class = UserChangeForm
     removable = True
+    change_form_outer_before_template = "control/admin/user_before.html"
+
+    def get_urls(self) -> list[URLPattern]:
+        view = self.admin_site.admin_view(self.access_view)
+        return [path("<int:pk>/access/", view, name="control_adminuser_access"), *super().get_urls()]
+
+    def access_view(self, request: HttpRequest, pk: int) -> HttpResponse:
+        return user_access_page(self, request, pk)
 
     @admin.display(description="Signs in with")
     def signs_in_with(self, user: AdminUser) -> str:

@@ -143,6 +143,7 @@ _FIXED_EXAMPLES: Final[dict[str, dict[str, Any]]] = {
     "PatchedIamRoleChangeRequest": {"max_session_seconds": 7200},
     "PatchedIamUserChangeRequest": {"permissions_boundary": "acme/read-photos"},
     "PatchedStoreRequest": {"read_only": True},
+    "EndAccessRequest": {"disable_created_keys": False},
     "PatchedCredentialRequest": {"enabled": False},
     "AppRequest": {"tenant": "acme", "name": "web"},
     "CredentialRequest": {"app": "acme/web"},

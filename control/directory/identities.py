@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from control.models import AdminUser, App, Credential, IamRole
-from control.services.accounts import bucket_access
+from control.models import AdminUser, App, Credential, IamRole, OpenIdProvider
+from control.services.accounts import bucket_access, external_identities
 from control.services.accounts.limits import rates_of
 from control.services.iam import managed_policies
 from control.services.iam.policy_sources import policies_of
@@ -41,6 +41,7 @@ def credential_principal(row: Credential, *, accountless_tenant: str) -> Princip
     return replace(
         principal,
         credential_id=row.pk,
+        secret_version=round(row.rotated_at.timestamp() * 1_000_000),
         service_account=ServiceAccount(row.access_key, bool(row.policy), expires) if row.service_account else None,
         policies=limited_policies(principal, [row.policy]) if row.policy else principal.policies,
     )
@@ -79,7 +80,7 @@ def console_user_stamp(user: AdminUser) -> str:
 
     A member's stamp also changes with the password or secret key, so that a reset revokes their temporary credentials.
     """
-    stamp = f"{user.pk}:{user.role}:{user.tenant_id or ''}"
+    stamp = f"{user.pk}:{user.role}:{user.tenant_id or ''}{user.generation_suffix}"
     return f"{stamp}:{user.secret_version}" if user.is_member else stamp
 
 
@@ -87,6 +88,13 @@ def load_console_user(stamp: str) -> str | None:
     """Return the stamp if it is still that of an active user, else None."""
     user = AdminUser.objects.filter(pk=stamp.partition(":")[0], is_active=True).first()
     return stamp if user is not None and user.can_sign_in and console_user_stamp(user) == stamp else None
+
+
+def load_external_source(key: str) -> str | None:
+    """Return the key `PROVIDER_ID/STAMP` if the provider exists and the person's stamp is current. LDAP has ID 0."""
+    provider_id, _, stamp = key.partition("/")
+    has_provider = provider_id == "0" or OpenIdProvider.objects.filter(pk=provider_id).exists()
+    return key if has_provider and external_identities.is_current(stamp) else None
 
 
 def _policies(owner: App | IamRole) -> IdentityPolicies | None:

@@ -16,7 +16,13 @@ from django.db import transaction
 from django.db.models import Prefetch, QuerySet
 
 from control.deployment import RegionalServices
-from control.directory.identities import credential_principal, load_app, load_console_user, load_role
+from control.directory.identities import (
+    credential_principal,
+    load_app,
+    load_console_user,
+    load_external_source,
+    load_role,
+)
 from control.directory.lookup_cache import LookupCache
 from control.directory.orm_threads import WAITING_LIMIT, OrmThreadPool
 from control.directory.sessions import SessionResolver
@@ -31,6 +37,7 @@ from control.services.buckets import bucket_documents, buckets
 from control.services.invalidations import InvalidationKind
 from control.services.origin import AuditOrigin
 from dataplane.contracts.buckets import EMPTY_DOCUMENTS, BucketRecord, DocumentKind
+from dataplane.contracts.identity import SessionSource
 from dataplane.contracts.principals import Credential, Principal
 from dataplane.contracts.seals import NamedKey
 from dataplane.crypto.keys import KeyRing
@@ -102,12 +109,18 @@ class DjangoDirectory:
         self._apps: LookupCache[Principal] = cache(
             "apps", lambda app_id: self._readers.submit(load_app, int(app_id), accountless_tenant), capacity=capacity
         )
-        # Changes of console users are not announced, so these entries always expire within a second.
+        # Changes of people and providers are not announced, so these entries always expire within a second.
         console_users: LookupCache[str] = cache(
             "console users", lambda stamp: self._readers.submit(load_console_user, stamp), capacity=capacity
         )
         console_users.cap_age(DISCONNECTED_TTL_SECONDS)
-        self._sessions = SessionResolver(key_ring, self.credential, self._roles.get, console_users.get, self._apps.get)
+        external: LookupCache[str] = cache(
+            "external identities", lambda key: self._readers.submit(load_external_source, key), capacity=capacity
+        )
+        external.cap_age(DISCONNECTED_TTL_SECONDS)
+        self._sessions = SessionResolver(
+            key_ring, self.credential, self._roles.get, console_users.get, self._apps.get, external=external.get
+        )
         self._buckets: LookupCache[BucketRecord] = cache(
             "buckets", lambda name: self._readers.submit(load_bucket, name), capacity=capacity
         )
@@ -147,6 +160,9 @@ class DjangoDirectory:
 
     async def session(self, access_key: str, token: str) -> Credential | None:
         return await self._sessions.find(access_key, token)
+
+    async def has_access(self, source: SessionSource) -> bool:
+        return await self._sessions.has_access(source)
 
     async def app(self, app_id: int) -> Principal | None:
         """Return the app with its rights, bypassing the cache. None means that it or its tenant is gone or disabled."""

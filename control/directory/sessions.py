@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 
 from dataplane.access.sessions import SessionClaims, open_claims, session_credential
-from dataplane.contracts.identity import PrincipalKind
+from dataplane.contracts.identity import PrincipalKind, SessionSource
 from dataplane.contracts.principals import Credential, Principal
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidToken
@@ -34,11 +34,15 @@ class SessionResolver:
         role: Callable[[str], Awaitable[Principal | None]],
         console_user: Callable[[str], Awaitable[str | None]],
         app: Callable[[str], Awaitable[Principal | None]],
+        *,
+        external: Callable[[str], Awaitable[str | None]],
     ) -> None:
         """Create the resolver.
 
-        The callables are cached lookups: `credential` by access key, `role` and `app` by ID, `console_user` by stamp.
+        The callables are cached lookups: `credential` by access key, `role` and `app` by ID, `console_user` by stamp,
+        and `external` by the key that `load_external_source` takes.
         """
+        self._external = external
         self._console_user = console_user
         self._key_ring = key_ring
         self._credential = credential
@@ -47,7 +51,7 @@ class SessionResolver:
         self._cache: dict[str, _CachedSession] = {}
 
     async def find(self, access_key: str, token: str) -> Credential | None:
-        """Return the credential for a session token, or None if its role, parent credential or console user is gone.
+        """Return the credential for a session token, or None if its parent, source or console user has lost access.
 
         Raises `InvalidToken`.
         """
@@ -67,7 +71,22 @@ class SessionResolver:
             cached.behind, cached.credential = parent, session_credential(claims, parent)
         return cached.credential
 
+    async def has_access(self, source: SessionSource) -> bool:
+        """Return whether the app or person that obtained a session still has access, regardless of the key."""
+        if source.app_id:
+            return await self._app(str(source.app_id)) is not None
+        return not source.person or await self._external(f"{source.provider_id}/{source.person}") is not None
+
+    async def _is_valid(self, source: SessionSource) -> bool:
+        if not source.access_key:
+            return await self.has_access(source)
+        key = await self._credential(source.access_key)
+        expected = source.credential_id, source.secret_version
+        return key is not None and (key.principal.credential_id, key.principal.secret_version) == expected
+
     async def _parent_principal(self, claims: SessionClaims) -> Principal | None:
+        if not await self._is_valid(claims.session.source):
+            return None
         if claims.console_user and await self._console_user(claims.console_user) is None:
             return None
         if claims.app_id:

@@ -18,6 +18,7 @@ import threading
 import time
 from collections.abc import Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from http.client import HTTPConnection, HTTPException
 from typing import Any, NamedTuple, TypeVar
 from urllib.parse import SplitResult, urlsplit
@@ -25,7 +26,8 @@ from urllib.parse import SplitResult, urlsplit
 import jwt
 
 from dataplane.errors import IssuerUnreachable, Overloaded
-from dataplane.net.outbound import make_connection
+from dataplane.net.outbound import make_connection, make_public_connection
+from dataplane.net.public_addresses import PrivateAddressError
 from dataplane.net.trust_store import client_context
 
 Kept = TypeVar("Kept")
@@ -53,9 +55,13 @@ MAX_DOCUMENT_BYTES = 256 * 1024
 class IssuerKeys:
     """A cache of issuers' signing keys, bound to one event loop."""
 
-    def __init__(self, plain_http: Collection[str] = ()) -> None:
-        """Create the cache. `plain_http` lists the issuers that may be contacted without TLS."""
+    def __init__(self, plain_http: Collection[str] = (), private: Collection[str] = ()) -> None:
+        """Create the cache. `plain_http` lists the issuers that may be contacted without TLS.
+
+        Tenants choose issuers, so only those in `plain_http` or `private` may use private addresses.
+        """
         self._plain_http = frozenset(plain_http)
+        self._private = frozenset(issuer.rstrip("/") for issuer in (*plain_http, *private))
         self._executor = ThreadPoolExecutor(THREADS, thread_name_prefix="issuer-keys")
         self._fetching: dict[IssuerCacheKey, asyncio.Future[jwt.PyJWKSet]] = {}
         self._cache: dict[IssuerCacheKey, tuple[float, jwt.PyJWKSet]] = {}
@@ -103,15 +109,18 @@ class IssuerKeys:
             _cache_put(self._failed, source, _reason(error.__cause__))
 
     def _fetch(self, issuer: str, thumbprints: Collection[str]) -> jwt.PyJWKSet:
-        plain = issuer in self._plain_http
+        plain, base = issuer in self._plain_http, issuer.rstrip("/")
+        get = partial(fetch_json, thumbprints=thumbprints, plain=plain, private=base in self._private)
         try:
-            discovery = fetch_json(f"{issuer.rstrip('/')}/.well-known/openid-configuration", thumbprints, plain=plain)
-            return jwt.PyJWKSet.from_dict(fetch_json(str(discovery["jwks_uri"]), thumbprints, plain=plain))
+            discovery = get(f"{base}/.well-known/openid-configuration")
+            return jwt.PyJWKSet.from_dict(get(str(discovery["jwks_uri"])))
         except (OSError, HTTPException, ValueError, KeyError, TypeError, jwt.PyJWTError) as error:
             raise IssuerUnreachable(issuer, _reason(error)) from error
 
 
 def _reason(error: BaseException | None) -> str:
+    if isinstance(error, PrivateAddressError):
+        return f"{error}; the operator must add the issuer to OIDC_PRIVATE_ISSUERS"
     return f"{type(error).__name__}: {error}"[:200]
 
 
@@ -134,9 +143,9 @@ class IssuerResponse(NamedTuple):
     body: bytes
 
 
-def fetch_json(url: str, thumbprints: Collection[str] = (), *, plain: bool) -> dict[str, Any]:
+def fetch_json(url: str, thumbprints: Collection[str] = (), *, plain: bool, private: bool) -> dict[str, Any]:
     """Fetch a JSON object from a URL. Connection and parsing errors propagate to the caller."""
-    response = fetch(url, thumbprints, plain=plain)
+    response = fetch(url, thumbprints, plain=plain, private=private)
     if response.status != 200:
         raise ValueError(f"{url[:200]} answered {response.status} with {len(response.body)} bytes")
     document = json.loads(response.body)
@@ -150,15 +159,19 @@ def fetch(
     thumbprints: Collection[str] = (),
     *,
     plain: bool,
+    private: bool,
     method: str = "GET",
     headers: Mapping[str, str] | None = None,
     body: str | bytes | None = None,
 ) -> IssuerResponse:
-    """Send one request, with limits on its duration and the size of the response. `plain` allows HTTP without TLS."""
+    """Send one request, with limits on its duration and the size of the response.
+
+    `plain` allows HTTP without TLS, and `private` allows addresses that are not public.
+    """
     parts = urlsplit(url)
     if parts.scheme != "https" and not (plain and parts.scheme == "http"):
         raise ValueError(f"{url[:200]} is not https, and OIDC_PLAIN_HTTP_ISSUERS does not name it")
-    connection = _connect(parts, thumbprints)
+    connection = _connect(parts, thumbprints, private=private)
     # The socket timeout applies to each read, so a slow sender could hold this thread forever.
     watchdog = threading.Timer(TOTAL_TIMEOUT_SECONDS, _abort_connection, (connection,))
     watchdog.start()
@@ -179,15 +192,16 @@ def _abort_connection(connection: HTTPConnection) -> None:
         connection.sock.shutdown(socket.SHUT_RDWR)
 
 
-def _connect(url: SplitResult, thumbprints: Collection[str]) -> HTTPConnection:
-    connection = make_connection(url, client_context(), TIMEOUT_SECONDS)
+def _connect(url: SplitResult, thumbprints: Collection[str], *, private: bool) -> HTTPConnection:
+    create = make_connection if private else make_public_connection
+    connection = create(url, client_context(), TIMEOUT_SECONDS)
     try:
         connection.connect()
     except ssl.SSLCertVerificationError:
         # No trusted CA signed the certificate, so it must match one of the provider's thumbprints.
         unchecked = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         unchecked.check_hostname, unchecked.verify_mode = False, ssl.CERT_NONE
-        connection = make_connection(url, unchecked, TIMEOUT_SECONDS)
+        connection = create(url, unchecked, TIMEOUT_SECONDS)
         connection.connect()
         assert isinstance(connection.sock, ssl.SSLSocket)
         certificate = connection.sock.getpeercert(binary_form=True) or b""

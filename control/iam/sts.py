@@ -25,8 +25,8 @@ from dataplane.access.policy.catalog import normalize_key
 from dataplane.access.policy.document import Policy, PolicyRequest
 from dataplane.access.policy.identity import parse_identity_policy, read_stored_trust
 from dataplane.access.policy.principals import ROOT_APP, caller_arn, unique_id, user_id
-from dataplane.access.sessions import MAX_TOKEN_CHARACTERS, SessionClaims, require_unlimited, seal_claims
-from dataplane.contracts.identity import PrincipalKind, Session
+from dataplane.access.sessions import MAX_TOKEN_CHARACTERS, SessionClaims, require_unlimited, seal_claims, source_of
+from dataplane.contracts.identity import PrincipalKind, Session, SessionSource
 from dataplane.contracts.principals import Principal
 from dataplane.errors import AccessDenied, InvalidArgument
 
@@ -35,6 +35,8 @@ _HOUR_SECONDS = 3_600
 _MAX_SECONDS = 129_600
 _MAX_MINIO_SECONDS = 365 * 86_400
 _DEFAULT_SECONDS = 43_200
+_MAX_CHAIN_SECONDS = 43_200
+"""The lifetime of a chain of role sessions, which equals that of the longest single one."""
 _MAX_POLICY = 2_048
 _MAX_POLICY_ARNS = 10
 SESSION_NAME = re.compile(r"[\w+=,.@-]{2,64}", re.ASCII)
@@ -77,7 +79,7 @@ def get_federation_token(call: IamCall) -> IamResult:
 
 def assume_role(call: IamCall) -> IamResult:
     principal, arn = call.principal, call.find("RoleArn") or ""
-    if principal.service_account is not None:  # A role session would outlive the account and escape its policy.
+    if principal.service_account is not None:  # A role session would escape the account's policy.
         raise AccessDenied("A service account cannot call AssumeRole. Use the key of its user, or GetSessionToken.")
     if not arn or _PLACEHOLDER_ARN.match(arn):
         return _assume_own_rights(call)
@@ -95,8 +97,11 @@ def assume_role(call: IamCall) -> IamResult:
         or role is None
     ):
         raise _access_denied(principal, "sts:AssumeRole", arn)
-    chained = principal.kind is PrincipalKind.ROLE
-    return role_session(call, role, attributes, max_seconds=_HOUR_SECONDS if chained else role.max_session_seconds)
+    source, max_seconds = source_of(principal), role.max_session_seconds
+    if principal.kind is PrincipalKind.ROLE and principal.session is not None:
+        expires = source.chain_expires_epoch_seconds or principal.session.issued_epoch_seconds + _MAX_CHAIN_SECONDS
+        source, max_seconds = replace(source, chain_expires_epoch_seconds=expires), _HOUR_SECONDS
+    return role_session(call, role, attributes, source, max_seconds=max_seconds)
 
 
 def _assume_own_rights(call: IamCall) -> IamResult:
@@ -153,15 +158,25 @@ def trust_values(
 
 
 def role_session(
-    call: IamCall, role: IamRole, attributes: SessionAttributes, *, max_seconds: int, name: str = ""
+    call: IamCall,
+    role: IamRole,
+    attributes: SessionAttributes,
+    source: SessionSource,
+    *,
+    max_seconds: int,
+    name: str = "",
 ) -> IamResult:
     """Issue credentials for a role session. The caller must already have been authorized to assume the role."""
     name = name or call.text("RoleSessionName")
     if SESSION_NAME.fullmatch(name) is None:
         raise InvalidArgument("roleSessionName", name[:64], "2 to 64 letters, digits and _+=,.@- are allowed.")
     seconds = _duration(call, _HOUR_SECONDS, max_seconds)
+    if source.chain_expires_epoch_seconds:
+        seconds = min(seconds, source.chain_expires_epoch_seconds - call.now_seconds)
     policies = session_policies(call, role.tenant)
-    result = issue(call, PrincipalKind.ROLE, str(role.pk), name, seconds, policies=policies, handover=attributes)
+    result = issue(
+        call, PrincipalKind.ROLE, str(role.pk), name, seconds, policies=policies, handover=attributes, source=source
+    )
     if attributes.source_identity:
         result["SourceIdentity"] = attributes.source_identity
     account = call.deployment.account_of(role.tenant.name)
@@ -207,14 +222,17 @@ def issue(
     policies: Sequence[str] | None = None,
     handover: SessionAttributes = SessionAttributes(),
     member: AdminUser | None = None,
+    source: SessionSource = SessionSource(),
 ) -> IamResult:
+    if member is None and kind is not PrincipalKind.ROLE:
+        source = source_of(call.principal)
     expires = call.now_seconds + seconds
     claims = SessionClaims(
         access_key=new_key_id(TEMPORARY_KEY_PREFIX),
         secret_key=secrets.token_hex(20),
         kind=kind,
         behind=parent_id,
-        session=Session(name, call.now_seconds, expires, handover.source_identity, handover.transitive),
+        session=Session(name, call.now_seconds, expires, handover.source_identity, handover.transitive, source=source),
         policies=None if policies is None else tuple(policies),
         tags=handover.tags,
         console_user=call.console_user,

@@ -17,9 +17,10 @@ from control.iam.group_claims import read_groups
 from control.iam.providers import provider_arn
 from control.iam.session_tags import SessionAttributes, check_source_identity, check_transitive
 from control.models import IamRole, OpenIdProvider
+from control.services.accounts import external_identities
 from dataplane.access.decide import decide_assume_role
 from dataplane.access.policy.document import PolicyRequest
-from dataplane.contracts.identity import PrincipalKind
+from dataplane.contracts.identity import PrincipalKind, SessionSource
 from dataplane.contracts.principals import Principal
 from dataplane.errors import AccessDenied, ExpiredToken, InvalidToken
 
@@ -121,7 +122,9 @@ def assume(call: IamCall, asked: WebIdentityRequest, claims: Mapping[str, Any]) 
         sts.trust_policy_of(role, call.deployment.accountless_tenant),
     ).allowed:
         raise _access_denied()
-    result = sts.role_session(call, role, attributes, max_seconds=role.max_session_seconds)
+    person = external_identities.session_stamp(str(claims["iss"]), str(claims["sub"]))
+    source = SessionSource(provider_id=provider.pk, person=person)
+    result = sts.role_session(call, role, attributes, source, max_seconds=role.max_session_seconds)
     return {
         **result,
         "SubjectFromWebIdentityToken": str(claims["sub"]),

@@ -149,6 +149,7 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "trace": CommandInfo("trace"),
     "users_create": CommandInfo("admin users create", target="--username"),
     "users_delete": CommandInfo("admin users delete", target="--username"),
+    "users_end_access": CommandInfo("admin users end-access", target="--username"),
     "users_list": CommandInfo("admin users list", read_only=True),
     "users_reset_otp": CommandInfo("admin users reset-otp", target="--username"),
     "users_reset_password": CommandInfo("admin users reset-password", target="--username"),

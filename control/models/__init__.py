@@ -15,6 +15,7 @@ from control.models.credential import Credential
 from control.models.encryption_key import EncryptionKey, EncryptionKeyVersion
 from control.models.grant import Grant
 from control.models.iam.app import App
+from control.models.iam.external_identity import ExternalIdentity
 from control.models.iam.group import IamGroup
 from control.models.iam.inline_policy import IamInlinePolicy
 from control.models.iam.open_id_provider import OpenIdProvider
@@ -49,6 +50,7 @@ __all__ = [
     "Credential",
     "EncryptionKey",
     "EncryptionKeyVersion",
+    "ExternalIdentity",
     "Grant",
     "IamGroup",
     "IamInlinePolicy",

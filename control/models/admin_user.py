@@ -53,7 +53,7 @@ class AdminUser(SecondFactorUser):
     subject = models.CharField(max_length=255, blank=True, default="", db_default="", editable=False)
     """The user's permanent ID at the issuer."""
     provider_groups = models.JSONField(null=True, blank=True, editable=False)
-    """The names of the groups that the provider reported at the last sign-in."""
+    """The names of the groups that the provider last reported."""
     app = models.ForeignKey(
         App, on_delete=models.SET_NULL, related_name="console_users", null=True, blank=True, editable=False
     )
@@ -62,6 +62,10 @@ class AdminUser(SecondFactorUser):
         Credential, on_delete=models.CASCADE, related_name="console_user", null=True, blank=True, editable=False
     )
     """The access key with which this account signs in, or null for a person's account."""
+    suspended = models.BooleanField(default=False, db_default=False, editable=False)
+    """Whether the account is inactive only because the provider no longer admits the person."""
+    generation = models.BigIntegerField(default=0, db_default=0, editable=False)
+    """Incrementing it revokes the user's console sessions, share links and temporary credentials."""
 
     objects: ClassVar[AdminUserManager] = AdminUserManager()
 
@@ -108,10 +112,15 @@ class AdminUser(SecondFactorUser):
         return self.role == Role.MEMBER
 
     @property
+    def is_external(self) -> bool:
+        """Whether the person signs in through LDAP or OpenID Connect."""
+        return bool(self.issuer) and not self.credential_id
+
+    @property
     def can_sign_in(self) -> bool:
-        """Whether the account is active and, for a member, its app, tenant and access key are enabled."""
+        """Whether the account and its tenant are enabled and, for a member, so are its app and access key."""
         if not self.is_active or not self.is_member:
-            return self.is_active
+            return self.is_active and (self.tenant is None or self.tenant.enabled)
         app, key = self.app, self.credential
         return app is not None and app.enabled and app.tenant.enabled and (key is None or key.is_usable)
 
@@ -121,8 +130,14 @@ class AdminUser(SecondFactorUser):
         rotated = "" if self.credential is None else self.credential.rotated_at.timestamp()
         return hashlib.sha256(f"{self.password}:{rotated}".encode()).hexdigest()[:16]
 
+    @property
+    def generation_suffix(self) -> str:
+        """The generation as sessions record it. It is empty at first, as in the sessions of earlier releases."""
+        return f"#{self.generation}" if self.generation else ""
+
     def get_session_auth_hash(self) -> str:
-        return super().get_session_auth_hash() + (self.secret_version if self.credential_id else "")
+        key_version = self.secret_version if self.credential_id else ""
+        return super().get_session_auth_hash() + key_version + self.generation_suffix
 
     @property
     def can_change_objects(self) -> bool:

@@ -51,6 +51,14 @@ def set_root_user(
         logger.warning("An administrator has disabled or demoted the root user; a restart does not undo that")
 
 
+def root_key_of(user: AdminUser) -> Credential | None:
+    """Return the access key that has the user's name and password, if this is the root user."""
+    entry = AuditEntry.objects.filter(action=_ACTION).order_by("-id").first()
+    if entry is None or not entry.after or entry.after.get("user_id") != user.pk:
+        return None
+    return Credential.objects.filter(pk=entry.after["credential_id"], access_key=user.username).first()
+
+
 def _root_app(origin: AuditOrigin) -> App:
     tenant = Tenant.objects.filter(name=DEFAULT_TENANT).first() or tenants.create(DEFAULT_TENANT, origin=origin)
     app = tenant.apps.filter(name=DEFAULT_APP).first()

@@ -9,7 +9,7 @@ from django.contrib.auth.backends import BaseBackend, ModelBackend
 from django.http import HttpRequest
 
 from control.deployment import get_deployment
-from control.models import AdminUser, Credential
+from control.models import AdminUser, Credential, Role
 from control.request_ids import request_id_of
 from control.services.accounts import credentials
 from control.sign_in.provider_accounts import admit, current_config
@@ -40,11 +40,12 @@ class LdapBackend(BaseBackend):
 
 
 def _is_local(username: str, password: str) -> bool:
-    """Return whether the name is an active local account or an access key, whose secrets the directory must not see.
+    """Return whether the name is a local administrator or an access key, whose secrets the directory must not see.
 
-    A chosen access key counts only with its secret. Otherwise, any tenant could lock a person out by taking their name.
+    Tenants choose the names of members and access keys, and must not lock a person out by taking their name. A chosen
+    key therefore counts only with its secret. A member's correct password is accepted before this backend is asked.
     """
-    if AdminUser.objects.filter(username=username, issuer="", is_active=True).exists():
+    if AdminUser.objects.filter(username=username, issuer="", is_active=True).exclude(role=Role.MEMBER).exists():
         return True
     key = Credential.objects.filter(access_key=username).first()
     return key is not None and (

@@ -1,4 +1,4 @@
-"""Checks a person's password against an LDAP directory and reads their groups.
+"""Finds a person in an LDAP directory, checks their password and reads their groups.
 
 This is the only module that imports python-ldap, which is optional. Import it only if LDAP is configured.
 """
@@ -11,7 +11,7 @@ import os
 import re
 import time
 import uuid
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 from urllib.parse import urlsplit
 
@@ -42,6 +42,8 @@ _BIND_REFUSALS: Final = (
     ldap.CONSTRAINT_VIOLATION,
 )
 """The results with which servers report a wrong password or a locked account."""
+_STATUS_ATTRIBUTES: Final = ("userAccountControl", "nsAccountLock", "pwdAccountLockedTime")
+"""The attributes that disable an account in Active Directory, 389 Directory Server and OpenLDAP."""
 _CALLS = CallLimit("the LDAP directory")
 _retry_at: dict[tuple[LdapConfig, str], float] = {}
 
@@ -66,10 +68,69 @@ def authenticate(config: LdapConfig, username: str, password: str) -> ExternalPe
     # Some servers treat a bind with an empty password as a successful anonymous bind.
     if not all(0 < len(text) <= _MAX_INPUT_CHARACTERS and "\0" not in text for text in (username, password)):
         return None
+    with _connection(config) as connection:
+        return _authenticate(connection, config, username, password)
+
+
+def look_up(config: LdapConfig, subject: str) -> ExternalPerson | None:
+    """Return the person with this permanent ID, or None if they are deleted, disabled or outside LDAP_USER_FILTER.
+
+    Raises `ProviderUnavailable` if the directory shows no users or no groups at all. That indicates an empty replica
+    or a search account without rights, which must not end everybody's access.
+    """
+    any_user, names = _match_any(config.user_filter), _name_attributes(config)
+    with _connection(config) as connection:
+        search = f"(&{any_user}{_id_filter(subject)})"
+        entries = _search(connection, config.user_bases, search, [*names, "mail", *_STATUS_ATTRIBUTES], limit=1)
+        if not entries:
+            _require_entries(connection, config.user_bases, f"(&{any_user}(|(entryUUID=*)(objectGUID=*)))")
+            return None
+        (entry,) = entries.values()
+        if _is_disabled(entry):
+            return None
+        name = entry.text(*names)
+        if not name and "%s" in config.group_filter:
+            raise AccessDenied(f"LDAP_BIND_DN must be allowed to read the user name of {entry.dn}.")
+        groups = _groups(connection, config, entry.dn, name)
+        if not groups:
+            _require_entries(connection, config.group_bases, _match_any(config.group_filter))
+        return ExternalPerson(LDAP_ISSUER, subject, name or subject, entry.text("mail"), groups)
+
+
+def _match_any(template: str) -> str:
+    """Return the filter with a presence test in place of each comparison with a name or DN."""
+    return re.sub(r"\(([\w.-]+)[^()]*%[sd][^()]*\)", r"(\1=*)", template)
+
+
+def _id_filter(subject: str) -> str:
+    by_uuid = f"(entryUUID={escape_filter_chars(subject)})"
+    try:
+        guid = "".join(f"\\{byte:02x}" for byte in uuid.UUID(subject).bytes_le)
+    except ValueError:
+        return by_uuid
+    return f"(|{by_uuid}(objectGUID={guid}))"
+
+
+def _is_disabled(entry: _Entry) -> bool:
+    """Return whether an administrator has disabled the entry. A lockout after wrong passwords does not count."""
+    flags, locked, locked_at = map(entry.text, _STATUS_ATTRIBUTES)
+    return (flags.isdecimal() and int(flags) & 2 != 0) or locked.lower() == "true" or locked_at == "000001010000Z"
+
+
+def _require_entries(connection: Any, bases: Sequence[str], search: str) -> None:
+    with contextlib.suppress(ldap.SIZELIMIT_EXCEEDED):
+        if not _search(connection, bases, search, ["1.1"], limit=1):
+            raise ProviderUnavailable(
+                f"No entry below {'; '.join(bases)} matches {search}. Check the filter and the rights of LDAP_BIND_DN."
+            )
+
+
+@contextlib.contextmanager
+def _connection(config: LdapConfig) -> Iterator[Any]:
     with _CALLS.slot():
         connection = _connect(config)
         try:
-            return _authenticate(connection, config, username, password)
+            yield connection
         except ldap.LDAPError as error:
             logger.warning("An LDAP request failed: %s", _describe(error))
             raise ProviderUnavailable(_UNAVAILABLE) from error
@@ -83,9 +144,13 @@ def find_rule(rules: Iterable[RoleRule], person: ExternalPerson) -> RoleRule | N
     return first_match(rules, lambda group: _normalize(group) in groups)
 
 
+def _name_attributes(config: LdapConfig) -> tuple[str, ...]:
+    return ("sAMAccountName", "uid", *re.findall(r"\(([\w-]+)=%s\)", config.user_filter))
+
+
 def _authenticate(connection: Any, config: LdapConfig, username: str, password: str) -> ExternalPerson | None:
-    name_attributes = ("sAMAccountName", "uid", *re.findall(r"\(([\w-]+)=%s\)", config.user_filter))
-    attributes = [*name_attributes, "mail", "entryUUID", "objectGUID"]
+    name_attributes = _name_attributes(config)
+    attributes = [*name_attributes, "mail", "entryUUID", "objectGUID", *_STATUS_ATTRIBUTES]
     try:
         entries = _search(connection, config.user_bases, _fill(config.user_filter, username), attributes, limit=1)
     except ldap.SIZELIMIT_EXCEEDED:
@@ -94,6 +159,8 @@ def _authenticate(connection: Any, config: LdapConfig, username: str, password: 
     if not entries:
         return None
     (entry,) = entries.values()
+    if _is_disabled(entry):
+        return None
     try:
         connection.simple_bind_s(entry.dn, password)
     except _BIND_REFUSALS:

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from control.iam import sts
 from control.iam.call import IamCall, IamResult
 from control.iam.session_tags import SessionAttributes
-from control.models import AdminUser, IamRole, Role
+from control.models import IamRole, Role
+from control.services.accounts import external_identities
 from control.services.accounts.external_users import ExternalPerson, end_access
 from control.sign_in import ldap_directory
 from control.sign_in.attempts import TooManyAttempts, attempt_from
 from control.sign_in.provider_accounts import SESSION_LIFETIME, admit, describe_groups, provider_origin
 from control.sign_in_config import LdapConfig, RoleRule, SignInConfig
+from dataplane.contracts.identity import SessionSource
 from dataplane.errors import AccessDenied, InvalidArgument, Overloaded
 
 _UNSUPPORTED = {
@@ -26,16 +30,17 @@ def assume(config: SignInConfig, call: IamCall) -> IamResult:
         if value := call.find(name):
             raise InvalidArgument(name, value[:64], advice)
     person = _authenticate(config.ldap, call)
-    if AdminUser.objects.filter(issuer=person.issuer, subject=person.subject, is_active=False).exists():
-        raise AccessDenied(f"The account of {person.username} is disabled. Ask an administrator.")
-    if rule := ldap_directory.find_rule(config.ldap.sts_roles, person):
-        return _role_session(call, person, rule)
-    rule = ldap_directory.find_rule(config.roles, person)
+    rule, sts_rule = (ldap_directory.find_rule(rules, person) for rules in (config.roles, config.ldap.sts_roles))
+    origin = provider_origin(person, rule, call.request_id)
+    if rule is None:
+        end_access(person, origin=origin)
+    external_identities.set_ldap_role(person.subject, sts_rule, origin=replace(origin, reason="LDAP_STS_ROLES"))
+    source = SessionSource(person=external_identities.session_stamp(person.issuer, person.subject))
+    if sts_rule is not None:
+        return _role_session(call, person, sts_rule, source)
     if rule is not None and rule.role == Role.MEMBER:
         member = admit(person, rule, call.request_id)
         return sts.member_session(call, member, max_seconds=int(SESSION_LIFETIME.total_seconds()))
-    if rule is None:
-        end_access(person, origin=provider_origin(person, None, call.request_id))
     raise AccessDenied(
         f"{person.username} is in no group that may get S3 credentials ({describe_groups(person)}). "
         "Ask an administrator to add you to a group in LDAP_STS_ROLES, or to a Member group in SIGN_IN_ROLES."
@@ -57,7 +62,7 @@ def _authenticate(config: LdapConfig, call: IamCall) -> ExternalPerson:
     return person
 
 
-def _role_session(call: IamCall, person: ExternalPerson, rule: RoleRule) -> IamResult:
+def _role_session(call: IamCall, person: ExternalPerson, rule: RoleRule, source: SessionSource) -> IamResult:
     roles = IamRole.objects.select_related("tenant").filter(tenant__name=rule.tenant, tenant__enabled=True)
     role = roles.filter(name__iexact=rule.role).first()
     if role is None:
@@ -68,4 +73,4 @@ def _role_session(call: IamCall, person: ExternalPerson, rule: RoleRule) -> IamR
     # Replacing the characters that a session name cannot have could give two people the same name.
     name = person.username if sts.SESSION_NAME.fullmatch(person.username) else person.subject
     attributes = SessionAttributes({"username": (name,)})
-    return sts.role_session(call, role, attributes, max_seconds=role.max_session_seconds, name=name)
+    return sts.role_session(call, role, attributes, source, max_seconds=role.max_session_seconds, name=name)

@@ -39,14 +39,16 @@ _REPLACED_PAGES: Final = {"admin:index": "?start=1", "admin:control_objects": ""
 
 
 class MemberGate(MiddlewareMixin):
-    """Middleware that checks each request of a member's session. REST tokens are checked by `HasDeploymentRole`."""
+    """Middleware that signs out disabled users and confines members. REST tokens are checked by `HasDeploymentRole`."""
 
     def process_view(self, request: HttpRequest, view: Callable[..., Any], *_: Any) -> HttpResponse | None:
         user = request.user
-        if not isinstance(user, AdminUser) or not user.is_member:
+        if not isinstance(user, AdminUser):
             return None
         if not user.can_sign_in:
             logout(request)
+            return None
+        if not user.is_member:
             return None
         name = request.resolver_match.view_name if request.resolver_match else ""
         if name in _REPLACED_PAGES or request.path_info == "/":

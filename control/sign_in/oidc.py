@@ -15,6 +15,7 @@ from django.views.decorators.cache import never_cache
 from django.views.decorators.http import require_GET
 
 from control.request_ids import request_id_of
+from control.sign_in import oidc_grants
 from control.sign_in.provider_accounts import admit, current_config, limit_pending_session
 from control.sign_in_config import CALLBACK_PATH, START_PATH, OidcConfig, first_match
 from dataplane.errors import DomainError
@@ -62,9 +63,12 @@ def callback(request: HttpRequest) -> HttpResponse:
     from control.sign_in import oidc_client  # noqa: PLC0415 - Authlib is loaded only if it is used
 
     try:
-        person, next_url = oidc_client.verify_callback(request, config)
+        person, next_url, grant, needs_consent = oidc_client.verify_callback(request, config)
         rule = first_match(current_config().roles, lambda group: group in person.groups)
+        if rule is not None and needs_consent:
+            return HttpResponseRedirect(oidc_client.authorization_url(request, config, next_url, consent=True))
         user = admit(person, rule, request_id_of(request))
+        oidc_grants.store(person, grant)
     except DomainError as error:
         return _back_to_form(request, error, next_url)
     auth.login(request, user, backend=BACKEND)

@@ -8,9 +8,10 @@ from __future__ import annotations
 import io
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from dataclasses import replace
 from functools import partial
 from http.client import HTTPException
-from typing import Any, cast
+from typing import Any, NamedTuple, cast
 
 import requests
 from authlib.common.errors import AuthlibBaseError
@@ -22,7 +23,10 @@ from requests.adapters import BaseAdapter
 
 from control.iam import issuers
 from control.iam.group_claims import read_groups
+from control.models import ExternalIdentity
 from control.services.accounts.external_users import ExternalPerson
+from control.sign_in import oidc_grants
+from control.sign_in.oidc_grants import RefreshGrant
 from control.sign_in.provider_calls import CallLimit, ProviderUnavailable
 from control.sign_in_config import OidcConfig
 from dataplane.errors import AccessDenied
@@ -31,17 +35,28 @@ _CALLS = CallLimit("the identity provider")
 _STATES = DjangoIntegration("oidc")
 """Keeps pending sign-ins in the session, because the callback may reach another node."""
 _MAX_SUBJECT_CHARACTERS = 255
+_OFFLINE_SCOPE = "offline_access"
+_NAME_CLAIMS = ("preferred_username", "email", "upn", "unique_name")
+"""The claims that can name a person. AD FS sends only the last two by default."""
 
 
-def authorization_url(request: HttpRequest, config: OidcConfig, next_url: str) -> str:
+class VerifiedSignIn(NamedTuple):
+    person: ExternalPerson
+    next_url: str
+    grant: RefreshGrant | None
+    needs_consent: bool
+    """Whether the provider withheld offline access, and has not been asked to prompt for consent."""
+
+
+def authorization_url(request: HttpRequest, config: OidcConfig, next_url: str, *, consent: bool = False) -> str:
     """Start a sign-in, and return the provider's URL for the browser. Raises `DomainError`."""
     with _provider(config) as client:
-        pending = client.create_authorization_url(config.redirect_uri)
-    client.save_authorize_data(request, redirect_uri=config.redirect_uri, next_url=next_url, **pending)
+        pending = client.create_authorization_url(config.redirect_uri, **({"prompt": "consent"} if consent else {}))
+    client.save_authorize_data(request, redirect_uri=config.redirect_uri, next_url=next_url, consent=consent, **pending)
     return str(pending["url"])
 
 
-def verify_callback(request: HttpRequest, config: OidcConfig) -> tuple[ExternalPerson, str]:
+def verify_callback(request: HttpRequest, config: OidcConfig) -> VerifiedSignIn:
     """Redeem the callback's code, and return the person and the page that they asked for. Raises `DomainError`."""
     # Authlib reports the callback's error text before it checks the state, which would let any link display a message.
     pending = _STATES.get_state_data(request.session, request.GET.get("state"))
@@ -55,21 +70,84 @@ def verify_callback(request: HttpRequest, config: OidcConfig) -> tuple[ExternalP
         token = client.authorize_access_token(request, claims_options=expected)
         if "id_token" not in token:
             raise AccessDenied("The identity provider sent no ID token. It must allow this client the scope openid.")
-        claims = dict(token["userinfo"])
-        groups = read_groups(claims, config.groups_claim)
-        if (groups is None or not _username(claims)) and client.server_metadata.get("userinfo_endpoint"):
-            userinfo = client.userinfo(token=token)
-            groups = read_groups(userinfo, config.groups_claim) if groups is None else groups
-            claims = {**userinfo, **claims}
+        claims, groups = _claims(client, config, token)
     subject = _text(claims, "sub")
     if not 0 < len(subject) <= _MAX_SUBJECT_CHARACTERS:
         raise AccessDenied(f"The ID token's claim 'sub' must have 1 to {_MAX_SUBJECT_CHARACTERS} characters.")
-    person = ExternalPerson(issuer, subject, _username(claims) or subject, _text(claims, "email"), groups or ())
-    return person, pending["next_url"]
+    grant = _grant(config, token)
+    needs_consent = grant is None and _OFFLINE_SCOPE in config.scopes and not pending.get("consent")
+    return VerifiedSignIn(_person(claims, groups), pending["next_url"], grant, needs_consent)
+
+
+def look_up(config: OidcConfig, identity: ExternalIdentity) -> ExternalPerson | None:
+    """Redeem the person's refresh token and return their current groups, or None if the provider has revoked it.
+
+    Raises `DomainError` if the provider's response proves neither.
+    """
+    grant = oidc_grants.load(identity)
+    with _provider(config) as client:
+        if (client.server_metadata["issuer"], config.client_id) != (identity.issuer, grant.client_id):
+            raise AccessDenied("The refresh token is for another issuer or client. The person must sign in again.")
+        try:
+            token = client.fetch_access_token(grant_type="refresh_token", refresh_token=grant.token, scope=None)
+        except AuthlibBaseError as error:
+            if error.error != "invalid_grant":
+                raise
+            # A revoked token is kept, so that the next check repeats a suspension that was interrupted.
+            if oidc_grants.swap(identity, grant if grant.is_offline else None) and grant.is_offline:
+                return None
+            raise AccessDenied("The refresh token has ended with the person's session at the provider.") from error
+        # Save a rotated token before anything else can fail, because the old one is already invalid.
+        oidc_grants.swap(identity, replace(grant, token=_text(token, "refresh_token") or grant.token))
+        id_claims = client.parse_refreshed_id_token(token, grant.claims)
+        token["userinfo"] = id_claims or grant.claims
+        claims, groups = _claims(client, config, token, expects_groups=grant.has_groups_in_id_token)
+    if id_claims is None and grant.has_groups_in_id_token and groups is None:
+        raise AccessDenied("The provider accepts the refresh token, but reports groups only at a sign-in.")
+    return _person(claims, groups)
+
+
+def _claims(
+    client: DjangoOAuth2App, config: OidcConfig, token: Any, *, expects_groups: bool = False
+) -> tuple[dict[str, Any], tuple[str, ...] | None]:
+    """Return the ID token's claims and groups, completed from the userinfo endpoint if necessary.
+
+    AD FS can refuse that request, which is harmless if the ID token has the groups or is expected to have them.
+    """
+    claims = dict(token["userinfo"])
+    groups = read_groups(claims, config.groups_claim)
+    if (groups is not None and _username(claims)) or not client.server_metadata.get("userinfo_endpoint"):
+        return claims, groups
+    try:
+        userinfo = client.userinfo(token=token)
+    except requests.HTTPError:
+        if groups is None and not expects_groups:
+            raise
+        return claims, groups
+    groups = read_groups(userinfo, config.groups_claim) if groups is None else groups
+    return {**userinfo, **claims}, groups
+
+
+def _person(claims: Mapping[str, Any], groups: tuple[str, ...] | None) -> ExternalPerson:
+    subject = claims["sub"]
+    return ExternalPerson(claims["iss"], subject, _username(claims) or subject, _text(claims, "email"), groups or ())
+
+
+def _grant(config: OidcConfig, token: Mapping[str, Any]) -> RefreshGrant | None:
+    if not _text(token, "refresh_token"):
+        return None
+    claims = token["userinfo"]
+    return RefreshGrant(
+        token=token["refresh_token"],
+        client_id=config.client_id,
+        claims={name: claims[name] for name in ("iss", "sub", "aud", "azp", "nonce") if name in claims},
+        is_offline=_OFFLINE_SCOPE in config.scopes,
+        has_groups_in_id_token=read_groups(claims, config.groups_claim) is not None,
+    )
 
 
 def _username(claims: Mapping[str, Any]) -> str:
-    return _text(claims, "preferred_username") or _text(claims, "email")
+    return next(filter(None, (_text(claims, name) for name in _NAME_CLAIMS)), "")
 
 
 def _text(claims: Mapping[str, Any], name: str) -> str:
@@ -96,7 +174,7 @@ def _provider(config: OidcConfig) -> Iterator[DjangoOAuth2App]:
 
 
 def _discover(config: OidcConfig) -> dict[str, Any]:
-    metadata = issuers.fetch_json(config.discovery_url, plain=config.plain_http)
+    metadata = issuers.fetch_json(config.discovery_url, plain=config.plain_http, private=True)
     schemes = ("https://", "http://") if config.plain_http else ("https://",)
     for name in ("issuer", "authorization_endpoint", "token_endpoint", "jwks_uri"):
         if not _text(metadata, name).startswith(schemes):
@@ -138,7 +216,12 @@ class _IssuerTransport(BaseAdapter):
 
     def send(self, request: Any, *args: Any, **kwargs: Any) -> requests.Response:
         reply = issuers.fetch(
-            request.url, plain=self._plain_http, method=request.method, headers=request.headers, body=request.body
+            request.url,
+            plain=self._plain_http,
+            private=True,
+            method=request.method,
+            headers=request.headers,
+            body=request.body,
         )
         if reply.status not in (200, 400, 401, 403):  # These statuses can have an OAuth error in the body.
             raise ValueError(f"{request.url[:200]} returned the status {reply.status}")

@@ -29,10 +29,10 @@ def current_config() -> SignInConfig:
     return SignInConfig() if deployment is None else deployment.sign_in
 
 
-def admit(person: ExternalPerson, rule: RoleRule | None, request_id: str) -> AdminUser:
+def admit(person: ExternalPerson, rule: RoleRule | None, request_id: str, *, create: bool = True) -> AdminUser:
     """Return the person's account, updated to the rule's role.
 
-    Raises `AccessDenied` if there is no rule or it cannot be applied, and then also ends the person's other sessions.
+    Raises `AccessDenied` if there is no rule or it cannot be applied, and then also suspends the account.
     """
     origin = provider_origin(person, rule, request_id)
     try:
@@ -41,7 +41,14 @@ def admit(person: ExternalPerson, rule: RoleRule | None, request_id: str) -> Adm
                 f"{person.username} is in no group that may use the console ({describe_groups(person)}). "
                 "Ask an administrator to add you to a group in SIGN_IN_ROLES."
             )
-        return external_users.sync_account(person, role=Role(rule.role), tenant=_tenant(rule), origin=origin)
+        tenant = _tenant(rule)
+    except AccessDenied:
+        external_users.end_access(person, origin=origin)
+        raise
+    try:
+        return external_users.sync_account(person, role=Role(rule.role), tenant=tenant, origin=origin, create=create)
+    except AccessDenied:
+        raise  # An administrator has disabled the account, its app or its tenant, and can enable it again.
     except DomainError as error:
         external_users.end_access(person, origin=origin)
         raise AccessDenied(str(error)) from error
@@ -84,5 +91,5 @@ def _set_session_lifetime(request: HttpRequest, user: AdminUser, **_: Any) -> No
     """Give a provider's user a fixed deadline, which activity does not extend, so that their groups are read again."""
     if request.session.pop(_PENDING_KEY, False):
         request.session.set_expiry(None)
-    if user.issuer not in ("", external_users.ACCESS_KEY_ISSUER):
+    if user.is_external:
         request.session.set_expiry(timezone.now() + SESSION_LIFETIME)

@@ -2,7 +2,8 @@
 
 A mandate holds no permissions. The identity's grants and policies are looked up each time the work runs, so revoking
 them stops the work. Rotating an access key does not, because a mandate names the app or role. A service account is
-an identity of its own, so its current policy, expiry and status also apply.
+an identity of its own, so its current policy, expiry and status also apply. The work of a role also stops when the
+app or person that assumed the role loses access.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from typing import Any, Final
 
 from dataplane.access.actions import WILDCARD
 from dataplane.access.policy.principals import ROOT_APP
-from dataplane.access.sessions import within_session
+from dataplane.access.sessions import read_source, within_session, write_source
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.identity import PrincipalKind, Session
 from dataplane.contracts.principals import Grant, Principal
@@ -129,6 +130,8 @@ def write_mandate(mandate: Mandate) -> dict[str, Any]:
             "policies": None if session.policies is None else list(session.policies),
             "tags": {key: list(values) for key, values in session.tags.items()},
         }
+        if mandate.mandator is MandateKind.ROLE and (source := write_source(session.source)):
+            stored["session"]["source"] = source
     return stored
 
 
@@ -161,4 +164,5 @@ def _read_session(stored: Mapping[str, Any]) -> Session:
         stored["source_identity"],
         policies=None if stored["policies"] is None else tuple(stored["policies"]),
         tags={key: tuple(values) for key, values in stored["tags"].items()},
+        source=read_source(stored.get("source", {})),
     )

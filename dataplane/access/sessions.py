@@ -1,6 +1,6 @@
 """Encodes temporary credentials as encrypted, self-contained session tokens that any worker can read.
 
-No server-side state is stored. A session ends when the role or long-term credential that it derives from does.
+No server-side state is stored. A session ends when its role or the identity that obtained it does.
 """
 
 from __future__ import annotations
@@ -10,11 +10,11 @@ import binascii
 import json
 import zlib
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import asdict, dataclass, field, fields, replace
 from typing import Any, Final
 
 from dataplane.access.policy.identity import IdentityPolicies, merge_policies, read_stored_policy
-from dataplane.contracts.identity import PrincipalKind, Session
+from dataplane.contracts.identity import PrincipalKind, Session, SessionSource
 from dataplane.contracts.principals import Credential, Principal
 from dataplane.crypto.keys import DecryptionError, KeyRing
 from dataplane.errors import AccessDenied, EncryptionKeyMissing, InvalidToken, QuotaExceeded
@@ -64,6 +64,7 @@ def seal_claims(key_ring: KeyRing, claims: SessionClaims) -> str:
             **({"u": claims.console_user} if claims.console_user else {}),
             **({"m": claims.app_id} if claims.app_id else {}),
             **({"c": claims.credential_id} if claims.credential_id else {}),
+            **({"o": source} if (source := write_source(session.source)) else {}),
         },
         separators=(",", ":"),
     )
@@ -91,8 +92,15 @@ def open_claims(key_ring: KeyRing, token: str) -> SessionClaims:
         secret_key=payload["s"],
         kind=PrincipalKind(payload["k"]),
         behind=payload["b"],
-        # Earlier releases omit the last two fields, and ignore them when reading.
-        session=Session(payload["n"], payload["i"], payload["e"], payload.get("d", ""), tuple(payload.get("r", ()))),
+        # Earlier releases omit the last three fields, and ignore them when reading.
+        session=Session(
+            payload["n"],
+            payload["i"],
+            payload["e"],
+            payload.get("d", ""),
+            tuple(payload.get("r", ())),
+            source=read_source(payload.get("o", {})),
+        ),
         policies=None if payload["p"] is None else tuple(payload["p"]),
         tags={key: tuple(values) for key, values in payload["t"].items()},
         console_user=payload.get("u", ""),
@@ -101,9 +109,26 @@ def open_claims(key_ring: KeyRing, token: str) -> SessionClaims:
     )
 
 
+def write_source(source: SessionSource) -> dict[str, Any]:
+    return {name: value for name, value in asdict(source).items() if value}
+
+
+def read_source(stored: Mapping[str, Any]) -> SessionSource:
+    return SessionSource(**{each.name: stored[each.name] for each in fields(SessionSource) if each.name in stored})
+
+
+def source_of(caller: Principal) -> SessionSource:
+    """Return the source of the sessions that this caller obtains."""
+    if caller.session is not None:
+        return caller.session.source
+    return SessionSource(caller.app_id, caller.access_key, caller.credential_id, caller.secret_version)
+
+
 def session_credential(claims: SessionClaims, parent: Principal) -> Credential:
     """Build a session's credential from its claims and `parent`, the current state of its parent role or app."""
     session = replace(claims.session, policies=claims.policies, tags=claims.tags, console_user=claims.console_user)
+    if claims.kind is not PrincipalKind.ROLE:  # Tokens of the console and of earlier releases name only the parent.
+        session = replace(session, source=source_of(parent))
     principal = replace(within_session(parent, session), access_key=claims.access_key, kind=claims.kind)
     return Credential(claims.access_key, claims.secret_key, principal)
 

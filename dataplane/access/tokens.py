@@ -45,6 +45,8 @@ class AccessToken:
     """
     credential_id: int = 0
     """The ID of that credential, because an access key can be deleted and chosen again. Older nodes omit it."""
+    secret_version: int = 0
+    """The version of that credential's secret. Older nodes omit it."""
 
 
 def write_scope(grant: Grant) -> str:
@@ -93,6 +95,7 @@ def issue_token(secret: str, principal: Principal, scopes: Sequence[Grant], *, n
         "jti": token_id,
         "key": principal.access_key,
         **({"key_id": principal.credential_id} if principal.credential_id else {}),
+        **({"key_version": principal.secret_version} if principal.secret_version else {}),
     }
     token = jwt.encode(claims, secret, algorithm=ALGORITHM)
     if len(token) > MAX_TOKEN_BYTES:
@@ -126,6 +129,7 @@ def verify_token(secret: str, token: str, *, now: datetime) -> AccessToken:
             expires_epoch_seconds=int(claims["exp"]),
             access_key=str(claims.get("key", "")),
             credential_id=int(claims.get("key_id", 0)),
+            secret_version=int(claims.get("key_version", 0)),
         )
     except (KeyError, TypeError, ValueError, OverflowError, AttributeError, InvalidArgument) as error:
         raise InvalidToken("its claims are not those of a token of this store") from error

@@ -45,6 +45,25 @@ class Entitlements(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
+class SessionSource:
+    """The identity that obtained a session. Chained sessions inherit it, and all of them end when its access does.
+
+    The field names are stored in tokens and mandates. Fields that do not apply are empty.
+    """
+
+    app_id: int = 0
+    access_key: str = ""
+    credential_id: int = 0
+    secret_version: int = 0
+    provider_id: int = 0
+    """The OpenID Connect provider of a web identity."""
+    person: str = ""
+    """The stamp of a person whom an LDAP directory or an OpenID Connect provider authenticated."""
+    chain_expires_epoch_seconds: int = 0
+    """The time beyond which role chaining cannot extend the session."""
+
+
+@dataclass(frozen=True, slots=True)
 class Session:
     """The session attributes of a temporary credential."""
 
@@ -62,6 +81,7 @@ class Session:
     """The session's own tags, which override those of the app or role."""
     console_user: str = field(default="", compare=False)
     """The stamp of the console user from whom the session derives, if any. Chained sessions inherit it."""
+    source: SessionSource = field(default=SessionSource(), compare=False)
 
 
 @dataclass(frozen=True, slots=True)

@@ -46,6 +46,8 @@ class Principal:
     credential_id: int = field(default=0, compare=False)
     """The ID of the long-term credential, or 0 if there is none. Unlike an access key, it is never reused."""
     service_account: ServiceAccount | None = None
+    secret_version: int = field(default=0, compare=False)
+    """A number that changes when the secret of the long-term credential is reset."""
 
     @property
     def has_credential_policy(self) -> bool:

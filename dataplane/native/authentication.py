@@ -119,6 +119,8 @@ class CallAuthenticator:
             or token.credential_id not in (0, credential.principal.credential_id)
         ):
             raise InvalidToken("the credential that it was made with is gone or disabled")
+        if token.secret_version not in (0, credential.principal.secret_version):
+            raise InvalidToken("the secret of its credential was reset; get a new one")
         return restrict_to_scopes(credential.principal, intersect_grants(token.scopes, credential.principal.grants))
 
     async def credential(self, client_id: str, client_secret: str, session_token: str = "") -> Credential:

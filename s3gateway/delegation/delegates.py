@@ -12,6 +12,7 @@ from typing import Protocol
 
 from dataplane.access.mandates import Mandate, MandateKind, acting_principal, owner_mandate, owner_principal
 from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.identity import SessionSource
 from dataplane.contracts.objects import ObjectVersion
 from dataplane.contracts.principals import Principal
 from dataplane.errors import AccessDenied, CustomerKeyNeeded
@@ -35,6 +36,8 @@ class IdentityLookup(Protocol):
     async def key_principal(self, access_key: str) -> Principal | None: ...
 
     async def role(self, role_id: int) -> Principal | None: ...
+
+    async def has_access(self, source: SessionSource) -> bool: ...
 
     async def bucket_by_id(self, bucket_id: int) -> BucketRecord | None: ...
 
@@ -84,6 +87,11 @@ class GatewayDelegates:
         if identity is None or (identity.tenant_id, identity.tenant_name) != (mandate.tenant_id, mandate.tenant_name):
             raise AccessDenied(
                 f"{mandate.actor} ordered this work and has been deleted or disabled. Enable it, or put the "
+                "configuration again with another credential."
+            )
+        if mandate.session is not None and not await self._identities.has_access(mandate.session.source):
+            raise AccessDenied(
+                f"{mandate.actor} requested this work, and the user who assumed that role has lost access. Put the "
                 "configuration again with another credential."
             )
         return acting_principal(mandate, identity)

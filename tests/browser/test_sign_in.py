@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from uuid import uuid4
 
+import pytest
 from selenium.webdriver.common.by import By
 from selenium.webdriver.common.keys import Keys
 from selenium.webdriver.remote.webdriver import WebDriver
@@ -14,6 +15,7 @@ from tests.support.console import PASSWORD
 from tests.support.console_person import ConsolePerson
 from tests.support.node_process import RunningNode
 from tests.support.programs.oathtool import totp_code
+from tests.support.ways.scene import Administrator
 
 
 def expect_page(browser: WebDriver, text: str) -> None:
@@ -50,3 +52,22 @@ def test_second_factor_from_setup_to_sign_in(browser: WebDriver, node: RunningNo
     expect_page(browser, "Enter your code")
     submit(browser, code=totp_code(key, time.time() + 30))
     expect_page(browser, "10 unused recovery codes")
+
+
+@pytest.mark.long
+def test_an_administrator_ends_a_persons_access(console: WebDriver, node: RunningNode) -> None:
+    name = f"leaver-{uuid4().hex[:6]}"
+    account = {"username": name, "password": PASSWORD, "role": "TenantAdmin", "tenant": "default"}
+    user = Administrator(node).request("POST", "users/", account)
+    leaver = ConsolePerson(node, name, PASSWORD)
+    leaver.post("control/app/add/", tenant="1", name=f"backup-of-{name}")
+    console.get(admin_url(console, f"control/adminuser/{user['id']}/change/"))
+    console.find_element(By.LINK_TEXT, "Review or end access").click()
+    expect_page(console, f"default/backup-of-{name}")
+    console.find_element(By.NAME, "disable_created_keys").click()
+    console.find_element(By.ID, "end-access").click()
+    expect_page(console, "other apps stop working")
+    console.find_element(By.ID, "confirm").click()
+    expect_page(console, f"The access of {name} has ended")
+    assert f"backup-of-{name}" not in console.page_source
+    assert leaver.get("control/app/")[0] == 302

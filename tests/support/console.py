@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from datetime import timedelta
 from functools import partial
 
 from anvil_site.explain.explanation import explain
@@ -13,6 +14,7 @@ from control.models import AdminUser, Role, Tenant
 from control.services.accounts import admin_users
 from control.services.origin import AuditOrigin
 from control.services.topology import regions
+from control.sign_in.provider_checks import configured_checks
 from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.buckets.bucket_states import RegionalBucketStates
 
@@ -44,3 +46,10 @@ def tenant_admin(tenant: Tenant) -> AdminUser:
 
 def viewer() -> AdminUser:
     return admin_users.create("vic", password=PASSWORD, role=Role.READ_ONLY_VIEWER, origin=ORIGIN)
+
+
+def check_providers(interval: timedelta = timedelta(0)) -> None:
+    """Run the background check once for everyone who is due."""
+    for check in configured_checks(deployment.get_deployment().sign_in, interval):
+        for identity in check.due():
+            check.run(identity)

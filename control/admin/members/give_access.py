@@ -39,7 +39,7 @@ _RECIPIENTS: Final = {
     RecipientKind.GROUP: (
         "A group of the identity provider",
         "Group name",
-        "Write it exactly as the provider reports it. Membership is updated at each sign-in.",
+        "Write it exactly as the provider reports it. Membership follows the provider.",
     ),
     RecipientKind.APP: ("An app", "App name", "The access applies to all of its access keys."),
 }

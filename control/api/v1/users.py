@@ -13,6 +13,7 @@ from rest_framework.response import Response
 from control.api.audit_origin import origin_of
 from control.api.strict_fields import StrictFieldsMixin
 from control.models import AdminUser, Role, Tenant
+from control.services import user_access
 from control.services.accounts import admin_users, second_factors
 
 
@@ -52,6 +53,12 @@ class UserChangeSerializer(StrictFieldsMixin, serializers.ModelSerializer[AdminU
 
 class PasswordSerializer(StrictFieldsMixin, serializers.Serializer[Any]):
     password = serializers.CharField(trim_whitespace=False, max_length=1000)
+
+
+class EndAccessSerializer(StrictFieldsMixin, serializers.Serializer[Any]):
+    disable_created_keys = serializers.BooleanField(
+        default=False, help_text="Also disable the keys that the user created or reset for other apps."
+    )
 
 
 class UserViewSet(viewsets.ModelViewSet[AdminUser]):
@@ -108,4 +115,13 @@ class UserViewSet(viewsets.ModelViewSet[AdminUser]):
     def reset_otp(self, request: Request, username: str | None = None) -> Response:
         """Remove the second factor. This ends the user's sessions and revokes the user's token."""
         second_factors.reset(self.get_object(), origin=origin_of(request))
+        return Response(status=status.HTTP_204_NO_CONTENT)
+
+    @extend_schema(request=EndAccessSerializer, responses={204: None})
+    @action(detail=True, methods=["post"], url_path="end-access")
+    def end_access(self, request: Request, username: str | None = None) -> Response:
+        """End all access. This deactivates the user and permanently revokes their keys, sessions, token and links."""
+        given = EndAccessSerializer(data=request.data)
+        given.is_valid(raise_exception=True)
+        user_access.end_access(self.get_object(), origin=origin_of(request), **given.validated_data)
         return Response(status=status.HTTP_204_NO_CONTENT)

@@ -14,7 +14,7 @@ from django.db import IntegrityError, models, transaction
 from control.models import AdminUser, App, Role, Tenant
 from control.models.admin_user import TENANT_ROLES
 from control.services import audit
-from control.services.accounts import apps
+from control.services.accounts import apps, external_identities
 from control.services.constraints import violated_constraint
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
@@ -22,7 +22,7 @@ from dataplane.access.policy.principals import ROOT_APP
 from dataplane.errors import AlreadyExists, InvalidArgument, NoSuchResource
 
 _AUDITED = ("username", "email", "role", "is_active")
-_AUDITED_IF_SET = ("issuer", "subject", "provider_groups")
+_AUDITED_IF_SET = ("issuer", "subject", "provider_groups", "suspended")
 _MAX_APP_NAME = 54
 """The maximum length of a member's app name before a suffix is added."""
 
@@ -80,7 +80,7 @@ def update(
         if email is not None:
             row.email = email
         if is_active is not None:
-            row.is_active = is_active
+            row.is_active, row.suspended = is_active, False
         if provider_groups is not None:
             row.provider_groups = provider_groups
         if is_last and not _is_active_super_admin(row):
@@ -94,8 +94,34 @@ def update(
                 if row.is_active != before["is_active"]:
                     row.app = apps.set_enabled(app, enabled=row.is_active, origin=origin)
                 publish_invalidation(InvalidationKind.APP, app.pk)  # Its group access may have changed.
+            if is_active is False and row.is_external:
+                external_identities.revoke_sessions(row.issuer, row.subject)
             audit.record(origin, "user.update", row.username, before=before, after=after)
     return row
+
+
+def suspend(user: AdminUser, *, origin: AuditOrigin) -> None:
+    """Deactivate a person whom the provider no longer admits, even the last super admin, and revoke their sessions."""
+    with transaction.atomic():
+        row, _ = _locked(user)
+        if not row.is_active:
+            return
+        before, app = _snapshot(row), _own_app(row)
+        # Lifting a suspension enables the app, which must not undo an administrator's decision to disable it.
+        row.is_active, row.suspended = False, app is None or app.enabled
+        row.provider_groups, row.generation = [], row.generation + 1
+        if row.role == Role.SUPER_ADMIN:
+            row.role = Role.READ_ONLY_VIEWER
+        if app is not None:
+            apps.set_enabled(app, enabled=False, origin=origin)
+        row.save()
+        external_identities.revoke_sessions(row.issuer, row.subject)
+        audit.record(origin, "user.suspend", row.username, before=before, after=_snapshot(row))
+
+
+def lock(user: AdminUser) -> AdminUser:
+    """Return the user's current row, locked until the transaction ends."""
+    return _locked(user)[0]
 
 
 def set_password(user: AdminUser, *, password: str, origin: AuditOrigin) -> AdminUser:
@@ -119,6 +145,8 @@ def delete(user: AdminUser, *, origin: AuditOrigin) -> None:
             _raise_last_admin(row)
         before = _snapshot(row)
         row.delete()
+        if row.is_external:
+            external_identities.revoke_sessions(row.issuer, row.subject, keep_grant=False)
         audit.record(origin, "user.delete", user.username, before=before)
         if (app := _own_app(row)) is not None:
             apps.delete(app, origin=origin)

@@ -7,7 +7,7 @@ from django.db import IntegrityError, transaction
 from control.models import App, Role, Tenant
 from control.naming import validate_name
 from control.services import audit
-from control.services.accounts import credentials
+from control.services.accounts import credentials, external_identities
 from control.services.accounts.credentials import IssuedCredential
 from control.services.constraints import violated_constraint
 from control.services.invalidations import InvalidationKind, publish_invalidation
@@ -53,6 +53,8 @@ def insert(tenant: Tenant, name: str, *, origin: AuditOrigin) -> App:
 
 def set_enabled(app: App, *, enabled: bool, origin: AuditOrigin) -> App:
     with transaction.atomic():
+        if not enabled:  # The provider must not enable the app again by lifting a suspension.
+            app.console_users.filter(suspended=True).update(suspended=False)
         row = _locked(app)
         if row.enabled != enabled:
             before = audit.snapshot(row, *_AUDITED)
@@ -87,10 +89,12 @@ def delete(app: App, *, origin: AuditOrigin) -> None:
         _record(origin, "app.delete", row, before=before)
         publish_invalidation(InvalidationKind.APP, row.pk)
         for member in row.console_users.filter(role=Role.MEMBER):
-            if member.issuer and not member.credential_id and not member.is_active:
+            if member.is_external and not member.is_active:
                 continue  # Without the deactivated account, the person's next sign-in would create an active one.
             audit.record(origin, "user.delete", member.username, before=audit.snapshot(member, "username", "role"))
             member.delete()
+            if member.is_external:
+                external_identities.revoke_sessions(member.issuer, member.subject, keep_grant=False)
         row.delete()
 
 

@@ -6,8 +6,8 @@ state is needed. Members are not `is_staff`, so a sign-in form must check `Admin
 
 from __future__ import annotations
 
-import hashlib
 import re
+import secrets
 import unicodedata
 from collections.abc import Collection
 from dataclasses import dataclass
@@ -18,7 +18,6 @@ from django.core.validators import validate_email
 from django.db import connection, transaction
 
 from control.models import AdminUser, Credential, Role, Tenant
-from control.services import audit
 from control.services.accounts import admin_users, credentials
 from control.services.origin import AuditOrigin
 from dataplane.crypto.keys import KeyRing
@@ -43,11 +42,14 @@ class ExternalPerson:
     groups: Collection[str]
 
 
-def sync_account(person: ExternalPerson, *, role: Role, tenant: Tenant | None, origin: AuditOrigin) -> AdminUser:
+def sync_account(
+    person: ExternalPerson, *, role: Role, tenant: Tenant | None, origin: AuditOrigin, create: bool = True
+) -> AdminUser:
     """Create or update the person's account, including the groups through which a member has access to buckets.
 
-    A user name that is taken gets a suffix. Raises `AccessDenied` if the account is disabled, and another
-    `DomainError` if the provider's values are invalid or the change would demote the last super admin.
+    This lifts a suspension. A user name that is taken gets a suffix. Raises `AccessDenied` if the account is disabled
+    or may not be created, and another `DomainError` if the provider's values are invalid or the change would demote
+    the last super admin.
     """
     for name, value in (("issuer", person.issuer), ("subject", person.subject)):
         if not value or _UNSTORABLE.search(value):
@@ -60,12 +62,14 @@ def sync_account(person: ExternalPerson, *, role: Role, tenant: Tenant | None, o
         _serialize_sign_ins()
         user = AdminUser.objects.filter(issuer=person.issuer, subject=person.subject).first()
         if user is None:
+            if not create:
+                raise AccessDenied(f"{person.username} has no account.")
             user = AdminUser(issuer=person.issuer, subject=person.subject, role=role, tenant=tenant)
             user.email, user.provider_groups = email, groups
             _insert(user, person.username, origin)
-        elif user.is_active:
+        elif (user := admin_users.lock(user)).is_active or user.suspended:
             user = admin_users.update(
-                user, role=role, tenant=tenant, email=email, provider_groups=groups, origin=origin
+                user, role=role, tenant=tenant, email=email, provider_groups=groups, is_active=True, origin=origin
             )
     if not user.can_sign_in:
         raise AccessDenied(f"The account {user.username!r} or its tenant is disabled. Ask an administrator.")
@@ -73,14 +77,10 @@ def sync_account(person: ExternalPerson, *, role: Role, tenant: Tenant | None, o
 
 
 def end_access(person: ExternalPerson, *, origin: AuditOrigin) -> None:
-    """End the sessions and group access of a person who authenticated but no longer qualifies for any role."""
-    with transaction.atomic():
-        user = AdminUser.objects.exclude(issuer="").filter(issuer=person.issuer, subject=person.subject).first()
-        if user is not None:
-            user = admin_users.update(user, provider_groups=[], origin=origin)
-            user.set_unusable_password()  # Sessions are bound to this random value.
-            user.save(update_fields=["password"])
-            audit.record(origin, "user.end_sessions", user.username)
+    """Suspend the account of a person who no longer qualifies for any role, if they have one."""
+    active = AdminUser.objects.exclude(issuer="").filter(is_active=True)
+    if (user := active.filter(issuer=person.issuer, subject=person.subject).first()) is not None:
+        admin_users.suspend(user, origin=origin)
 
 
 def member_for_access_key(
@@ -123,7 +123,7 @@ def _serialize_sign_ins() -> None:
 def _insert(user: AdminUser, preferred_name: str, origin: AuditOrigin) -> None:
     name = re.sub(r"[^\w.@+-]+", "-", unicodedata.normalize("NFKC", preferred_name)).strip("-")[:_MAX_NAME] or "user"
     if AdminUser.objects.filter(username__iexact=name).exists():
-        name += "-" + hashlib.sha256(f"{user.issuer}\0{user.subject}".encode()).hexdigest()[:8]
+        name += "-" + secrets.token_hex(4)  # A tenant could take a predictable name in advance.
     user.username = name
     user.set_unusable_password()
     admin_users.insert(user, origin=origin)

@@ -179,7 +179,11 @@ async def _reauthorize(call: Call, bucket: BucketRecord | None) -> Call | None:
     try:
         if context.principal is not None:
             access_key, token = context.principal.access_key, call.request.security_token
+            signer = context.principal.credential_id, context.principal.secret_version
             context.principal = (await find_credential(call.directory, access_key, token, time.time())).principal
+            # The signature is not verified again, so the key must not have been reset or replaced.
+            if not token and (context.principal.credential_id, context.principal.secret_version) != signer:
+                return None
         if bucket is not None:
             context.operation, context.bucket_name = _LISTEN_OPERATION, bucket.name
             context.bucket = await new_call.find_bucket(bucket.name)

@@ -16,6 +16,7 @@ from cryptography.hazmat.primitives import hashes
 from control.iam import issuers
 from control.iam.issuers import IssuerKeys
 from dataplane.errors import IssuerUnreachable
+from dataplane.net import public_addresses
 from tests.support.doubles.no_connections import no_connections
 from tests.support.programs.certificates import make_certificate
 from tests.support.programs.open_id import KEY_ID, OpenIdIssuer
@@ -82,7 +83,7 @@ async def test_a_certificate_of_nobody_needs_its_thumbprint(tmp_path: Path) -> N
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(certificate, private)
     with OpenIdIssuer(tls=context) as issuer:
-        keys = IssuerKeys()
+        keys = IssuerKeys(private=[f"{issuer.url}/"])
         with pytest.raises(IssuerUnreachable, match="certificate verify failed"):
             await keys.find(issuer.url, KEY_ID, ["ab" * 20])
         assert issuer.asked == 0
@@ -114,3 +115,34 @@ async def test_an_issuer_that_drips_is_given_up(monkeypatch: pytest.MonkeyPatch)
         over.set()
         thread.join()
         keys.close()
+
+
+@pytest.mark.parametrize("host", ["localhost", "127.0.0.1", "127.1", "2130706433", "[::ffff:127.0.0.1]"])
+async def test_a_private_address_is_not_contacted(host: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        server.setblocking(False)
+        port = server.getsockname()[1]
+        for no_proxy in ("*", "example.test"):
+            monkeypatch.setenv("https_proxy", f"127.0.0.1:{port}")
+            monkeypatch.setenv("no_proxy", no_proxy)
+            keys = IssuerKeys(private=[f"https://{host}:{port}/allowed"])
+            with pytest.raises(IssuerUnreachable, match="OIDC_PRIVATE_ISSUERS"):
+                await keys.find(f"https://{host}:{port}/allowed-not", KEY_ID, ())
+            keys.close()
+        with pytest.raises(BlockingIOError):
+            server.accept()
+
+
+def test_only_public_unicast_addresses_are_public() -> None:
+    private = ["10.0.0.1", "100.64.0.1", "169.254.0.1", "224.0.0.1", "::", "fd00::1", "fe80::1", "fec0::1"]
+    wrapped = ["::ffff:10.0.0.1", "64:ff9b::10.0.0.1", "2002:a00:1::"]
+    public = ["11.0.0.1", "2a00::1", "64:ff9b::11.0.0.1"]
+    assert list(filter(public_addresses.is_public, private + wrapped + public)) == public
+
+
+def test_the_checked_address_is_the_one_contacted(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(public_addresses, "resolve_public", lambda _host: ["127.0.0.2", "127.0.0.3"])
+    connected = no_connections(monkeypatch)
+    with pytest.raises(ConnectionRefusedError):
+        public_addresses.connect_public(("issuer.test", 443), 1)
+    assert [host for host, port in connected if port == 443] == ["127.0.0.2", "127.0.0.3"]

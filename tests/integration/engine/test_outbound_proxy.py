@@ -18,6 +18,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 
 from control.iam.issuers import IssuerKeys
+from dataplane.errors import IssuerUnreachable
 from dataplane.net.http_client import CallPool, HttpCall, ServerUnreachableError
 from tests.support.doubles.no_connections import no_connections
 from tests.support.programs.certificates import make_certificate
@@ -45,9 +46,10 @@ class Tunnel(BaseHTTPRequestHandler):
 class Proxy(ThreadingHTTPServer):
     """Connects every tunnel to one local port, whatever host it is asked for."""
 
-    def __init__(self, target_port: int) -> None:
+    def __init__(self, issuer: OpenIdIssuer) -> None:
         super().__init__(("127.0.0.1", 0), Tunnel)
-        self.target_port = target_port
+        self.issuer = issuer
+        self.target_port = urlsplit(issuer.url).port or 0
         self.requests: list[tuple[str, str]] = []
 
 
@@ -62,7 +64,7 @@ def proxy(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Proxy]:
     """A proxy that leads to an issuer with a self-signed certificate, `anvil.crt`."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(*make_certificate(tmp_path))
-    with OpenIdIssuer(tls=context) as issuer, Proxy(urlsplit(issuer.url).port or 0) as server:
+    with OpenIdIssuer(tls=context) as issuer, Proxy(issuer) as server:
         issuer.url = "https://outside.test/realms/a"
         monkeypatch.setenv("https_proxy", f"http://ann:p%40ss@127.0.0.1:{server.server_port}")
         threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
@@ -81,6 +83,14 @@ async def test_an_issuer_is_reached_through_the_proxy(proxy: Proxy, tmp_path: Pa
     assert await keys.find("https://outside.test/realms/a", KEY_ID, [certificate.fingerprint(hashes.SHA1()).hex()])
     keys.close()
     assert set(proxy.requests) == {("outside.test:443", AUTHORIZATION)}
+
+
+async def test_a_public_issuer_cannot_point_to_a_private_address(proxy: Proxy, tmp_path: Path) -> None:
+    certificate = x509.load_pem_x509_certificate((tmp_path / "anvil.crt").read_bytes())
+    proxy.issuer.metadata["jwks_uri"] = f"https://127.0.0.1:{proxy.target_port}/realms/a/certs"
+    with closing(IssuerKeys()) as keys, pytest.raises(IssuerUnreachable, match="not a public address"):
+        await keys.find(proxy.issuer.url, KEY_ID, [certificate.fingerprint(hashes.SHA1()).hex()])
+    assert proxy.issuer.asked == 1
 
 
 async def test_a_call_verifies_the_certificate_behind_the_proxy(proxy: Proxy) -> None:

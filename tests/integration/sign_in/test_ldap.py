@@ -6,6 +6,7 @@ import socket
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor, as_completed
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
@@ -15,8 +16,8 @@ from django.test import Client
 from rest_framework.authtoken.models import Token
 
 from control.deployment import get_deployment
-from control.models import Tenant
-from control.services.accounts import apps
+from control.models import AdminUser, AuditEntry, ExternalIdentity, Role, Tenant
+from control.services.accounts import admin_users, apps
 from control.services.origin import AuditOrigin
 from control.sign_in.attempts import PER_ADDRESS
 from control.sign_in.provider_accounts import current_config
@@ -206,3 +207,72 @@ def test_few_threads_wait_for_a_frozen_server(slapd: Slapd, set_options: SetOpti
         refused = next(as_completed(calls))
     assert "Too many sign-ins are waiting" in str(refused.exception())
     assert {call.result().username for call in calls if call is not refused} == {"olga"}
+
+
+def test_a_local_member_does_not_lock_out_a_person_with_that_name() -> None:
+    tenant = Tenant.objects.get()
+    local = admin_users.create(
+        "olga", password=console.PASSWORD, role=Role.MEMBER, tenant=tenant, origin=console.ORIGIN
+    )
+    assert sign_in("olga").role == "SuperAdmin"
+    assert sign_in("olga", console.PASSWORD) == local
+
+
+def test_the_check_follows_a_rename_and_suspends_even_the_last_admin(slapd: Slapd, set_options: SetOptions) -> None:
+    set_options(SIGN_IN_ROLES="chiefs=SuperAdmin")
+    slapd.add_group("chiefs", slapd.add_person("max"), f"uid=maxi,{PEOPLE}")
+    browser = submit("max").client
+    AdminUser.objects.filter(issuer="").delete()
+    with slapd.connection() as connection:
+        connection.rename_s(f"uid=max,{PEOPLE}", "uid=maxi")
+    console.check_providers()
+    slapd.delete(f"uid=maxi,{PEOPLE}")
+    slapd.add_person("maxi")
+    console.check_providers(timedelta(minutes=5))
+    assert auth.get_user(browser).is_superuser
+    console.check_providers()
+    assert not auth.get_user(browser).is_authenticated
+    assert not AdminUser.objects.get().is_superuser
+
+
+@pytest.mark.parametrize("ended", ["nothing", "user", "app-before", "app-after"])
+def test_the_check_lifts_only_its_own_suspension(slapd: Slapd, set_options: SetOptions, ended: str) -> None:
+    set_options(SIGN_IN_ROLES=f"{ended}=Member:acme")
+    slapd.add_group(ended, dn := slapd.add_person(ended))
+    slapd.set_attribute(dn, "objectGUID", f"(*\0{ended}".encode().ljust(16, b"\xff"))
+    browser, user = submit(ended).client, sign_in(ended)
+    if ended == "app-before":
+        apps.set_enabled(user.app, enabled=False, origin=console.ORIGIN)
+    slapd.set_attribute(dn, "userAccountControl", b"514")
+    console.check_providers()
+    state = AdminUser.objects.filter(pk=user.pk).values_list("is_active", "app__enabled")
+    assert state.get() == (False, False)
+    assert "do not match" in submit(ended).text
+    if ended == "user":
+        admin_users.update(user, is_active=False, origin=console.ORIGIN)
+    elif ended == "app-after":
+        apps.set_enabled(user.app, enabled=False, origin=console.ORIGIN)
+    slapd.set_attribute(dn, "userAccountControl", b"512")
+    console.check_providers()
+    assert state.get() == (ended == "nothing",) * 2
+    assert not auth.get_user(browser).is_authenticated
+
+
+@pytest.mark.parametrize(
+    "fault",
+    [
+        {"LDAP_BIND_PASSWORD": "wrong"},
+        {"LDAP_BIND_DN": "", "LDAP_BIND_PASSWORD": ""},
+        {"LDAP_USER_BASE": GROUPS},
+        {"LDAP_GROUP_BASE": PEOPLE},
+        {"LDAP_GROUP_BASE": "dc=typo"},
+    ],
+)
+def test_a_failed_check_changes_nothing(slapd: Slapd, set_options: SetOptions, fault: dict[str, str]) -> None:
+    browser, entries = submit("olga").client, AuditEntry.objects.count()
+    for options in (fault, slapd.options):
+        set_options(**options)
+        console.check_providers()
+        page = browser.get(f"/admin/control/adminuser/{auth.get_user(browser).pk}/access/").text
+        assert ("The latest attempt failed" in page) == (options is fault)
+    assert ExternalIdentity.objects.get().checked_at and AuditEntry.objects.count() == entries

@@ -16,7 +16,7 @@ from django.contrib.sessions.models import Session
 from django.test import Client
 from django.utils import timezone
 
-from control.models import AdminUser, AuditEntry
+from control.models import AdminUser, AuditEntry, ExternalIdentity
 from control.sign_in_config import CALLBACK_PATH, DISCOVERY_PATH, START_PATH
 from tests.support import console
 from tests.support.programs.open_id import OpenIdIssuer
@@ -222,3 +222,63 @@ def test_turning_single_sign_on_off_ends_its_sessions(issuer: OpenIdIssuer, set_
     assert not attempt.user.is_authenticated
     assert START_PATH not in attempt.client.get("/admin/login/").text
     assert attempt.client.get(START_PATH).status_code == 404
+
+
+def with_refresh_token(issuer: OpenIdIssuer, **claims: Any) -> SignIn:
+    attempt = SignIn(issuer, **claims)
+    attempt.tokens["refresh_token"] = "refresh-secret"
+    attempt.accepted()
+    return attempt
+
+
+@pytest.mark.parametrize("userinfo", [{"sub": "1"}, {"error": "invalid_token"}])
+def test_groups_and_name_can_be_only_in_the_id_token(issuer: OpenIdIssuer, userinfo: dict[str, str]) -> None:
+    issuer.documents["/userinfo"] = userinfo
+    attempt = with_refresh_token(issuer, preferred_username=None, upn="bea@corp.example")
+    assert (attempt.user.username, attempt.user.role) == ("bea@corp.example", "SuperAdmin")
+    assert b"refresh-secret" not in bytes(ExternalIdentity.objects.get().sealed_grant)
+    attempt.tokens["id_token"] = issuer.token(sub="1", aud="anvil", groups="leads")
+    console.check_providers()
+    assert attempt.user.role == "TenantAdmin"
+    attempt.tokens["id_token"] = issuer.token(sub="1", aud="anvil")
+    console.check_providers()
+    assert not attempt.user.is_authenticated
+    assert SignIn(issuer).accepted().role == "SuperAdmin"
+
+
+@pytest.mark.parametrize(
+    ("scopes", "response", "keeps_access"),
+    [
+        ("offline_access", {"error": "invalid_grant"}, False),
+        ("profile", {"error": "invalid_grant"}, True),
+        ("offline_access", {"error": "invalid_client"}, True),
+        ("offline_access", {"access_token": "access", "token_type": "Bearer"}, True),
+        ("offline_access", ["text"], True),
+        ("offline_access", None, True),
+    ],
+)
+def test_only_a_revoked_offline_token_ends_access(
+    issuer: OpenIdIssuer, set_options: SetOptions, scopes: str, response: Any, keeps_access: bool
+) -> None:
+    set_options(OIDC_SCOPES=scopes)
+    attempt = with_refresh_token(issuer)
+    issuer.documents["/token"] = response
+    console.check_providers()
+    assert attempt.user.is_authenticated == bool(ExternalIdentity.objects.get().problem) == keeps_access
+
+
+def test_a_refresh_token_is_not_sent_to_another_provider(issuer: OpenIdIssuer, set_options: SetOptions) -> None:
+    with_refresh_token(issuer)
+    with OpenIdIssuer() as other:
+        set_options(OIDC_ISSUER=other.url, OIDC_PLAIN_HTTP_ISSUERS=other.url)
+        console.check_providers()
+        assert other.asked == 1, "only the discovery document"
+
+
+def test_consent_for_offline_access_is_requested_once(issuer: OpenIdIssuer, set_options: SetOptions) -> None:
+    set_options(OIDC_SCOPES="offline_access")
+    attempt = SignIn(issuer)
+    attempt.query = dict(parse_qsl(urlsplit(attempt.finish()).query))
+    assert attempt.query["prompt"] == "consent"
+    attempt.tokens["id_token"] = issuer.token(sub="1", aud="anvil", groups="ops", nonce=attempt.query["nonce"])
+    assert "no refresh token" in attempt.client.get(f"/admin/control/adminuser/{attempt.accepted().pk}/access/").text

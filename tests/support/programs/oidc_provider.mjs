@@ -11,15 +11,16 @@ const settings = JSON.parse(readFileSync(process.argv[2]));
 const people = () => JSON.parse(readFileSync(settings.people));
 
 const provider = new Provider(settings.issuer, {
-  clients: [settings.client],
+  clients: [{ ...settings.client, grant_types: ['authorization_code', 'refresh_token'] }],
   claims: { openid: ['sub'], profile: ['preferred_username'], email: ['email'], groups: ['groups'] },
   cookies: { keys: [randomUUID()] },
   jwks: { keys: [generateKeyPairSync('rsa', { modulusLength: 2048 }).privateKey.export({ format: 'jwk' })] },
+  rotateRefreshToken: true,
   pkce: { required: () => true },
   // The built-in pages load a font from the internet.
   features: { devInteractions: { enabled: false } },
   renderError: (context, error) => { context.body = error; },
-  findAccount: (context, sub) => ({ accountId: sub, claims: () => ({ sub, ...people()[sub] }) }),
+  findAccount: (context, sub) => people()[sub] && ({ accountId: sub, claims: () => ({ sub, ...people()[sub] }) }),
 });
 
 const FORM = `<!doctype html><title>Example ID</title><form method="post">

@@ -39,9 +39,15 @@ class OidcProvider:
 
     def set_person(self, name: str, *groups: str) -> None:
         """Add a person, or replace their groups."""
-        people = json.loads(self.people_file.read_text())
-        people[name] = {"preferred_username": name, "email": f"{name}@example.com", "groups": groups}
-        self.people_file.write_text(json.dumps(people))
+        self._write(name, {"preferred_username": name, "email": f"{name}@example.com", "groups": groups})
+
+    def delete_person(self, name: str) -> None:
+        self._write(name, None)
+
+    def _write(self, name: str, claims: object) -> None:
+        draft = self.people_file.with_suffix(".new")  # The provider may be reading the file.
+        draft.write_text(json.dumps(json.loads(self.people_file.read_text()) | {name: claims}))
+        draft.replace(self.people_file)
 
 
 @contextmanager

@@ -77,7 +77,8 @@ class OpenIdIssuer:
                 }
                 documents |= {issuer._path + path: document for path, document in issuer.documents.items()}
                 document = documents.get(self.path)
-                self.send_response(404 if document is None else 200)
+                is_error = isinstance(document, dict) and "error" in document
+                self.send_response(404 if document is None else 400 if is_error else 200)
                 self.end_headers()
                 self.wfile.write(json.dumps(document or {}).encode())
 

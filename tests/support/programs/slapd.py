@@ -28,6 +28,8 @@ include /etc/ldap/schema/core.schema
 include /etc/ldap/schema/cosine.schema
 include /etc/ldap/schema/inetorgperson.schema
 include /etc/ldap/schema/nis.schema
+attributetype ( 1.2.840.113556.1.4.2 NAME 'objectGUID' EQUALITY octetStringMatch SYNTAX 1.3.6.1.4.1.1466.115.121.1.40 )
+attributetype ( 1.2.840.113556.1.4.8 NAME 'userAccountControl' SYNTAX 1.3.6.1.4.1.1466.115.121.1.27 )
 modulepath /usr/lib/ldap
 moduleload back_mdb
 allow bind_anon_dn
@@ -87,11 +89,18 @@ class Slapd:
 
     def add_person(self, name: str, rdn: str = "") -> str:
         """Add a person and return their DN."""
+        classes = ["inetOrgPerson", "extensibleObject"]
         attributes = {"uid": name, "cn": name, "sn": name, "mail": "office@example.com", "userPassword": PASSWORD}
-        return self.add(f"{rdn or f'uid={name}'},{PEOPLE}", objectClass="inetOrgPerson", **attributes)
+        return self.add(f"{rdn or f'uid={name}'},{PEOPLE}", objectClass=classes, **attributes)
 
     def add_group(self, name: str, *members: str, parent: str = GROUPS) -> str:
         return self.add(f"cn={name},{parent}", objectClass="groupOfNames", member=list(members))
+
+    def set_attribute(self, dn: str, name: str, value: bytes) -> None:
+        import ldap
+
+        with self.connection() as connection:
+            connection.modify_s(dn, [(ldap.MOD_REPLACE, name, [value])])
 
     def delete(self, dn: str) -> None:
         with self.connection() as connection:

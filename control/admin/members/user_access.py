@@ -1,0 +1,115 @@
+"""The page that shows the credentials that a person holds, and ends their access."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import Any, Final, NamedTuple
+
+from django.contrib import messages
+from django.contrib.admin import ModelAdmin
+from django.core.exceptions import PermissionDenied
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.shortcuts import get_object_or_404
+from django.template.response import TemplateResponse
+from django.urls import reverse
+from django.utils.formats import date_format
+from rest_framework.authtoken.models import Token
+
+from control.admin.base import origin_of
+from control.admin.confirmation import Confirmation, confirmation_page, is_confirmed
+from control.models import AdminUser, Credential
+from control.services import user_access
+from control.services.accounts import external_identities
+from control.sign_in.provider_accounts import current_config
+from control.sign_in_config import LDAP_ISSUER
+from dataplane.errors import DomainError
+
+MAX_LINKS: Final = 100
+
+
+class Item(NamedTuple):
+    kind: str
+    detail: str
+    url: str = ""
+
+
+def user_access_page(admin: ModelAdmin[Any], request: HttpRequest, pk: int) -> HttpResponse:
+    may_change = admin.has_change_permission(request)
+    if not (may_change if request.method == "POST" else admin.has_view_permission(request)):
+        raise PermissionDenied
+    person = get_object_or_404(admin.get_queryset(request), pk=pk, credential=None)
+    if request.method == "POST":
+        return _end_access(request, person)
+    context = {
+        **admin.admin_site.each_context(request),
+        "title": f"Access of {person.username}",
+        "person": person,
+        "may_change": may_change,
+        "provider_status": _provider_status(person) if person.is_external and person.is_active else "",
+        "held": _held(person),
+        "created_keys": [_key_item(key) for key in user_access.created_keys(person)],
+        "created_accounts": [
+            Item("Account", user.username, reverse("admin:control_adminuser_change", args=[user.pk]))
+            for user in user_access.created_accounts(person)
+        ],
+    }
+    return TemplateResponse(request, "control/admin/user_access.html", context)
+
+
+def _end_access(request: HttpRequest, person: AdminUser) -> HttpResponse:
+    disable_created_keys = "disable_created_keys" in request.POST
+    if not is_confirmed(request):
+        consequence = "The account is deactivated. Its keys, sessions and share links cannot be restored."
+        if disable_created_keys:
+            consequence += " Programs that use the keys that this person created for other apps stop working."
+        question = Confirmation(f"End all access of {person.username}?", consequence, "End all access")
+        return confirmation_page(request, question)
+    try:
+        user_access.end_access(person, origin=origin_of(request), disable_created_keys=disable_created_keys)
+    except DomainError as error:
+        messages.error(request, str(error))
+    else:
+        messages.success(request, f"The access of {person.username} has ended.")
+    return HttpResponseRedirect(request.path)
+
+
+def _held(person: AdminUser) -> list[Item]:
+    items = [Item("Console session", f"until {_time(expires)}") for expires in user_access.console_sessions(person)]
+    items += [Item("REST token", f"created {_time(token.created)}") for token in Token.objects.filter(user=person)]
+    items += map(_key_item, user_access.own_keys(person))
+    identity = external_identities.find(person.issuer, person.subject)
+    if identity is not None and identity.ldap_role and (person.is_active or person.suspended):
+        items.append(Item("Role through LDAP", identity.ldap_role))
+    items += [Item("Replication rules", bucket) for bucket in user_access.replicated_buckets(person)]
+    issued = user_access.issued_credentials(person)
+    for entry, expires in issued[:MAX_LINKS]:
+        key = (entry.after or {}).get("access_key")
+        kind = "Temporary credentials" if key else "Share link"
+        items.append(Item(kind, f"{key or entry.target}, until {_time(expires)} at the latest"))
+    if len(issued) > MAX_LINKS:
+        items.append(Item("Older links and temporary credentials", f"{len(issued) - MAX_LINKS:,} more"))
+    return items
+
+
+def _key_item(key: Credential) -> Item:
+    detail = f"{key.access_key} of {key.app}{'' if key.is_usable and key.app.enabled else ' (disabled)'}"
+    url = reverse("admin:control_credential_change", args=[key.pk])
+    return Item("Service account" if key.service_account else "Access key", detail, url)
+
+
+def _provider_status(person: AdminUser) -> str:
+    identity, is_ldap = external_identities.find(person.issuer, person.subject), person.issuer == LDAP_ISSUER
+    if (current_config().ldap if is_ldap else current_config().oidc) is None:
+        return "This person's provider is no longer configured, so nothing checks whether they have left."
+    if not is_ldap and (identity is None or identity.sealed_grant is None):
+        return (
+            "Anvil has no refresh token for this person, so it does not notice if the provider removes them. "
+            "It gets one when they sign in while OIDC_SCOPES includes offline_access."
+        )
+    checked = _time(identity.checked_at) if identity and identity.checked_at else "never"
+    problem = f" The latest attempt failed: {identity.problem}" if identity and identity.problem else ""
+    return f"Last checked with the provider: {checked}.{problem}"
+
+
+def _time(value: datetime) -> str:
+    return date_format(value, "DATETIME_FORMAT")

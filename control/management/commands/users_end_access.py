@@ -1,0 +1,31 @@
+"""Ends all access of a console user."""
+
+from __future__ import annotations
+
+from argparse import ArgumentParser
+from typing import Any
+
+from control.management.output import ControlCommand
+
+
+class Command(ControlCommand):
+    help = "Deactivate a console user, and permanently revoke their keys, sessions, REST token and share links."
+    modifies_state = True
+
+    def arguments(self, parser: ArgumentParser) -> None:
+        parser.add_argument("--username", required=True)
+        parser.add_argument(
+            "--disable-created-keys",
+            action="store_true",
+            help="Also disable the keys that the user created or reset for other apps.",
+        )
+
+    def run(self, **options: Any) -> None:
+        from control.management.rows import user_row
+        from control.services import user_access
+        from control.services.lookup import get_user
+
+        user, disable = get_user(options["username"]), options["disable_created_keys"]
+        user = user_access.end_access(user, origin=self.origin(options), disable_created_keys=disable)
+        remaining = [key.access_key for key in user_access.created_keys(user)]
+        self.show(user_row(user) | {"created_keys_still_enabled": remaining})
