@@ -81,7 +81,7 @@ class Session:
     """The session's own tags, which override those of the app or role."""
     console_user: str = field(default="", compare=False)
     """The stamp of the console user from whom the session derives, if any. Chained sessions inherit it."""
-    source: SessionSource = field(default=SessionSource(), compare=False)
+    source: SessionSource = field(default=SessionSource(), compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True)
