@@ -105,6 +105,7 @@ nav:
       - operate/troubleshoot.md
   - Security:
       - security/give-access.md
+      - security/end-access.md
       - security/access.md
       - security/identity.md
       - security/minio-admin.md
