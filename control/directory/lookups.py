@@ -109,18 +109,7 @@ class DjangoDirectory:
         self._apps: LookupCache[Principal] = cache(
             "apps", lambda app_id: self._readers.submit(load_app, int(app_id), accountless_tenant), capacity=capacity
         )
-        # Changes of people and providers are not announced, so these entries always expire within a second.
-        console_users: LookupCache[str] = cache(
-            "console users", lambda stamp: self._readers.submit(load_console_user, stamp), capacity=capacity
-        )
-        console_users.cap_age(DISCONNECTED_TTL_SECONDS)
-        external: LookupCache[str] = cache(
-            "external identities", lambda key: self._readers.submit(load_external_source, key), capacity=capacity
-        )
-        external.cap_age(DISCONNECTED_TTL_SECONDS)
-        self._sessions = SessionResolver(
-            key_ring, self.credential, self._roles.get, console_users.get, self._apps.get, external=external.get
-        )
+        self._sessions = self._session_resolver(partial(cache, capacity=capacity))
         self._buckets: LookupCache[BucketRecord] = cache(
             "buckets", lambda name: self._readers.submit(load_bucket, name), capacity=capacity
         )
@@ -137,6 +126,16 @@ class DjangoDirectory:
         self._vault_keys = VaultKeyCache(vault, capacity=ENCRYPTION_KEY_CAPACITY)
         # Keep cache lifetimes short until the invalidation listener has connected.
         self.on_listener_disconnected()
+
+    def _session_resolver(self, cache: Callable[..., LookupCache[str]]) -> SessionResolver:
+        users = cache("console users", partial(self._readers.submit, load_console_user))
+        external = cache("external identities", partial(self._readers.submit, load_external_source))
+        # Changes of people and providers are not announced, so these entries always expire within a second.
+        users.cap_age(DISCONNECTED_TTL_SECONDS)
+        external.cap_age(DISCONNECTED_TTL_SECONDS)
+        return SessionResolver(
+            self._key_ring, self.credential, self._roles.get, users.get, self._apps.get, external=external.get
+        )
 
     def close(self) -> None:
         self._readers.close()

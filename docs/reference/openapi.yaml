@@ -5130,6 +5130,44 @@ paths:
           $ref: '#/components/responses/Conflict'
         default:
           $ref: '#/components/responses/Problem'
+  /api/v1/users/{username}/end-access/:
+    post:
+      operationId: users_end_access_create
+      description: End all access. This deactivates the user and permanently revokes
+        their keys, sessions, token and links.
+      summary: End all access
+      parameters:
+      - in: path
+        name: username
+        schema:
+          type: string
+          pattern: ^[^/]+$
+        required: true
+      tags:
+      - users
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/EndAccessRequest'
+      security:
+      - tokenAuth: []
+      - cookieAuth: []
+      responses:
+        '204':
+          description: No response body
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthorized'
+        '403':
+          $ref: '#/components/responses/Forbidden'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        '409':
+          $ref: '#/components/responses/Conflict'
+        default:
+          $ref: '#/components/responses/Problem'
   /api/v1/users/{username}/reset-otp/:
     post:
       operationId: users_reset_otp_create
@@ -6616,6 +6654,18 @@ components:
       example:
         vault_key: anvil-payroll
         without_vault: false
+    EndAccessRequest:
+      type: object
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
+      properties:
+        disable_created_keys:
+          type: boolean
+          default: false
+          description: Also disable the keys that the user created or reset for other
+            apps.
+      example:
+        disable_created_keys: false
     Facets:
       type: object
       properties:
