@@ -19,7 +19,7 @@ _PROJECTIONS: Final = "personaldb-projections"
 # Replication
 
 
-def _replication_rule(prefix: str, destination: str) -> bytes:
+def replication_rule(prefix: str, destination: str) -> bytes:
     rule = (
         f"<Status>Enabled</Status><Priority>1</Priority><Filter><Prefix>{prefix}</Prefix></Filter>"
         "<DeleteMarkerReplication><Status>Enabled</Status></DeleteMarkerReplication>"
@@ -30,7 +30,7 @@ def _replication_rule(prefix: str, destination: str) -> bytes:
 
 def _replicate_into(place: WriteTarget) -> None:
     source = place.notes["source"] = place.scene.auxiliary_bucket()
-    rule = _replication_rule(place.folder, f"arn:aws:s3:::{place.bucket}")
+    rule = replication_rule(place.folder, f"arn:aws:s3:::{place.bucket}")
     reply = place.scene.actor.app.raw("PUT", f"/{source}", "replication", body=rule)
     assert reply.status == (403 if place.scene.is_foreign else 200), reply.body
 
@@ -99,7 +99,7 @@ def _replicate_out(place: WriteTarget, *, remote: bool) -> None:
         described = {"url": app.url, "access_key": app.access_key, "secret_key": app.secret_key}
         scene.administrator.request("POST", "remotes/", {"tenant": scene.owner.tenant, "name": "remote", **described})
         destination = f"arn:minio:replication::remote:{copies}"
-    reply = place.as_actor("PUT", "replication", key="", body=_replication_rule(place.folder, destination))
+    reply = place.as_actor("PUT", "replication", key="", body=replication_rule(place.folder, destination))
     assert reply.status == (403 if scene.is_foreign else 200), reply.body
 
 
