@@ -9,17 +9,19 @@ from typing import Final, NamedTuple
 
 from dataplane.errors import InvalidArgument
 from dataplane.metadata.database.replica import DatabaseReader
+from dataplane.metadata.listings.key_ranges import intersection
 from dataplane.search.facets import MAX_COUNTED
 from dataplane.search.model.filters import MATCH_ALL
 from dataplane.search.model.texts import MissingTextReason
-from dataplane.search.paging import ReadCheck
+from dataplane.search.paging import HitPager, ReadCheck
 from dataplane.search.postgres.index_rows import TextIndex
-from dataplane.search.postgres.note_rows import FileNote, read_first_notes, read_notes
+from dataplane.search.postgres.note_rows import FileNote, read_failed_keys, read_first_notes, read_notes
 from dataplane.search.postgres.object_search import RowSearch
 
 PAGE_SIZE: Final = 100
 BATCH_SIZE: Final = 500
 """The number of notes whose permissions are checked together. The caller may be allowed to read few of them."""
+_FIRST_BATCH_SIZE: Final = 10
 
 
 class FilePage(NamedTuple):
@@ -64,6 +66,20 @@ class IndexReporter:
         for start in range(0, len(notes), BATCH_SIZE):
             counts.update(note.reason for note in await self._readable(notes[start : start + BATCH_SIZE]))
         return ReasonCounts(dict(counts), complete)
+
+    async def affects(self, search: HitPager) -> bool:
+        """Return whether text is missing for a readable file that matches the search's prefix, suffix and filter."""
+        ranges = intersection(search.reader.listed, search.reader.scope.possible)
+        after, checked, limit = "", 0, _FIRST_BATCH_SIZE
+        while checked < self.max_checked:
+            failed = await read_failed_keys(self.reads, self.index, ranges, after=after, limit=limit)
+            versions = [*(await search.rows.among(failed)).values()] if failed else []
+            if versions and any(await self.may_read(versions, search.with_tags)):
+                return True
+            if len(failed) < limit:
+                break
+            after, checked, limit = [*failed][-1], checked + limit, BATCH_SIZE
+        return False
 
     async def _files(self, reason: MissingTextReason | None, after: str, limit: int) -> tuple[list[FileNote], bool]:
         """Return up to `limit` files, and whether the limit on permission checks ended the list early."""

@@ -43,6 +43,14 @@ def outside_index(bucket: str) -> SearchNotice:
     )
 
 
+def missing_text(bucket: str) -> SearchNotice:
+    return SearchNotice(
+        "missing-text",
+        "Some files could not be indexed in full, so the search may have missed them. "
+        f"`anvil index show s3://{bucket}` lists them with the reasons.",
+    )
+
+
 def names_truncated() -> SearchNotice:
     return SearchNotice(
         "names-cut",

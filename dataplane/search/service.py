@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from dataplane.contracts.buckets import BucketRecord
-from dataplane.contracts.objects import ObjectVersion
+from dataplane.contracts.objects import LINK_METADATA, ObjectVersion
 from dataplane.errors import IndexNotReady, InvalidArgument, NoTextIndex
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.replica import DatabaseReader
@@ -23,7 +23,7 @@ from dataplane.search.facets import MAX_COUNTED, facets_document
 from dataplane.search.fence import IndexFence
 from dataplane.search.hit_texts import HitTextReader, HitTexts
 from dataplane.search.index_report import IndexReporter
-from dataplane.search.model.object_fields import hit_document
+from dataplane.search.model.object_fields import METADATA, hit_document
 from dataplane.search.model.text_query import TextQuery
 from dataplane.search.names import plan_name_search
 from dataplane.search.notices import SearchNotice
@@ -152,6 +152,8 @@ class SearchService:
             texts = await self.texts.read_hit_texts(index, text, search.shown, found.hits)
             if index.format == 1:
                 truncated, page_notices = True, [notices.outdated_index(bucket.name)]
+            if found.position is None and await self.report(index, walk.reader.may_read).affects(walk):
+                page_notices.append(notices.missing_text(bucket.name))
         facets = None
         if query.facets and not query.token:
             counted = await names.walk(replace(walk, limit=MAX_COUNTED + 1), matches, "")
@@ -230,6 +232,8 @@ def _order(index: TextIndex, name: str, *, descending: bool) -> FieldOrder:
 
     Raises `InvalidArgument` for an unknown field, and `IndexNotReady` while the fields are being built.
     """
+    if name.lower().removeprefix(METADATA) == LINK_METADATA:  # An index of an earlier version may hold these values.
+        raise InvalidArgument("order_by", name, "the targets of links are not searchable; order by another field")
     names = [*index.definition.fields]
     if name not in names:
         known = f"it orders by {', '.join(names)}" if names else "it has no fields"

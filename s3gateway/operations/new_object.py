@@ -43,6 +43,7 @@ async def require_link_target(call: Call, metadata: Mapping[str, str]) -> None:
     """Raise AccessDenied unless the caller may read the target of the link that `metadata` describes.
 
     Otherwise a caller who may write one key could have a more privileged reader fetch any object through that key.
+    The error does not name the target, which a caller who renames a link must not learn.
     """
     try:
         key, version_text = target_name(call.bucket.name, call.key, metadata)
@@ -57,7 +58,6 @@ async def require_link_target(call: Call, metadata: Mapping[str, str]) -> None:
             raise
         raise S3Error(
             "AccessDenied",
-            f"The metadata '{LINK_METADATA}' makes an empty object a link to '{key}', "
-            "which you may not read. Remove that "
-            "metadata, or ask for the permission to read the target.",
+            f"The metadata '{LINK_METADATA}' makes an empty object a link to another key, which you may not read. "
+            "Remove that metadata, or ask for the permission to read the target.",
         ) from None

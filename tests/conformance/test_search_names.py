@@ -136,3 +136,39 @@ def test_a_date_stands_for_its_whole_day(s3_node: S3Node, s3: Any, bucket: str) 
     assert holding("modified", today - timedelta(1)) == holding("due", "2026-03-30") == later
     assert holding("modified", today + timedelta(1)) == holding("modified", "9999-12-31") == earlier
     assert (holding("due", "2026-03-31"), holding("due", "2026-04-01")) == (same, earlier)
+
+
+def test_the_target_of_a_link_is_not_revealed(s3_node: S3Node, s3: Any, bucket: str) -> None:
+    s3.put_object(Bucket=bucket, Key="team/link", Metadata={"anvil-link": "hr/dismissal", "by": "ann"})
+    app = s3_node.add_app("default", ("object:*", f"{bucket}/team/*"))
+    page = first_page(app, bucket, "team/", facets=["anvil-link", "X-Amz-Meta-Anvil-Link"])
+    assert [hit["metadata"] for hit in page["hits"]] == [{"by": "ann"}]
+    assert "dismissal" not in str(page)
+    for field in ("anvil-link", "X-Amz-Meta-Anvil-Link"):
+        assert not first_page(app, bucket, "team/", filter={field: {"$startsWith": "hr/"}})["hits"]
+    renamed = app.raw("PUT", f"/{bucket}/team/new", "renameObject", headers={"x-amz-rename-source": "team/link"})
+    assert b"which you may not read" in renamed.body
+    assert b"dismissal" not in renamed.body
+
+
+def test_a_search_says_that_files_could_not_be_read(
+    s3_node: S3Node, s3: Any, bucket: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    s3.put_object(Bucket=bucket, Key="hr/broken.pdf", Body=b"%PDF-1.7 truncated")
+    s3.put_object(Bucket=bucket, Key="team/a.txt", Body=b"walrus")
+    make_index(s3_node.main, bucket)
+
+    def remarks(app: App, prefix: str, *arguments: str) -> str:
+        sign_commands_as(app, monkeypatch)
+        errors = StringIO()
+        call_command("search", f"s3://{bucket}/{prefix}", *arguments, stdout=StringIO(), stderr=errors)
+        return errors.getvalue()
+
+    for word in ("walrus", "otter"):
+        said = remarks(s3_node.main, "", word)
+        assert f"anvil index show s3://{bucket}" in said
+        assert "Nothing was found" not in said
+    limited = s3_node.add_app("default", ("bucket:list", bucket), ("object:read", f"{bucket}/team/*"))
+    assert remarks(limited, "", "otter").startswith("Nothing was found")
+    assert remarks(s3_node.main, "team/", "otter").startswith("Nothing was found")
+    assert remarks(s3_node.main, "", "otter", "--suffix=.txt").startswith("Nothing was found")

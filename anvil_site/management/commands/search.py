@@ -138,7 +138,8 @@ class Command(AnvilCommand):
                 printed += 1
             token = page["next_token"]
             if token is None:
-                return self._report(page, _INCOMPLETE if page.get("incomplete") else ("" if printed else hint))
+                remark = f"{_no_hits(page)} {hint}" if hint and not printed else ""
+                return self._report(page, _INCOMPLETE if page.get("incomplete") else remark)
             if printed >= limit and page.get("incomplete"):
                 return self._report(page, _MORE.format(count=printed, are="may be"))
 
@@ -152,12 +153,17 @@ class Command(AnvilCommand):
             raise CommandError(building)
 
 
+def _no_hits(page: Page) -> str:
+    is_partial = any(notice["code"] == "missing-text" for notice in page.get("notices", ()))
+    return "The text that could be read has no match." if is_partial else "Nothing was found."
+
+
 def _no_hits_hint(given: Mapping[str, Any]) -> str:
     if not given["text"] or given["json"]:
         return ""
     endpoint = ["--endpoint-url", given["endpoint_url"]] if given["endpoint_url"] else []
     command = shlex.join(["anvil", "find", given["target"], f"--name={given['text']}", *endpoint])
-    return f"Nothing was found. To look for a part of a file name, run: {printable(command)}"
+    return f"To look for a part of a file name, run: {printable(command)}"
 
 
 def _near(index: str | None, vector: object) -> dict[str, Any] | None:

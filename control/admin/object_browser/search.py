@@ -29,7 +29,7 @@ ANY_WORD_PARAM: Final = "any"
 """The query parameter that makes a search match any of its words instead of all."""
 MAX_LABELS: Final = 6
 """The maximum number of tags and metadata entries shown for a hit."""
-REWORDED_NOTICES: Final = frozenset(("no-index", "fields-only", "building", "outside-index"))
+REWORDED_NOTICES: Final = frozenset(("no-index", "fields-only", "building", "outside-index", "missing-text"))
 """The notices that the page explains in its own words, because their messages refer to commands."""
 
 

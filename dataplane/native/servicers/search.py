@@ -61,8 +61,8 @@ class SearchServicer(search_pb2_grpc.SearchServiceServicer):
             hit = response.hits.add(snippet=page.snippets.get(version.key, ""), tags=shown.get("tags"))
             hit.partial = page.partial.get(version.key, "")
             describe_object(hit.object, request.bucket, version)
-            if "metadata" not in shown:
-                hit.object.metadata.clear()
+            hit.object.metadata.clear()
+            hit.object.metadata.update(shown.get("metadata", {}))
         if page.facets is not None:
             for name, values in page.facets["values"].items():
                 facet = response.facets.add(field=name, complete=page.facets["complete"])

@@ -7,10 +7,10 @@ any other name                                        the tag if it exists, othe
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
-from dataplane.contracts.objects import ObjectVersion
+from dataplane.contracts.objects import LINK_METADATA, ObjectVersion
 from dataplane.contracts.seals import SealKind
 
 BUILTIN_FIELDS: Final = frozenset(("key", "size", "modified", "etag", "content_type", "storage_class"))
@@ -41,12 +41,12 @@ def field_value(version: ObjectVersion, name: str) -> str | None:
             return version.storage_class
     if name.startswith(TAG):
         return version.tags.get(name.removeprefix(TAG))
-    metadata = None if _is_sse_c(version) else version.user_metadata.get(name.lower().removeprefix(METADATA))
+    metadata = _visible_metadata(version).get(name.lower().removeprefix(METADATA))
     return metadata if name.lower().startswith(METADATA) else version.tags.get(name, metadata)
 
 
 def hit_document(version: ObjectVersion, *, with_tags: bool) -> dict[str, Any]:
-    """Return an object as a search hit. The metadata of an SSE-C object is omitted, since it requires the key."""
+    """Return an object as a search hit."""
     found: dict[str, Any] = {
         "key": version.key,
         "size": version.size,
@@ -55,12 +55,20 @@ def hit_document(version: ObjectVersion, *, with_tags: bool) -> dict[str, Any]:
         "content_type": version.headers.content_type or DEFAULT_CONTENT_TYPE,
         "storage_class": version.storage_class,
     }
-    if version.user_metadata and not _is_sse_c(version):
-        found["metadata"] = dict(version.user_metadata)
+    if metadata := _visible_metadata(version):
+        found["metadata"] = dict(metadata)
     if version.tags and with_tags:
         found["tags"] = dict(version.tags)
     return found
 
 
-def _is_sse_c(version: ObjectVersion) -> bool:
-    return version.seal is not None and version.seal.kind is SealKind.CUSTOMER
+def _visible_metadata(version: ObjectVersion) -> Mapping[str, str]:
+    """Return the metadata that the permission to get this key reveals.
+
+    That of an SSE-C object requires the customer's key, and a link's target requires permission to read the target.
+    """
+    if version.seal is not None and version.seal.kind is SealKind.CUSTOMER:
+        return {}
+    if version.size:
+        return version.user_metadata
+    return {name: value for name, value in version.user_metadata.items() if name != LINK_METADATA}

@@ -7,6 +7,8 @@ from typing import Any, Final, NamedTuple
 
 from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.database.tables import INDEX_DOCUMENT, statement
+from dataplane.metadata.listings.key_ranges import KeyRanges
+from dataplane.metadata.listings.range_sql import IN_RANGES, range_parameters
 from dataplane.search.model.texts import MissingTextReason
 from dataplane.search.postgres.index_rows import TextIndex
 from dataplane.search.postgres.word_filter import OF_GENERATION
@@ -22,6 +24,10 @@ _NOTES: Final = f"""
 _PAGE: Final = "AND key > %(after)s::text ORDER BY key LIMIT %(limit)s::bigint"
 
 FAILED = statement(f"{_NOTES} AND failure IS NOT NULL AND %(reason)s::text IN ('', {_REASON}) {_PAGE}")
+
+FAILED_IN_RANGES = statement(
+    f"{_NOTES} AND failure IS NOT NULL AND key >= %(first)s::text AND key < %(last)s::text AND {IN_RANGES} {_PAGE}"
+)
 
 EXPECTED = statement(f"{_NOTES} AND failure IS NULL AND reason = %(reason)s::text {_PAGE}")
 
@@ -47,6 +53,16 @@ async def read_notes(
     query = FAILED if reason is None or reason.is_failure else EXPECTED
     rows = await reads.read(query, {**_page(index, after, limit), "reason": str(reason or "")})
     return [FileNote(key, written, MissingTextReason(found), detail) for key, written, found, detail in rows]
+
+
+async def read_failed_keys(
+    reads: DatabaseReader, index: TextIndex, ranges: KeyRanges, *, after: str, limit: int
+) -> dict[str, datetime]:
+    """Return a page of the keys in `ranges` whose notes count as failures, with the write times of their objects."""
+    if not ranges:
+        return {}
+    bounds = {"first": ranges[0].start, "last": ranges[-1].stop, **range_parameters(ranges)}
+    return {row[0]: row[1] for row in await reads.read(FAILED_IN_RANGES, _page(index, after, limit) | bounds)}
 
 
 async def read_first_notes(reads: DatabaseReader, index: TextIndex, *, documents: int) -> tuple[list[FileNote], bool]:

@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from decimal import Decimal
 from typing import Any, Final
 
+from dataplane.contracts.objects import LINK_METADATA
 from dataplane.errors import InvalidArgument
 from dataplane.metadata.records.rows import STANDARD
 from dataplane.search.model.filters import AllOf, FieldCondition, FilterOperator, Scalar, SearchFilter
@@ -71,6 +72,8 @@ class FilterSql:
             return f"(tags->>{self._bind(name.removeprefix(TAG))}::text)"
         metadata = name.lower().removeprefix(METADATA)
         found = f"(({_SEARCHABLE_METADATA})->>{self._bind(metadata)}::text)"
+        if metadata == LINK_METADATA:  # A filter would reveal a link's target piece by piece.
+            found = f"(CASE WHEN size > 0 THEN {found} END)"
         if name.lower().startswith(METADATA):
             return found
         return f"coalesce(tags->>{self._bind(name)}::text, {found})"
