@@ -114,6 +114,7 @@ nav:
       - security/ldap.md
       - security/encryption.md
       - security/vault.md
+      - security/audit-trail.md
       - security/threat-model.md
       - security/hostile-input.md
   - Design:

@@ -1,6 +1,7 @@
 """Assigns each control plane request an ID that appears in its response, errors, audit entries and log lines.
 
-A well-formed `X-Request-Id` from the client is reused, so that a request can be traced through a proxy.
+A well-formed `X-Request-Id` from the client is reused, so that a request can be traced through a proxy. The middleware
+also makes the client's address known to the audit trail.
 """
 
 from __future__ import annotations
@@ -12,6 +13,8 @@ from collections.abc import Awaitable, Callable
 from asgiref.sync import iscoroutinefunction, markcoroutinefunction
 from django.http import HttpRequest, HttpResponse
 from django.http.response import HttpResponseBase
+
+from dataplane.telemetry.current_client import AddressLookup, serving_client
 
 _VALID_ID = re.compile(r"[A-Za-z0-9._:-]{1,64}\Z")
 
@@ -37,10 +40,17 @@ class RequestIdMiddleware:
         request.anvil_request_id = given if _VALID_ID.match(given) else secrets.token_hex(8).upper()  # type: ignore[attr-defined]
         if self._is_async:
             return self._call_async(request)
-        return _with_request_id(request, self._get_response(request))  # type: ignore[arg-type]
+        with serving_client(_address_of(request)):
+            return _with_request_id(request, self._get_response(request))  # type: ignore[arg-type]
 
     async def _call_async(self, request: HttpRequest) -> HttpResponse:
-        return _with_request_id(request, await self._get_response(request))  # type: ignore[misc]
+        with serving_client(_address_of(request)):
+            return _with_request_id(request, await self._get_response(request))  # type: ignore[misc]
+
+
+def _address_of(request: HttpRequest) -> AddressLookup:
+    address: str = request.META.get("REMOTE_ADDR", "")
+    return lambda: address
 
 
 def _with_request_id(request: HttpRequest, response: HttpResponse) -> HttpResponse:

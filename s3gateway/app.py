@@ -12,6 +12,7 @@ import os
 import time
 from collections.abc import Callable, Mapping
 from email.utils import formatdate
+from functools import partial
 from itertools import count
 from typing import Any
 
@@ -19,6 +20,7 @@ from starlette.types import Receive, Send
 
 from dataplane.runtime.tracebacks import drop_tracebacks
 from dataplane.telemetry import metrics
+from dataplane.telemetry.current_client import current_client
 from s3gateway.accounting import RequestAccounting, RequestOutcome, log_fields
 from s3gateway.admission.inflight import (
     CLIENT_AT_FAULT,
@@ -29,6 +31,7 @@ from s3gateway.admission.inflight import (
 )
 from s3gateway.authorization.context import RequestContext
 from s3gateway.cors import ORIGIN, SIGNED_ORIGIN, sandbox_headers
+from s3gateway.http.client_address import audited_address
 from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request, header_text
 from s3gateway.http.response import Headers, Response
@@ -125,6 +128,7 @@ class S3Gateway:
         if self._bind_request_id is not None:
             self._bind_request_id(request_id)
         request = S3Request.from_scope(scope, self._settings.max_query_parameters)
+        current_client.set(partial(audited_address, request, self._settings.trusted_proxies))
         context = RequestContext(request_id, request)
         inflight = self._inflight.enter()
         outcome = RequestOutcome()

@@ -31,6 +31,7 @@ _RESET_DERIVED_STATE: Final = (
     # The journal refers to buckets that previously had these ids. Usage is recounted.
     f"DELETE FROM {JOURNAL}",
     REQUEST_RECOUNT,
+    "SELECT vector_recount_usage()",
 )
 _PAUSE: Final = (
     f"DELETE FROM {SCHEDULE} WHERE (region_id, place) IN (SELECT region_id, place FROM own_schedule)",

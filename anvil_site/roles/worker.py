@@ -76,6 +76,7 @@ from control.directory.invalidation import PING_SECONDS, InvalidationListener
 from control.directory.lookups import DjangoDirectory
 from control.iam.dispatcher import DjangoAccounts
 from control.relations.adapter import DjangoPermissions, DjangoRelations
+from control.services.auth_event_writer import AuthEventWriter
 from dataplane.crypto.keys import KeyRing
 from dataplane.jobs.redundancy.client_load import ClientLoadReporter
 from dataplane.metadata.redundancy.client_load_rows import ClientLoadRows
@@ -121,6 +122,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
     limit_orm_pools(options)
     async with AsyncExitStack() as stack:
         await stack.enter_async_context(_background_task(flush_periodically(), "write-metrics"))
+        stack.enter_context(AuthEventWriter().running())
         directory, listener = await stack.enter_async_context(_open_directory(options, node))
         engine = await stack.enter_async_context(
             open_engine(options, node, pool_size=worker_pools(options).objects, buckets_of=directory.bucket_ids)

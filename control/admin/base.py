@@ -5,6 +5,7 @@ Only this module uses django-unfold's `ModelAdmin`, so that falling back to the 
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from typing import Any, TypeVar, cast
 
@@ -32,6 +33,8 @@ from control.services.origin import AuditOrigin
 from dataplane.errors import DomainError
 
 DisplayMethod = TypeVar("DisplayMethod", bound=Callable[..., str])
+
+_SECRET_COLUMN = re.compile(r"password|sealed|hash|digest|^url(__|$)")
 
 
 def origin_of(request: HttpRequest) -> AuditOrigin:
@@ -159,6 +162,10 @@ class ConsoleAdmin(TenantScopedAdmin, ModelAdmin, _NonAtomicAdmin):  # type: ign
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> Any:
         title = {"title": capfirst(self.opts.verbose_name_plural)}  # This replaces "Select bucket to change".
         return super().changelist_view(request, title | (extra_context or {}))
+
+    def lookup_allowed(self, lookup: str, value: Any, request: HttpRequest) -> bool:
+        """Refuse filters such as `?password__startswith=`, which would reveal a hidden column piece by piece."""
+        return not _SECRET_COLUMN.search(lookup) and super().lookup_allowed(lookup, value, request)
 
     def get_changelist_instance(self, request: HttpRequest) -> Any:
         listing = super().get_changelist_instance(request)

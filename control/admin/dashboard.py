@@ -22,6 +22,7 @@ from control.services.topology.capacity import total_capacity
 from control.sizes import in_units
 from dataplane.contracts.storage import StoreState
 from dataplane.metadata.models import BucketUsageRow
+from dataplane.telemetry.auth_events import ACTION_PREFIX
 
 LAST_CHANGES = 10
 
@@ -42,7 +43,7 @@ def fill(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
     context["database"] = get_deployment().database()
     context["cluster_database"] = get_deployment().cluster_database()
     context |= region_charts(request)
-    context["last_changes"] = AuditEntry.objects.all()[:LAST_CHANGES]
+    context["last_changes"] = AuditEntry.objects.exclude(action__startswith=ACTION_PREFIX)[:LAST_CHANGES]
     return context
 
 

@@ -41,7 +41,7 @@ class RemoteChangeForm(ServiceForm):
         max_length=256,
         required=False,
         widget=UnfoldAdminPasswordWidget(attrs={"autocomplete": "new-password"}),
-        help_text="Leave empty to keep the current secret key.",
+        help_text="Leave empty to keep the current secret key. A URL of another server needs it again.",
     )
 
     class Meta:

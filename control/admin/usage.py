@@ -16,7 +16,7 @@ from control.deployment import get_deployment
 from control.models import Tenant
 from control.sizes import format_exact_size, in_units, parse_size
 from control.statistics.bucket_usage import USAGE_UNAVAILABLE, attach_usage, usage_of
-from dataplane.metadata.models import BucketUsageRow
+from dataplane.metadata.models import BucketUsageRow, VectorIndexRow
 
 __all__ = ["SizeField", "attach_usage", "format_tenant_usage", "format_with_quota", "usage_of"]
 
@@ -47,11 +47,14 @@ def format_tenant_usage(tenant: Tenant) -> str | None:
     bucket_ids = list(tenant.buckets.filter(region__name=get_deployment().regional.region).values_list("pk", flat=True))
     try:
         usage = BucketUsageRow.objects.filter(pk__in=bucket_ids).aggregate(versions=Sum("versions"), bytes=Sum("bytes"))
+        vectors = VectorIndexRow.objects.filter(bucket__tenant_id=tenant.pk).aggregate(bytes=Sum("stored_bytes"))
     except (DatabaseError, InterfaceError):
         logger.warning(USAGE_UNAVAILABLE, exc_info=True)
         return None
     versions = format_with_quota(count_label(usage["versions"] or 0, "version"), tenant.quota_objects, "{:,}".format)
-    return f"{format_with_quota(in_units(usage['bytes'] or 0), tenant.quota_bytes, in_units)}; {versions}"
+    size = format_with_quota(in_units((usage["bytes"] or 0) + (vectors["bytes"] or 0)), tenant.quota_bytes, in_units)
+    of_vectors = f", including {in_units(vectors['bytes'])} of vectors" if vectors["bytes"] else ""
+    return f"{size}{of_vectors}; {versions}"
 
 
 def format_with_quota(held: object, quota: int | None, formatter: Any) -> str:

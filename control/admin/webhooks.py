@@ -49,7 +49,7 @@ class WebhookAddForm(CredentialIssueForm):
 
 
 class WebhookChangeForm(ServiceForm):
-    credential = _credential_field("Leave empty to keep the current token or password.")
+    credential = _credential_field("Leave empty to keep the current token or password. Another server needs it again.")
     remove_credential = forms.BooleanField(required=False, widget=UnfoldBooleanSwitchWidget)
 
     class Meta:
@@ -74,17 +74,34 @@ class WebhookChangeForm(ServiceForm):
 
 @admin.register(Webhook)
 class WebhookAdmin(CredentialIssueAdmin):
-    list_display = ("name", "tenant", "url", "enabled", "paused")
+    list_display = ("name", "tenant", "destination", "enabled", "paused")
     list_filter = ("enabled", "paused", "tenant")
     list_select_related = ("tenant",)
-    search_fields = ("name", "url", "tenant__name")
-    readonly_fields = ("tenant", "name", "url", "enabled", "paused", "has_credential", "minio_arn", "created_at")
+    search_fields = ("name", "tenant__name")
+    readonly_fields = (
+        "tenant",
+        "name",
+        "destination",
+        "enabled",
+        "paused",
+        "has_credential",
+        "minio_arn",
+        "created_at",
+    )
     add_form_class = WebhookAddForm
     change_form_class = WebhookChangeForm
     removable = True
     deletion_warning = "No more events will be sent to this endpoint."
     tenant_paths = ("tenant",)
     editable_by_tenants = False  # Only operators may choose where nodes send requests.
+
+    def get_search_fields(self, request: HttpRequest) -> tuple[str, ...]:
+        """Search URLs only for users who may see them, because the results would reveal a token piece by piece."""
+        return (*self.search_fields, "url") if self.has_add_permission(request) else self.search_fields
+
+    @admin.display(description="Destination")
+    def destination(self, webhook: Webhook) -> str:
+        return webhook.redacted_url
 
     @admin.display(boolean=True)
     def has_credential(self, webhook: Webhook) -> bool:

@@ -83,7 +83,7 @@ _SCHEMA_VALUES: Final[dict[str, dict[str, Any]]] = {
     "App": {"name": "web"},
     "AuditEntry": {
         "action": "bucket.create", "target": "photos", "actor": "user:ada", "reason": "ticket 42", "before": None,
-        "after": {"name": "photos"},
+        "after": {"name": "photos"}, "client_address": "192.0.2.7", "summary": "name: photos",
     },
     "Bucket": {"name": "photos", "id": 12, "state": "ready", "stored_bytes": 183_204, "stored_versions": 1},
     "Cell": {"name": "rack-1"},

@@ -12,6 +12,7 @@ from django.db import InterfaceError, OperationalError, close_old_connections, c
 
 from dataplane.errors import MetadataUnavailable, Overloaded
 from dataplane.metadata.database.timeout_connection import DatabaseTimeout, is_connection_lost
+from dataplane.telemetry.current_client import current_client, serving_client
 
 R = TypeVar("R")
 
@@ -37,6 +38,7 @@ class OrmThreadPool:
         """Run a function in the pool and return its future. Raises `Overloaded` immediately if the queue is full."""
         if self._unfinished >= (self._waiting_limit or WAITING_LIMIT):
             raise Overloaded(f"The queue {self._name!r}")
+        function = serving_client(current_client.get())(function)  # Audit entries need the caller's address.
         call = partial(_in_orm_thread, function, arguments, repeatable=self._repeatable)
         future = asyncio.get_running_loop().run_in_executor(self._executor, call)
         self._unfinished += 1

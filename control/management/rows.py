@@ -46,7 +46,7 @@ BUCKET_COLUMNS = ("name", "tenant", "region", "state", "public", "object_lock", 
 REMOTE_COLUMNS = ("tenant", "name", "url", "region", "access_key", "created_at", "paused")
 WEBHOOK_COLUMNS = ("tenant", "name", "url", "enabled", "created_at", "paused", "has_credential", "minio_arn")
 USER_COLUMNS = ("username", "email", "role", "tenant", "active", "last_login", "created_at")
-AUDIT_COLUMNS = ("id", "created_at", "actor", "action", "target", "reason")
+AUDIT_COLUMNS = ("id", "created_at", "actor", "action", "target", "reason", "client_address", "summary")
 
 
 def region_row(region: Region) -> dict[str, Any]:
@@ -209,4 +209,6 @@ def audit_row(entry: AuditEntry) -> dict[str, Any]:
         "request_id": entry.request_id,
         "before": entry.before,
         "after": entry.after,
+        "client_address": entry.client_address,
+        "summary": entry.summary,
     }

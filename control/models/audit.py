@@ -1,9 +1,17 @@
-"""The audit trail. Every control plane write adds a row in the same transaction, and rows are never updated."""
+"""The audit trail. Every control plane write adds a row in the same transaction, and rows are never updated.
+
+Sign-ins and issued tokens are added in the background, by `services/auth_event_writer.py`.
+"""
 
 from __future__ import annotations
 
+import json
+from typing import Any
+
 from django.db import models
 from django.db.models.functions import Now
+
+_SUMMARY_VALUE_CHARACTERS = 80
 
 
 class AuditEntry(models.Model):
@@ -18,6 +26,8 @@ class AuditEntry(models.Model):
     """The name of the affected tenant. It is not a foreign key because the trail outlives the tenant."""
     reason = models.CharField(max_length=1000, blank=True, editable=False)
     request_id = models.CharField(max_length=64, blank=True, editable=False)
+    client_address = models.CharField(max_length=64, blank=True, default="", db_default="", editable=False)
+    """The IP address of the request. It is empty for local commands and background work."""
     before = models.JSONField(null=True, editable=False)
     after = models.JSONField(null=True, editable=False)
 
@@ -32,3 +42,19 @@ class AuditEntry(models.Model):
 
     def __str__(self) -> str:
         return f"{self.action} {self.target} by {self.actor}"
+
+    @property
+    def summary(self) -> str:
+        """The values that differ between `before` and `after`, in one line. Long values are shortened."""
+        before, after = self.before or {}, self.after or {}
+        parts = []
+        for name in sorted(before.keys() | after.keys()):
+            values = [state[name] for state in (before, after) if name in state]
+            if before.get(name) != after.get(name) and values not in ([""], [[]], [{}]):
+                parts.append(f"{name}: {' -> '.join(map(_format_value, values))}")
+        return "; ".join(parts)
+
+
+def _format_value(value: Any) -> str:
+    text = " ".join(value.split()) if value and isinstance(value, str) else json.dumps(value, ensure_ascii=False)
+    return text if len(text) <= _SUMMARY_VALUE_CHARACTERS else f"{text[:_SUMMARY_VALUE_CHARACTERS]}..."

@@ -5,6 +5,8 @@ Messages are signed with its secret, which is stored encrypted with the server k
 
 from __future__ import annotations
 
+import re
+
 from django.db import models
 from django.db.models.functions import Now
 
@@ -41,6 +43,12 @@ class Webhook(models.Model):
     @property
     def has_credential(self) -> bool:
         return self.sealed_credential is not None
+
+    @property
+    def redacted_url(self) -> str:
+        """The URL without the parts that may hold a token: an HTTP endpoint's path and query, and a broker's user."""
+        without_user = re.sub(r"^([^:]+://)[^/?]*@", r"\1***@", self.url)
+        return re.sub(r"(?i)^(https?://[^/?]*)[/?].+", r"\1/***", without_user)
 
     @property
     def minio_arn(self) -> str:

@@ -9,6 +9,7 @@ from django.db import models, transaction
 
 from control.models import AuditEntry
 from control.services.origin import AuditOrigin
+from dataplane.telemetry.current_client import current_address
 
 
 def snapshot(row: models.Model, *fields: str) -> dict[str, Any]:
@@ -34,6 +35,7 @@ def record(
         tenant=tenant,
         reason=origin.reason,
         request_id=origin.request_id[:64],
+        client_address=current_address(),
         before=before,
         after=after,
     )

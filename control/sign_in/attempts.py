@@ -11,14 +11,17 @@ import math
 import time
 import unicodedata
 from collections.abc import Iterator
-from contextlib import AbstractContextManager, contextmanager
+from contextlib import contextmanager
 from ipaddress import IPv6Address, IPv6Network, ip_address
 from typing import Final
 
 from django.core.cache import cache
 from django.http import HttpRequest
 
+from control.sign_in.audit_events import report_failure
 from control.sign_in.provider_calls import ProviderUnavailable
+from dataplane.errors import AccessDenied, Unavailable
+from dataplane.telemetry.auth_events import AuthKind
 
 WINDOW_SECONDS: Final = 60
 _MAX_NAME: Final = 256
@@ -37,9 +40,16 @@ class TooManyAttempts(Exception):
         self.wait_seconds = wait_seconds
 
 
-def sign_in_attempt(request: HttpRequest, username: str) -> AbstractContextManager[None]:
-    """Return `attempt_from` for the client's address as the listener reports it."""
-    return attempt_from(request.META.get("REMOTE_ADDR", ""), username)
+@contextmanager
+def sign_in_attempt(request: HttpRequest, username: str, kind: AuthKind = AuthKind.SIGN_IN) -> Iterator[None]:
+    """Apply `attempt_from` to the client's address as the listener reports it, and audit a failure."""
+    try:
+        with attempt_from(request.META.get("REMOTE_ADDR", ""), username):
+            yield
+    except Exception as error:
+        is_safe = isinstance(error, AccessDenied | TooManyAttempts | Unavailable)  # Others may quote the input.
+        report_failure(request, str(error) if is_safe else "The credentials were not accepted.", username, kind)
+        raise
 
 
 @contextmanager

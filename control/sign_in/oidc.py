@@ -16,6 +16,7 @@ from django.views.decorators.http import require_GET
 
 from control.request_ids import request_id_of
 from control.sign_in import oidc_grants
+from control.sign_in.audit_events import report_failure
 from control.sign_in.provider_accounts import admit, current_config, limit_pending_session
 from control.sign_in_config import CALLBACK_PATH, START_PATH, OidcConfig, first_match
 from dataplane.errors import DomainError
@@ -90,6 +91,7 @@ def _next_url(request: HttpRequest) -> str:
 
 def _back_to_form(request: HttpRequest, error: DomainError, next_url: str) -> HttpResponse:
     logger.warning("A single sign-on attempt failed: %r", str(error))
+    report_failure(request, str(error))
     messages.error(request, str(error))
     return HttpResponseRedirect(f"{reverse('admin:login')}?{urlencode({'next': next_url})}")
 

@@ -12,6 +12,7 @@ from __future__ import annotations
 import hmac
 import secrets
 from collections.abc import Callable, Iterable, Mapping
+from functools import partial
 from typing import Any, Final, NamedTuple
 
 from dataplane.access.decide import decide_relation
@@ -25,6 +26,7 @@ from dataplane.native.authorizer import NativeCaller
 from dataplane.native.interceptors.request_id import request_id
 from dataplane.ports import Directory
 from dataplane.runtime.clock import Clock
+from dataplane.telemetry.current_client import current_client
 
 MAX_CREDENTIAL_CHARACTERS = 256
 """The maximum accepted length of a client id or secret. All issued ones are shorter."""
@@ -58,19 +60,27 @@ class CallAuthenticator:
         jwt_secret: str,
         clock: Clock,
         condition_values: Callable[[NativeCaller], ConditionLookup] = _unknown_values,
+        client_address: Callable[[str, Mapping[bytes, bytes]], str] = lambda peer, _headers: peer,
     ) -> None:
         """Create the authenticator.
 
         Without `condition_values`, a conditional Deny always applies and a conditional Allow never does.
         """
         self._condition_values = condition_values
+        self._client_address = client_address
         self._directory = directory
         self._jwt_secret = jwt_secret
         self._clock = clock
 
+    def set_current_client(self, context: Any) -> _CallMetadata:
+        """Make the call's client known to the audit trail, and return the call's metadata."""
+        parsed = _call_metadata(context)
+        current_client.set(partial(self._client_address, parsed.address, parsed.headers))
+        return parsed
+
     async def caller(self, context: Any) -> NativeCaller:
         """Authenticate a call and return its principal and origin. Raises the same errors as `principal`."""
-        parsed = _call_metadata(context)
+        parsed = self.set_current_client(context)
         return NativeCaller(
             await self._principal(parsed),
             parsed.address,
@@ -85,7 +95,7 @@ class CallAuthenticator:
 
         Raises `InvalidToken`, `InvalidCredential` or `ExpiredToken`.
         """
-        return await self._principal(_call_metadata(context))
+        return await self._principal(self.set_current_client(context))
 
     async def require_relations(self, context: Any, rights: Iterable[tuple[str, str]]) -> Principal:
         """Return the caller if it has all `rights`, each an action of the family `relation:` and an object type.

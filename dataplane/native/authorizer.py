@@ -198,6 +198,10 @@ class Authorizer(Protocol):
         """Authorize a watch, even if the caller may see only some objects. Open watches call this periodically."""
         ...
 
+    def client_address(self, peer: str, headers: Mapping[bytes, bytes]) -> str:
+        """Return the address for the audit trail. Forwarding headers count only if the peer is a trusted proxy."""
+        ...
+
     def condition_values(self, caller: NativeCaller) -> ConditionLookup:
         """Return the values of policy condition keys for a call that concerns no bucket."""
         ...

@@ -68,7 +68,9 @@ def native_services(
     if authorizer is None:
         callers = CallAuthenticator(directory, jwt_secret, clock)
     else:
-        callers = CallAuthenticator(directory, jwt_secret, clock, authorizer.condition_values)
+        callers = CallAuthenticator(
+            directory, jwt_secret, clock, authorizer.condition_values, authorizer.client_address
+        )
     auth = AuthServicer(callers, jwt_secret, clock)
     services = [
         NativeService(

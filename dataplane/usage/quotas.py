@@ -32,6 +32,8 @@ BucketsOf = Callable[[int], Awaitable[Sequence[int]]]
 class UsageSource(Protocol):
     async def held(self, bucket_ids: Sequence[int]) -> QuotaUsage: ...
 
+    async def vector_bytes(self, tenant_id: int) -> int: ...
+
 
 class _Account:
     """This worker's view of the usage of one bucket or tenant."""
@@ -211,4 +213,5 @@ class QuotaEnforcer:
         return await self._usage.held([bucket_id])
 
     async def _tenant_usage(self, tenant_id: int) -> QuotaUsage:
-        return await self._usage.held(await self._buckets_of(tenant_id))
+        usage = await self._usage.held(await self._buckets_of(tenant_id))
+        return QuotaUsage(usage.objects, usage.bytes + await self._usage.vector_bytes(tenant_id))

@@ -425,6 +425,10 @@ paths:
         schema:
           type: string
       - in: query
+        name: client_address
+        schema:
+          type: string
+      - in: query
         name: created_at__gte
         schema:
           type: string
@@ -5691,15 +5695,25 @@ components:
         after:
           readOnly: true
           nullable: true
+        client_address:
+          type: string
+          readOnly: true
+        summary:
+          type: string
+          description: The values that differ between `before` and `after`, in one
+            line. Long values are shortened.
+          readOnly: true
       required:
       - action
       - actor
       - after
       - before
+      - client_address
       - created_at
       - id
       - reason
       - request_id
+      - summary
       - target
       - tenant
       example:
@@ -5714,6 +5728,8 @@ components:
         before: null
         after:
           name: photos
+        client_address: 192.0.2.7
+        summary: 'name: photos'
     AuthToken:
       type: object
       properties:

@@ -48,6 +48,11 @@ def origin_of(request: S3Request, proxies: Sequence[Network]) -> ClientOrigin:
     return ClientOrigin(None if client is None else str(client), scheme == "https", tls_version)
 
 
+def audited_address(request: S3Request, proxies: Sequence[Network]) -> str:
+    """Return the client's address, or else the peer's, so that a forged header cannot hide where a request is from."""
+    return origin_of(request, proxies).address or request.client_host
+
+
 def client_scheme(request: S3Request) -> str:
     """Return the client's URL scheme as reported by any proxy. Use it only for URLs sent back to the same client."""
     reported = (request.header(_FORWARDED_PROTOCOL) or request.scheme).partition(",")[0]

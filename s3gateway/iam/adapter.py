@@ -19,6 +19,7 @@ from s3gateway.http.stream import RequestStream
 from s3gateway.iam.calls import parse_parameters
 from s3gateway.iam.error_codes import to_iam_error
 from s3gateway.iam.responses import error_document, result_document
+from s3gateway.iam.sts_events import report_sts_failure, report_sts_success
 from s3gateway.routing.spec import Operation, ResourceScope
 from s3gateway.settings import KIB, GatewaySettings
 
@@ -43,6 +44,7 @@ class AccountAdapter:
     ) -> Response:
         """Return the result or error response for a request. Only `ClientDisconnected` and unexpected errors escape."""
         context.operation = _OPERATIONS[service]
+        parameters: dict[str, str] = {}
         try:
             body = await read_full_body(
                 stream,
@@ -59,11 +61,15 @@ class AccountAdapter:
             values = request_values(context.request, principal, self._settings, now_seconds)
             call = AccountCall(service, parameters, principal, values, now_seconds, context.request_id)
             result = await self._accounts.handle(call)
+            if service == "sts" and result is not None:
+                report_sts_success(context, parameters, result, self._settings.accountless_tenant)
             document = result_document(service, parameters["Action"], result, context.request_id)
             return Response(200, [(b"content-type", b"text/xml")], document)
         except (DomainError, S3Error) as error:
             if isinstance(error, Unavailable):
                 logger.warning("%s request failed: %s", service, error)
             code, status, message = to_iam_error(error, service)
+            if service == "sts":
+                report_sts_failure(context, parameters, code)
             document = error_document(service, code, message, status, context.request_id)
             return Response(status, [(b"content-type", b"text/xml")], document)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
+from collections.abc import Mapping
 from types import TracebackType
 from typing import Final
 from urllib.parse import urlencode
@@ -24,6 +25,7 @@ from s3gateway.accounting import RequestOutcome
 from s3gateway.admission.inflight import CancelReason, InflightRequest, InflightRequests
 from s3gateway.authorization.condition_values import request_values
 from s3gateway.authorization.context import RequestContext
+from s3gateway.http.client_address import audited_address
 from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request
 from s3gateway.http.response import Response
@@ -83,6 +85,10 @@ class NativeAuthorizer:
         if call.authorization.visible is None:
             return WatchScope(call.bucket, call.objects)
         return WatchScope(call.bucket, VisibleObjects(call), call.authorization.listed)
+
+    def client_address(self, peer: str, headers: Mapping[bytes, bytes]) -> str:
+        request = S3Request("POST", b"/", b"", headers, client_host=peer)
+        return audited_address(request, self._services.settings.trusted_proxies)
 
     def condition_values(self, caller: NativeCaller) -> ConditionLookup:
         request = S3Request(

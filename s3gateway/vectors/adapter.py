@@ -22,6 +22,7 @@ from dataplane.contracts.tenant_limits import Quota, Quotas
 from dataplane.errors import DomainError, InvalidArgument, InvalidCredential, Unavailable
 from dataplane.objects.store import ObjectStore
 from dataplane.search.vectors.store import VectorStore
+from dataplane.usage.quotas import NO_RESERVATION, QuotaReservation
 from s3gateway.admission.body_buffer import read_full_body
 from s3gateway.admission.inflight import InflightRequest
 from s3gateway.auth.authenticate import Authenticator
@@ -115,21 +116,19 @@ class VectorAdapter:
         flight.assign_tenant(principal.tenant_id, principal.tenant_name, principal.rates)
         values = request_values(request, principal, self._settings, now_seconds)
         parameters = VectorParameters({**await _parse(body), **_url_parameters(request)})
-        region, require_space = self._settings.region, partial(self._check_quota, principal)
-        call = VectorCall(f"{SERVICE}:{name}", parameters, principal, values, region, self._store, require_space)
+        region, reserve_quota = self._settings.region, partial(self._reserve_quota, principal)
+        call = VectorCall(f"{SERVICE}:{name}", parameters, principal, values, region, self._store, reserve_quota)
         return await OPERATIONS[name](call)
 
-    async def _check_quota(self, principal: Principal, size: int) -> None:
-        """Raise `StorageQuotaExceeded` unless the tenant's byte quota has `size` bytes left."""
+    def _reserve_quota(self, principal: Principal, size: int) -> QuotaReservation:
         if principal.quota_bytes is None:
-            return
+            return NO_RESERVATION
         # Vectors are in no bucket, so only the tenant's quota applies.
         quotas = Quotas(tenant=Quota(principal.quota_bytes))
         tenant, region = (principal.tenant_id, principal.tenant_name), self._settings.region
-        async with self._objects.reserve_quota(
+        return self._objects.reserve_quota(
             BucketRecord(0, "", *tenant, region, datetime.now(UTC), quotas=quotas), size=size
-        ) as room:
-            room.release()
+        )
 
 
 def _as_signed(request: S3Request) -> S3Request:

@@ -6,7 +6,7 @@ A caller without permission cannot find out whether a resource exists.
 from __future__ import annotations
 
 import re
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Final
@@ -20,6 +20,7 @@ from dataplane.contracts.principals import Principal
 from dataplane.errors import AccessDenied, InvalidArgument, MalformedPolicy, NoSuchResource
 from dataplane.search.vectors.store import VectorStore
 from dataplane.search.vectors.values import VectorBucket, VectorIndex
+from dataplane.usage.quotas import QuotaReservation
 from s3gateway.vectors.parameters import VectorParameters, abbreviate
 
 SERVICE: Final = "s3vectors"
@@ -36,11 +37,8 @@ class VectorCall:
     """The request's values for policy condition keys."""
     region: str
     store: VectorStore
-    require_space: Callable[[int], Awaitable[None]] | None = None
-    """A check that raises `StorageQuotaExceeded` unless the tenant has this many bytes left.
-
-    None for read-only calls.
-    """
+    reserve_quota: Callable[[int], QuotaReservation] | None = None
+    """Reserves this many bytes of the tenant's quota. None for read-only calls."""
 
     @property
     def tenant_id(self) -> int:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import binascii
+import json
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import Any, Final, TypeAlias
@@ -231,10 +232,17 @@ async def put_vectors(call: VectorCall) -> Result:
                 f"vectors[{number}].key", abbreviate(vector.key), "another vector of the request has it too"
             )
         new[vector.key] = vector
-    assert call.require_space is not None, "requests that write have it"
-    await call.require_space(len(new) * index.dimension * _NUMBER_BYTES)
-    await call.store.items.put(index, new.values())
+    assert call.reserve_quota is not None, "requests that write have it"
+    async with call.reserve_quota(sum(_stored_bytes(vector, index.dimension) for vector in new.values())):
+        await call.store.items.put(index, new.values())
     return {}
+
+
+def _stored_bytes(vector: NewVector, dimension: int) -> int:
+    """Return the size with which the database will count a vector towards the quota."""
+    documents = (vector.metadata, vector.hidden) if vector.hidden else (vector.metadata,)
+    text = vector.key + "".join(json.dumps(document, ensure_ascii=False) for document in documents)
+    return dimension * _NUMBER_BYTES + len(text.encode(errors="replace"))
 
 
 async def get_vectors(call: VectorCall) -> Result:

@@ -136,6 +136,10 @@ def test_a_tenant_is_bound_over_all_its_buckets_and_slowed_where_it_asks_too_fas
     assert refusal(vectors.put_vectors, **index, vectors=one) == (402, "ServiceQuotaExceededException")
     s3.delete_object(Bucket="bounded-2", Key="k")
     vectors.put_vectors(**index, vectors=one)
+    another = [{**one[0], "key": "b"}]
+    assert refusal(vectors.put_vectors, **index, vectors=another) == (402, "ServiceQuotaExceededException")
+    vectors.delete_vectors(**index, keys=["a"])
+    vectors.put_vectors(**index, vectors=another)
 
     s3_node.manage("tenants_set_rates", "--name", "bounded", "--requests-per-second", "1", "--request-burst", "4")
     deadline = time.monotonic() + PATIENCE_SECONDS

@@ -203,6 +203,14 @@ class S3Node:
             self._post("policies", {"app": issued["app_id"], "action": action, "resource": resource}, self._token)
         return App(self.process.url, self.process.region, issued["client_id"], issued["client_secret"])
 
+    def audit_entries(self, **filters: str) -> list[dict[str, Any]]:
+        """Return the newest audit entries that match the REST API's filters."""
+        url, headers = (
+            f"http://127.0.0.1:{self.process.admin_port}/api/v1/audit/",
+            {"Authorization": f"Token {self._token}"},
+        )
+        return list(requests.get(url, filters, headers=headers, timeout=PATIENCE_SECONDS).json()["results"])
+
     @cached_property
     def _token(self) -> str:
         known = self.process.credentials

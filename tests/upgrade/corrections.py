@@ -15,6 +15,9 @@ CORRECTIONS: dict[str, str] = {
     r"/attributes/Checksum/Checksum\w+: was '([^'-]+)-\d+', is '\1'$": (
         "GetObjectAttributes returns a composite checksum without the part count, as on AWS"
     ),
+    r"^audit/\d+/(before|after)/url: was '(http://[^/]+)/.+', is '\2/\*\*\*'$": (
+        "the path and query of a webhook's URL may contain a token; the webhook itself keeps its whole URL"
+    ),
     r"^option ANVIL_SECRET_ENCRYPTION_\w+: kind was (.+), is \1 or (ID:)?Vault ciphertext$": (
         "every value that was accepted still is"
     ),

@@ -30,8 +30,12 @@ HARMLESS = {
     ("control.0027_vault_keys", "control_encryptionkey"): "only the body of a function reads it",
     ("control.0027_vault_keys", "control_encryptionkeyversion"): "adds a trigger, which reads no existing row",
     ("control.0028_service_accounts", "control_credential"): "a row for each access key; old rows meet the new rule",
+    ("control.0035_audit_client_address", "control_auditentry"): "adds a trigger, which reads no existing row",
+    ("control.0036_redact_webhook_urls", "control_auditentry"): "updates the few entries of webhooks, found by index",
     ("metadata.0015_count_usage_again", "journal_cursor"): "inserts one row",
     ("metadata.0037_blob_by_store", "any"): "builds an index, concurrently unless the table is empty",
+    ("metadata.0038_vector_usage", "vector_index"): "only the bodies of functions use it",
+    ("metadata.0038_vector_usage", "vector_item"): "adds triggers, which read no existing row",
 }
 """Why a migration may do to a table what `dangers` objects to."""
 

@@ -14,10 +14,10 @@ from control.models import AuditEntry
 
 @admin.register(AuditEntry)
 class AuditEntryAdmin(ConsoleAdmin):
-    list_display = ("created_at", "actor", "action", "target", "reason")
+    list_display = ("created_at", "actor", "client_address", "action", "target", "summary", "reason")
     list_filter = ("action",)
-    search_fields = ("actor", "target", "request_id")
-    readonly_fields = ("created_at", "actor", "action", "target", "tenant", "reason", "request_id", "was", "became")
+    search_fields = ("actor", "target", "request_id", "client_address")
+    readonly_fields = (*list_display, "tenant", "request_id", "was", "became")
 
     @admin.display(description="Before")
     def was(self, entry: AuditEntry) -> str:

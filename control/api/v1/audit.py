@@ -15,6 +15,7 @@ class AuditEntrySerializer(serializers.ModelSerializer[AuditEntry]):
         model = AuditEntry
         fields = [
             "id", "created_at", "actor", "action", "target", "tenant", "reason", "request_id", "before", "after",
+            "client_address", "summary",
         ]  # fmt: skip
 
 
@@ -24,5 +25,5 @@ class AuditEntryViewSet(viewsets.ReadOnlyModelViewSet[AuditEntry]):
     pagination_class = NewestFirstPagination
     filterset_fields: Any = {
         "actor": ["exact"], "action": ["exact", "startswith"], "tenant": ["exact"], "target": ["exact", "startswith"],
-        "request_id": ["exact"], "created_at": ["gte", "lt"],
+        "request_id": ["exact"], "client_address": ["exact"], "created_at": ["gte", "lt"],
     }  # fmt: skip

@@ -19,8 +19,10 @@ from rest_framework.views import APIView
 from control.api.parsers import AnyEncodingJSONParser
 from control.services.accounts import second_factors
 from control.sign_in.attempts import TooManyAttempts, sign_in_attempt
+from control.sign_in.audit_events import report_success
 from control.sign_in.credentials import check_code, check_password
 from dataplane.errors import AccessDenied
+from dataplane.telemetry.auth_events import AuthKind
 
 
 class AuthTokenSerializer(serializers.Serializer[Any]):
@@ -47,7 +49,7 @@ class TokenView(APIView):
     def post(self, request: Request) -> Response:
         username = request.data.get("username", "") if isinstance(request.data, Mapping) else ""
         try:
-            with sign_in_attempt(request._request, str(username)):
+            with sign_in_attempt(request._request, str(username), AuthKind.REST_TOKEN):
                 given = AuthTokenSerializer(data=request.data)
                 given.is_valid(raise_exception=True)
                 return Response({"token": _issue_token(request._request, **given.validated_data)})
@@ -69,4 +71,6 @@ def _issue_token(request: HttpRequest, username: str, password: str, otp: str = 
         except AccessDenied as error:
             raise ValidationError({"otp": [str(error)]}) from None
     with transaction.atomic():  # The lock keeps a concurrent password change or enrolment from missing this token.
-        return str(Token.objects.get_or_create(user=second_factors.lock_unchanged(user))[0].key)
+        token = str(Token.objects.get_or_create(user=second_factors.lock_unchanged(user))[0].key)
+    report_success(request, user, AuthKind.REST_TOKEN)
+    return token

@@ -14,7 +14,7 @@ from control.api.audit_origin import origin_of
 from control.api.name_lookup import NameLookupMixin, id_or_name_regex
 from control.api.strict_fields import StrictFieldsMixin
 from control.deployment import get_deployment
-from control.models import Tenant, Webhook
+from control.models import Role, Tenant, Webhook
 from control.models.webhook import URL_LIMIT_CHARACTERS
 from control.services.accounts import webhooks
 from control.services.accounts.webhooks import IssuedWebhook
@@ -58,6 +58,12 @@ class WebhookSerializer(StrictFieldsMixin, serializers.ModelSerializer[Webhook])
         fields = _FIELDS
         read_only_fields = ["enabled", "paused"]
         validators: list[Any] = []  # The service reports a duplicate name as 409.
+
+    def to_representation(self, instance: Webhook) -> dict[str, Any]:
+        """Show the whole URL, which may contain a token, only to users who may change it."""
+        shown = super().to_representation(instance)
+        may_change = self.context["request"].user.role == Role.SUPER_ADMIN
+        return shown if may_change else shown | {"url": instance.redacted_url}
 
 
 class WebhookChangeSerializer(StrictFieldsMixin, serializers.ModelSerializer[Webhook]):

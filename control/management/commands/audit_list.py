@@ -16,6 +16,7 @@ class Command(ControlCommand):
         parser.add_argument("--actor", help="only changes by this actor, e.g. user:alice")
         parser.add_argument("--action", help="only this kind of change, e.g. bucket.delete")
         parser.add_argument("--tenant-name", help="only changes that concern this tenant, which may have been deleted")
+        parser.add_argument("--client-address", help="only requests from this IP address")
         parser.add_argument("--before", type=int, help="only entries with a smaller id: the last of the page before")
         add_limit(parser, default=100)
 
@@ -27,6 +28,8 @@ class Command(ControlCommand):
         for field, option in (("actor", "actor"), ("action", "action"), ("tenant", "tenant_name")):
             if options[option] is not None:
                 found = found.filter(**{field: options[option]})
+        if options["client_address"] is not None:
+            found = found.filter(client_address=options["client_address"])
         if options["before"] is not None:
             found = found.filter(pk__lt=options["before"])
         self.list_page(options["limit"], found, audit_row, columns=AUDIT_COLUMNS, following=("--before", "id"))

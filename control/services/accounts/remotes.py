@@ -10,7 +10,7 @@ from control.models import Remote, Tenant
 from control.naming import validate_name
 from control.services import audit
 from control.services.accounts.destination_pause import wake_on_commit
-from control.services.accounts.webhooks import validate_url
+from control.services.accounts.webhooks import is_same_server, validate_url
 from control.services.constraints import violated_constraint
 from control.services.origin import AuditOrigin
 from dataplane.crypto.keys import KeyRing
@@ -52,7 +52,8 @@ def update(
 ) -> Remote:
     """Set the given `FIELDS`, and `paused` unless it is None.
 
-    Queued tasks use the new values. Raises `InvalidArgument` for an invalid value.
+    Queued tasks use the new values. Raises `InvalidArgument` for an invalid value, and for the URL of another server
+    without a secret key, because that server would receive requests signed with the stored one.
     """
     with transaction.atomic():
         row = Remote.objects.select_for_update(of=("self",)).select_related("tenant").filter(pk=remote.pk).first()
@@ -60,11 +61,19 @@ def update(
             raise NoSuchResource("remote", str(remote))
         before = audit.snapshot(row, *_AUDITED)
         _apply_fields(row, given, key_ring)
+        if "secret_key" not in given and not is_same_server(before["url"], row.url):
+            raise InvalidArgument(
+                "url",
+                row.url,
+                f"the stored secret key is for {before['url']}. Supply the secret key together with the new URL "
+                "(--secret-key-file on the command line).",
+            )
         if row.paused and paused is False:
             wake_on_commit(row)
         row.paused = row.paused if paused is None else paused
         row.save()
-        _record(origin, "remote.update", row, before=before, after=audit.snapshot(row, *_AUDITED))
+        after = audit.snapshot(row, *_AUDITED) | ({"secret_key_replaced": True} if "secret_key" in given else {})
+        _record(origin, "remote.update", row, before=before, after=after)
     return row
 
 

@@ -33,7 +33,9 @@ from dataplane.notifications.brokers.address import (
 WEBHOOKS_PER_TENANT_LIMIT = 100
 CREDENTIAL_LIMIT_CHARACTERS = 8000
 
-_AUDITED = ("name", "url", "enabled", "paused", "key_id", "has_credential")
+_AUDITED = ("name", "enabled", "paused", "key_id", "has_credential")
+_TRUST_OPTIONS = ("tls_verify", "ca_file", "advertised", "sasl")
+"""The options of a broker that affect who can obtain its password."""
 _INVALID_URL_CHARACTER = re.compile(r"[^\x21-\x7e]")
 
 
@@ -63,7 +65,7 @@ def ensure(tenant: Tenant, name: str, url: str, credential: str, *, key_ring: Ke
         row = tenant.webhooks.filter(name=name).first()
         if row is None:
             return _create(tenant, name, url, credential, key_ring=key_ring, origin=origin).webhook
-        changed = None if decrypt_credential(row, key_ring=key_ring) == credential else credential
+        changed = None if (row.url, decrypt_credential(row, key_ring=key_ring)) == (url, credential) else credential
         return update(row, url=url, enabled=True, credential=changed, key_ring=key_ring, origin=origin)
 
 
@@ -84,7 +86,7 @@ def _create(
             _seal_credential(webhook, credential, key_ring)
             _require_user(webhook)
             webhook.save()
-            _record(origin, "webhook.create", webhook, after=audit.snapshot(webhook, *_AUDITED))
+            _record(origin, "webhook.create", webhook, after=_snapshot(webhook))
     except IntegrityError as error:
         if violated_constraint(error) == "webhook_tenant_name_unique":
             raise AlreadyExists("webhook", f"{tenant.name}/{name}") from error
@@ -104,7 +106,8 @@ def update(
 ) -> Webhook:
     """Set the given fields. Waiting messages go to the new URL; disabling discards them, and pausing keeps them.
 
-    `credential` needs `key_ring`. An empty credential removes the stored one.
+    `credential` needs `key_ring`. An empty credential removes the stored one. A stored credential is never sent to
+    another server, so such a change of the URL needs `credential` too.
     """
     if url is not None:
         _validate_destination(url, is_new=url != webhook.url)
@@ -113,8 +116,14 @@ def update(
             raise _invalid_url(url, reason)
     with transaction.atomic():
         row = _locked(webhook)
-        before = audit.snapshot(row, *_AUDITED)
-        row.url = row.url if url is None else url
+        before = _snapshot(row)
+        former_url, row.url = row.url, row.url if url is None else url
+        if row.has_credential and credential is None and not is_same_server(former_url, row.url):
+            raise _invalid_url(
+                row.url,
+                "the stored credential is for another server, or for other security settings. Supply the credential "
+                "together with the new URL (--credential-file on the command line), or remove it (--no-credential).",
+            )
         row.enabled = row.enabled if enabled is None else enabled
         if row.paused and paused is False:
             wake_on_commit(row)
@@ -123,7 +132,9 @@ def update(
             assert key_ring is not None
             _seal_credential(row, credential, key_ring)
         _require_user(row)
-        after = audit.snapshot(row, *_AUDITED) | ({"credential_replaced": True} if credential else {})
+        after = _snapshot(row) | ({"credential_replaced": True} if credential else {})
+        if row.url != former_url:
+            after["url_changed"] = True  # The redacted URLs may be equal.
         if after != before:
             row.save(update_fields=["url", "enabled", "paused", "credential_key_id", "sealed_credential"])
             _record(origin, "webhook.update", row, before=before, after=after)
@@ -135,10 +146,10 @@ def reset_secret(webhook: Webhook, *, key_ring: KeyRing, origin: AuditOrigin) ->
     secret = new_secret_key()
     with transaction.atomic():
         row = _locked(webhook)
-        before = audit.snapshot(row, *_AUDITED)
+        before = _snapshot(row)
         row.key_id, row.sealed_secret = key_ring.seal(secret.encode(), _context(row))
         row.save(update_fields=["key_id", "sealed_secret"])
-        _record(origin, "webhook.reset_secret", row, before=before, after=audit.snapshot(row, *_AUDITED))
+        _record(origin, "webhook.reset_secret", row, before=before, after=_snapshot(row))
     return IssuedWebhook(row, secret)
 
 
@@ -149,7 +160,7 @@ def delete(webhook: Webhook, *, origin: AuditOrigin) -> None:
     """
     with transaction.atomic():
         row = _locked(webhook)
-        _record(origin, "webhook.delete", row, before=audit.snapshot(row, *_AUDITED))
+        _record(origin, "webhook.delete", row, before=_snapshot(row))
         row.delete()
 
 
@@ -164,6 +175,23 @@ def decrypt_credential(webhook: Webhook, *, key_ring: KeyRing) -> str:
         return ""
     sealed = bytes(webhook.sealed_credential)
     return key_ring.open(webhook.credential_key_id, sealed, f"{_context(webhook)}/credential").decode()
+
+
+def is_same_server(url: str, other: str) -> bool:
+    """Return whether two valid URLs reach the same server with the same protection, and may thus share a secret."""
+    return url == other or _server_identity(url) == _server_identity(other)
+
+
+def _server_identity(url: str) -> tuple[object, ...]:
+    if destination_kind(url) == HTTP_KIND:
+        parts = urlsplit(url)
+        return parts.scheme, parts.hostname, parts.port or (443 if parts.scheme == "https" else 80)
+    address = parse_broker_url(url)
+    return address.kind, address.tls, set(address.servers), *map(address.options.get, _TRUST_OPTIONS)
+
+
+def _snapshot(webhook: Webhook) -> dict[str, object]:
+    return audit.snapshot(webhook, *_AUDITED) | {"url": webhook.redacted_url}
 
 
 def _seal_credential(webhook: Webhook, credential: str, key_ring: KeyRing) -> None:

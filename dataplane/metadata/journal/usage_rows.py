@@ -16,6 +16,8 @@ from dataplane.metadata.database.tables import (
     PERSONALDB_GROUP,
     UPLOAD,
     UPLOAD_PART,
+    VECTOR_BUCKET,
+    VECTOR_INDEX,
     statement,
 )
 from dataplane.metadata.journal.horizon import ANY_TIME, with_time_bounds
@@ -70,6 +72,13 @@ CURRENT_USAGE = statement(
     """
 )
 
+VECTOR_BYTES = statement(
+    f"""
+    SELECT coalesce(sum(i.stored_bytes), 0)::bigint FROM {VECTOR_BUCKET} b JOIN {VECTOR_INDEX} i ON i.bucket_id = b.id
+    WHERE b.tenant_id = %(tenant_id)s::bigint
+    """
+)
+
 
 @dataclass(frozen=True, slots=True)
 class BucketUsage:
@@ -117,6 +126,11 @@ class UsageRows:
         held = with_time_bounds(CURRENT_USAGE, *found[0], until_now=True) if found else CURRENT_USAGE
         [row] = await self._pool.read(held, {"bucket_ids": Int8Array(bucket_ids)})
         return QuotaUsage(*row)
+
+    async def vector_bytes(self, tenant_id: int) -> int:
+        """Return the current size of the vectors in the tenant's vector buckets."""
+        [(size,)] = await self._pool.read(VECTOR_BYTES, {"tenant_id": tenant_id})
+        return int(size)
 
 
 async def _apply(connection: Connection, page: JournalRange) -> None:

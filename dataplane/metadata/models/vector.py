@@ -37,6 +37,8 @@ class VectorIndexRow(models.Model):
     hidden_keys = models.JSONField()
     """The non-filterable metadata keys."""
     tags = models.JSONField(db_default={})
+    stored_bytes = models.BigIntegerField(db_default=0)
+    """The size of the vectors for the tenant's quota. Triggers maintain it until the index is deleted."""
 
     class Meta:
         db_table = "vector_index"

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import logging
 import secrets
+from functools import partial
 from typing import Any
 
 from dataplane.access.tokens import LIFETIME_SECONDS, granted_scopes, issue_token
-from dataplane.errors import InvalidCredential
+from dataplane.errors import DomainError, InvalidCredential
 from dataplane.native.authentication import CallAuthenticator
+from dataplane.native.interceptors.request_id import request_id
 from dataplane.native.v1 import auth_pb2, auth_pb2_grpc
 from dataplane.runtime.clock import Clock
+from dataplane.telemetry.auth_events import AUTH_EVENTS, AuthEvent, AuthKind
 
 logger = logging.getLogger(__name__)
 
@@ -24,16 +27,25 @@ class AuthServicer(auth_pb2_grpc.AuthServiceServicer):
     async def GetAccessToken(
         self, request: auth_pb2.GetAccessTokenRequest, context: Any
     ) -> auth_pb2.GetAccessTokenResponse:
+        self._callers.set_current_client(context)
+        event = partial(AuthEvent, AuthKind.NATIVE_TOKEN, request_id=request_id.get())
         try:
             principal = (await self._callers.credential(request.client_id, request.client_secret)).principal
-        except InvalidCredential as error:
-            logger.info("access token refused", extra={"access_key": error.access_key})
+            scopes = granted_scopes(principal.grants, request.scopes)
+        except DomainError as error:
+            if isinstance(error, InvalidCredential):
+                logger.info("access token refused", extra={"access_key": error.access_key})
+            name = request.client_id[:256]
+            AUTH_EVENTS.add(event(failed=True, claimed_name=name, details={"error": type(error).__name__}))
             raise
-        scopes = granted_scopes(principal.grants, request.scopes)
         token_id = secrets.token_urlsafe(16)
         token = issue_token(self._jwt_secret, principal, scopes, now=self._clock.now(), token_id=token_id)
         logger.info(
             "access token issued",
             extra={"app_id": principal.app_id, "tenant_id": principal.tenant_id, "token_id": token_id},
+        )
+        details = {"token_id": token_id}
+        AUTH_EVENTS.add(
+            event(actor=principal.actor, target=principal.access_key, tenant=principal.tenant_name, details=details)
         )
         return auth_pb2.GetAccessTokenResponse(access_token=token, expires_in=LIFETIME_SECONDS)

@@ -43,6 +43,8 @@ def test_commands_lead_it_through_its_life(key_ring: KeyRing, tenant: Tenant, tm
     assert (made["url"], made["region"]) == ("https://s3.example.com", "us-east-1")
     assert load_remote(tenant.pk, "offsite", key_ring) == ("https://s3.example.com", "us-east-1", "AK", "s3cr3t")
     assert b"s3cr3t" not in bytes(Remote.objects.get().sealed_secret)
+    with pytest.raises(CommandError, match=r"secret key is for https://s3\.example\.com.*--secret-key-file"):
+        run("update", *named, "--url", "http://s3.example.com")
     secret.write_text("other")
     run("update", *named, "--secret-key-file", str(secret), "--url", "http://10.0.0.1:9000")
     assert load_remote(tenant.pk, "offsite", key_ring) == ("http://10.0.0.1:9000", "us-east-1", "AK", "other")

@@ -10,7 +10,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from django.core.management import call_command
+from django.core.management import CommandError, call_command
+from django.db import connection
 
 from anvil_site.configuration.minio_variables import SERVER_MODE_VARIABLE
 from anvil_site.node.features.minio_targets import provision_targets
@@ -143,6 +144,59 @@ def test_a_credential_is_sealed_and_never_shown(origin: AuditOrigin, tmp_path: P
     assert run("set_credential", *named, "--none")["has_credential"] is False
 
 
+@pytest.mark.parametrize(
+    ("url", "same", "others"),
+    [
+        ("https://a.test/x", "https://A.test:443/y?z", ["https://b.test/x", "https://a.test:8/x", "http://a.test:443"]),
+        (
+            "kafka+tls://u@a,b/t",
+            "kafka+tls://u@b,a:9092/other?compression=gzip",
+            ["kafka://u@a,b/t", "kafka+tls://u@a,b,c/t", "kafka+tls://u@a,b/t?tls_verify=off"],
+        ),
+    ],
+)
+def test_a_credential_does_not_follow_the_url_to_another_server(
+    url: str, same: str, others: list[str], key_ring: KeyRing, tmp_path: Path
+) -> None:
+    named, file = "--webhook-name=hook", tmp_path / "token"
+    file.write_text("first")
+    run("create", named, "--url", url, f"--credential-file={file}")
+    for other in others:
+        with pytest.raises(CommandError, match=r"another server.*--credential-file"):
+            run("set_url", named, "--url", other)
+    assert Webhook.objects.get().url == url
+    assert run("set_url", named, "--url", same)["has_credential"]
+    file.write_text("second")
+    run("set_url", named, "--url", others[0], f"--credential-file={file}")
+    assert webhooks.decrypt_credential(Webhook.objects.get(), key_ring=key_ring) == "second"
+    assert not run("set_url", named, "--url", url, "--no-credential")["has_credential"]
+
+
+def test_urls_that_older_versions_audit_are_redacted() -> None:
+    urls = {
+        "https://a.test:8/services/SECRET": "https://a.test:8/***",
+        "HTTP://[::1]?token=SECRET@b": "HTTP://[::1]/***",
+        "nats://SECRET@a,b/events": "nats://***@a,b/events",
+        "http://a.test/": "http://a.test/",
+    }
+    assert {url: Webhook(url=url).redacted_url for url in urls} == urls
+
+    def insert_entries() -> None:
+        with connection.cursor() as cursor:
+            cursor.executemany(
+                "INSERT INTO control_auditentry (actor, action, target, tenant, reason, request_id, before, after) "
+                "VALUES ('user:ada', 'webhook.update', 'acme/hook', 'acme', '', '', %s, %s)",
+                [[json.dumps({"url": url, "name": "hook"})] * 2 for url in urls],
+            )
+
+    call_command("migrate", "control", "0031", verbosity=0)
+    insert_entries()
+    call_command("migrate", "control", verbosity=0)
+    insert_entries()
+    stored = AuditEntry.objects.filter(action="webhook.update").order_by("pk").values_list("before", "after")
+    assert [*stored] == [({"url": url, "name": "hook"},) * 2 for url in urls.values()] * 2
+
+
 def test_targets_follow_the_environment(
     tenant: Tenant, key_ring: KeyRing, origin: AuditOrigin, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -157,6 +211,7 @@ def test_targets_follow_the_environment(
     assert start().paused, "a restored copy must not start to send"
     assert AuditEntry.objects.count() == entries
     assert webhooks.decrypt_credential(start(TOKEN="second"), key_ring=key_ring) == "second"
+    assert webhooks.decrypt_credential(start(TOKEN="second", ADDRESS="moved"), key_ring=key_ring) == "second"
     assert not start(ENABLE="off").enabled
     monkeypatch.setitem(sys.modules, "nats", None)
     with pytest.raises(InvalidArgument, match=r"MINIO_NOTIFY_NATS_ENABLE.*anvil-store\[nats\]"):

@@ -135,9 +135,10 @@ def test_new_webhook_shows_its_secret_once(client: Client, issued: IssuedCredent
     [secret] = re.findall(r'id="webhook-secret"[^>]*>([0-9a-f]{64})<', shown.content.decode())
     hook = tenant.webhooks.get()
     assert secret not in client.get(page("webhook_change", hook.pk)).content.decode()
-    client.post(page("webhook_change", hook.pk), {"url": "http://10.0.0.1/"})
+    assert b"is for another server" in client.post(page("webhook_change", hook.pk), {"url": "http://10.0.0.1/"}).content
+    client.post(page("webhook_change", hook.pk), {"url": "https://example.com/moved"})
     hook.refresh_from_db()
-    assert (hook.url, hook.enabled) == ("http://10.0.0.1/", False)
+    assert (hook.url, hook.enabled) == ("https://example.com/moved", False)
     assert hook.has_credential
     client.post(page("webhook_change", hook.pk), {"url": hook.url, "remove_credential": "on"})
     assert not tenant.webhooks.get().has_credential

@@ -191,7 +191,9 @@ def test_webhook_shows_its_secret_once(client: APIClient) -> None:
     with_token = client.patch(path, {"credential": "bearer-token"}, format="json").json()
     assert with_token["has_credential"]
     assert "bearer-token" not in str(with_token)
-    changed = client.patch(path, {"url": "http://10.0.0.1/", "enabled": False}, format="json").json()
+    moved = {"url": "http://10.0.0.1/", "enabled": False}
+    assert client.patch(path, moved, format="json").status_code == 400
+    changed = client.patch(path, moved | {"credential": "new-token"}, format="json").json()
     assert (changed["name"], changed["url"], changed["enabled"]) == ("hook", "http://10.0.0.1/", False)
     assert [client.patch(path, {"paused": to}, format="json").json()["paused"] for to in (True, False)] == [True, False]
     refused = client.patch(path, {"url": "ftp://10.0.0.1/"}, format="json")

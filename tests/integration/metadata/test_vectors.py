@@ -10,7 +10,9 @@ from dataclasses import replace
 import psycopg
 import pytest
 
+from anvil_durability.backup.replace_rows import load_regional
 from dataplane.errors import NoSuchResource
+from dataplane.metadata.journal.usage_rows import UsageRows
 from dataplane.metadata.listings.key_ranges import KeyRange
 from dataplane.metadata.store import MetadataStore
 from dataplane.search.model.filters import parse_filter
@@ -114,3 +116,29 @@ async def test_nearest_neighbor_search_respects_key_ranges(
     assert index.has_graph
     assert await vectors.nearest(index, replace(question, keys=ranges)) == among[:100]
     assert await vectors.nearest(index, replace(question, keys=())) == []
+
+
+async def test_a_tenants_usage_follows_its_vectors(vectors: VectorStore, regional_url: str) -> None:
+    usage, tenant = UsageRows(vectors.pool), 77
+    bucket = await vectors.buckets.add_bucket(tenant, "counted", {})
+    await vectors.buckets.add_index(
+        bucket, VectorIndexDefinition("i", 2, DistanceMetric.COSINE, VectorIndexMode.CLASSIC)
+    )
+    index = await vectors.buckets.index(tenant, "counted", "i")
+    plain, text = 2 * 4 + len("a{}"), len('{"text": ""}') + 1000
+    await vectors.items.put(index, [NewVector(key, "[1, 2]", {}, {}) for key in "ab"])
+    assert (await usage.vector_bytes(tenant), await usage.vector_bytes(tenant + 1)) == (2 * plain, 0)
+    await vectors.items.put(index, [NewVector(key, "[1, 2]", {}, {"text": "é" * 500}) for key in "bc"])
+    assert await usage.vector_bytes(tenant) == 3 * plain + 2 * text
+    await vectors.items.delete(index, ["c", "missing"])
+    assert await usage.vector_bytes(tenant) == 2 * plain + text
+
+    with psycopg.connect(regional_url) as restoring:  # The backup of an older version has no sizes.
+        restoring.execute("UPDATE vector_index SET stored_bytes = DEFAULT")
+        load_regional(restoring, "", [])
+        restored = restoring.execute("SELECT stored_bytes FROM vector_index WHERE id = %s", [index.id]).fetchone()
+        restoring.rollback()
+    assert restored == (2 * plain + text,)
+    await vectors.buckets.delete_index(index)
+    assert await usage.vector_bytes(tenant) == 0
+    assert await VectorUpkeep(vectors.pool).remove(index.id)

@@ -17,7 +17,9 @@ from django.test import Client
 from django.utils import timezone
 
 from control.models import AdminUser, AuditEntry, ExternalIdentity
+from control.services.auth_event_writer import AuthEventWriter
 from control.sign_in_config import CALLBACK_PATH, DISCOVERY_PATH, START_PATH
+from dataplane.telemetry.auth_events import AUTH_EVENTS
 from tests.support import console
 from tests.support.programs.open_id import OpenIdIssuer
 
@@ -137,6 +139,15 @@ def test_groups_are_found(issuer: OpenIdIssuer, set_options: SetOptions, path: s
     issuer.documents["/userinfo"] = {"sub": "2", **claims}
     assert SignIn(issuer, sub="2", groups=None).accepted().role == "TenantAdmin"
     assert "does not match" in SignIn(issuer, sub="3", groups=None).refused()
+
+
+def test_sign_ins_and_refusals_are_audited(issuer: OpenIdIssuer) -> None:
+    AUTH_EVENTS.drain(final=True)
+    user = SignIn(issuer).accepted()
+    SignIn(issuer, groups=[]).refused()
+    AuthEventWriter().flush()
+    assert f"provider: {user.issuer}" in AuditEntry.objects.get(action="auth.sign_in", actor="user:bea").summary
+    assert "bea is in no group" in AuditEntry.objects.get(action="auth.sign_in_failed").summary
 
 
 def test_a_name_or_address_never_selects_an_account(issuer: OpenIdIssuer) -> None:

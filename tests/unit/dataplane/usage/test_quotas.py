@@ -33,6 +33,9 @@ class Region:
         await asyncio.sleep(0)
         return QuotaUsage(self.held_objects, self.held_bytes)
 
+    async def vector_bytes(self, tenant_id: int) -> int:
+        return 0
+
     async def buckets_of(self, tenant_id: int) -> Sequence[int]:
         return [7, 8]
 
