@@ -8,6 +8,8 @@ holds the key. The result does not depend on how the input is split across `feed
     unsigned + trailer  <hex size>\r\n <data>\r\n ... 0\r\n name:value\r\n \r\n
     unsigned            <hex size>\r\n <data>\r\n ... 0\r\n \r\n
 
+A trailer line may also end in a bare line feed, or in a line feed followed by CRLF, as minio-go sends it.
+
 See https://docs.aws.amazon.com/AmazonS3/latest/API/sigv4-streaming.html and .../sigv4-streaming-trailers.html.
 """
 
@@ -37,7 +39,7 @@ _TRAILER: Final = re.compile(
 )
 _TRAILER_SIGNATURE: Final = "x-amz-trailer-signature"
 
-_HEADER, _DATA, _DATA_END, _TRAILERS, _DONE = range(5)
+_HEADER, _DATA, _DATA_END, _TRAILERS, _OPTIONAL_END, _DONE = range(6)
 
 
 class ChunkVerifier(Protocol):
@@ -72,8 +74,8 @@ class ChunkedDecoder:
     """
 
     __slots__ = (
-        "_announced", "_chunks", "_decoded_length", "_last_size", "_left", "_lines", "_partial", "_signed", "_state",
-        "_total", "_trailers_signed", "_wanted", "marks", "trailer_signature", "trailers",
+        "_announced", "_bare_line_feed", "_chunks", "_decoded_length", "_last_size", "_left", "_lines", "_partial",
+        "_signed", "_state", "_total", "_trailers_signed", "_wanted", "marks", "trailer_signature", "trailers",
     )  # fmt: skip
 
     def __init__(self, *, decoded_length: int, signed: bool, trailers: Collection[str] = (), trailer: bool = False):
@@ -93,13 +95,14 @@ class ChunkedDecoder:
         self._chunks = 0
         self._total = 0
         self._lines = 0
+        self._bare_line_feed = False
         self.marks: deque[tuple[int, bytes]] = deque()
         self.trailers: dict[str, str] = {}
         self.trailer_signature = b""
 
     @property
     def finished(self) -> bool:
-        return self._state == _DONE
+        return self._state in (_OPTIONAL_END, _DONE) and not self._partial
 
     def feed(self, data: bytes) -> list[memoryview]:
         """Return the payload bytes in `data` as slices of it. Raises `S3Error` at the first framing error."""
@@ -129,7 +132,7 @@ class ChunkedDecoder:
 
     def close(self) -> None:
         """Signal the end of the input. Raises IncompleteBody if the framing is unfinished."""
-        if self._state != _DONE:
+        if not self.finished:
             raise _incomplete(f"it ends inside the aws-chunked framing, after {self._total - self._left} bytes")
 
     def _buffer_partial(self, rest: bytes) -> None:
@@ -146,6 +149,10 @@ class ChunkedDecoder:
             if line != b"\r\n":
                 raise _incomplete(f"chunk {self._chunks} is not followed by CRLF")
             self._state = _HEADER
+        elif self._state == _OPTIONAL_END:
+            if line != b"\r\n":
+                raise _incomplete("bytes follow the end of the aws-chunked framing")
+            self._state = _DONE
         else:
             self._parse_trailer(line)
 
@@ -182,6 +189,7 @@ class ChunkedDecoder:
             self._finish()
             return
         self._lines += 1
+        self._bare_line_feed = not line.endswith(b"\r\n")
         match = _TRAILER.fullmatch(line)
         if match is None or self._lines > MAX_TRAILERS:
             raise _malformed_trailer()
@@ -198,7 +206,8 @@ class ChunkedDecoder:
             raise _malformed_trailer()
         if self._trailers_signed and not self.trailer_signature:
             raise _malformed_trailer()
-        self._state = _DONE
+        # After a bare line feed, this empty line either ends the body or only completes the last trailer line.
+        self._state = _OPTIONAL_END if self._bare_line_feed else _DONE
 
     def canonical_trailer(self) -> bytes:
         """Return the trailers in their signed form, as `name:value\\n` lines in the order received."""

@@ -82,6 +82,19 @@ def test_unsigned_with_trailer() -> None:
     assert decoder.trailers == {"x-amz-checksum-crc32": "DUoRhQ=="}
 
 
+@pytest.mark.parametrize("step", [None, 1])
+@pytest.mark.parametrize("ending", [b"\n\r\n", b"\n\r\n\r\n"])
+def test_an_unsigned_trailer_may_have_a_line_feed_after_its_value(ending: bytes, step: int | None) -> None:
+    def decode_with(rest: bytes) -> bytes:
+        decoder = ChunkedDecoder(decoded_length=1, signed=False, trailer=True, trailers=("name",))
+        return decode(decoder, b"1\r\nx\r\n0\r\nname:value" + ending + rest, step)
+
+    assert decode_with(b"") == b"x"
+    for rest in (b"\r", b"more\r\n", b"\r\n\r\n"):
+        with pytest.raises(S3Error, match="IncompleteBody"):
+            decode_with(rest)
+
+
 def test_unsigned_without_trailer() -> None:
     decoder = ChunkedDecoder(decoded_length=11, signed=False)
     assert decode(decoder, chunked_body([b"hello world"])) == b"hello world"
