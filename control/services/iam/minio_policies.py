@@ -17,8 +17,9 @@ from control.services.iam import entities, managed_policies
 from control.services.iam.aws_policies import AWS_POLICIES
 from control.services.origin import AuditOrigin
 from dataplane.access.minio_admin import effective_policy, policy_document
+from dataplane.access.policy.minio import POLICY_VERSION
 from dataplane.access.policy.parse import load_document
-from dataplane.errors import InvalidArgument, NoSuchResource
+from dataplane.errors import InvalidArgument, MalformedPolicy, NoSuchResource
 
 
 def _allow(*actions: str) -> dict[str, Any]:
@@ -49,10 +50,10 @@ def put(tenant: Tenant, name: str, text: str, *, origin: AuditOrigin) -> IamPoli
     """Create a policy, or replace its default version. Other versions are kept."""
     if "," in name:
         raise InvalidArgument("policy name", name[:128], "remove the comma, which separates names in lists.")
-    effective = effective_policy(text)
-    return managed_policies.put_translated(
-        tenant.pk, name, effective, json.dumps(load_document(text.strip())), origin=origin
-    )
+    effective, document = effective_policy(text), load_document(text.strip())
+    if not document.get("Version"):
+        raise MalformedPolicy(f"The policy has no Version. Set it to {POLICY_VERSION!r}.")
+    return managed_policies.put_translated(tenant.pk, name, effective, json.dumps(document), origin=origin)
 
 
 def get_attachable(tenant: Tenant, name: str, *, origin: AuditOrigin) -> IamPolicy:

@@ -114,8 +114,10 @@ def translate_identity_policy(text: str) -> str:
 
 def effective_identity_policy(text: str) -> EffectivePolicy:
     """Translate like `translate_identity_policy`, and also describe the remaining differences."""
-    policy = EffectivePolicy()
-    for item in as_list(load_document(text.strip()).get("Statement")) or [None]:
+    policy, document = EffectivePolicy(), load_document(text.strip())
+    if (version := document.get("Version")) not in (None, "", POLICY_VERSION):
+        raise MalformedPolicy(f"The policy has the invalid Version {str(version)[:40]!r}. Use {POLICY_VERSION!r}.")
+    for item in as_list(document.get("Statement")) or [None]:
         translator = _StatementTranslator(item, policy.differences, in_bucket_policy=False)
         policy.statements += [*translator.s3_statements(), *translator.other_statements()]
     policy.statements.append({"Effect": "Deny", "Action": [LIST_BY_OBJECT_ACCESS], "Resource": [f"{ARN_PREFIX}*"]})

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from dataplane.access.decide import DecisionReason, decide, decide_administration, evaluate_policies
+from dataplane.access.minio_admin import effective_policy
 from dataplane.access.policy.conditions import Effect
 from dataplane.access.policy.document import PolicyRequest
 from dataplane.access.policy.identity import (
@@ -193,3 +194,10 @@ def test_a_session_token_cannot_be_made_up_or_grow() -> None:
     noise = tuple("".join(chr(0x4E00 + (number * place) % 20_000) for place in range(2_000)) for number in range(1, 9))
     with pytest.raises(QuotaExceeded, match=str(MAX_TOKEN_CHARACTERS)):
         seal_claims(RING, claims(policies=noise))
+
+
+@pytest.mark.parametrize("version", ["2008-10-17", "2025-01-01", 2012, ["2012-10-17"]])
+def test_a_minio_policy_with_another_version_is_refused(version: object) -> None:
+    allow = {"Effect": "Allow", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::photos/*"}
+    with pytest.raises(MalformedPolicy, match=r"invalid Version .* Use '2012-10-17'"):
+        effective_policy(json.dumps({"Version": version, "Statement": [allow]}))
