@@ -14,6 +14,7 @@ from typing import Final
 
 from psycopg import sql
 
+from anvil_durability.backup.affected_objects import describe_affected_objects
 from anvil_durability.backup.blob_copy import copy_missing_blobs
 from anvil_durability.backup.cluster_stores import BackupSource
 from anvil_durability.backup.deployment import DeploymentIdentity
@@ -61,6 +62,8 @@ class BackupResult:
     """Backups in the target that are retained because they are not known to belong to this deployment."""
     problems: list[str]
     """Messages that describe unrepaired damage or explain why old content was not removed."""
+    affected_objects: list[str]
+    """Messages that name the objects whose content the backup lacks."""
 
 
 async def create(
@@ -94,7 +97,9 @@ async def create(
             pruned = await asyncio.to_thread(prune_backups, target, own, keep)
         problems = [*repair.problems, *filter(None, [pruned.problem])]
         repaired = backup.replaced + repair.repaired
-        return BackupResult(manifest, deployment.id, repaired, pruned.removed, holdings.foreign, problems)
+        lost = [*manifest.unreadable, *repair.lost_blobs]
+        affected = await asyncio.to_thread(describe_affected_objects, source.options, target, manifest, lost)
+        return BackupResult(manifest, deployment.id, repaired, pruned.removed, holdings.foreign, problems, affected)
 
     return await run_exclusively(source.options, LEASE_NAME, work)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from anvil_durability.backup.blob_copy import copy_missing_blobs
 from anvil_durability.backup.cluster_stores import BackupSource
@@ -26,6 +26,8 @@ class BackupRepairResult:
     repaired: int
     problems: list[str]
     """A message for each file that is still missing or damaged."""
+    lost_blobs: list[str] = field(default_factory=list)
+    """The blobs whose files could not be repaired."""
 
 
 async def repair(
@@ -77,4 +79,4 @@ async def check_and_repair(
         problems += [f"{blob_file(each)} is missing or damaged, and the cluster {reason}" for each in blob_ids]
     if (unmarked := found - written.blobs - len(copied.unreadable) - len(copied.deleted)) > 0:
         problems.append(f"{unmarked:,} damaged files could not be marked for repair: `anvil backup verify` says why")
-    return BackupRepairResult(written.blobs, problems)
+    return BackupRepairResult(written.blobs, problems, [*copied.unreadable, *copied.deleted])

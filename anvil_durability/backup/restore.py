@@ -84,6 +84,8 @@ class RestoreLosses:
     """A message for each missing or corrupt file."""
     unreadable: list[str] = field(default_factory=list)
     """Blobs that the cluster had already lost when the backup was made."""
+    blob_ids: list[str] = field(default_factory=list)
+    """The IDs of the damaged and the unreadable blobs."""
 
 
 async def restore(
@@ -349,6 +351,7 @@ class _Restore:
                 try:
                     placed.append((row, await write_content(stores.transport, blob, segments, self._settings)))
                 except DamagedFile as damage:
+                    self._losses.blob_ids.append(str(blob.id))
                     # An unreadable blob is still tried, because a later backup may have copied it.
                     if str(blob.id) in self._unreadable:
                         self._losses.unreadable.append(str(blob.id))

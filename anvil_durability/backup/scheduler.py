@@ -62,7 +62,9 @@ class ScheduledBackups:
             )
         if result.foreign:
             logger.warning("Backups of unknown origin are kept", extra={**log_fields, "foreign": result.foreign})
-        lacking = [f"It lacks {len(manifest.unreadable)} blobs that are unreadable."] if manifest.unreadable else []
+        for message in result.affected_objects:
+            logger.error("An object is missing from the backup", extra={**log_fields, "reason": message})
+        lacking = ["It lacks unreadable objects, which the node's log names."] if manifest.unreadable else []
         problems = [*lacking, *result.problems]
         problem = f"{manifest.id} was made. {problems[0]}" if problems else ""
         await in_thread(backup_schedules.mark_done, schedule, None if lacking else manifest.id, problem)

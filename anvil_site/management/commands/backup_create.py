@@ -60,7 +60,7 @@ class Command(BackupCommand):
                 **self.report_vault_keys(target, manifest.id),
             }
         )
-        for problem in result.problems:
+        for problem in (*result.problems, *result.affected_objects):
             self.stderr.write(problem)
         if result.foreign and given["keep"] is not None:
             self.stderr.write("Backups that are not known to be from this deployment are kept; --adopt includes them.")

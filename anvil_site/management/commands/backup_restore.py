@@ -121,6 +121,7 @@ class Command(BackupCommand):
         return not report.left_out
 
     def _restore_all(self, options: Options, target: BackupTarget, manifest: Manifest, given: dict[str, Any]) -> bool:
+        from anvil_durability.backup.affected_objects import describe_affected_objects
         from anvil_durability.backup.paused_work import paused_work, resume_instructions
         from anvil_durability.backup.restore import BackupRestoreRequest, restore
         from anvil_site.management.local_node import require_local_node
@@ -132,7 +133,7 @@ class Command(BackupCommand):
         )
         destination = restore_destination(options, require_local_node())
         losses = run_with_progress(restore(destination, target, manifest, progress, request=request), progress)
-        for damage in losses.damaged:
+        for damage in (*losses.damaged, *describe_affected_objects(options, target, manifest, losses.blob_ids)):
             self.stderr.write(damage)
         paused = paused_work(options.region)
         self.show(

@@ -40,6 +40,7 @@ class Command(BackupCommand):
         findings: Iterable[str] = verify(target, manifest, progress)
         damaged = repaired = 0
         if given["repair"]:
+            from anvil_durability.backup.affected_objects import describe_affected_objects
             from anvil_durability.backup.repair import repair
             from anvil_site.configuration.option_sources import load_options
             from anvil_site.node.features.backups import backup_source
@@ -47,6 +48,8 @@ class Command(BackupCommand):
             source = backup_source(load_options(os.environ))
             outcome = run_with_progress(repair(source, target, manifest, progress), progress)
             findings, repaired = outcome.problems, outcome.repaired
+            for message in describe_affected_objects(source.options, target, manifest, outcome.lost_blobs):
+                self.stderr.write(message)
         for finding in findings:
             damaged += 1
             self.stderr.write(finding)
@@ -63,5 +66,8 @@ class Command(BackupCommand):
         )
         if damaged:
             if not given["repair"]:
-                self.stderr.write("Add --repair to copy content again. Damaged metadata needs a new backup.")
+                self.stderr.write(
+                    "Add --repair to copy content again and to name the objects that remain affected. "
+                    "Damaged metadata needs a new backup."
+                )
             sys.exit(EXIT_FAILURE)

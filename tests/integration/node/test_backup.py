@@ -251,7 +251,9 @@ def test_backup_damage_is_reported_repaired_and_left_out_of_a_restore(
     said = refusal(new, "backup_restore", str(place))
     assert f"{table.relative_to(place)} has changed" in said
     assert f"the next one is {first}" in said
-    assert f"{rotten.relative_to(place)} has changed" in refusal(new, "backup_restore", str(place), first)
+    said = refusal(new, "backup_restore", str(place), first)
+    assert f"{rotten.relative_to(place)} has changed" in said
+    assert said.count("lacks the content of 'old/") == 1
     totals = json.loads(new.command("verify", "--format", "json", check=False).stdout)["totals"]
     assert (totals["objects"], totals["lost"]) == (OLD, 1)
     table.unlink()
