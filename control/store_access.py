@@ -69,3 +69,7 @@ def browser_endpoint(console_host: str, access: StoreAccess) -> str:
 
 class StoreTimeout(Exception):
     """The gateway did not send a complete response in time."""
+
+
+class StoreResponseAborted(StoreTimeout):
+    """The gateway began a response but could not finish it."""

@@ -136,14 +136,14 @@ def _entity_too_small(error: errors.EntityTooSmall) -> S3Error:
     )
 
 
-def _unavailable(template: str) -> Callable[[Any], S3Error]:
+def _unavailable(template: str, *headers: tuple[bytes, bytes]) -> Callable[[Any], S3Error]:
     """Return a ServiceUnavailable translator that formats `template` with the error's attributes.
 
     The affected database or store is named only in the log.
     """
 
     def translate(error: errors.DomainError) -> S3Error:
-        return S3Error("ServiceUnavailable", template.format_map(vars(error)))
+        return S3Error("ServiceUnavailable", template.format_map(vars(error)), headers=headers)
 
     return translate
 
@@ -247,7 +247,8 @@ TRANSLATIONS: dict[type[errors.DomainError], Callable[[Any], S3Error]] = {
     ),
     errors.StorageFull: _with_default_message("InsufficientStorage"),
     errors.ObjectDamaged: _unavailable(
-        "Too few shards of this object are readable now: {good} of the {needed} needed. Please try again later."
+        "Too few shards of this object are readable now: {good} of the {needed} needed. Please try again later.",
+        (b"x-anvil-damaged", b"true"),
     ),
     errors.MetadataUnavailable: _unavailable("The metadata database is unavailable. Please try again."),
     errors.EncryptionKeyMissing: _with_default_message("ServiceUnavailable"),

@@ -36,6 +36,10 @@ class GatewayError(Exception):
         self.code = code
 
 
+class DamagedObjectError(GatewayError):
+    """The stored content of an object cannot be read."""
+
+
 @dataclass(frozen=True, slots=True)
 class BucketClient:
     bucket: str
@@ -83,7 +87,8 @@ class BucketClient:
         reply = self.access.send(StoreRequest(method, target, sent, body, self.client_host))
         if reply.status >= 300 or (method != "GET" and protocol.is_error_document(reply.body)):
             error = protocol.read_error(reply.status, reply.body)
-            raise GatewayError(error.status, error.code, error.message)
+            error_type = DamagedObjectError if "x-anvil-damaged" in reply.headers else GatewayError
+            raise error_type(error.status, error.code, error.message)
         return reply
 
     def url(

@@ -10,7 +10,7 @@ from starlette.types import ASGIApp, Message
 from anvil_durability.node_state.primary_store import find_layout
 from anvil_site.configuration.options import Options
 from anvil_site.node.processes.running_node import RunningNode
-from control.store_access import StoreAccess, StoreRequest, StoreResponse, StoreTimeout, user_tls
+from control.store_access import StoreAccess, StoreRequest, StoreResponse, StoreResponseAborted, StoreTimeout, user_tls
 from dataplane.contracts.connection import TLS_VERSION
 
 TIMEOUT_SECONDS = 60.0
@@ -81,5 +81,5 @@ async def _exchange(gateway: ASGIApp, request: StoreRequest, tls_version: str) -
 
     await gateway(scope, receive, send)
     if not complete:
-        raise StoreTimeout("The store broke off its reply.")
+        raise StoreResponseAborted("The store broke off its reply.")
     return StoreResponse(status, headers, bytes(body))

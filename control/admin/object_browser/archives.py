@@ -20,7 +20,7 @@ from django.views.decorators.csrf import csrf_protect
 
 from control.admin.object_browser.pages import BrowserPage, past_time
 from control.admin.object_browser.views import BucketJsonView, may_write
-from control.object_access.archives import ArchiveAborted, stream_archive, unreadable_reason
+from control.object_access.archives import ArchiveAborted, check_object, stream_archive
 from control.object_access.client import GatewayError
 from control.object_access.file_names import attachment
 from control.object_access.listings import SCAN_LIMIT, Cursor, Scanner, take
@@ -47,7 +47,8 @@ _downloads_lock: Final = threading.Lock()
 class ArchiveCheckView(BucketJsonView):
     """A view that tries to read the next objects of a selection. The body is `{"items": [...], "after": [...]}`.
 
-    A browser cannot show why a download failed, so the page looks for unreadable objects before it starts one.
+    A browser cannot show why a download failed, so the page looks for unreadable objects before it starts one. If a
+    step ends inside an object, the response has its key and offset in `resume`, which the next request repeats.
     """
 
     @method_decorator(csrf_protect)
@@ -57,18 +58,25 @@ class ArchiveCheckView(BucketJsonView):
         try:
             body = json.loads(request.body)
             selection, after = parse_selection(body["items"]), Cursor(*map(str, body.get("after") or ()))
-        except (ValueError, KeyError, TypeError):
+            resume_key, offset = body.get("resume") or ("", 0)
+            offset = max(0, int(offset))
+        except (ValueError, KeyError, TypeError, OverflowError):
             return self.malformed_request()
         scanner = Scanner(self.objects, past_time(request), SCAN_LIMIT, CHECKS_PER_STEP + 1)
         page = take(selection.scan(scanner, after), CHECKS_PER_STEP)
         deadline, cursor = time.monotonic() + STEP_SECONDS, page.next
-        checked, unreadable = 0, []
+        checked = 0
+        unreadable: list[str] = []
         for entry in page.entries:
-            checked += 1
-            if reason := unreadable_reason(self.objects, entry):
-                unreadable.append(f"{entry.key}: {reason}")
+            result = check_object(self.objects, entry, offset if entry.key == resume_key else 0, deadline)
+            if result.resume_at:
+                resume = (entry.key, result.resume_at)
+                return JsonResponse({"checked": checked, "unreadable": unreadable, "next": after, "resume": resume})
+            checked, after = checked + 1, Cursor(entry.key)
+            if result.problem:
+                unreadable.append(f"{entry.key}: {result.problem}")
             if time.monotonic() > deadline:
-                cursor = Cursor(entry.key)
+                cursor = after
                 break
         return JsonResponse({"checked": checked, "unreadable": unreadable, "next": cursor})
 

@@ -24,13 +24,15 @@ async function download(items) {
   let checked = 0;
   let unreadable = 0;
   let after = null;
+  let resume = null;
   try {
     do {
-      const step = await askWithRetries(texts.archiveCheckUrl, { items, after }, isWanted);
+      const step = await askWithRetries(texts.archiveCheckUrl, { items, after, resume }, isWanted);
       if (!isWanted()) return;
       checked += step.checked;
       unreadable += step.unreadable.length;
       after = step.next;
+      resume = step.resume;
       listFailures(byId('archive-unreadable'), step.unreadable);
       report(`Checked ${countText(checked, 'object')} so far…`, { canDownload: true });
     } while (after);
