@@ -114,9 +114,9 @@ class MultipartService:
     ) -> PartRecord:
         """Store the bytes [start, stop) of `source` as a part.
 
-        If the range is exactly one blob, that blob is shared. Otherwise the data is copied. SSE-C and SSE-KMS data is
-        always copied, because all parts of an upload use one object key. So is unencrypted data if the node now
-        encrypts at rest.
+        If the range is exactly one blob, that blob is verified and shared. Otherwise the data is copied. SSE-C and
+        SSE-KMS data is always copied, because all parts of an upload use one object key. So is unencrypted data if the
+        node now encrypts at rest.
         """
         self._check_number(number)
         upload = await self._metadata.upload(bucket, key, upload_id)
@@ -130,6 +130,8 @@ class MultipartService:
         algorithm = upload.checksum_algorithm
         if algorithm is not None and (checksum is None or checksum.algorithm is not algorithm):
             checksum = await self._reread.checksum(source, start, stop, algorithm)
+        else:
+            await self._reread.verify(source, start, stop)
         part = PartRecord(number, stop - start, etag, blob, checksum)
         return await self._metadata.put_part(bucket, upload_id, part, shared=True)
 

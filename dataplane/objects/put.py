@@ -1,18 +1,29 @@
-"""Puts and copies objects. A copy normally shares the stored data of its source."""
+"""Puts, copies and renames objects. A copy normally verifies the stored data of its source and then shares it."""
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm, ChecksumType
-from dataplane.contracts.objects import NewVersion, ObjectAttributes, ObjectVersion, WriteConditions, WriteKind
+from dataplane.contracts.objects import (
+    CommitResult,
+    NewVersion,
+    ObjectAttributes,
+    ObjectVersion,
+    RenameRequest,
+    WriteConditions,
+    WriteKind,
+)
+from dataplane.errors import NotFound
 from dataplane.objects.commit import Committer
-from dataplane.objects.ingest import Ingest
+from dataplane.objects.ingest import Ingest, StoredBody
 from dataplane.objects.metadata_port import MetadataPort
 from dataplane.objects.reread import StoredDataReader
 from dataplane.objects.results import PutResult
-from dataplane.objects.settings import ObjectSettings
+from dataplane.objects.settings import MAX_PART_BYTES, ObjectSettings
 from dataplane.objects.sse import encrypt_checksums, is_unencrypted, require_object_key, shares_bytes
 from dataplane.ports import Body
 
@@ -77,14 +88,14 @@ class PutService:
         *,
         conditions: WriteConditions,
         checksum_algorithm: ChecksumAlgorithm | None,
+        share: bool,
     ) -> PutResult:
-        """Create a copy that shares the data of `source`, which must have been looked up with its content.
+        """Create a copy of `source`, which must have been looked up with its content.
 
-        Shared data is read only if a new checksum is needed. A multipart source's ETag is retained, because an MD5 of
-        the whole object would require reading it. The data is rewritten only if the SSE-C or SSE-KMS object key differs
-        between source and copy, or if the source is unencrypted and the node now encrypts at rest.
+        The copy keeps the parts and the ETag of its source, and with `share` also its shards. It is written like a new
+        object if the SSE-C or SSE-KMS object key differs, or if the source is unencrypted and the node now encrypts.
 
-        Raises `OperationAborted` if the source was deleted concurrently.
+        Raises `ObjectDamaged` if the source is unreadable, and `OperationAborted` if it was deleted concurrently.
         """
         source = _flatten_single_part(source)
         checksum = source.checksum
@@ -93,8 +104,12 @@ class PutService:
             algorithm = checksum_algorithm or (checksum.algorithm if checksum is not None else None)
             body = self._reread.body(source, 0, source.size, algorithm)
             return await self.put(bucket, key, body, attributes, conditions=conditions, kind=WriteKind.COPY)
+        needs_shards = not share and source.inline is None
+        is_in_place = source.is_current and (source.bucket_id, source.key) == (bucket.id, key)
         if checksum_algorithm is not None and not _has_full_checksum(checksum, checksum_algorithm):
             checksum = await self._reread.checksum(source, 0, source.size, checksum_algorithm)
+        elif not needs_shards and not is_in_place:  # A copy in place leaves the key's content as it is.
+            await self._reread.verify(source, 0, source.size)
         new = NewVersion(
             bucket_id=bucket.id,
             key=key,
@@ -108,8 +123,63 @@ class PutService:
             shared=source.inline is None,
             kind=WriteKind.COPY,
         )
-        committed = await self._metadata.put(bucket, encrypt_checksums(new), conditions)
+        if needs_shards:
+            rewrite = self._rewrite_parts if source.parts else self._rewrite_blob
+            committed = await rewrite(source, bucket, encrypt_checksums(new), conditions)
+        else:
+            committed = await self._metadata.put(bucket, encrypt_checksums(new), conditions)
         return PutResult(new.etag, committed.version_id, new.checksum, new.size, committed.last_modified)
+
+    async def rename(self, bucket: BucketRecord, wanted: RenameRequest) -> None:
+        """Rename an opened version. It is verified first if it replaces an object and is small enough for a copy."""
+        source = wanted.source
+        may_verify = source.key != wanted.key and source.size <= MAX_PART_BYTES
+        if may_verify and await self._metadata.lookup(bucket, wanted.key, content=False) is not None:
+            await self._reread.verify(source, 0, source.size)
+        await self._metadata.rename(bucket, wanted)
+
+    async def _rewrite_blob(
+        self, source: ObjectVersion, bucket: BucketRecord, new: NewVersion, conditions: WriteConditions
+    ) -> CommitResult:
+        stored = await self._store_range(source, 0, source.size, bucket, new)
+        new = replace(new, blob=stored.blob, owed_shards=stored.owed_shards, shared=False)
+        return await self._committer.commit(stored, partial(self._metadata.put, bucket, new, conditions))
+
+    async def _rewrite_parts(
+        self, source: ObjectVersion, bucket: BucketRecord, new: NewVersion, conditions: WriteConditions
+    ) -> CommitResult:
+        """Commit `new` with a new blob for each part.
+
+        A temporary upload references the finished parts, or the orphan sweep would remove them during a long copy.
+        """
+        # Clients can see the upload, so completing it must not create a locked or public object.
+        attributes = replace(new.attributes, retain_until=None, lock_mode="", legal_hold=None, acl="")
+        upload = await self._metadata.create_upload(bucket, new.key, attributes, None, None)
+        try:
+            parts, start = [], 0
+            for original in new.parts:
+                stored = await self._store_range(source, start, start + original.size, bucket, new)
+                assert stored.blob is not None, "a part is never stored inline"
+                part = replace(original, blob=stored.blob)
+                add = partial(self._metadata.put_part, bucket, upload.upload_id, part, owed_shards=stored.owed_shards)
+                await self._committer.commit(stored, add)
+                parts.append(part)
+                start += part.size
+            return await self._metadata.put(bucket, replace(new, parts=tuple(parts)), conditions)
+        finally:
+            with suppress(NotFound):
+                await self._metadata.abort_upload(bucket, upload.upload_id)
+
+    async def _store_range(
+        self, source: ObjectVersion, start: int, stop: int, bucket: BucketRecord, new: NewVersion
+    ) -> StoredBody:
+        seal = new.attributes.seal
+        return await self._ingest.take(
+            self._reread.body(source, start, stop, None),
+            inline=False,
+            key=None if seal is None else require_object_key(seal, new.key),
+            profile=self._settings.profile_for(bucket, new.attributes.storage_class),
+        )
 
 
 def _flatten_single_part(source: ObjectVersion) -> ObjectVersion:

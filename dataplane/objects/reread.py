@@ -1,10 +1,11 @@
-"""Reads stored data again, to compute a missing checksum or to use it as the body of a new blob."""
+"""Reads stored data again, to verify it, to compute a missing checksum or to use it as the body of a new blob."""
 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Sequence
 from concurrent.futures import Executor
 from contextlib import aclosing
+from dataclasses import replace
 
 from dataplane.checksums import Md5Digest, new_digest
 from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm
@@ -21,6 +22,15 @@ class StoredDataReader:
     def __init__(self, get_service: GetService, digest_pool: Executor) -> None:
         self._get_service = get_service
         self._digest_pool = digest_pool
+
+    async def verify(self, version: ObjectVersion, start: int, stop: int) -> None:
+        """Raise `ObjectDamaged` or `EncryptionKeyMissing` unless the bytes [start, stop) of a version can be read.
+
+        This needs no SSE-C or SSE-KMS key, because integrity is checked below that layer of encryption.
+        """
+        async with aclosing(self._get_service.read(replace(version, seal=None), start, stop)) as pieces:
+            async for piece in pieces:
+                del piece
 
     async def checksum(self, version: ObjectVersion, start: int, stop: int, algorithm: ChecksumAlgorithm) -> Checksum:
         """Read the bytes [start, stop) of a version and return their checksum."""

@@ -121,8 +121,9 @@ class ObjectStore(ObjectReader):
         conditions: WriteConditions = NO_CONDITIONS,
         *,
         checksum_algorithm: ChecksumAlgorithm | None = None,
+        share: bool = True,
     ) -> PutResult:
-        """Copy the opened version `source` to another key or the same one, sharing its data if possible.
+        """Copy the opened version `source` to another key or the same one. Without `share`, it gets its own shards.
 
         An SSE-C or SSE-KMS source must first be passed to `seals.unlock`. Its data is shared if the copy has the same
         object key (see the `like` argument of `seals.make`).
@@ -132,7 +133,13 @@ class ObjectStore(ObjectReader):
         await self._require_space()
         async with self.reserve_quota(bucket, objects=1, size=source.size):
             return await self._put_service.copy(
-                source, bucket, key, attributes, conditions=conditions, checksum_algorithm=checksum_algorithm
+                source,
+                bucket,
+                key,
+                attributes,
+                conditions=conditions,
+                checksum_algorithm=checksum_algorithm,
+                share=share,
             )
 
     async def delete(self, bucket: BucketRecord, items: Sequence[DeleteItem]) -> list[DeleteResult | DomainError]:
@@ -142,12 +149,12 @@ class ObjectStore(ObjectReader):
     async def rename(self, bucket: BucketRecord, wanted: RenameRequest) -> None:
         """Atomically change an object's key without copying its data. The bucket must be unversioned.
 
-        Raises `VersioningUnwanted`, `PreconditionFailed`, `NoSuchKey`, `TokenReused`, or `OperationAborted` if the
-        source was overwritten after it was looked up.
+        Raises `VersioningUnwanted`, `PreconditionFailed`, `NoSuchKey`, `TokenReused`, `ObjectDamaged`, or
+        `OperationAborted` if the source was overwritten after it was looked up.
         """
         if (wanted.source.seal is None) != (wanted.seal is None):
             raise ValueError(f"the seal of {wanted.source.key!r} has to be made for the new key")
-        await self._metadata.rename(bucket, wanted)
+        await self._put_service.rename(bucket, wanted)
 
     async def was_renamed(self, bucket: BucketRecord, token: str, request: bytes) -> bool:
         """Return whether a rename with this client token has completed, in which case a missing source is no error."""

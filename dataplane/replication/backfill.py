@@ -15,7 +15,7 @@ from dataplane.replication.rules import read_replication
 from dataplane.tasks.registry import TaskDefinition, TaskPayload, TaskPostponed
 
 MAX_QUEUED = 20_000
-"""The number of queued replication tasks at which the scan pauses."""
+"""The number of a bucket's queued keys at which its scan pauses. The backlog of other buckets does not count."""
 QUEUE_FULL_DELAY_SECONDS = 5.0
 _BACKFILL_PRIORITY = 1
 
@@ -45,7 +45,7 @@ class ReplicationBackfill:
             keys = await self._rows.keys(bucket.id, str(payload["after"]))
             if replication is None or not keys:
                 return
-            if await self._rows.has_queued(MAX_QUEUED):
+            if await self._rows.has_queued(bucket.id, MAX_QUEUED):
                 raise TaskPostponed("Enough keys are waiting to be replicated.", QUEUE_FULL_DELAY_SECONDS)
             covered = [key for key in keys if replication.concerns(key)]
             if payload.get("verify") or payload.get("again"):  # Older releases wrote "again".

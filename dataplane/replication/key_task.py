@@ -15,6 +15,7 @@ from dataplane.errors import (
     NoSuchKey,
     NoSuchVersion,
     NotFound,
+    ObjectDamaged,
     Unavailable,
     VaultUnavailable,
 )
@@ -40,6 +41,8 @@ from dataplane.telemetry import metrics
 
 CHANGED_SECONDS: Final = 1.0
 """The delay before replicating a version again if it changed while it was being copied."""
+PAUSED_PRIORITY: Final = 2
+"""The priority of keys that wait for a paused remote. Their rechecks yield to new writes and to bucket scans."""
 VAULT_RETRY_SECONDS: Final = 10.0
 """The delay before trying again while Vault withholds the key of the destination's default encryption."""
 
@@ -125,7 +128,7 @@ class KeyReplication:
             try:
                 await self._replicate_to(rule, row, record, create=rule in due)
             except TaskPostponed as postponed:
-                self._postponed = postponed
+                self._postponed = TaskPostponed(str(postponed), postponed.seconds, priority=PAUSED_PRIORITY)
                 self._unavailable.add(rule.destination)
             except VaultUnavailable as error:
                 self._postponed = TaskPostponed(str(error), VAULT_RETRY_SECONDS)
@@ -154,7 +157,8 @@ class KeyReplication:
         return [rule for rule in rules if state.untracked or rule.destination in state.replicas]
 
     def _record_failure(self, rule: ReplicationRule, error: DomainError | ReplicationError) -> ReplicationError:
-        if isinstance(error, DestinationDownError | Unavailable):
+        # A damaged version may never become readable, so it must not hold back the newer versions of its key.
+        if isinstance(error, DestinationDownError | Unavailable) and not isinstance(error, ObjectDamaged):
             self._unavailable.add(rule.destination)
         return ReplicationError(redact_key(str(error), self._key)) if isinstance(error, DomainError) else error
 

@@ -159,7 +159,9 @@ PENDING_KEYS = statement(
 QUEUED = statement(
     f"""
     SELECT count(*) FROM (
-        SELECT FROM {TASK} WHERE kind = '{TaskKind.REPLICATE_OBJECT}' AND NOT dead LIMIT %(limit)s::bigint
+        SELECT FROM {TASK}
+        WHERE kind = '{TaskKind.REPLICATE_OBJECT}' AND NOT dead AND starts_with(key, %(prefix)s::text)
+        LIMIT %(limit)s::bigint
     ) found
     """
 )
@@ -269,7 +271,7 @@ class ReplicationRows:
         """Mark all replicated versions of the keys for a check against their destinations."""
         await self._pool.execute(MARK_FOR_VERIFICATION, {"bucket_id": bucket_id, "keys": TextArray(keys)})
 
-    async def has_queued(self, count: int) -> bool:
-        """Return whether at least `count` keys have a task."""
-        [[found]] = await self._pool.read(QUEUED, {"limit": count})
+    async def has_queued(self, bucket_id: int, count: int) -> bool:
+        """Return whether at least `count` keys of the bucket have a task."""
+        [[found]] = await self._pool.read(QUEUED, {"prefix": f"{bucket_id}/", "limit": count})
         return bool(found >= count)

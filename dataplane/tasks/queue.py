@@ -77,7 +77,9 @@ class TaskQueue(Protocol):
         """
         ...
 
-    async def release(self, task: Any, reason: str | None = None, seconds: float = 0.0) -> bool:
+    async def release(
+        self, task: Any, reason: str | None = None, seconds: float = 0.0, *, priority: int | None = None
+    ) -> bool:
         """Make the task due in `seconds` without counting the attempt: it was postponed, or its worker is stopping."""
         ...
 

@@ -25,11 +25,12 @@ class FailedWithPriority(Exception):
 
 
 class TaskPostponed(Exception):
-    """Delays a task by at least `seconds` without counting as a failure."""
+    """Delays a task by at least `seconds` without counting as a failure, and optionally changes its priority."""
 
-    def __init__(self, reason: str, seconds: float) -> None:
+    def __init__(self, reason: str, seconds: float, *, priority: int | None = None) -> None:
         super().__init__(reason)
         self.seconds = seconds
+        self.priority = priority
 
 
 def _always() -> bool:

@@ -164,7 +164,8 @@ class TaskWorker:
         if working.cancelled():
             return await self._fail(kind, task, "cancelled")
         if isinstance(error := working.exception(), TaskPostponed):
-            return "postponed" if await self._queue.release(task, str(error), error.seconds) else "lost"
+            released = await self._queue.release(task, str(error), error.seconds, priority=error.priority)
+            return "postponed" if released else "lost"
         if error is not None:
             if permanent := isinstance(error, PERMANENT_ERRORS):
                 logger.error(

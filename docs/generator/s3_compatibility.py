@@ -29,7 +29,7 @@ DIFFERENCES = (
     (
         "CopyObject of an object that was uploaded in several parts",
         "the ETag is the MD5 of all bytes",
-        "The copy keeps the multipart ETag, because it shares the source's data without reading it. Send "
+        "The copy keeps the multipart ETag, because it shares the source's data and parts. Send "
         "`x-amz-checksum-algorithm` to compute a checksum of the whole object.",
     ),
     (

@@ -72,7 +72,7 @@ async def put_replica(
     )
     attributes = replace(attributes, user_metadata=source.user_metadata)
     await call.objects.copy(
-        source_bucket, source, call.bucket, call.key, attributes, WriteGuards(replica_of=version_id)
+        source_bucket, source, call.bucket, call.key, attributes, WriteGuards(replica_of=version_id), share=False
     )
     return omitted
 

@@ -1,4 +1,4 @@
-"""Handles CopyObject. The engine shares the stored data between source and copy when it can."""
+"""Handles CopyObject. The engine verifies the source, and shares its stored data with the copy when it can."""
 
 from __future__ import annotations
 
@@ -100,8 +100,7 @@ async def plan_copy(call: Call) -> PlannedCopy:
         await require_tagging(call, source)
     attributes = _attributes(requested, source, replace_metadata=replace_metadata, replace_tags=replace_tags)
     attributes = await admit_object(call, headers, attributes, size=source.version.size, source=source.version)
-    if algorithm is not None or becomes_encrypted or (attributes.seal is None) != (source.version.seal is None):
-        # The whole source may have to be read to compute a new checksum or to re-encrypt it.
+    if source.version.inline is None:
         await call.hold(copy_memory(source.version.size, call.settings))
     return PlannedCopy(source, attributes, algorithm)
 

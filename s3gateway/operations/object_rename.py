@@ -13,6 +13,7 @@ from typing import Final
 
 from dataplane.access.actions import OBJECT_DELETE, OBJECT_WRITE
 from dataplane.contracts.objects import NO_READ_CONDITIONS, RenameRequest
+from s3gateway.admission.memory import copy_memory
 from s3gateway.authorization.condition_values import NO_EXTRA_VALUES
 from s3gateway.authorization.stages import ResourceAccess
 from s3gateway.http.errors import invalid_argument
@@ -71,6 +72,8 @@ async def rename_object(call: Call) -> Response:
     require_conditions(call, version, RENAME_SOURCE_PREFIX)
     seal = await reseal_version(call, version, call.key)
     conditions = read_conditions(headers) or NO_READ_CONDITIONS
+    if version.inline is None:
+        await call.hold(copy_memory(version.size, call.settings))
     await call.objects.rename(bucket, RenameRequest(version, call.key, conditions, seal, token, request))
     if old_key != call.key:
         call.context.deleted = [(old_key, None)]

@@ -121,7 +121,7 @@ RENEW = statement(
 RELEASE = statement(
     f"""
     UPDATE {TASK} SET holder = NULL, due = now() + make_interval(secs => %(seconds)s::float8), forgiven = forgiven + 1,
-        last_error = coalesce(%(reason)s::text, last_error)
+        last_error = coalesce(%(reason)s::text, last_error), priority = coalesce(%(priority)s::smallint, priority)
     WHERE {_HELD}
     """
 )
@@ -253,11 +253,13 @@ class TaskRows:
         }
         return await self._pool.execute(FAIL, parameters) > 0
 
-    async def release(self, task: ClaimedTask, reason: str | None = None, seconds: float = 0.0) -> bool:
+    async def release(
+        self, task: ClaimedTask, reason: str | None = None, seconds: float = 0.0, *, priority: int | None = None
+    ) -> bool:
         """Make the task due in `seconds`, as if it had not been claimed. Return False if it was lost."""
         escaped = reason and reason.replace("\0", "\\0")
         parameters = {"id": task.id, "attempts": task.attempts, "reason": escaped, "seconds": seconds}
-        return await self._pool.execute(RELEASE, parameters) > 0
+        return await self._pool.execute(RELEASE, parameters | {"priority": priority}) > 0
 
     async def counts(self) -> list[TaskCount]:
         return [TaskCount(*row) for row in await self._pool.read(COUNTS, {})]

@@ -100,7 +100,9 @@ class MemoryTaskQueue:
             self.tasks[each].due = self.clock.seconds + lease_seconds
         return held
 
-    async def release(self, task: Claimed, reason: str | None = None, seconds: float = 0.0) -> bool:
+    async def release(
+        self, task: Claimed, reason: str | None = None, seconds: float = 0.0, *, priority: int | None = None
+    ) -> bool:
         self._answer()
         if not self._holds(task):
             return False
