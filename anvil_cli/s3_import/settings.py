@@ -170,10 +170,6 @@ class SettingsSync:
             translated.rules = self._without_new_rules(translated.rules)
             wanted = lifecycle_text(translated.rules)
 
-            if context.options.is_minio_migration or self.would_write("lifecycle", wanted):
-                for detail in translated.changed:
-                    context.report.add(ImportOutcome.CHANGED, label, detail)
-
             def apply() -> list[str]:
                 if self.try_write("lifecycle", wanted) is None:
                     return []

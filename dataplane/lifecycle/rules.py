@@ -44,7 +44,7 @@ class RuleFilter:
 
 @dataclass(frozen=True, slots=True)
 class Expiration:
-    """The expiration action for current versions. Exactly one field is set."""
+    """The expiration action for current versions. Exactly one of the first three fields is set."""
 
     days: int | None = None
     """The number of days after the version was created."""
@@ -54,12 +54,14 @@ class Expiration:
 
     `days` and `date` also remove such markers once they are old enough.
     """
+    all_versions: bool | None = None
+    """Whether all versions of the key are deleted permanently after `days`. This is an extension of MinIO."""
 
 
 @dataclass(frozen=True, slots=True)
 class NoncurrentExpiration:
     days: int
-    """The number of days after the next newer version was created."""
+    """The number of days after the next newer version was created, or 0 if only `newer_versions` was given."""
     newer_versions: int = 0
     """The number of newest noncurrent versions of a key that are retained regardless of age."""
 
@@ -90,6 +92,8 @@ class LifecycleRule:
     abort_upload_days: int | None = None
     transitions: tuple[Transition, ...] = ()
     noncurrent_transitions: tuple[Transition, ...] = ()
+    delete_marker_days: int | None = None
+    """The age of a current delete marker at which all versions of its key are deleted, as in MinIO."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,6 +158,25 @@ def due_action(
     if not any(_expires(rule, subject, now, calendar) for rule in rules):
         return None
     return ExpiryAction.REMOVE if subject.noncurrent_since is not None or subject.delete_marker else ExpiryAction.EXPIRE
+
+
+def is_purge_due(
+    rules: Iterable[LifecycleRule], current: LifecycleVersion, now: datetime, calendar: Calendar = REAL_DAYS
+) -> bool:
+    """Return whether the rules delete all versions of a key. Only its current version decides that."""
+    for rule in rules:
+        if current.delete_marker:
+            days = rule.delete_marker_days
+        else:
+            days = rule.expiration.days if rule.expiration and rule.expiration.all_versions else None
+        if (
+            days is not None
+            and rule.enabled
+            and rule.filter.matches(current.key, current.size, current.tags)
+            and calendar.after(current.created, days) <= now
+        ):
+            return True
+    return False
 
 
 def _expires(rule: LifecycleRule, subject: LifecycleVersion, now: datetime, calendar: Calendar) -> bool:
@@ -249,7 +272,13 @@ def prefixes_of_versions(rules: Iterable[LifecycleRule]) -> tuple[str, ...]:
             _prefix(rule)
             for rule in rules
             if rule.enabled
-            and (rule.expiration or rule.noncurrent_expiration or rule.transitions or rule.noncurrent_transitions)
+            and (
+                rule.expiration
+                or rule.noncurrent_expiration
+                or rule.transitions
+                or rule.noncurrent_transitions
+                or rule.delete_marker_days
+            )
         ]
     )
 

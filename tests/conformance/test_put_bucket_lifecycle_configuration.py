@@ -86,10 +86,10 @@ def test_refusals(s3_node: S3Node, s3: Any, bucket: str) -> None:
 
 
 def test_an_unknown_element_is_named(s3_node: S3Node, bucket: str) -> None:
-    expiration = "<Expiration><Days>30</Days><ExpiredObjectAllVersions>true</ExpiredObjectAllVersions></Expiration>"
+    expiration = "<Expiration><Days>30</Days><OnlyOnWeekends>true</OnlyOnWeekends></Expiration>"
     body = (
         f"<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter/>{expiration}</Rule></LifecycleConfiguration>"
     )
     reply = s3_node.main.raw("PUT", f"/{bucket}", "lifecycle", body=body.encode())
     assert reply.code == "MalformedXML"
-    assert "<Expiration> cannot contain <ExpiredObjectAllVersions>" in (reply.xml.findtext("Message") or "")
+    assert "<Expiration> cannot contain <OnlyOnWeekends>" in (reply.xml.findtext("Message") or "")

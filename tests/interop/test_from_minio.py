@@ -187,17 +187,16 @@ def test_changes_and_omissions_are_named(
     assert admin.raw("PUT", "/minio/admin/v3/set-bucket-quota", f"bucket={bucket}", body=quota).status == 200
 
     first = importer.run(f"old:{bucket}")
-    assert (first.status, first.counts[bucket]) == (1, {"copied": 5, "changed": 7, "left_out": 3}), first.messages
+    assert (first.status, first.counts[bucket]) == (1, {"copied": 5, "changed": 6, "left_out": 1}), first.messages
     for text in (
-        "<ExpiredObjectAllVersions>",
-        "<DelMarkerExpiration>",
         "--bytes 1000000000",
         "'minio-key'",
         "its ETag",
     ):
         assert text in first.messages
-    rules = new.get_bucket_lifecycle_configuration(Bucket=bucket)["Rules"]
-    assert [(rule["ID"], rule.get("Expiration")) for rule in rules] == [("purge", {"Days": 30}), ("newest", None)]
+    rules = s3_node.main.raw("GET", f"/{bucket}", "lifecycle").body
+    for element in (b"<ExpiredObjectAllVersions>true", b"<DelMarkerExpiration><Days>2", b"<NewerNoncurrentVersions>3"):
+        assert element in rules
     statuses = {key: s3_node.nobody.raw("GET", f"/{bucket}/{key}").status for key in ("plain", "kms", "kms-parts")}
     assert statuses == {"plain": 200, "kms": 400, "kms-parts": 400}
     assert "aws:kms" in str(new.get_bucket_encryption(Bucket=bucket))

@@ -7,7 +7,7 @@ versions are not removed, and versions awaiting replication are not changed at a
 from __future__ import annotations
 
 import logging
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from typing import Protocol
@@ -24,6 +24,7 @@ from dataplane.lifecycle.rules import (
     LifecycleVersion,
     due_action,
     is_colder,
+    is_purge_due,
     prefixes_of_uploads,
     prefixes_of_versions,
     storage_class_due,
@@ -153,6 +154,8 @@ class LifecycleScan:
         configuration = read_configuration(text)
         self._rules = configuration.rules
         self._archives_small_objects = configuration.archives_small_objects
+        self._purged: ScannedVersion | None = None
+        """The current version of the key being scanned, if all versions of that key are due."""
 
     async def run(self, key: str = "") -> bool:
         """Apply the rules starting at `key`. Stop and return False if the rules change. Raises `NoSuchBucket`."""
@@ -171,20 +174,40 @@ class LifecycleScan:
         while page := await self._deps.versions.versions(self._bucket.id, prefix=prefix, place=cursor, limit=PAGE_SIZE):
             if not await self._rules_unchanged():
                 return False
-            changes = [change for version in page if (change := self._change(history, version, now))]
+            changes = [change for version in page for change in self._changes(history, version, now)]
             await self._apply(await self._without_unreplicated(changes))
             cursor = InventoryCursor(page[-1].key, page[-1].row_id)
             await self._progress.reached(f"{self._bucket.id}/{page[-1].key}")
+        await self._apply(await self._without_unreplicated(list(self._finish_purge())))
         return True
 
     async def _rules_unchanged(self) -> bool:
         found = await self._deps.rules.first_from(self._bucket.id)
         return found is not None and (found[0].id, found[1]) == (self._bucket.id, self._text)
 
-    def _change(self, history: KeyHistory, version: ScannedVersion, now: datetime) -> LifecycleChange | None:
+    def _changes(self, history: KeyHistory, version: ScannedVersion, now: datetime) -> Iterator[LifecycleChange]:
         subject = history.subject(version)
+        if subject is None or version.is_current:
+            yield from self._finish_purge()
         if subject is None:
-            return None
+            return
+        if version.is_current and is_purge_due(self._rules, subject, now, self._deps.calendar):
+            if version.is_protected:
+                self._count(LifecycleOutcome.LOCKED.value)
+            else:
+                self._purged = version
+        elif self._purged is not None:
+            yield LifecycleChange(version, permanent=True, purged_with=self._purged)
+        elif change := self._change(subject, version, now):
+            yield change
+
+    def _finish_purge(self) -> Iterator[LifecycleChange]:
+        """Yield the deletion of a purged key's current version, after those of all its older versions."""
+        current, self._purged = self._purged, None
+        if current is not None:
+            yield LifecycleChange(current, permanent=True, purged_with=current)
+
+    def _change(self, subject: LifecycleVersion, version: ScannedVersion, now: datetime) -> LifecycleChange | None:
         action = due_action(self._rules, subject, now, self._deps.calendar)
         if action is ExpiryAction.EXPIRE or (action is ExpiryAction.REMOVE and not version.is_protected):
             return LifecycleChange(version, permanent=action is ExpiryAction.REMOVE)

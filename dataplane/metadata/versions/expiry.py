@@ -21,7 +21,7 @@ from dataplane.metadata.listings.inventory import PAGE_OF_VERSIONS, InventoryCur
 from dataplane.metadata.models import ObjectVersionRow
 from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus, TaskKind
 from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
-from dataplane.metadata.versions.key_lock import lock_key
+from dataplane.metadata.versions.key_lock import LockedRow, lock_key
 from dataplane.metadata.versions.put_batch_versioned import LOCK_KEYS
 from dataplane.metadata.versions.removal import delete_locked
 from dataplane.metadata.versions.updates.row_updates import update_statement
@@ -68,6 +68,14 @@ SCAN_VERSIONS = statement(
     """
 )
 
+HAS_NONCURRENT = statement(
+    f"""
+    SELECT FROM {OBJECT_VERSION}
+    WHERE bucket_id = %(bucket_id)s::bigint AND key = %(key)s::text AND NOT is_current
+    LIMIT 1
+    """
+)
+
 SET_STORAGE_CLASS = update_statement("storage_class = %(storage_class)s::text", JournalKind.STORAGE_CLASS)
 
 
@@ -100,6 +108,8 @@ class LifecycleChange:
     permanent: bool = False
     storage_class: str = ""
     """The target storage class of a transition. If it is set, the version is relabeled instead of deleted."""
+    purged_with: ScannedVersion | None = None
+    """The current version that made all versions of the key due. It must be unchanged, and is itself deleted last."""
 
 
 class LifecycleOutcome(enum.Enum):
@@ -149,10 +159,18 @@ async def _change(connection: Connection, bucket: BucketRecord, change: Lifecycl
     seen = change.seen
     locked = await lock_key(connection, bucket, seen.key, seen.version_id)
     row = locked.version(seen.version_id)
-    if row is None or (row.id, row.change, row.is_current) != (seen.row_id, seen.change, seen.is_current):
+    if row is None or not _is_unchanged(row, seen):
         return LifecycleOutcome.CHANGED
+    if change.purged_with is not None:
+        if locked.current is None or not _is_unchanged(locked.current, change.purged_with):
+            return LifecycleOutcome.CHANGED
+        of_key = {"bucket_id": bucket.id, "key": seen.key}
+        if row.is_current and (await connection.execute(HAS_NONCURRENT, of_key)).rowcount:
+            return LifecycleOutcome.LOCKED  # Deleting it would make a version that had to be kept current again.
     if change.storage_class:
-        await connection.execute(SET_STORAGE_CLASS, {"row_id": row.id, "storage_class": change.storage_class})
+        await connection.execute(
+            SET_STORAGE_CLASS, {"row_id": row.id, "storage_class": change.storage_class, "origin": None}
+        )
         return LifecycleOutcome.DONE
     try:
         item = DeleteItem(seen.key, seen.version_id if change.permanent else None)
@@ -160,3 +178,7 @@ async def _change(connection: Connection, bucket: BucketRecord, change: Lifecycl
     except ObjectLocked:
         return LifecycleOutcome.LOCKED
     return LifecycleOutcome.DONE
+
+
+def _is_unchanged(row: LockedRow, seen: ScannedVersion) -> bool:
+    return (row.id, row.change, row.is_current) == (seen.row_id, seen.change, seen.is_current)

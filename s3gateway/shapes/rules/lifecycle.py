@@ -1,4 +1,4 @@
-"""Parses `LifecycleConfiguration` into rules, with the same validation as S3.
+"""Parses `LifecycleConfiguration` into rules, with S3's validation and MinIO's extensions.
 
 Unknown elements are rejected, so that every accepted rule is also applied.
 """
@@ -29,7 +29,13 @@ MAX_FILTER_BYTES: Final = 1_099_511_627_776_000
 TRANSITION_MINIMUMS: Final = ("all_storage_classes_128K", "varies_by_storage_class")
 
 _TRANSITIONS: Final = ("Transition", "NoncurrentVersionTransition")
-_ACTIONS: Final = ("Expiration", "NoncurrentVersionExpiration", "AbortIncompleteMultipartUpload", *_TRANSITIONS)
+_ACTIONS: Final = (
+    "Expiration",
+    "NoncurrentVersionExpiration",
+    "AbortIncompleteMultipartUpload",
+    "DelMarkerExpiration",
+    *_TRANSITIONS,
+)
 _TARGETS: Final = {
     **dict.fromkeys(("STANDARD_IA", "ONEZONE_IA"), 30),
     **dict.fromkeys(("INTELLIGENT_TIERING", "GLACIER_IR", "GLACIER", "DEEP_ARCHIVE"), 0),
@@ -92,11 +98,10 @@ def _rule(element: Element, new_id: Callable[[], str]) -> LifecycleRule:
         _noncurrent(fields["NoncurrentVersionExpiration"], old_form)
         if "NoncurrentVersionExpiration" in fields
         else None,
-        _abort(fields["AbortIncompleteMultipartUpload"], rule_filter)
-        if "AbortIncompleteMultipartUpload" in fields
-        else None,
+        _action_days(fields.get("AbortIncompleteMultipartUpload"), "DaysAfterInitiation", rule_filter),
         _transitions(element, "Transition", old_form),
         _transitions(element, "NoncurrentVersionTransition", old_form),
+        _action_days(fields.get("DelMarkerExpiration"), "Days", rule_filter),
     )
     _check_order(rule)
     return rule
@@ -190,26 +195,34 @@ def _tags(elements: Iterable[Element]) -> tuple[tuple[str, str], ...]:
 
 
 def _expiration(element: Element, rule_filter: RuleFilter) -> Expiration:
-    fields = children_by_name(element, ("Days", "Date", "ExpiredObjectDeleteMarker"))
+    fields = children_by_name(element, ("Days", "Date", "ExpiredObjectDeleteMarker", "ExpiredObjectAllVersions"))
+    all_versions = "ExpiredObjectAllVersions" in fields and _flag(fields.pop("ExpiredObjectAllVersions"))
+    if all_versions and "Days" not in fields:
+        raise element.malformed("needs <Days> with <ExpiredObjectAllVersions>")
     if len(fields) != 1:
         raise element.malformed("needs exactly one of <Days>, <Date> and <ExpiredObjectDeleteMarker>")
     if "Days" in fields:
-        return Expiration(days=_positive(fields["Days"], "Expiration"))
+        return Expiration(days=_positive(fields["Days"], "Expiration"), all_versions=all_versions or None)
     if "Date" in fields:
         return Expiration(date=_midnight(fields["Date"]))
-    flag = fields["ExpiredObjectDeleteMarker"].text.strip().lower()
-    if flag not in ("true", "false"):
-        raise fields["ExpiredObjectDeleteMarker"].malformed("must be true or false")
+    expired_marker = _flag(fields["ExpiredObjectDeleteMarker"])
     _require_prefix_only(rule_filter, "ExpiredObjectDeleteMarker")
-    return Expiration(expired_marker=flag == "true")
+    return Expiration(expired_marker=expired_marker)
+
+
+def _flag(element: Element) -> bool:
+    text = element.text.strip().lower()
+    if text not in ("true", "false"):
+        raise element.malformed("must be true or false")
+    return text == "true"
 
 
 def _noncurrent(element: Element, old_form: bool) -> NoncurrentExpiration:
     action = "NoncurrentVersionExpiration"
     fields = children_by_name(element, ("NoncurrentDays", "NewerNoncurrentVersions"))
-    if "NoncurrentDays" not in fields:
-        raise element.malformed("needs <NoncurrentDays>")
-    days = _positive(fields["NoncurrentDays"], action)
+    if not fields:
+        raise element.malformed("needs <NoncurrentDays> or <NewerNoncurrentVersions>")
+    days = _positive(fields["NoncurrentDays"], action) if "NoncurrentDays" in fields else 0
     return NoncurrentExpiration(days, _newer_versions(fields, action, old_form))
 
 
@@ -221,12 +234,15 @@ def _newer_versions(fields: Mapping[str, Element], action: str, old_form: bool) 
     return _positive(fields["NewerNoncurrentVersions"], action)
 
 
-def _abort(element: Element, rule_filter: RuleFilter) -> int:
-    fields = children_by_name(element, ("DaysAfterInitiation",))
+def _action_days(action: Element | None, name: str, rule_filter: RuleFilter) -> int | None:
+    """Parse an action that has only the number of days `name`, and that can be filtered only by prefix."""
+    if action is None:
+        return None
+    fields = children_by_name(action, (name,))
     if not fields:
-        raise element.malformed("needs <DaysAfterInitiation>")
-    _require_prefix_only(rule_filter, element.name)
-    return _positive(fields["DaysAfterInitiation"], element.name)
+        raise action.malformed(f"needs <{name}>")
+    _require_prefix_only(rule_filter, action.name)
+    return _positive(fields[name], action.name)
 
 
 def _transitions(rule: Element, name: str, old_form: bool) -> tuple[Transition, ...]:
@@ -270,7 +286,7 @@ def _check_order(rule: LifecycleRule) -> None:
             )
         _require_later("Days", expiration.days, transition.days, "Transition")
         _require_later("Date", expiration.date, transition.date, "Transition")
-    for transition in rule.noncurrent_transitions if noncurrent is not None else ():
+    for transition in rule.noncurrent_transitions if noncurrent is not None and noncurrent.days else ():
         _require_later("NoncurrentDays", noncurrent and noncurrent.days, transition.days, "NoncurrentVersionTransition")
 
 

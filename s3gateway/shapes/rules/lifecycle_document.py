@@ -60,10 +60,16 @@ def _write_actions(xml: XmlWriter, rule: LifecycleRule) -> None:
         xml.optional("Date", iso_date(expiration.date) if expiration.date else None)
         if expiration.expired_marker is not None:
             xml.flag("ExpiredObjectDeleteMarker", expiration.expired_marker)
+        if expiration.all_versions:
+            xml.flag("ExpiredObjectAllVersions", expiration.all_versions)
         xml.close("Expiration")
+    if rule.delete_marker_days is not None:
+        xml.open("DelMarkerExpiration")
+        xml.text("Days", rule.delete_marker_days)
+        xml.close("DelMarkerExpiration")
     if noncurrent is not None:
         xml.open("NoncurrentVersionExpiration")
-        xml.text("NoncurrentDays", noncurrent.days)
+        xml.optional("NoncurrentDays", noncurrent.days or None)
         xml.optional("NewerNoncurrentVersions", noncurrent.newer_versions or None)
         xml.close("NoncurrentVersionExpiration")
     if rule.abort_upload_days is not None:

@@ -49,6 +49,8 @@ ALL = RuleFilter()
 PLAIN = ObjectAttributes()
 AT_ONCE = Expiration(date=datetime(2020, 1, 1, tzinfo=UTC))
 EXPIRE_ALL = LifecycleRule("all", True, ALL, expiration=AT_ONCE)
+PURGE = LifecycleRule("purge", True, ALL, expiration=Expiration(days=3, all_versions=True))
+PURGE_DELETED = LifecycleRule("deleted", True, ALL, delete_marker_days=3)
 PAST_ONES = LifecycleRule("past", True, ALL, noncurrent_expiration=NoncurrentExpiration(1))
 
 
@@ -285,6 +287,38 @@ async def test_markers_that_hide_nothing_go(bench: Bench) -> None:
     left = [("covered", "covered"), ("covered", "marker"), ("hiding", "marker"), ("hiding", "hiding")]
     assert await bench.versions(bucket) == left
     assert_consistent(bench.url)
+
+
+@pytest.mark.parametrize("page_size", [1, 1000])
+@pytest.mark.parametrize(("rule", "purged"), [(PURGE, {"a", "z"}), (PURGE_DELETED, {"deleted"})])
+async def test_the_current_version_decides_whether_all_versions_expire(
+    bench: Bench, monkeypatch: pytest.MonkeyPatch, rule: LifecycleRule, purged: set[str], page_size: int
+) -> None:
+    monkeypatch.setattr("dataplane.jobs.cleanup.lifecycle.PAGE_SIZE", page_size)
+    bucket = make_bucket(bench.url, Versioning.ENABLED)
+    for key in ("a", "b-rewritten", "deleted", "just-deleted", "z") * 2:
+        await bench.put(bucket, key)
+    await bench.store.delete(bucket, [DeleteItem("deleted")])
+    bench.age(bucket)
+    await bench.put(bucket, "b-rewritten")
+    await bench.store.delete(bucket, [DeleteItem("just-deleted")])
+    before = await bench.versions(bucket)
+    await bench.carry_out(bucket, rule)
+    assert await bench.versions(bucket) == [each for each in before if each[0] not in purged]
+    assert_consistent(bench.url)
+
+
+async def test_expiring_all_versions_respects_locks_and_concurrent_writes(bench: Bench) -> None:
+    bucket = make_bucket(bench.url, Versioning.ENABLED)
+    for key, etag in (("a", "held"), ("a", "free"), ("b", "old"), ("b", "held"), ("c", "old"), ("c", "due")):
+        await bench.put(bucket, key, etag)
+    await bench.store.delete(bucket, [DeleteItem("a")])
+    hold = "UPDATE object_version SET legal_hold = true WHERE bucket_id = %s AND etag = 'held' RETURNING id"
+    rows(bench.url, hold, [bucket.id])
+    bench.age(bucket)
+    bench.rules.meanwhile = lambda: bench.put(bucket, "c", "new")
+    await bench.carry_out(bucket, PURGE, PURGE_DELETED)
+    assert [etag for _, etag in await bench.versions(bucket)] == ["marker", "held", "held", "old", "new", "due", "old"]
 
 
 async def test_pages_change_nothing(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:

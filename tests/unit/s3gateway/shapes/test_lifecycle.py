@@ -15,6 +15,7 @@ from s3gateway.xml.reader import parse
 DAYS = "<Expiration><Days>1</Days></Expiration>"
 MARKER = "<Expiration><ExpiredObjectDeleteMarker>true</ExpiredObjectDeleteMarker></Expiration>"
 ABORT = "<AbortIncompleteMultipartUpload><DaysAfterInitiation>7</DaysAfterInitiation></AbortIncompleteMultipartUpload>"
+ALL_VERSIONS = "<ExpiredObjectAllVersions>true</ExpiredObjectAllVersions>"
 TAG = "<Tag><Key>a</Key><Value>1</Value></Tag>"
 OTHER_TAG = "<Tag><Key>b</Key><Value></Value></Tag>"
 LARGER = "<ObjectSizeGreaterThan>5</ObjectSizeGreaterThan>"
@@ -47,6 +48,12 @@ def read(rules: str, minimum: str | None = None) -> LifecycleConfig:
         filtered(f"<And><Prefix></Prefix>{TAG}{OTHER_TAG}{LARGER}<ObjectSizeLessThan>7</ObjectSizeLessThan></And>"),
         rule("<Expiration><Date>2030-01-01T00:00:00.000Z</Date></Expiration>"),
         rule(MARKER + ABORT),
+        rule(f"<Expiration><Days>3</Days>{ALL_VERSIONS}</Expiration>"),
+        rule("<DelMarkerExpiration><Days>7</Days></DelMarkerExpiration>"),
+        rule(
+            "<NoncurrentVersionExpiration><NewerNoncurrentVersions>2</NewerNoncurrentVersions>"
+            "</NoncurrentVersionExpiration>"
+        ),
         rule(
             "<NoncurrentVersionExpiration><NoncurrentDays>3</NoncurrentDays>"
             "<NewerNoncurrentVersions>2</NewerNoncurrentVersions></NoncurrentVersionExpiration>"
@@ -125,7 +132,8 @@ def test_transitions_come_back_as_they_were_put(rules: str) -> None:
         rule("<Expiration><Days>2147483648</Days></Expiration>"),
         rule("<Expiration><Date>Fri, 01 Jan 2016 00:00:00 GMT</Date></Expiration>"),
         rule(past()),
-        rule(past("<NewerNoncurrentVersions>2</NewerNoncurrentVersions>")),
+        rule(f"<Expiration><Date>2030-01-01</Date>{ALL_VERSIONS}</Expiration>"),
+        rule("<DelMarkerExpiration/>"),
         rule("<AbortIncompleteMultipartUpload></AbortIncompleteMultipartUpload>"),
         rule(moved("TAPE")),
         rule(moved(when="")),
