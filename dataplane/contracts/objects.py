@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
 
+from dataplane.contracts.change_origin import ChangeOrigin, current_origin
 from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm, ChecksumType
 from dataplane.contracts.seals import ObjectSeal
 from dataplane.contracts.storage import BlobRecord, Encryption
@@ -198,6 +199,8 @@ class NewVersion:
     owed_shards: tuple[int, ...] = ()
     """The indexes of the shards of `blob` that are not yet durable. The commit also queues their repair."""
     kind: WriteKind = WriteKind.PUT
+    origin: ChangeOrigin | None = field(default_factory=current_origin.get, compare=False)
+    """The request behind this change. It is captured here because a batch commits in another task."""
 
 
 @dataclass(frozen=True, slots=True)

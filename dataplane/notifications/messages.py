@@ -1,7 +1,6 @@
 """Builds S3 event records, the test event and the signature that authenticates a notification.
 
-The journal does not record a request's principal or address. Those fields are present for strict parsers, but contain
-placeholders.
+If the origin of a change is unknown, the fields that describe the request contain placeholders for strict parsers.
 
 Source: https://docs.aws.amazon.com/AmazonS3/latest/userguide/notification-content-structure.html
 """
@@ -55,7 +54,12 @@ def event_record(event: JournalEvent, bucket: BucketRecord, subscription_id: str
         object_fields |= {"size": event.size, "eTag": event.etag}
     if event.version_id:
         object_fields["versionId"] = event.version_id
-    return _record(name, bucket, event.created, subscription_id, object_fields | {"sequencer": sequencer(event)})
+    record = _record(name, bucket, event.created, subscription_id, object_fields | {"sequencer": sequencer(event)})
+    if origin := event.details:
+        record["userIdentity"]["principalId"] = origin["principal"]
+        record["requestParameters"]["sourceIPAddress"] = origin["address"] or UNKNOWN_ADDRESS
+        record["responseElements"]["x-amz-request-id"] = origin["request_id"]
+    return record
 
 
 def bucket_event_record(name: str, bucket: BucketRecord, moment: datetime) -> dict[str, Any]:

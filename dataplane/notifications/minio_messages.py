@@ -1,7 +1,4 @@
-"""Builds event messages in MinIO's format, as observed from its release of 2025-01-20.
-
-The journal does not record who made a request, so the fields that describe the request contain placeholders.
-"""
+"""Builds event messages in MinIO's format, as observed from its release of 2025-01-20."""
 
 from __future__ import annotations
 
@@ -25,15 +22,17 @@ MINIO_EVENT_NAMES: Final[Mapping[int, str]] = {
 
 
 def minio_message(event: JournalEvent, bucket: BucketRecord, attributes: ObjectAttributes | None) -> dict[str, Any]:
-    """Return the message for one event. `attributes` is None if the version no longer exists."""
+    """Return the message for one event. `attributes` is None if they are unknown."""
     name = MINIO_EVENT_NAMES[event.kind]
+    origin = event.details or {}
+    principal, address = origin.get("principal", ""), origin.get("address") or UNKNOWN_ADDRESS
     record = event_record(event, bucket, "Config") | {
         "eventVersion": "2.0",
         "eventSource": "minio:s3",
         "eventName": name,
-        "userIdentity": {"principalId": ""},
-        "requestParameters": {"principalId": "", "region": bucket.region, "sourceIPAddress": UNKNOWN_ADDRESS},
-        "source": {"host": UNKNOWN_ADDRESS, "port": "", "userAgent": ""},
+        "userIdentity": {"principalId": principal},
+        "requestParameters": {"principalId": principal, "region": bucket.region, "sourceIPAddress": address},
+        "source": {"host": address, "port": "", "userAgent": ""},
     }
     record["responseElements"] |= {"x-minio-deployment-id": "", "x-minio-origin-endpoint": ""}
     fields = record["s3"]["object"]

@@ -70,7 +70,14 @@ class NotificationRows(EventRows):
         return dict(await self._pool.read(UNSENT, {}))
 
     async def attributes(self, events: Sequence[JournalEvent]) -> dict[int, ObjectAttributes]:
-        """Return the headers, metadata and storage class by event ID, for the versions that still exist."""
+        """Return the headers, metadata and storage class by event ID.
+
+        If the journal has not recorded them, they are read from the version, provided that it still exists.
+        """
+        rows = [
+            (each.id, *each.details["attributes"]) for each in events if each.details and "attributes" in each.details
+        ]
+        events = [event for event in events if event.details is None]
         parameters = {
             "ids": Int8Array([event.id for event in events]),
             "bucket_ids": Int8Array([event.bucket_id for event in events]),
@@ -78,7 +85,7 @@ class NotificationRows(EventRows):
             "version_ids": TextArray([event.version_id for event in events]),
             "etags": TextArray([event.etag for event in events]),
         }
-        rows = await self._pool.read(EVENT_ATTRIBUTES, parameters) if events else []
+        rows += await self._pool.read(EVENT_ATTRIBUTES, parameters) if events else []
         return {
             event_id: ObjectAttributes(
                 read_headers(content_type, headers), metadata or {}, storage_class=storage_class or "STANDARD"

@@ -12,6 +12,7 @@ from anvil.s3.request_signing import encoded_path
 from anvil.s3.signature import ALGORITHM
 from dataplane.access.mandates import Mandate
 from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.change_origin import current_origin
 from dataplane.contracts.principals import Principal
 from dataplane.errors import AccessDenied, DomainError, InvalidKey
 from s3gateway.accounting import RequestOutcome
@@ -83,7 +84,11 @@ class DelegatedCalls:
         """Yield a call as `check_call` does, but log a success too. `size` is the number of bytes written."""
         logs, outcome = self.services.access_logs, RequestOutcome()
         async with self.check_call(operation, bucket, key, headers) as call:
-            yield call
+            outer_origin = call.bind_change_origin()
+            try:
+                yield call
+            finally:
+                current_origin.reset(outer_origin)
             if logs is not None:
                 await logs.write_change(call.context, Response(200), size)
                 outcome.code = "200"

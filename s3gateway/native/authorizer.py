@@ -181,6 +181,7 @@ class _Admission:
         except BaseException as error:
             self._end(error)
             raise
+        call.bind_change_origin()
         return self._admitted
 
     async def __aexit__(

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from contextvars import Token
 
 from dataplane.access.mandates import Mandate, mandate_of
 from dataplane.access.rules import PublicAccessBlock
 from dataplane.contracts.buckets import BucketRecord, DocumentKind
+from dataplane.contracts.change_origin import ChangeOrigin, current_origin
 from dataplane.contracts.objects import ObjectVersion
 from dataplane.errors import MarkerNotAllowed, NoSuchKey
 from dataplane.ports import Portion
@@ -113,6 +115,18 @@ class Call:
         if body is None:
             body = self._body = open_body(self.stream, self.request, self.context.payload, self.settings)
         return body
+
+    def bind_change_origin(self) -> Token[ChangeOrigin | None]:
+        """Attribute the changes that the current task makes from now on to this call, for event notifications."""
+        context, principal = self.context, self.context.principal
+        if context.bucket is None or DocumentKind.NOTIFICATION not in context.bucket.documents:
+            return current_origin.set(None)
+        name = ""
+        if principal is not None:
+            is_derived = principal.session is not None or principal.service_account is not None
+            name = principal.app_name if is_derived else principal.access_key or principal.app_name
+        address = origin_of(self.request, self.settings.trusted_proxies).address or ""
+        return current_origin.set(ChangeOrigin(principal=name, address=address, request_id=context.request_id))
 
     async def xml_body(self, limit_bytes: int | None = None) -> Element:
         """Read, verify and parse an XML body. Raises MalformedXML, MaxMessageLengthExceeded or any body error."""

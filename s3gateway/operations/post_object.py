@@ -72,6 +72,7 @@ async def post_object(call: Call) -> Response:
         policy.check({**fields, "bucket": call.bucket.name, "key": key}, now_seconds)
         form.bound(policy.min_bytes, policy.max_bytes)
     call.context.principal, call.context.key = principal, key
+    call.bind_change_origin()
     call.request.signature = form_signature(fields, now_seconds)
     headers = _headers(fields)
     tags = parse_tagging(parse(fields["tagging"].encode())) if fields.get("tagging") else None

@@ -188,3 +188,13 @@ def test_a_webhook_as_minio_names_it(s3: Any, bucket: str, hook: Hook) -> None:
     wait_until(lambda: hook.receiver.told(bucket) == [("s3:ObjectCreated:Put", "k")], "the event arrived")
     with pytest.raises(ClientError, match="no webhook of this name"):
         put(s3, bucket, QueueConfigurations=[{**queue, "QueueArn": "arn:minio:sqs::other:webhook"}])
+
+
+def test_an_event_names_its_caller_and_request(s3_node: S3Node, s3: Any, bucket: str, hook: Hook) -> None:
+    put(s3, bucket, TopicConfigurations=[topic(hook.arn())])
+    request_id = s3.put_object(Bucket=bucket, Key="key")["ResponseMetadata"]["RequestId"]
+    wait_until(lambda: hook.receiver.told(bucket), "the event arrived")
+    [record] = [each for each in hook.receiver.records() if each["s3"]["bucket"]["name"] == bucket]
+    assert record["userIdentity"]["principalId"] == s3_node.main.access_key
+    assert record["requestParameters"]["sourceIPAddress"] == "127.0.0.1"
+    assert record["responseElements"]["x-amz-request-id"] == request_id

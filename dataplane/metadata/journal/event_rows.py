@@ -24,7 +24,7 @@ EVENTS_PER_PAGE = 5000
 
 EVENTS = statement(
     f"""
-    SELECT id, created, bucket_id, kind, key, version_id, size, etag FROM {JOURNAL}
+    SELECT id, created, bucket_id, kind, key, version_id, size, etag, details FROM {JOURNAL}
     WHERE {IN_PAGE} AND bucket_id = ANY (%(bucket_ids)s::bigint[])
     ORDER BY id
     """

@@ -32,7 +32,7 @@ REQUEST_RECOUNT = f"""
     ON CONFLICT (name) DO UPDATE SET position_xid = excluded.position_xid, position_id = excluded.position_id
     """
 
-_COLUMNS = "id, created, bucket_id, size, bytes_delta, versions_delta, kind, key, version_id, etag"
+_COLUMNS = "id, created, bucket_id, size, bytes_delta, versions_delta, kind, key, version_id, etag, details"
 _KEPT = f"{JOURNAL}_kept"
 
 POSITION_IS_AHEAD = statement(

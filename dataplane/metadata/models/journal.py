@@ -29,6 +29,8 @@ class JournalRow(models.Model):
     key = KeyField()
     version_id = models.TextField()
     etag = models.TextField()
+    details = models.JSONField(null=True)
+    """The origin and the version's attributes, in buckets with notification rules. See `event_details.py`."""
 
     class Meta:
         db_table = "journal"

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import enum
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from datetime import datetime
+from typing import Any
 
 
 class JournalKind(enum.IntEnum):
@@ -47,6 +49,8 @@ class JournalEvent:
     version_id: str
     size: int
     etag: str
+    details: Mapping[str, Any] | None = field(default=None, compare=False)
+    """The fields of `ChangeOrigin` and the version's `attributes`, if they were recorded and read."""
 
 
 class ReplicationStatus(enum.StrEnum):

@@ -25,6 +25,10 @@ from dataplane.metadata.database.tables import (
     columns,
     statement,
 )
+from dataplane.metadata.journal.event_details import (
+    origin_parameter,
+    returned_details,
+)
 from dataplane.metadata.models import ObjectVersionRow, VersionPartRow
 from dataplane.metadata.records.rows import attribute_parameters, checksum_parameters, checksum_type_or_none
 from dataplane.metadata.records.version_ids import id_timestamp, new_id
@@ -100,12 +104,12 @@ WRITE_VERSION = statement(
         SELECT {", ".join(f"%({name})s::{kind}" for name, kind in _COLUMN_TYPES.items())}, nextval('{JOURNAL_SEQUENCE}')
         FROM room WHERE room.removed + room.demoted >= 0
         ON CONFLICT (bucket_id, key) WHERE is_current DO NOTHING
-        RETURNING id, change
+        RETURNING id, change, {returned_details()}
     )
     , event AS (
-        INSERT INTO {JOURNAL} (id, bucket_id, size, bytes_delta, versions_delta, kind, key, version_id, etag)
+        INSERT INTO {JOURNAL} (id, bucket_id, size, bytes_delta, versions_delta, kind, key, version_id, etag, details)
         SELECT fresh.change, %(bucket_id)s::bigint, %(size)s::bigint, %(size)s::bigint - room.removed_bytes,
-            1 - room.removed, %(journal_kind)s::bigint, %(key)s::text, %(version_id)s::text, %(etag)s::text
+            1 - room.removed, %(journal_kind)s::bigint, %(key)s::text, %(version_id)s::text, %(etag)s::text, details
         FROM fresh, room
     )
     SELECT id FROM fresh
@@ -188,6 +192,7 @@ async def write_version(connection: Connection, held: LockedKey, plan: VersionPl
     parameters = {
         **_NO_CONTENT,
         **plan.columns,
+        **origin_parameter(),
         "bucket_id": held.bucket_id,
         "key": held.key,
         "version_id": plan.version_id,

@@ -25,6 +25,11 @@ from dataplane.metadata.database.tables import (
     columns,
     statement,
 )
+from dataplane.metadata.journal.event_details import (
+    BATCH_ORIGIN,
+    batch_origin_parameter,
+    returned_details,
+)
 from dataplane.metadata.models import ObjectVersionRow
 from dataplane.metadata.tasks.kinds import JournalKind
 from dataplane.metadata.versions.batch_items import (
@@ -72,13 +77,15 @@ def _put_statement(*, with_blobs: bool) -> Statement:
                 released_blob_id = v.blob_id
             WHERE v.part_count = 0
                 AND (v.blob_id IS NULL OR EXISTS (SELECT FROM {BLOB} b WHERE b.id = v.blob_id))
-            RETURNING v.bucket_id, v.key, v.size, v.etag, v.blob_id, v.change, v.released_size, v.released_blob_id
+            RETURNING v.bucket_id, v.key, v.size, v.etag, v.blob_id, v.change, v.released_size, v.released_blob_id,
+                {returned_details(BATCH_ORIGIN)}
         )
         {blob_rows if with_blobs else ""}
         , event AS (
-            INSERT INTO {JOURNAL} (id, bucket_id, size, bytes_delta, versions_delta, kind, key, version_id, etag)
+            INSERT INTO {JOURNAL}
+                (id, bucket_id, size, bytes_delta, versions_delta, kind, key, version_id, etag, details)
             SELECT change, bucket_id, size, size - coalesce(released_size, 0),
-                CASE WHEN released_size IS NULL THEN 1 ELSE 0 END, {JournalKind.PUT:d}, key, '', etag
+                CASE WHEN released_size IS NULL THEN 1 ELSE 0 END, {JournalKind.PUT:d}, key, '', etag, details
             FROM upsert
         )
         , replaced AS (SELECT released_blob_id AS blob_id FROM upsert WHERE released_blob_id IS NOT NULL)
@@ -126,7 +133,9 @@ async def put_batch(pool: MetadataPool, batch: Sequence[NewVersion]) -> list[Com
         if any(item.blob is not None for item in items)
         else (PUT_INLINE, item_parameters(items))
     )
-    [(now, bucket_ids, refused)] = await pool.fetch(query, parameters, timed_as=DATABASE_PUT)
+    [(now, bucket_ids, refused)] = await pool.fetch(
+        query, parameters | batch_origin_parameter(items), timed_as=DATABASE_PUT
+    )
     committed: CommitResult | BatchFallback = CommitResult(None, now)
     outcomes = [committed] * len(items)
     if refused:

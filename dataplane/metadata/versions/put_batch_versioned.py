@@ -23,6 +23,11 @@ from dataplane.metadata.database.tables import (
     columns,
     statement,
 )
+from dataplane.metadata.journal.event_details import (
+    BATCH_ORIGIN,
+    batch_origin_parameter,
+    returned_details,
+)
 from dataplane.metadata.models import BucketStateRow, ObjectVersionRow
 from dataplane.metadata.records.rows import DEFAULT_RETENTION_FIELDS, checksum_type_or_none, read_default_retention
 from dataplane.metadata.records.version_ids import new_id
@@ -91,11 +96,11 @@ PUT_VERSIONS = statement(
         INSERT INTO {OBJECT_VERSION} ({columns(ObjectVersionRow, *_TYPES, "change")})
         SELECT {cast_items(_TYPES)}, nextval('{JOURNAL_SEQUENCE}')
         FROM (SELECT {unnest_items(_TYPES)} FROM room WHERE room.demoted >= 0) i
-        RETURNING bucket_id, key, version_id, size, etag, change
+        RETURNING bucket_id, key, version_id, size, etag, change, {returned_details(BATCH_ORIGIN)}
     )
     , new_blob AS ({new_blobs()})
-    INSERT INTO {JOURNAL} (id, bucket_id, size, bytes_delta, versions_delta, kind, key, version_id, etag)
-    SELECT change, bucket_id, size, size, 1, {JournalKind.PUT:d}, key, version_id, etag FROM fresh
+    INSERT INTO {JOURNAL} (id, bucket_id, size, bytes_delta, versions_delta, kind, key, version_id, etag, details)
+    SELECT change, bucket_id, size, size, 1, {JournalKind.PUT:d}, key, version_id, etag, details FROM fresh
     """
 )
 
@@ -162,4 +167,4 @@ def _parameters(items: Sequence[NewVersion], written: Sequence[CommitResult]) ->
         "lock_mode": TextArray([each.lock_mode or None for each in attributes]),
         "legal_hold": BoolArray([each.legal_hold for each in attributes]),
     }
-    return item_parameters(items) | item_blob_parameters(items) | more
+    return item_parameters(items) | item_blob_parameters(items) | more | batch_origin_parameter(items)

@@ -7,15 +7,22 @@ batch statement cannot handle, and all deletes in versioned buckets, use one tra
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from dataplane.contracts.buckets import BucketRecord, Versioning
+from dataplane.contracts.change_origin import ChangeOrigin, current_origin
 from dataplane.contracts.guards import import_of, original_version_id
 from dataplane.contracts.objects import NULL_VERSION, DeleteItem, DeleteResult
 from dataplane.errors import NoSuchKey, NoSuchVersion
 from dataplane.metadata.database.arrays import Int8Array, TextArray
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import BLOB, BUCKET_STATE, JOURNAL, JOURNAL_SEQUENCE, OBJECT_VERSION, statement
+from dataplane.metadata.journal.event_details import (
+    BATCH_ORIGIN,
+    ORIGIN,
+    batch_origin_parameter,
+    origin_parameter,
+)
 from dataplane.metadata.records.version_ids import is_well_formed
 from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus
 from dataplane.metadata.versions.batch_items import BatchFallback
@@ -55,8 +62,8 @@ DELETE_ROWS = statement(
         RETURNING bucket_id, key, size, etag, blob_id, nextval('{JOURNAL_SEQUENCE}') AS change
     )
     , event AS (
-        INSERT INTO {JOURNAL} (id, bucket_id, size, bytes_delta, versions_delta, kind, key, version_id, etag)
-        SELECT change, bucket_id, size, -size, -1, {JournalKind.DELETE:d}, key, '', etag FROM gone
+        INSERT INTO {JOURNAL} (id, bucket_id, size, bytes_delta, versions_delta, kind, key, version_id, etag, details)
+        SELECT change, bucket_id, size, -size, -1, {JournalKind.DELETE:d}, key, '', etag, {BATCH_ORIGIN} FROM gone
     )
     , dropped AS (SELECT blob_id FROM gone WHERE blob_id IS NOT NULL)
     {release_ctes("dropped")}
@@ -78,8 +85,8 @@ REMOVE_VERSION = statement(
         DELETE FROM {OBJECT_VERSION} WHERE id = %(row_id)s::bigint
         RETURNING bucket_id, key, version_id, size, etag, nextval('{JOURNAL_SEQUENCE}') AS change
     )
-    INSERT INTO {JOURNAL} (id, bucket_id, size, bytes_delta, versions_delta, kind, key, version_id, etag)
-    SELECT change, bucket_id, size, -size, -1, %(journal_kind)s::bigint, key, version_id, etag FROM gone
+    INSERT INTO {JOURNAL} (id, bucket_id, size, bytes_delta, versions_delta, kind, key, version_id, etag, details)
+    SELECT change, bucket_id, size, -size, -1, %(journal_kind)s::bigint, key, version_id, etag, {ORIGIN} FROM gone
     """
 )
 
@@ -99,6 +106,8 @@ PROMOTE = statement(
 class PlainDelete:
     bucket_id: int
     key: str
+    origin: ChangeOrigin | None = field(default_factory=current_origin.get, compare=False)
+    """The request behind this change. It is captured here because a batch commits in another task."""
 
 
 def is_batchable(item: DeleteItem) -> bool:
@@ -119,6 +128,7 @@ async def delete_batch(pool: MetadataPool, batch: Sequence[PlainDelete]) -> list
             "bucket_ids": Int8Array(sorted({item.bucket_id for item in items})),
             "bucket_id": Int8Array([item.bucket_id for item in items]),
             "key": TextArray([item.key for item in items]),
+            **batch_origin_parameter(items),
         },
         timed_as=DATABASE_DELETE,
     )
@@ -200,7 +210,7 @@ def _nothing_to_delete(item: DeleteItem) -> DeleteResult:
 
 
 async def _remove(connection: Connection, locked: LockedKey, row: LockedRow, kind: JournalKind) -> None:
-    await connection.execute(REMOVE_VERSION, {"row_id": row.id, "journal_kind": kind.value})
+    await connection.execute(REMOVE_VERSION, {"row_id": row.id, "journal_kind": kind.value, **origin_parameter()})
     await release_content(connection, [row])
     if row.is_current and locked.versioning is not Versioning.UNVERSIONED:
         await connection.execute(PROMOTE, {"bucket_id": locked.bucket_id, "key": locked.key})

@@ -13,6 +13,11 @@ from dataplane.contracts.objects import RenameRequest
 from dataplane.errors import NoSuchKey, OperationAborted, TokenReused, VersioningUnwanted
 from dataplane.metadata.database.pool import Connection, MetadataPool, WriteRaceError
 from dataplane.metadata.database.tables import JOURNAL, JOURNAL_SEQUENCE, OBJECT_VERSION, RENAME_TOKEN, statement
+from dataplane.metadata.journal.event_details import (
+    ORIGIN,
+    origin_parameter,
+    returned_details,
+)
 from dataplane.metadata.records.rows import json_or_none
 from dataplane.metadata.records.seal_column import seal_fields
 from dataplane.metadata.tasks.kinds import JournalKind
@@ -33,14 +38,15 @@ MOVE = statement(
         UPDATE {OBJECT_VERSION} v
         SET key = %(key)s::text, seal = %(seal)s::text::jsonb, change = nextval('{JOURNAL_SEQUENCE}')
         FROM room WHERE v.id = %(row_id)s::bigint AND room.removed >= 0
-        RETURNING v.bucket_id, v.size, v.etag, v.change, room.removed, room.removed_bytes
+        RETURNING v.bucket_id, v.size, v.etag, v.change, room.removed, room.removed_bytes, {returned_details()}
     )
-    INSERT INTO {JOURNAL} (id, bucket_id, size, bytes_delta, versions_delta, kind, key, version_id, etag)
-    SELECT change, bucket_id, size, size - removed_bytes, 1 - removed, {JournalKind.COPY:d}, %(key)s::text, '', etag
+    INSERT INTO {JOURNAL} (id, bucket_id, size, bytes_delta, versions_delta, kind, key, version_id, etag, details)
+    SELECT change, bucket_id, size, size - removed_bytes, 1 - removed, {JournalKind.COPY:d}, %(key)s::text, '', etag,
+        details
     FROM moved
     UNION ALL
     SELECT nextval('{JOURNAL_SEQUENCE}'), bucket_id, size, -size, -1, {JournalKind.DELETE:d}, %(old_key)s::text, '',
-        etag
+        etag, {ORIGIN}
     FROM moved
     """
 )
@@ -125,7 +131,7 @@ async def _move(connection: Connection, operation: RenameRequest, row: LockedRow
         "seal": None if operation.seal is None else json_or_none(seal_fields(operation.seal)),
     }
     try:
-        await connection.execute(MOVE, parameters)
+        await connection.execute(MOVE, parameters | origin_parameter())
     except pg.UniqueViolation:
         raise WriteRaceError from None  # A batched put, which does not lock the key, came first.
     if replaced is not None:

@@ -5,6 +5,9 @@ from __future__ import annotations
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.objects import ObjectVersion
 from dataplane.metadata.database.pool import Connection
+from dataplane.metadata.journal.event_details import (
+    origin_parameter,
+)
 from dataplane.metadata.tasks.kinds import JournalKind
 from dataplane.metadata.versions.key_lock import lock_key
 from dataplane.metadata.versions.updates.row_updates import require_unchanged, update_statement
@@ -19,4 +22,6 @@ async def put_acl(connection: Connection, bucket: BucketRecord, version: ObjectV
     owner.
     """
     locked = await lock_key(connection, bucket, version.key, version.version_id)
-    await connection.execute(SET_ACL, {"row_id": require_unchanged(locked, version).id, "acl": acl or None})
+    await connection.execute(
+        SET_ACL, {"row_id": require_unchanged(locked, version).id, "acl": acl or None, **origin_parameter()}
+    )

@@ -14,6 +14,9 @@ from dataplane.contracts.guards import import_of
 from dataplane.contracts.objects import NO_CONDITIONS, NULL_VERSION, NewVersion, WriteConditions
 from dataplane.errors import ObjectLockDisabled, ObjectLocked
 from dataplane.metadata.database.pool import Connection
+from dataplane.metadata.journal.event_details import (
+    origin_parameter,
+)
 from dataplane.metadata.tasks.kinds import JournalKind
 from dataplane.metadata.versions.key_lock import LockedKey, LockedRow, lock_key
 from dataplane.metadata.versions.updates.row_updates import require_object, update_statement
@@ -59,7 +62,7 @@ async def put_retention(
         "retain_until": retention.until if retention else None,
         "lock_mode": retention.mode.value if retention else None,
     }
-    await connection.execute(SET_RETENTION, parameters)
+    await connection.execute(SET_RETENTION, parameters | origin_parameter())
 
 
 async def put_legal_hold(
@@ -67,7 +70,7 @@ async def put_legal_hold(
 ) -> None:
     """Set or clear a version's legal hold. Must be called inside a transaction."""
     _, row = await _lock_version(connection, bucket, key, version_id)
-    await connection.execute(SET_LEGAL_HOLD, {"row_id": row.id, "legal_hold": on})
+    await connection.execute(SET_LEGAL_HOLD, {"row_id": row.id, "legal_hold": on, **origin_parameter()})
 
 
 async def _lock_version(

@@ -7,6 +7,9 @@ from datetime import datetime
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.objects import ObjectVersion
 from dataplane.metadata.database.pool import Connection
+from dataplane.metadata.journal.event_details import (
+    origin_parameter,
+)
 from dataplane.metadata.tasks.kinds import JournalKind
 from dataplane.metadata.versions.key_lock import lock_key
 from dataplane.metadata.versions.updates.row_updates import require_unchanged, update_statement
@@ -22,6 +25,6 @@ async def restore(connection: Connection, bucket: BucketRecord, version: ObjectV
     Two journal rows are written, so that subscribers are notified of both the start and the completion.
     """
     locked = await lock_key(connection, bucket, version.key, version.version_id)
-    parameters = {"row_id": require_unchanged(locked, version).id, "until": until}
+    parameters = {"row_id": require_unchanged(locked, version).id, "until": until, **origin_parameter()}
     await connection.execute(BEGIN_RESTORE, parameters)
     await connection.execute(END_RESTORE, parameters)

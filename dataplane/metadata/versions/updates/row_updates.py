@@ -6,6 +6,9 @@ from dataplane.contracts.buckets import Versioning
 from dataplane.contracts.objects import ObjectVersion
 from dataplane.errors import InvalidArgument, MarkerNotAllowed, NoSuchKey, NoSuchVersion, OperationAborted
 from dataplane.metadata.database.tables import JOURNAL, JOURNAL_SEQUENCE, OBJECT_VERSION, Statement, statement
+from dataplane.metadata.journal.event_details import (
+    returned_details,
+)
 from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus
 from dataplane.metadata.versions.key_lock import LockedKey, LockedRow
 
@@ -29,10 +32,10 @@ def update_statement(assignments: str, kind: JournalKind) -> Statement:
         WITH changed AS (
             UPDATE {OBJECT_VERSION} SET {assignments}, change = nextval('{JOURNAL_SEQUENCE}')
             WHERE id = %(row_id)s::bigint
-            RETURNING bucket_id, key, version_id, size, etag, change
+            RETURNING bucket_id, key, version_id, size, etag, change, {returned_details()}
         )
-        INSERT INTO {JOURNAL} (id, bucket_id, size, bytes_delta, versions_delta, kind, key, version_id, etag)
-        SELECT change, bucket_id, size, 0, 0, {kind:d}, key, version_id, etag FROM changed
+        INSERT INTO {JOURNAL} (id, bucket_id, size, bytes_delta, versions_delta, kind, key, version_id, etag, details)
+        SELECT change, bucket_id, size, 0, 0, {kind:d}, key, version_id, etag, details FROM changed
         """
     )
 

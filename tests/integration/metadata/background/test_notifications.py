@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
@@ -12,10 +13,12 @@ import psycopg
 import pytest
 
 from dataplane.contracts.buckets import BucketRecord, Versioning
-from dataplane.contracts.objects import DeleteItem, WriteKind
+from dataplane.contracts.change_origin import ChangeOrigin, current_origin
+from dataplane.contracts.objects import DeleteItem, ObjectAttributes, WriteKind
 from dataplane.jobs.steward_jobs import region_periodic_jobs
 from dataplane.metadata.journal.journal import Journal
 from dataplane.metadata.store import MetadataStore
+from dataplane.metadata.tasks.kinds import JournalEvent
 from dataplane.metadata.tasks.lease_guard import LeaseLostError
 from dataplane.metadata.tasks.lease_rows import LeaseRows
 from dataplane.metadata.uploads.upload_cleanup import UploadCleanup
@@ -23,6 +26,7 @@ from dataplane.notifications import job as notifications_job
 from dataplane.notifications.document import write_subscriptions
 from dataplane.notifications.job import NotificationJob, SubscribedBucket
 from dataplane.notifications.minio_job import MinioNotificationJob
+from dataplane.notifications.minio_messages import minio_message
 from dataplane.notifications.rows import MINIO_NAME, NotificationRows
 from dataplane.notifications.subscriptions import NotificationDestination, Subscription, carry_over_formats
 from dataplane.tasks.changes import SNAPSHOT
@@ -253,3 +257,33 @@ async def test_a_database_at_rest_is_only_read(
         assert told(regional_url) == [["ObjectCreated:Put a"]]
         await until(only_reads, "a round that writes nothing")
         await leases.close()
+
+
+@pytest.mark.parametrize("versioning", list(Versioning))
+async def test_batched_changes_keep_their_own_caller_and_metadata(
+    store: MetadataStore, regional_url: str, versioning: Versioning
+) -> None:
+    bucket, reader = make_bucket(regional_url, versioning), NotificationRows(store.pool)
+
+    async def write_and_delete(name: str) -> None:
+        if name != "unknown":
+            current_origin.set(ChangeOrigin(principal=name, address="192.0.2.1", request_id="1"))
+        put = await store.put(
+            bucket, make_inline(bucket, name, attributes=ObjectAttributes(user_metadata={"by": name}))
+        )
+        await store.put_tags(bucket, name, None, {"a": "b"})
+        await store.delete(bucket, [DeleteItem(name, put.version_id)])
+
+    await asyncio.gather(*map(write_and_delete, ("ann", "unknown", "bob", "zoë")))
+    query = (
+        "SELECT id, created, bucket_id, kind, key, version_id, size, etag, details FROM journal WHERE bucket_id = %s"
+    )
+    events = [JournalEvent(*row) for row in rows(regional_url, query, [bucket.id])]
+    attributes = await reader.attributes(events)
+    assert len(events) == 12
+    for event in events:
+        [record] = minio_message(event, bucket, attributes.get(event.id))["Records"]
+        expected = "" if event.key == "unknown" else event.key
+        assert record["userIdentity"]["principalId"] == expected
+        if "Created" in record["eventName"]:
+            assert record["s3"]["object"]["userMetadata"].get("X-Amz-Meta-By", "") == expected
