@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from fnmatch import fnmatchcase
 from functools import lru_cache
 from typing import Final
 
@@ -29,6 +30,8 @@ SIGNED_ORIGIN: Final = b"x-anvil-origin="
 """The query parameter with which a presigned URL allows an origin, such as the console's, regardless of CORS rules."""
 _ORIGIN_PARAMETER: Final = SIGNED_ORIGIN[:-1].decode()
 _EXPOSED: Final = b"ETag, Content-Length, Content-Range, Content-Type, x-amz-version-id, x-amz-request-id"
+_EXPOSED_BY_DEFAULT: Final = _EXPOSED + b", Accept-Ranges, Content-Disposition, Content-Encoding, Date, *"
+"""Browsers ignore the wildcard in requests with credentials, so the common headers are also named."""
 _PREFLIGHT_SECONDS: Final = b"600"
 _PDF: Final = b"application/pdf"
 _NOSNIFF: Final = (b"x-content-type-options", b"nosniff")
@@ -167,6 +170,19 @@ def signed_origin_headers(request: S3Request) -> list[Header]:
 
     A preflight is not authenticated, but the request that follows it must be.
     """
+    return _origin_headers(request, _EXPOSED)
+
+
+def default_origin_headers(request: S3Request, patterns: Sequence[str]) -> list[Header]:
+    """Return headers that allow every method and header if the origin matches a pattern, or else an empty list."""
+    origin = (request.header(ORIGIN) or "").lower()
+    # A bracket belongs to an IPv6 address and does not begin a character class.
+    if not origin or not any(fnmatchcase(origin, each.lower().rstrip("/").replace("[", "[[]")) for each in patterns):
+        return []
+    return [*_origin_headers(request, _EXPOSED_BY_DEFAULT), (b"access-control-allow-credentials", b"true")]
+
+
+def _origin_headers(request: S3Request, exposed: bytes) -> list[Header]:
     headers = [(b"access-control-allow-origin", request.headers[ORIGIN].strip())]
     if request.method == "OPTIONS":
         headers += [
@@ -174,7 +190,7 @@ def signed_origin_headers(request: S3Request) -> list[Header]:
             (b"access-control-allow-headers", request.headers.get(_REQUEST_HEADERS, b"").strip()),
             (b"access-control-max-age", _PREFLIGHT_SECONDS),
         ]
-    return [*headers, (b"access-control-expose-headers", _EXPOSED), _VARY]
+    return [*headers, (b"access-control-expose-headers", exposed), _VARY]
 
 
 def sandbox_headers(headers: Sequence[Header]) -> list[Header]:

@@ -25,7 +25,13 @@ from s3gateway.authorization.bucket_lookup import (
     redirect,
 )
 from s3gateway.authorization.context import RequestContext
-from s3gateway.cors import has_signed_origin, preflight_headers, reply_headers, signed_origin_headers
+from s3gateway.cors import (
+    default_origin_headers,
+    has_signed_origin,
+    preflight_headers,
+    reply_headers,
+    signed_origin_headers,
+)
 from s3gateway.error_map import to_s3_error
 from s3gateway.http.errors import S3Error, not_implemented
 from s3gateway.http.headers import Header, check_header_size
@@ -172,6 +178,7 @@ class Pipeline:
             raise not_implemented(operation.name)
         if not call.stream.finished and (count := body_memory(call.request, operation.body, self._settings)):
             await call.hold(count)
+        call.bind_change_origin()
         response = await self._handlers[operation.name](call)
         call.authorization.after_handler()
         searches, bucket = self._services.searches, call.context.bucket
@@ -215,6 +222,8 @@ class Pipeline:
         context.bucket_name, context.key = address.bucket, address.key
         if has_signed_origin(context.request):
             return Response(200, signed_origin_headers(context.request))
+        if headers := await self._default_cors_headers(context):
+            return Response(200, headers)
         return Response(200, preflight_headers(context.request, await self._cors_rules(context)))
 
     async def cors_headers(self, context: RequestContext) -> list[Header]:
@@ -224,9 +233,20 @@ class Pipeline:
         if context.principal is not None and has_signed_origin(context.request):
             return signed_origin_headers(context.request)
         try:
-            return reply_headers(context.request, await self._cors_rules(context))
+            default = await self._default_cors_headers(context)
+            return default or reply_headers(context.request, await self._cors_rules(context))
         except (DomainError, S3Error):
             return []  # Send the response anyway; it may be reporting the same failure.
+
+    async def _default_cors_headers(self, context: RequestContext) -> list[Header]:
+        """Return the headers for an origin in CORS_ALLOW_ORIGINS, unless the bucket has rules of its own."""
+        headers = default_origin_headers(context.request, self._settings.cors_origins)
+        try:
+            return headers if headers and await self._cors_rules(context) is None else []
+        except S3Error as error:
+            if error.code != "NoSuchBucket":
+                raise
+            return headers
 
     async def _cors_rules(self, context: RequestContext) -> str | None:
         if not context.bucket_name:

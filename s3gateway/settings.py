@@ -24,6 +24,8 @@ class GatewaySettings:
     """The base domains for virtual-hosted-style requests (S3_DOMAINS), in lowercase and without ports."""
     website_domains: tuple[str, ...] = ()
     """The base domains under which buckets are served as websites (S3_WEBSITE_DOMAINS), in the same format."""
+    cors_origins: tuple[str, ...] = ()
+    """The patterns of the origins that are allowed where no bucket has CORS rules (CORS_ALLOW_ORIGINS)."""
     region_endpoints: Mapping[str, Sequence[str]] = field(default_factory=dict)
     """The node URLs of each other region, in order of preference. The mapping can change at any time."""
     host_id: str = "anvil"

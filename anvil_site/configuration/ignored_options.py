@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import Final
 
 from anvil.s3.path_ranges import PATH_RANGE
@@ -11,6 +12,7 @@ from anvil_site.configuration.minio_variables import SERVER_MODE_VARIABLE, TRANS
 from anvil_site.configuration.option_sources import option_file_warnings, option_text
 from anvil_site.configuration.option_suggestions import suggest_option
 from anvil_site.configuration.options import OPTIONS, Options
+from anvil_site.tls.directory import TlsFileError, read_authorities
 
 _NOT_REPORTED: Final = re.compile(r"MINIO_(NOTIFY_\w+|(\w+_)?(SERVICE_(HOST|PORT\w*)|PORT(_\d+_TCP\w*)?))")
 """Event targets, which have warnings of their own, and the variables that Kubernetes sets for a service `minio`."""
@@ -31,6 +33,9 @@ def ignored_option_warnings(environ: Mapping[str, str], options: Options, *, emb
         if environ.get(name)
     ]
     found += _minio_warnings(environ)
+    if options.tls_directory is not None:
+        with suppress(TlsFileError):  # An unreadable directory stops the start with its own message.
+            read_authorities(options.tls_directory, skipped=found)
     if bool(options.root_user) != bool(options.root_password):
         found.append("ROOT_USER and ROOT_PASSWORD are ignored, because only one of them is set. Set both")
     has_roles = options.sign_in_roles or options.ldap_sts_roles

@@ -21,9 +21,10 @@ from anvil_site.configuration.option_sources import add_flags, environment_with_
 from anvil_site.configuration.options import OPTIONS
 from anvil_site.configuration.provisioning_options import root_user_problems
 from anvil_site.container_image import without_image_address
-from anvil_site.tls.directory import PAIR_NAMES
+from anvil_site.tls.directory import PAIR_NAMES, read_authorities
 
 DEFAULT_ADDRESS: Final = ":9000"
+_MINIO_DEFAULTS: Final = {"API_LISTEN_ADDR": DEFAULT_ADDRESS, "CORS_ALLOW_ORIGINS": "*"}
 _DOCKER_SECRETS: Final = Path("/run/secrets")
 _OPTIONS: Final = {option.variable: option for option in OPTIONS}
 _UNSUPPORTED_FLAGS: Final = {
@@ -135,7 +136,7 @@ def _with_equivalents(environ: dict[str, str], flags: Mapping[str, Any]) -> dict
         elif variable == "ADMIN_TRUSTED_ORIGINS":
             text = "/".join(text.split("/")[:3])
         environ = _with_option(environ, variable, text, name)
-    return environ if is_option_set("API_LISTEN_ADDR", environ) else environ | {"API_LISTEN_ADDR": DEFAULT_ADDRESS}
+    return environ | {name: text for name, text in _MINIO_DEFAULTS.items() if not is_option_set(name, environ)}
 
 
 def _with_root_user(environ: dict[str, str]) -> dict[str, str]:
@@ -189,6 +190,10 @@ def _with_certificates(environ: dict[str, str], given: str | None, warnings: lis
     if given:
         warnings.append(f"--certs-dir {directory} does not enable TLS. Add public.crt and private.key to it.")
     if has_authorities and not option_text("TLS_DIRECTORY", environ):
+        skipped: list[str] = []
+        if not read_authorities(directory, skipped):
+            warnings += skipped
+            return environ
         required = None if is_option_set("TLS_REQUIRED", environ) else "false"
         return environment_with_flags(environ, {"tls_directory": directory, "tls_required": required})
     return environ

@@ -459,6 +459,13 @@ class Options(SignInOptions):
         "",
         "Domains below which a host name's first label is a bucket (virtual-host addressing).",
     )
+    cors_allow_origins: tuple[str, ...] = _option(
+        "CORS_ALLOW_ORIGINS",
+        kinds.list_of(kinds.TEXT),
+        "",
+        "Origins whose web pages may use buckets without CORS rules, with the wildcards `*` and `?`. `anvil server` "
+        "defaults to `*`; `none` allows no origin.",
+    )
     list_usable_buckets: bool = _option(
         "LIST_USABLE_BUCKETS",
         kinds.BOOLEAN,

@@ -22,6 +22,14 @@ class TlsOptions(VaultOptions):
         "public.crt and private.key, or fullchain.pem and privkey.pem. They are reloaded when they change. Outgoing "
         "connections also trust the authorities in its folder CAs and its file ca.crt.",
     )
+    tls_key_password: str | None = option(
+        "TLS_KEY_PASSWORD",
+        kinds.TEXT,
+        "",
+        "Password of the private key in TLS_DIRECTORY, if that is encrypted.",
+        aliases=("MINIO_CERT_PASSWD",),
+        secret=True,
+    )
     tls_required: bool = option(
         "TLS_REQUIRED",
         kinds.BOOLEAN,

@@ -217,5 +217,8 @@ def _check_node(options: Options) -> None:
             )
     bind(options.api_listen, "API_LISTEN_ADDR").socket.close()
     trust_authorities(options.tls_directory)
-    if (certificate := open_certificate(options.tls_directory, required=options.tls_required)) is not None:
+    certificate = open_certificate(
+        options.tls_directory, required=options.tls_required, password=options.tls_key_password
+    )
+    if certificate is not None:
         os.close(certificate.descriptor)

@@ -216,7 +216,9 @@ class Supervisor:
             from anvil_site.roles.cluster_member import ClusterMemberStorage  # noqa: PLC0415 - only for members
 
             self._storage_type = ClusterMemberStorage
-        self._certificate = open_certificate(self._options.tls_directory, required=self._options.tls_required)
+        self._certificate = open_certificate(
+            self._options.tls_directory, required=self._options.tls_required, password=self._options.tls_key_password
+        )
         wait_for_server_keys(self._options)  # The ports stay closed meanwhile, so that clients try other nodes.
         api = bind(self._options.api_listen, "API_LISTEN_ADDR")
         self._listening.append(api)

@@ -287,6 +287,7 @@ def _gateway_settings(options: Options, node: RunningNode, regions: RegionEndpoi
         accountless_tenant=options.accountless_tenant,
         domains=options.s3_domains,
         website_domains=options.s3_website_domains,
+        cors_origins=options.cors_allow_origins,
         lists_usable_buckets=options.list_usable_buckets,
         trusted_proxies=options.trusted_proxies,
         proxy_tls_version=options.proxy_tls_version,

@@ -8,7 +8,7 @@ import socket
 import ssl
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Final, NoReturn
+from typing import Final
 
 from anvil_site.tls.directory import KeyPair, TlsFileError
 
@@ -69,8 +69,10 @@ def load_certificate(pair: KeyPair) -> ServerCertificate:
 
 
 def _context(pair: KeyPair) -> ssl.SSLContext:
-    def refuse_passphrase() -> NoReturn:
-        raise TlsFileError(f"{pair.key_path} is encrypted. Remove its passphrase with `openssl pkey`.")
+    def password() -> str:
+        if not pair.password:
+            raise TlsFileError(f"{pair.key_path} is encrypted. Set TLS_KEY_PASSWORD, or decrypt it with openssl.")
+        return pair.password
 
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
@@ -82,7 +84,7 @@ def _context(pair: KeyPair) -> ssl.SSLContext:
         file.write(pair.chain + pair.key)
         file.flush()
         try:
-            context.load_cert_chain(f"/proc/self/fd/{file.fileno()}", password=refuse_passphrase)
+            context.load_cert_chain(f"/proc/self/fd/{file.fileno()}", password=password)
         except ssl.SSLError as error:
             raise TlsFileError(_explain(error, pair)) from None
     return context
@@ -94,6 +96,8 @@ def _explain(error: ssl.SSLError, pair: KeyPair) -> str:
             f"{pair.key_path} is not the key of the first certificate in {pair.chain_path}. "
             "Use the matching key, and put the server's certificate before those of the authorities."
         )
+    if "ENCRYPTED" in pair.key and error.reason in (None, "PEM_LIB"):
+        return f"{pair.key_path} cannot be decrypted. Correct TLS_KEY_PASSWORD (or MINIO_CERT_PASSWD)."
     reason = error.reason or "the key is damaged"
     return f"OpenSSL rejects {pair.chain_path} with {pair.key_path} ({reason}). Issue a new certificate and key."
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import ssl
 from dataclasses import dataclass, field
@@ -32,13 +33,14 @@ class KeyPair:
     key_path: str
     chain: str
     key: str = field(repr=False)
+    password: str | None = field(default=None, repr=False)
 
 
-def read_key_pair(directory: Path) -> KeyPair:
+def read_key_pair(directory: Path, password: str | None = None) -> KeyPair:
     """Return the directory's only certificate chain and its key, or raise `TlsFileError`."""
     names = _list(directory)
     complete = [pair for pair in PAIR_NAMES if names.issuperset(pair)]
-    if len(complete) > 1:
+    if len(complete) > 1 and len({_read(directory / chain) for chain, _ in complete}) > 1:
         raise TlsFileError(f"{directory} contains {' and '.join(chain for chain, _ in complete)}. Keep only one pair.")
     if not complete:
         for pair in PAIR_NAMES:
@@ -48,23 +50,39 @@ def read_key_pair(directory: Path) -> KeyPair:
         expected = ", or ".join(" and ".join(pair) for pair in PAIR_NAMES)
         raise NoCertificateError(f"{directory} contains no certificate. Add {expected}.")
     chain, key = (directory / name for name in complete[0])
-    return KeyPair(str(chain), str(key), _read_pem(chain, "CERTIFICATE"), _read_pem(key, "PRIVATE KEY"))
+    return KeyPair(str(chain), str(key), _read_pem(chain, "CERTIFICATE"), _read_pem(key, "PRIVATE KEY"), password)
 
 
-def read_authorities(directory: Path) -> str:
-    """Return the certificates in `CAs/` and in cert-manager's `ca.crt`, or raise `TlsFileError`."""
+def read_authorities(directory: Path, skipped: list[str] | None = None) -> str:
+    """Return the certificates in `CAs/` and in cert-manager's `ca.crt`, and add a warning to `skipped` for other files.
+
+    Raise `TlsFileError` if a directory cannot be listed.
+    """
     names = _list(directory)
     paths = [directory / "CAs" / name for name in sorted(_list(directory / "CAs"))] if "CAs" in names else []
-    if "ca.crt" in names and _read(directory / "ca.crt").strip():  # It can be empty if the issuer is public.
+    if "ca.crt" in names:
         paths.append(directory / "ca.crt")
     found = []
     for path in paths:
-        found.append(_read_pem(path, "CERTIFICATE"))
         try:
-            ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=found[-1])
-        except ssl.SSLError:
-            raise TlsFileError(f"{path} contains a damaged certificate. Replace or remove the file.") from None
+            found.append(_read_authority(path))
+        except TlsFileError as error:
+            if skipped is not None:
+                skipped.append(f"Not trusted as a certificate authority: {error}")
     return "".join(found)
+
+
+def _read_authority(path: Path) -> str:
+    if os.path.isdir(path):  # noqa: PTH112 - Path.is_dir raises PermissionError
+        raise TlsFileError(f"{path} is a folder. Move the certificates that you need directly into CAs.")
+    if path.name == "ca.crt" and not _read(path).strip():  # cert-manager leaves it empty if the issuer is public.
+        return ""
+    certificates = _read_pem(path, "CERTIFICATE")
+    try:
+        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=certificates)
+    except ssl.SSLError:
+        raise TlsFileError(f"{path} contains a damaged certificate. Replace or remove the file.") from None
+    return certificates
 
 
 def trust_authorities(directory: Path | None) -> None:

@@ -49,12 +49,14 @@ class SharedCertificate:
             fcntl.lockf(self.descriptor, fcntl.LOCK_UN)
 
 
-def open_certificate(directory: Path | None, *, required: bool) -> SharedCertificate | None:
+def open_certificate(
+    directory: Path | None, *, required: bool, password: str | None = None
+) -> SharedCertificate | None:
     """Load the certificate of a starting node, or return None if it serves only HTTP. Raise `TlsFileError`."""
     if directory is None:
         return None
     try:
-        certificate = load_certificate(read_key_pair(directory))
+        certificate = load_certificate(read_key_pair(directory, password))
     except NoCertificateError as error:
         if not read_authorities(directory):
             raise
@@ -99,7 +101,7 @@ class CertificateReloader:
     def check(self) -> None:
         """Switch to the files' certificate if it has changed and is usable."""
         try:
-            if (pair := read_key_pair(self._directory)) != self.current.pair:
+            if (pair := read_key_pair(self._directory, self.current.pair.password)) != self.current.pair:
                 self._replace(load_certificate(pair))
         except (TlsFileError, OSError) as error:
             if self._reports and str(error) != self.problem:

@@ -189,7 +189,7 @@ def test_urls_that_older_versions_audit_are_redacted() -> None:
                 [[json.dumps({"url": url, "name": "hook"})] * 2 for url in urls],
             )
 
-    call_command("migrate", "control", "0035", verbosity=0)
+    call_command("migrate", "control", "0034", verbosity=0)
     insert_entries()
     call_command("migrate", "control", verbosity=0)
     insert_entries()

@@ -130,8 +130,33 @@ def test_authorities_are_read_from_both_places(authority: Authority, directory: 
     trustme.CA().cert_pem.write_to_path(directory / "ca.crt")
     assert len(ssl.create_default_context(cadata=read_authorities(directory)).get_ca_certs()) == 2
     (directory / "CAs" / "company.cer").write_bytes(ssl.PEM_cert_to_DER_cert(authority.file.read_text()))
-    with pytest.raises(TlsFileError, match=r"company\.cer contains no certificate in PEM format"):
-        read_authorities(directory)
+    (directory / "CAs" / "old").mkdir()
+    trustme.CA().cert_pem.write_to_path(directory / "CAs" / "old" / "retired.crt")
+    shutil.copy(directory / "tls.key", directory / "CAs")
+    skipped: list[str] = []
+    assert read_authorities(directory, skipped).count("BEGIN") == 2
+    for name, warning in zip(("company.cer", "old", "tls.key"), skipped, strict=True):
+        assert f"CAs/{name} " in warning
+
+
+def test_a_pair_may_exist_under_two_names(directory: Path) -> None:
+    for old, new in zip(*PAIR_NAMES[:2], strict=True):
+        shutil.copy(directory / old, directory / new)
+    assert load_certificate(read_key_pair(directory)).names == ("first.test",)
+
+
+def test_an_encrypted_key_is_loaded_and_reloaded_with_its_password(authority: Authority, directory: Path) -> None:
+    encrypt_key(directory)
+    with pytest.raises(TlsFileError, match="Correct TLS_KEY_PASSWORD"):
+        open_certificate(directory, required=True, password="wrong")
+    shared = open_certificate(directory, required=True, password="passphrase")
+    assert shared is not None
+    worker = CertificateReloader(shared, reports=True)
+    authority.issue(directory, "second.test")
+    encrypt_key(directory)
+    worker.check()
+    os.close(shared.descriptor)
+    assert worker.current.names == ("second.test",)
 
 
 @pytest.mark.parametrize(

@@ -7,6 +7,7 @@ import shlex
 from pathlib import Path
 
 import pytest
+import trustme
 
 from anvil_site.configuration.ignored_options import ignored_option_warnings
 from anvil_site.configuration.minio_command_line import translate_command_line
@@ -46,6 +47,10 @@ def translate(line: str, environ: dict[str, str]) -> dict[str, str]:
         ("/d", {"MINIO_DEFAULT_BUCKETS": "one;two:public, one"}, "default_buckets", "one,two:public"),
         ("/d", OLD_ROOT, "root_password", "old-secret"),
         ("/d", OLD_ROOT | ROOT | {"ROOT_PASSWORD": "of-mysql"}, "root_password", "hunter22"),
+        ("/d", {}, "cors_allow_origins", "*"),
+        ("/d", {"MINIO_API_CORS_ALLOW_ORIGIN": "http://a, http://b"}, "cors_allow_origins", "http://a,http://b"),
+        ("/d", {"CORS_ALLOW_ORIGINS": "none"}, "cors_allow_origins", "none"),
+        ("/d", {"MINIO_CERT_PASSWD": "sesame"}, "tls_key_password", "sesame"),
         ("/d --quiet", {}, "log_level", "warning"),
     ],
 )
@@ -98,9 +103,12 @@ def test_tls_depends_on_the_content_of_the_certificate_directory(tmp_path: Path)
     certs, environ = tmp_path / ".minio/certs", {"HOME": str(tmp_path)}
     (certs / "CAs").mkdir(parents=True)
     assert load_options(translate(f"/d -S {certs}", {})).tls_directory is None
-    (certs / "CAs/ca.crt").touch()
+    (certs / "CAs/README").write_text("Authorities go here.")
+    assert load_options(translate("/d", environ)).tls_directory is None
+    trustme.CA().cert_pem.write_to_path(certs / "CAs/ca.crt")
     options = load_options(translate("/d", environ))
     assert (options.tls_directory, options.refuses_plain_http) == (certs, False)
+    assert "README contains no certificate" in ignored_option_warnings({}, options, embedded=True)[0]
     (certs / "public.crt").touch()
     assert load_options(translate("/d", environ)).refuses_plain_http
 

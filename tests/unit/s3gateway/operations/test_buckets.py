@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.buckets import BucketRecord, DocumentKind
 from dataplane.contracts.principals import Grant
 from dataplane.objects.store import ObjectStore
+from s3gateway.cors import CorsRule, cors_document
 from s3gateway.settings import GatewaySettings
 from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.gateway import gateway_over
@@ -315,3 +316,25 @@ async def test_a_node_that_stores_plainly_has_no_default_encryption(
     gateway = gateway_over(directory, objects, GatewaySettings(encrypts_at_rest=False))
     reply = await GatewayClient(gateway, ACCESS_KEY, SECRET_KEY).get("/data", "encryption")
     assert (reply.status, reply.code) == (404, "ServerSideEncryptionConfigurationNotFoundError")
+
+
+async def test_default_origins_apply_until_a_bucket_has_cors_rules(
+    directory: MemoryDirectory, objects: ObjectStore
+) -> None:
+    bucket = directory.add_bucket("uploads")
+    settings = GatewaySettings(cors_origins=("https://*.example.test", "http://[::1]:300?"))
+    browser = GatewayClient(gateway_over(directory, objects, settings), "AKIDUNKNOWN", "secret")
+
+    async def allowed(path: str, origin: str) -> list[str | None]:
+        headers = {"origin": origin, "access-control-request-method": "GET"}
+        replies = [await browser.request(method, path, headers=headers) for method in ("OPTIONS", "GET")]
+        return [reply.headers.get("access-control-allow-origin") for reply in replies]
+
+    for path in ("/", "/uploads/key", "/missing/key"):
+        for origin in ("https://app.example.test", "http://[::1]:3000"):
+            assert await allowed(path, origin) == [origin, origin]
+        assert await allowed(path, "https://app.example.test.other.test") == [None, None]
+    rules = cors_document([CorsRule(("https://only.test",), ("GET",))])
+    await directory.put_document(bucket, DocumentKind.CORS, rules.decode(), actor="test")
+    assert await allowed("/uploads/key", "https://app.example.test") == [None, None]
+    assert await allowed("/uploads/key", "https://only.test") == ["https://only.test"] * 2
