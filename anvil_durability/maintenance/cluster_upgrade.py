@@ -15,8 +15,8 @@ from typing import Any
 
 from anvil_durability.cluster.database.command_access import known_hosts, run_query
 from anvil_durability.cluster.database.copies import WalEnd, newest_copy
+from anvil_durability.cluster.database.routing.tunnel import Query
 from anvil_durability.cluster.database.state import DatabaseState, PendingStep
-from anvil_durability.cluster.database.tunnel import Query
 from anvil_durability.cluster.membership import ClusterError, require_membership
 from anvil_durability.databases.binaries import (
     UPGRADE_MANUAL,

@@ -16,8 +16,8 @@ import pytest
 from anvil_durability.cluster.authority import AuthorityState, Phase
 from anvil_durability.cluster.database.clients import HttpsClient, ServiceError
 from anvil_durability.cluster.database.requirements import missing_programs
+from anvil_durability.cluster.database.routing.tunnel import TlsContexts
 from anvil_durability.cluster.database.state import DatabaseFiles
-from anvil_durability.cluster.database.tunnel import TlsContexts
 from anvil_durability.cluster.membership import ClusterFiles, require_membership
 from anvil_durability.node_state.primary_store import find_layout
 from tests.cluster.test_database_lifecycle import Cluster, Node, eventually

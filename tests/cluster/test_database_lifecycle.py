@@ -21,8 +21,8 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from anvil_durability.cluster.certificates import CertificateAuthority, load_key
 from anvil_durability.cluster.database.requirements import missing_programs
+from anvil_durability.cluster.database.routing.tunnel import TlsContexts
 from anvil_durability.cluster.database.status import ClusterDatabaseStatus, read_cluster_database_status
-from anvil_durability.cluster.database.tunnel import TlsContexts
 from anvil_durability.cluster.membership import ClusterFiles, require_membership
 from anvil_durability.databases.binaries import MAJOR_VERSION, OPTION, find_old_binaries
 from anvil_durability.databases.mirrors.status import read_database_status

@@ -22,12 +22,13 @@ import psycopg
 from anvil_durability.cluster.database.agent_process import REOPEN_STATUS
 from anvil_durability.cluster.database.clients import ServiceError
 from anvil_durability.cluster.database.copies import LocalCopies, WalEnd, newest_copy
-from anvil_durability.cluster.database.forwarder import ForwarderSettings
-from anvil_durability.cluster.database.forwarders import Forwarders
-from anvil_durability.cluster.database.gate_state import GateState
 from anvil_durability.cluster.database.report import AgentReport, find_primary, is_database_full, summarize
 from anvil_durability.cluster.database.requirements import missing_programs
-from anvil_durability.cluster.database.router import Router
+from anvil_durability.cluster.database.routing.forwarder import ForwarderSettings
+from anvil_durability.cluster.database.routing.forwarders import Forwarders
+from anvil_durability.cluster.database.routing.gate_state import GateState
+from anvil_durability.cluster.database.routing.router import Router
+from anvil_durability.cluster.database.routing.tunnel import Query, ReadState, TlsContexts, TunnelServer
 from anvil_durability.cluster.database.state import (
     MANUAL,
     SERVER_PORT,
@@ -38,7 +39,6 @@ from anvil_durability.cluster.database.state import (
     socket_path,
 )
 from anvil_durability.cluster.database.status import ClusterDatabaseStatus
-from anvil_durability.cluster.database.tunnel import Query, ReadState, TlsContexts, TunnelServer
 from anvil_durability.cluster.membership import ClusterError, ClusterFiles, Member, Role, require_membership
 from anvil_durability.databases.binaries import selected_version
 from anvil_durability.drive_calls import free_bytes

@@ -11,7 +11,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from anvil_durability.cluster.database.tunnel import TlsContexts
+from anvil_durability.cluster.database.routing.tunnel import TlsContexts
 from anvil_durability.cluster.membership import Member
 
 _TIMEOUT_SECONDS = 1.5

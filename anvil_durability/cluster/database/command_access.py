@@ -15,10 +15,11 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 from anvil_durability.cluster.database.copies import WalEnd
-from anvil_durability.cluster.database.relay import Stream
 from anvil_durability.cluster.database.report import AgentReport
-from anvil_durability.cluster.database.router import Router
-from anvil_durability.cluster.database.sessions import NO_PRIMARY
+from anvil_durability.cluster.database.routing.relay import Stream
+from anvil_durability.cluster.database.routing.router import Router
+from anvil_durability.cluster.database.routing.sessions import NO_PRIMARY
+from anvil_durability.cluster.database.routing.tunnel import CONNECTION_ERRORS, TlsContexts, open_tunnel, request_report
 from anvil_durability.cluster.database.state import (
     HOLD_SECONDS,
     PRIMARY_PORT,
@@ -26,7 +27,6 @@ from anvil_durability.cluster.database.state import (
     DatabaseState,
     socket_path,
 )
-from anvil_durability.cluster.database.tunnel import CONNECTION_ERRORS, TlsContexts, open_tunnel, request_report
 from anvil_durability.cluster.membership import ClusterFiles, Member, require_membership
 from anvil_durability.storage_layout import StorageError, StorageLayout
 

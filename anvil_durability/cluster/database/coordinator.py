@@ -11,8 +11,8 @@ from anvil_durability.cluster.database.clients import EtcdClient, EtcdMember, Ht
 from anvil_durability.cluster.database.configuration import shared_settings
 from anvil_durability.cluster.database.copies import LagWindow
 from anvil_durability.cluster.database.gate import LocalSession
-from anvil_durability.cluster.database.gate_state import GateState
 from anvil_durability.cluster.database.report import AgentReport, is_handover_complete, next_hosts
+from anvil_durability.cluster.database.routing.gate_state import GateState
 from anvil_durability.cluster.membership import Member, MembershipRecord
 
 logger = logging.getLogger(__name__)

@@ -13,10 +13,10 @@ import psycopg
 
 from anvil_durability.cluster.database.clients import EtcdClient, HttpsClient, ServiceError
 from anvil_durability.cluster.database.gate import LocalSession, PrimaryGate
-from anvil_durability.cluster.database.gate_state import GateState
 from anvil_durability.cluster.database.grants import GrantStore
+from anvil_durability.cluster.database.routing.gate_state import GateState
+from anvil_durability.cluster.database.routing.tunnel import TlsContexts
 from anvil_durability.cluster.database.standby import DEPOSE_AFTER_SECONDS, GrantWatch, ReadCheck
-from anvil_durability.cluster.database.tunnel import TlsContexts
 from anvil_durability.cluster.membership import Member
 
 logger = logging.getLogger(__name__)

@@ -14,8 +14,8 @@ from typing import Any
 import psycopg
 
 from anvil_durability.cluster.database.clients import ServiceError
-from anvil_durability.cluster.database.gate_state import GateState, now
 from anvil_durability.cluster.database.grants import Grant, GrantStore
+from anvil_durability.cluster.database.routing.gate_state import GateState, now
 from anvil_durability.databases.postgres import socket_url
 
 _MIN_GRANT_SECONDS = 1.2

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from anvil_durability.cluster.database.clients import EtcdClient, EtcdValue
-from anvil_durability.cluster.database.gate_state import now
+from anvil_durability.cluster.database.routing.gate_state import now
 
 _PATRONI_KEYS = ("leader", "sync", "history", "config")
 _ABSENT = EtcdValue()

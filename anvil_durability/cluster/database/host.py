@@ -20,12 +20,12 @@ from anvil_durability.cluster.database.coordinator import Coordinator
 from anvil_durability.cluster.database.etcd import EtcdServer, delete_member_data
 from anvil_durability.cluster.database.failover import Failover
 from anvil_durability.cluster.database.gate import LocalSession
-from anvil_durability.cluster.database.gate_state import GateState
 from anvil_durability.cluster.database.grants import GrantStore
 from anvil_durability.cluster.database.patroni import PatroniServer
 from anvil_durability.cluster.database.report import AgentReport
+from anvil_durability.cluster.database.routing.gate_state import GateState
+from anvil_durability.cluster.database.routing.tunnel import TlsContexts
 from anvil_durability.cluster.database.state import DatabaseFiles
-from anvil_durability.cluster.database.tunnel import TlsContexts
 from anvil_durability.cluster.membership import ClusterFiles, Member, MembershipRecord, TlsFiles
 from anvil_durability.cluster.revocations import Revocations
 from anvil_durability.durable_files import write_private

@@ -13,7 +13,7 @@ import psycopg
 from anvil_durability.cluster.database.clients import ServiceError
 from anvil_durability.cluster.database.gate import LocalSession
 from anvil_durability.cluster.database.grants import GrantStore, Observation
-from anvil_durability.cluster.database.tunnel import ReadState
+from anvil_durability.cluster.database.routing.tunnel import ReadState
 
 logger = logging.getLogger(__name__)
 

@@ -19,9 +19,9 @@ from anvil_durability.cluster.certificates import (
     load_key,
     split_pem,
 )
-from anvil_durability.cluster.database.relay import Stream
+from anvil_durability.cluster.database.routing.relay import Stream
+from anvil_durability.cluster.database.routing.tunnel import CONNECTION_ERRORS, TlsContexts, open_tunnel
 from anvil_durability.cluster.database.state import DatabaseState
-from anvil_durability.cluster.database.tunnel import CONNECTION_ERRORS, TlsContexts, open_tunnel
 from anvil_durability.cluster.membership import ClusterError, ClusterFiles, require_membership
 from anvil_durability.cluster.protocol import EnrollmentServer, MemberRemoved
 from anvil_durability.cluster.renewal import refresh, refresh_in_background

@@ -19,18 +19,18 @@ import psycopg
 import pytest
 from psycopg.conninfo import conninfo_to_dict
 
-from anvil_durability.cluster.database import sessions
-from anvil_durability.cluster.database.relay import Stream, relay
 from anvil_durability.cluster.database.report import AgentReport
-from anvil_durability.cluster.database.router import Router
-from anvil_durability.cluster.database.state import SERVER_PORT, primary_url, socket_path, standby_url
-from anvil_durability.cluster.database.tunnel import (
+from anvil_durability.cluster.database.routing import sessions
+from anvil_durability.cluster.database.routing.relay import Stream, relay
+from anvil_durability.cluster.database.routing.router import Router
+from anvil_durability.cluster.database.routing.tunnel import (
     CONNECTION_ERRORS,
     ReadState,
     TlsContexts,
     TunnelServer,
     open_tunnel,
 )
+from anvil_durability.cluster.database.state import SERVER_PORT, primary_url, socket_path, standby_url
 from anvil_durability.cluster.membership import Member
 from anvil_durability.databases.postgres import EmbeddedPostgres
 from dataplane.errors import MetadataUnavailable

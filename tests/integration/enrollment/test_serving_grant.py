@@ -17,10 +17,10 @@ import pytest
 from anvil_durability.cluster.database import clients, gate, gate_state, grants
 from anvil_durability.cluster.database.clients import EtcdClient, HttpsClient, ServiceError
 from anvil_durability.cluster.database.gate import LocalSession, PrimaryGate
-from anvil_durability.cluster.database.gate_state import GateState
 from anvil_durability.cluster.database.grants import GrantStore
+from anvil_durability.cluster.database.routing.gate_state import GateState
+from anvil_durability.cluster.database.routing.tunnel import TlsContexts
 from anvil_durability.cluster.database.standby import GrantWatch, ReadCheck
-from anvil_durability.cluster.database.tunnel import TlsContexts
 from anvil_durability.cluster.membership import Member
 from tests.support.cluster.tunnel import certify
 from tests.support.programs.local_cluster import free_port_block

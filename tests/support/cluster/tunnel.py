@@ -14,13 +14,13 @@ from typing import NamedTuple
 import psutil
 
 from anvil_durability.cluster.certificates import CertificateAuthority, ensure_key
-from anvil_durability.cluster.database import forwarder
-from anvil_durability.cluster.database.forwarders import Forwarders
-from anvil_durability.cluster.database.gate_state import GateState
 from anvil_durability.cluster.database.report import AgentReport
-from anvil_durability.cluster.database.router import Router
+from anvil_durability.cluster.database.routing import forwarder
+from anvil_durability.cluster.database.routing.forwarders import Forwarders
+from anvil_durability.cluster.database.routing.gate_state import GateState
+from anvil_durability.cluster.database.routing.router import Router
+from anvil_durability.cluster.database.routing.tunnel import TlsContexts, TunnelServer
 from anvil_durability.cluster.database.state import SERVER_PORT, primary_url, socket_path
-from anvil_durability.cluster.database.tunnel import TlsContexts, TunnelServer
 from anvil_durability.cluster.membership import ClusterFiles, Member
 from anvil_durability.databases.postgres import EmbeddedPostgres
 from anvil_durability.storage_layout import StorageLayout

@@ -18,8 +18,8 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping
 from pathlib import Path
 
 from anvil_durability.cluster.certificates import PeerIdentity, authority_names, identify_peer
-from anvil_durability.cluster.database.relay import Barrier, Stream, relay
 from anvil_durability.cluster.database.report import AgentReport
+from anvil_durability.cluster.database.routing.relay import Barrier, Stream, relay
 from anvil_durability.cluster.membership import ClusterFiles, Member, TlsFiles
 from anvil_durability.cluster.revocations import Revocations
 

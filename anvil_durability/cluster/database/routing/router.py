@@ -13,21 +13,21 @@ from typing import Any, TypeVar
 
 import uvloop
 
-from anvil_durability.cluster.database.forwarders import Forwarders
 from anvil_durability.cluster.database.report import AgentReport, find_primary
-from anvil_durability.cluster.database.sessions import NETWORK, Entrance, Routes, Sessions
-from anvil_durability.cluster.database.state import (
-    AGENT_PORT,
-    PRIMARY_PORT,
-    STANDBY_PORT,
-    socket_path,
-)
-from anvil_durability.cluster.database.tunnel import (
+from anvil_durability.cluster.database.routing.forwarders import Forwarders
+from anvil_durability.cluster.database.routing.sessions import NETWORK, Entrance, Routes, Sessions
+from anvil_durability.cluster.database.routing.tunnel import (
     CONNECTION_ERRORS,
     TlsContexts,
     TunnelServer,
     open_tunnel,
     request_report,
+)
+from anvil_durability.cluster.database.state import (
+    AGENT_PORT,
+    PRIMARY_PORT,
+    STANDBY_PORT,
+    socket_path,
 )
 from anvil_durability.cluster.membership import Member
 

@@ -11,19 +11,19 @@ import time
 from collections.abc import Callable
 from typing import NamedTuple
 
-from anvil_durability.cluster.database.relay import Stream, relay
-from anvil_durability.cluster.database.state import (
-    AGENT_PORT,
-    HOLD_SECONDS,
-    MANUAL,
-    STANDBY_PORT,
-)
-from anvil_durability.cluster.database.tunnel import (
+from anvil_durability.cluster.database.routing.relay import Stream, relay
+from anvil_durability.cluster.database.routing.tunnel import (
     CONNECTION_ERRORS,
     Handler,
     TlsContexts,
     TunnelServer,
     open_tunnel,
+)
+from anvil_durability.cluster.database.state import (
+    AGENT_PORT,
+    HOLD_SECONDS,
+    MANUAL,
+    STANDBY_PORT,
 )
 from anvil_durability.cluster.membership import Member
 

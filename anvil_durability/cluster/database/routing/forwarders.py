@@ -14,8 +14,8 @@ from collections import deque
 from collections.abc import Callable
 
 from anvil_durability.child_process import python_environment
-from anvil_durability.cluster.database import forwarder
-from anvil_durability.cluster.database.sessions import Entrance, Routes
+from anvil_durability.cluster.database.routing import forwarder
+from anvil_durability.cluster.database.routing.sessions import Entrance, Routes
 from dataplane.runtime.backoff import Backoff
 
 logger = logging.getLogger(__name__)

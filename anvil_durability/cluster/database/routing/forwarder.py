@@ -17,11 +17,11 @@ from typing import NamedTuple
 
 import uvloop
 
-from anvil_durability.cluster.database.gate_state import GateState
 from anvil_durability.cluster.database.report import AgentReport
-from anvil_durability.cluster.database.sessions import Entrance, Routes, Sessions
+from anvil_durability.cluster.database.routing.gate_state import GateState
+from anvil_durability.cluster.database.routing.sessions import Entrance, Routes, Sessions
+from anvil_durability.cluster.database.routing.tunnel import TlsContexts, TunnelServer
 from anvil_durability.cluster.database.state import AGENT_PORT, SERVER_PORT, socket_path
-from anvil_durability.cluster.database.tunnel import TlsContexts, TunnelServer
 from anvil_durability.cluster.membership import ClusterFiles, Member
 from anvil_durability.storage_layout import StorageLayout
 

@@ -1,0 +1,1 @@
+"""Carries database connections from the processes of a node to the server that may answer them."""
