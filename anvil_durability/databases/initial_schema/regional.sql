@@ -152,7 +152,8 @@ CREATE TABLE public.journal (
     kind smallint NOT NULL,
     key text NOT NULL COLLATE pg_catalog."C",
     version_id text NOT NULL,
-    etag text NOT NULL
+    etag text NOT NULL,
+    details jsonb
 )
 PARTITION BY RANGE (created);
 CREATE TABLE public.journal_cursor (
@@ -179,7 +180,8 @@ CREATE TABLE public.journal_rest (
     kind smallint CONSTRAINT journal_kind_not_null NOT NULL,
     key text CONSTRAINT journal_key_not_null NOT NULL COLLATE pg_catalog."C",
     version_id text CONSTRAINT journal_version_id_not_null NOT NULL,
-    etag text CONSTRAINT journal_etag_not_null NOT NULL
+    etag text CONSTRAINT journal_etag_not_null NOT NULL,
+    details jsonb
 );
 CREATE TABLE public.lease (
     name text NOT NULL,
@@ -561,11 +563,12 @@ INSERT INTO public.django_migrations VALUES
 	(36, 'metadata', '0036_index_passages', now()),
 	(37, 'metadata', '0037_blob_by_store', now()),
 	(38, 'metadata', '0038_vector_usage', now()),
-	(39, 'metadata', '0039_count_vectors', now());
+	(39, 'metadata', '0039_count_vectors', now()),
+	(40, 'metadata', '0040_journal_details', now());
 INSERT INTO public.journal_cursor VALUES
 	('recount', '0', 0, now(), NULL);
 SELECT pg_catalog.setval('public.access_log_id_seq', 1, false);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 39, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 40, true);
 SELECT pg_catalog.setval('public.journal_id_seq', 1, false);
 SELECT pg_catalog.setval('public.log_line_id_seq', 1, false);
 SELECT pg_catalog.setval('public.object_version_id_seq', 1, false);
