@@ -43,6 +43,8 @@ A blob is stored twice until its old shards are deleted, and requests need space
 class RecodeTable(Protocol):
     """The storage for re-encoding results, implemented by `dataplane.metadata.redundancy.recode_rows`."""
 
+    async def is_referenced(self, blob: BlobRecord) -> bool: ...
+
     async def change_shards(self, lease: HeldLease, old: BlobRecord, new: BlobRecord) -> bool:
         """Point a blob's row to its new shards.
 
@@ -83,7 +85,8 @@ class BlobRecoder:
                 self._transport, blob, new, verify=self._segment_verifier(blob), pace=self._throttle.pace
             )
         except (ShardFailure, TooFewFragmentsError, DecryptionError, EncryptionKeyMissing) as error:
-            self._log_failure("Re-encoding failed", new, str(error))
+            if await self._rows.is_referenced(blob):  # Otherwise its object has been deleted meanwhile.
+                self._log_failure("Re-encoding failed", new, str(error))
             return False
         metrics.RECODE_WRITTEN_BYTES.inc(written.bytes_written)
         hit("jobs.recode_published")

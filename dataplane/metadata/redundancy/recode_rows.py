@@ -16,6 +16,8 @@ from dataplane.metadata.database.tables import BLOB, TASK, statement
 from dataplane.metadata.tasks.kinds import TaskKind
 from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
 
+IS_REFERENCED = statement(f"SELECT 1 FROM {BLOB} WHERE id = %(blob_id)s::uuid AND refs > 0")
+
 CHANGE_SHARDS = statement(
     f"""
     UPDATE {BLOB}
@@ -47,6 +49,9 @@ class RecodeRows:
 
     def __init__(self, pool: MetadataPool) -> None:
         self._pool = pool
+
+    async def is_referenced(self, blob: BlobRecord) -> bool:
+        return bool(await self._pool.read(IS_REFERENCED, {"blob_id": blob.id}))
 
     async def change_shards(self, lease: Lease, old: BlobRecord, new: BlobRecord) -> bool:
         """Point the row of `old` at the shards of `new`. Return False if the row has changed or is unreferenced.

@@ -250,7 +250,9 @@ async def test_re_encoding_without_room_uses_a_smaller_profile_or_is_skipped(
         assert (await ground.blob("one segment")).profile == ErasureProfile(2, 1)
 
 
-async def test_re_encoding_that_loses_a_race_leaves_no_shards(databases: Databases, tmp_path: Path) -> None:
+async def test_re_encoding_that_loses_a_race_leaves_no_shards(
+    databases: Databases, tmp_path: Path, caplog: pytest.LogCaptureFixture
+) -> None:
     """Two that code the same blob anew, one of them without knowing of the other."""
     async with grown(databases, tmp_path, "a rest", "one segment") as ground:
         lease = take_lease(ground.bench.url, "test")
@@ -262,6 +264,8 @@ async def test_re_encoding_that_loses_a_race_leaves_no_shards(databases: Databas
         await ground.bench.engine.objects.delete(ground.bucket, [DeleteItem("one segment")])
         assert not await ground.recode().run(lease, gone, better(gone, stores), range(1, 7))
         await ground.delete_released()
+        assert not await ground.recode().run(lease, gone, better(gone, stores), range(1, 7))
+        assert "Re-encoding failed" not in caplog.text
         assert ground.blob_ids_of_files() == {(await ground.blob("a rest")).shards_id}
         assert await ground.read("a rest") == data_of("a rest")
         assert_consistent(ground.bench.url)

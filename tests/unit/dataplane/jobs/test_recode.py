@@ -30,6 +30,9 @@ class Row:
     blob: BlobRecord | None = None
     asked: list[HeldLease] = field(default_factory=list)
 
+    async def is_referenced(self, _blob: BlobRecord) -> bool:
+        return True
+
     async def change_shards(self, lease: HeldLease, _old: BlobRecord, new: BlobRecord) -> bool:
         self.asked.append(lease)
         self.blob = new
