@@ -33,6 +33,7 @@ def load(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Load]:
         under_load(cluster, is_dense=True) as running,
     ):
         yield running
+        assert not any("is copied again" in machine.log.read_text() for machine in cluster.machines)
 
 
 @pytest.mark.parametrize("fault", [*FAULTS, faults.stalled, faults.cut_from_etcd])

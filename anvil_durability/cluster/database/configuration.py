@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import secrets
+import shlex
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -15,6 +16,7 @@ from anvil_durability.databases.postgres import SERVER_SETTINGS, known_settings
 
 _PLANNED_NODES = 6
 """Connections are reserved in steps of this many nodes, because raising the limit requires a restart."""
+_WAIT_FOR_DELETION = 'touch "$0"; while [ -e "$0" ]; do sleep 0.02; done'
 _API_PASSWORD = secrets.token_hex()
 PATRONI_AUTHORIZATION = "Basic " + base64.b64encode(f"anvil:{_API_PASSWORD}".encode()).decode()
 """Patroni cannot revoke certificates, so it accepts changes only from the agent process that has started it."""
@@ -89,6 +91,7 @@ def node_configuration(
             "pgpass": str(files.directory / "pgpass"),
             "authentication": {"superuser": {"username": "anvil"}, "replication": {"username": "anvil"}},
             "pg_hba": ["local all all trust", "local replication all trust"],
+            "pre_promote": shlex.join(["/bin/sh", "-c", _WAIT_FOR_DELETION, str(files.promotion_request)]),
             "basebackup": {"checkpoint": "fast"},
             "remove_data_directory_on_rewind_failure": True,
             "parameters": {

@@ -7,7 +7,6 @@ import logging
 import threading
 import time
 from collections.abc import Callable, Sequence
-from pathlib import Path
 
 import psycopg
 
@@ -16,23 +15,38 @@ from anvil_durability.cluster.database.gate import LocalSession, PrimaryGate
 from anvil_durability.cluster.database.grants import GrantStore
 from anvil_durability.cluster.database.routing.gate_state import GateState
 from anvil_durability.cluster.database.routing.tunnel import TlsContexts
-from anvil_durability.cluster.database.standby import DEPOSE_AFTER_SECONDS, GrantWatch, ReadCheck
+from anvil_durability.cluster.database.standby import GrantWatch, ReadCheck
+from anvil_durability.cluster.database.state import DatabaseFiles
 from anvil_durability.cluster.membership import Member
 
 logger = logging.getLogger(__name__)
 
 _RETRY_SECONDS = 0.1
 _SUSPENDED_SECONDS = 1.0
+_PROBE_SECONDS = 1.5
 _PROBE_PAUSE_SECONDS = 0.5
 
 
 class Failover:
     def __init__(
-        self, hosts: Callable[[], Sequence[Member]], sockets: Path, tls: TlsContexts, scope: str, state: GateState
+        self,
+        hosts: Callable[[], Sequence[Member]],
+        files: DatabaseFiles,
+        tls: TlsContexts,
+        scope: str,
+        state: GateState,
     ) -> None:
         """`hosts` returns the database nodes, starting with this one."""
+        sockets = files.sockets
         name, session, store = hosts()[0].name, LocalSession(sockets), GrantStore(EtcdClient(tls, hosts, scope))
-        self._gate = PrimaryGate(name, session, store, lambda: {host.name for host in hosts()[1:]}, state)
+        self._gate = PrimaryGate(
+            name,
+            session,
+            store,
+            lambda: {host.name for host in hosts()[1:]},
+            state,
+            promotion_request=files.promotion_request,
+        )
         self.watch = GrantWatch(name, session, store, self._is_primary)
         self.reads = ReadCheck(name, LocalSession(sockets), GrantStore(EtcdClient(tls, hosts, scope)))
         self._hosts = hosts
@@ -67,7 +81,7 @@ class Failover:
         host = next((host for host in self._hosts() if host.name == name), None)
         if host is None:
             return False
-        patroni = HttpsClient(self._tls, host.address, host.patroni_port, DEPOSE_AFTER_SECONDS)
+        patroni = HttpsClient(self._tls, host.address, host.patroni_port, _PROBE_SECONDS)
         try:
             status = json.loads(patroni.call("/patroni"))
         except (ServiceError, ValueError):

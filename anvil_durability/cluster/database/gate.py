@@ -6,6 +6,7 @@ elects nobody: it holds a short grant that depends on Patroni's leader key, and 
 
 from __future__ import annotations
 
+import contextlib
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -55,7 +56,14 @@ class LocalSession:
 
 class PrimaryGate:
     def __init__(
-        self, name: str, session: LocalSession, store: GrantStore, others: Callable[[], set[str]], state: GateState
+        self,
+        name: str,
+        session: LocalSession,
+        store: GrantStore,
+        others: Callable[[], set[str]],
+        state: GateState,
+        *,
+        promotion_request: Path,
     ) -> None:
         """Control the gate that has `state`. `others` returns the names of the other database nodes."""
         self.state = state
@@ -63,6 +71,7 @@ class PrimaryGate:
         self._session = session
         self._store = store
         self._others = others
+        self._promotion_request = promotion_request
         self._lease_until = 0.0
         self._grant_seconds = _MIN_GRANT_SECONDS
 
@@ -101,6 +110,10 @@ class PrimaryGate:
     def _renew(self) -> None:
         store, view = self._store, self._store.view
         [(standby_names, timeline)] = self._session.query(_SERVER_STATE)
+        if timeline is None:
+            # A deposed Patroni can believe that it still has the leader key, so it waits for this confirmation.
+            with contextlib.suppress(OSError):  # There is usually no request, and the agent reports a failed drive.
+                self._promotion_request.unlink()
         # After a restart, Patroni can run a strict primary without requiring a standby until one connects.
         if timeline is None or (view.is_strict and not standby_names):
             self._close()

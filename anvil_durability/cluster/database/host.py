@@ -40,6 +40,7 @@ _MAINTENANCE_SECONDS = 5.0
 _DEFRAGMENT_SECONDS = 3600.0
 _CHECKPOINT_SECONDS = 5.0
 _ELECTION_SECONDS = 3.0
+_ETCD_START_SECONDS = 5.0
 
 
 class DatabaseHost:
@@ -74,7 +75,7 @@ class DatabaseHost:
         self._new_local_client = functools.partial(EtcdClient, tls, lambda: [node], scope)
         self._local_client = self._new_local_client()
         self._name = node.name
-        self.failover = Failover(servers, files.sockets, tls, scope, gate)
+        self.failover = Failover(servers, files, tls, scope, gate)
         self.gate = gate
         self._etcd = EtcdServer(files, record, scope, self._client)
         self._patroni_api = HttpsClient(tls, node.address, node.patroni_port, 3.0)
@@ -110,9 +111,17 @@ class DatabaseHost:
             self._client.put_document("config", shared_settings({}, record, self._coordinator.node_connections))
             self._etcd.finish_founding()
         is_member = self._etcd.is_member
-        if self._patroni.program.pid is None:
-            self._first_etcd = self._client.find_working_server()  # Patroni exits if its first server is unreachable.
         is_streaming = primary is not None and name in primary.lag_bytes
+        # Patroni exits if its first etcd server is unreachable, and keeps using it otherwise. It should be the local
+        # one, because a server that fails together with the primary delays the election by a timeout.
+        if self._patroni.program.pid is None:
+            self._first_etcd = self._client.find_working_server()
+            is_starting = not self._etcd.program.failures and self._etcd.program.uptime_seconds < _ETCD_START_SECONDS
+            if self._first_etcd != record.node and is_starting:
+                return
+        elif self._first_etcd != record.node and primary is not None and is_streaming and name in primary.voters:
+            self._first_etcd = self._client.find_working_server()
+            self._patroni.needs_restart = self._first_etcd == record.node
         self._patroni.keep_running(
             node_configuration(
                 self._files, record, self._scope, hosts, self._settings, etcd=self._first_etcd, may_lead=is_member

@@ -1,4 +1,4 @@
-"""Runs Patroni, and makes sure that its PostgreSQL server never runs without it."""
+"""Runs Patroni, and makes sure that its PostgreSQL server does not outlive it."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ import sys
 import threading
 import time
 from collections.abc import Mapping
+from pathlib import Path
 from typing import Any
 
 import psutil
@@ -42,6 +43,8 @@ class PatroniServer:
     def __init__(self, files: DatabaseFiles, api: HttpsClient, etcd: Program) -> None:
         self.program = Program("Patroni", files.directory, signal.SIGTERM)
         self.needs_reload = False
+        self.needs_restart = False
+        """Whether to replace Patroni while its server keeps running. A reload does not change the etcd servers."""
         self._files = files
         self._api = api
         self._etcd = etcd
@@ -74,6 +77,10 @@ class PatroniServer:
             self._configuration, self.needs_reload = configuration, True
         if self.program.is_due:
             self._start()
+        elif self.needs_restart and self.program.pid is not None:
+            self.program.stop(0)
+            self._has_responded = False
+            self._start(keeps_server=True)
         elif self.program.pid is not None and time.monotonic() >= self._check_at:
             self._check_at = time.monotonic() + _CHECK_SECONDS
             self._check_liveness()
@@ -101,20 +108,22 @@ class PatroniServer:
             server.send_signal(signal.SIGINT)
         return not psutil.wait_procs([server], timeout=max(0.0, deadline - time.monotonic()))[1]
 
-    def _start(self) -> None:
+    def _start(self, *, keeps_server: bool = False) -> None:
         lock = os.open(self._files.directory, os.O_RDONLY | os.O_DIRECTORY)
         try:
-            self._end_orphaned_server()
+            if not keeps_server:
+                self._end_orphaned_server()
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            (self._files.data / "postmaster.pid").unlink(missing_ok=True)
-            (self._files.sockets / f"{socket_path(self._files.sockets, SERVER_PORT).name}.lock").unlink(missing_ok=True)
+            if not keeps_server:
+                (self._files.data / "postmaster.pid").unlink(missing_ok=True)
+                Path(f"{socket_path(self._files.sockets, SERVER_PORT)}.lock").unlink(missing_ok=True)
             free_ballast_if_needed(self._files.directory)
             ensure_ballast(self._files.directory)
             environment = {name: os.environ[name] for name in _PYTHON_VARIABLES if name in os.environ}
             environment |= {"PGHOST": str(self._files.sockets), "HOME": str(self._files.directory)}
             command = [sys.executable, "-P", "-m", "patroni", str(self._files.patroni_configuration)]
             self.program.start(command, environment, [lock])
-            self.needs_reload, self._failed_checks = False, 0
+            self.needs_reload, self.needs_restart, self._failed_checks = False, False, 0
         except BlockingIOError:
             return  # The Patroni of a killed agent is still shutting down.
         finally:

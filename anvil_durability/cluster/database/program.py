@@ -44,6 +44,10 @@ class Program:
         return self._process is None and time.monotonic() >= self._restart_at
 
     @property
+    def uptime_seconds(self) -> float:
+        return time.monotonic() - self._started_at
+
+    @property
     def problem(self) -> str:
         return f"{self._name} exits repeatedly; see {self._log}." if self.failures > 1 else ""
 
@@ -72,7 +76,7 @@ class Program:
         """Return whether the process has exited since the last call, and schedule its restart if so."""
         if self._process is None:
             return False
-        if time.monotonic() - self._started_at >= _HEALTHY_AFTER_SECONDS:
+        if self.uptime_seconds >= _HEALTHY_AFTER_SECONDS:
             self.failures, self._delay_seconds = 0, 0.0
         if (status := self._process.poll()) is None:
             with contextlib.suppress(OSError):

@@ -17,11 +17,11 @@ from anvil_durability.cluster.database.routing.tunnel import ReadState
 
 logger = logging.getLogger(__name__)
 
-DEPOSE_AFTER_SECONDS = 1.5
-"""The time from the expiry of a grant to the election."""
+DEPOSE_AFTER_SECONDS = 0.75
+"""The shortest time from the expiry of a grant to the election. A silent primary first makes a probe time out."""
 _BETWEEN_DEPOSALS_SECONDS = 20.0
 """This is Patroni's own TTL. Sooner, a slow candidate could win with WAL positions from the previous election."""
-_POLL_SECONDS = 0.25
+_POLL_SECONDS = 0.2
 _URGENT_POLL_SECONDS = 0.05
 _URGENT_SECONDS = 10.0
 

@@ -99,6 +99,8 @@ class DatabaseFiles:
         self.etcd = self.directory / "etcd"
         self.etcd_identity = self.directory / "etcd.json"
         self.patroni_configuration = self.directory / "patroni.json"
+        self.promotion_request = self.directory / "promotion.request"
+        """A marker that Patroni creates before a promotion. It continues when the agent has deleted it."""
         self.certificate = self.directory / "node.pem"
         """A copy of the node's key and certificate that the database's account can read."""
         self.ca_certificate = self.directory / "ca.pem"

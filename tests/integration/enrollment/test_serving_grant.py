@@ -14,10 +14,11 @@ from typing import Any
 
 import pytest
 
-from anvil_durability.cluster.database import clients, gate, gate_state, grants
+from anvil_durability.cluster.database import clients, gate, grants
 from anvil_durability.cluster.database.clients import EtcdClient, HttpsClient, ServiceError
 from anvil_durability.cluster.database.gate import LocalSession, PrimaryGate
 from anvil_durability.cluster.database.grants import GrantStore
+from anvil_durability.cluster.database.routing import gate_state
 from anvil_durability.cluster.database.routing.gate_state import GateState
 from anvil_durability.cluster.database.routing.tunnel import TlsContexts
 from anvil_durability.cluster.database.standby import GrantWatch, ReadCheck
@@ -55,13 +56,16 @@ def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Etcd]:
 class Node(LocalSession):
     """The gate and the watch of a node, with itself as their PostgreSQL session."""
 
-    def __init__(self, name: str, client: EtcdClient) -> None:
+    def __init__(self, name: str, client: EtcdClient, directory: Path) -> None:
         super().__init__(Path())
         self.name, self.position, self.finds_primary, self.commits = name, 100, False, 0
         self.timeline: int | None = None
         self.store = GrantStore(client)
         self.gate = GateState()
-        self.renewal = PrimaryGate(name, self, self.store, lambda: set("PAB") - {name}, self.gate)
+        self.promotion_request = directory / name
+        self.renewal = PrimaryGate(
+            name, self, self.store, lambda: set("PAB") - {name}, self.gate, promotion_request=self.promotion_request
+        )
         self.watch = GrantWatch(name, self, self.store, lambda _: self.finds_primary)
         self.reads = ReadCheck(name, self, self.store)
 
@@ -82,12 +86,12 @@ class Node(LocalSession):
 
 
 class Cluster:
-    def __init__(self, etcd: Etcd) -> None:
+    def __init__(self, etcd: Etcd, directory: Path) -> None:
         tls, member = etcd
         self.now = 1000.0
         self.client = EtcdClient(tls, lambda: [member], uuid.uuid4().hex)
         self.http = HttpsClient(tls, member.address, member.etcd_client_port)
-        self.p, self.a, self.b = (Node(name, self.client) for name in "PAB")
+        self.p, self.a, self.b = (Node(name, self.client, directory) for name in "PAB")
 
     def call(self, path: str, **document: object) -> Any:
         return json.loads(self.http.call(f"/v3/{path}", document))
@@ -116,10 +120,10 @@ class Cluster:
 
 
 @pytest.fixture
-def cluster(etcd: Etcd, monkeypatch: pytest.MonkeyPatch) -> Iterator[Cluster]:
+def cluster(etcd: Etcd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Cluster]:
     # On a busy machine, etcd may take longer than the gate allows.
     monkeypatch.setattr(HttpsClient, "timeout_seconds", property(lambda _: 60, lambda *_: None), raising=False)
-    cluster = Cluster(etcd)
+    cluster = Cluster(etcd, tmp_path)
     for module in (gate, gate_state, grants):
         monkeypatch.setattr(module, "now", lambda: cluster.now)
     cluster.client.put_document("config", {"synchronous_mode_strict": True})
@@ -274,3 +278,14 @@ def test_unused_space_in_etcd_is_returned(cluster: Cluster, monkeypatch: pytest.
         return int(cluster.call("maintenance/status")["dbSize"]) < 1 << 20
 
     wait_until(has_shrunk, "the file has shrunk")
+
+
+def test_a_deposed_primary_cannot_promote_itself_again(cluster: Cluster) -> None:
+    cluster.pass_in_silence(10)
+    cluster.elect(cluster.a, timeline=2)
+    for node in (cluster.p, cluster.a):
+        node.timeline = None
+        node.promotion_request.touch()
+        node.step()
+    assert cluster.p.promotion_request.exists()
+    assert not cluster.a.promotion_request.exists()

@@ -16,7 +16,7 @@ from contextlib import AbstractContextManager, closing, contextmanager
 
 from anvil_durability.cluster.database.state import DatabaseState
 from anvil_durability.cluster.membership import ClusterFiles
-from tests.support.cluster.drive_losses import destroy, replace_drives, wait_until_healed
+from tests.support.cluster.drive_losses import destroy, replace_drives, wait_for_copies
 from tests.support.cluster.production import ClusterMachine, ProductionCluster
 from tests.support.cluster.production_load import Load, request, retry
 from tests.support.node_process import READY_SECONDS
@@ -120,7 +120,8 @@ def lost_drive(load: Load, victim: ClusterMachine) -> Iterator[None]:
     yield
     wait_until(lambda: load.cluster.is_ready(victim), "the node runs on its other drives", READY_SECONDS, 0.5)
     replace_drives(victim, lost)
-    wait_until_healed(load.cluster)
+    wait_for_copies(load.cluster)
+    wait_until(lambda: not victim.anvil("verify --quick", check=False).returncode, "it is rebuilt", READY_SECONDS, 5)
 
 
 @contextmanager
