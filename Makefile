@@ -315,7 +315,7 @@ production-proof: $(DEV_STAMP) system-packages ## Kill, freeze, cut off and wipe
 	@$(BIN)/pytest -q -s -x tests/cluster/proof_of_production_cluster.py $(ARGS)
 
 .PHONY: pause-proof
-pause-proof: $(DEV_STAMP) test-tools ## Fail the primary's machine under real clients, and print their pauses: ARGS="-k run1"
+pause-proof: $(DEV_STAMP) test-tools ## Fail the primary's machine under real clients, and print their pauses: LOAD=light ARGS="-k run1"
 	@$(BIN)/pytest -q -s -x tests/cluster/proof_of_fast_failover.py $(ARGS)
 
 .PHONY: load-proof

@@ -20,6 +20,8 @@ from tests.support.cluster.production_load import Load, retry, under_load
 
 FAULTS = [faults.frozen, faults.killed, faults.cut_off, faults.restarted, faults.lost_drive]
 RUNS = [f"run{number}" for number in range(1, 6)]
+IS_DENSE = os.environ.get("LOAD") != "light"
+"""The dense load finds more races, but saturates two cores, which lengthens the pauses."""
 FAULT_SECONDS = 14.0
 """With the recovery, this keeps elections 20 s apart. A second one within that time has to wait."""
 
@@ -30,7 +32,7 @@ pytestmark = pytest.mark.timeout(1800)
 def load(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Load]:
     with (
         production_cluster(tmp_path_factory.mktemp("cluster")) as cluster,
-        under_load(cluster, is_dense=True) as running,
+        under_load(cluster, is_dense=IS_DENSE) as running,
     ):
         yield running
         assert not any("is copied again" in machine.log.read_text() for machine in cluster.machines)

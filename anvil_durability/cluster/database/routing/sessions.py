@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import os
 import socket
 import struct
 import time
@@ -31,6 +32,8 @@ NO_PRIMARY = f"The cluster's database has no primary. Start a majority of the da
 _SEARCH_SECONDS = 0.1
 _CANCEL_REQUEST = struct.pack("!I", 80877102)
 _MAX_STARTUP_BYTES = 10000
+_HEAD_START_SECONDS = 1.5
+"""The time for which a new primary is reserved for waiting requests. Background work reconnects afterwards."""
 _MAX_HANDSHAKES = 2
 """After a failover all pools reconnect at once. A busy primary would finish no handshake before its timeout."""
 
@@ -60,6 +63,7 @@ class Sessions:
     def __init__(self, tls: TlsContexts, local: TunnelServer | None, on_failure: Callable[[], None]) -> None:
         """Connections to the node of `local` bypass the network. `on_failure` reports an unreachable primary."""
         self.routes = Routes()
+        self._reserved_until = 0.0
         self._tls = tls
         self._local = local
         self._on_failure = on_failure
@@ -72,6 +76,7 @@ class Sessions:
     def reroute(self, routes: Routes) -> None:
         """Follow new routes, and end the sessions on all others."""
         if routes.primary != self.routes.primary:
+            self._reserved_until = time.monotonic() + _HEAD_START_SECONDS
             while self._connecting:
                 self._connecting.pop().reschedule(0)
         self.routes = routes
@@ -122,7 +127,8 @@ class Sessions:
     async def _relay_to_primary(self, client: Stream, startup: bytes) -> None:
         deadline = time.monotonic() + HOLD_SECONDS
         while not client[0].at_eof() and not client[1].is_closing():
-            if (primary := self.routes.primary) is not None:
+            must_yield = time.monotonic() < self._reserved_until and _has_lower_priority(client[1])
+            if (primary := self.routes.primary) is not None and not must_yield:
                 with contextlib.suppress(*CONNECTION_ERRORS):
                     await self._relay_to(primary, "primary", client, startup)
                     return
@@ -163,3 +169,12 @@ class Sessions:
                     return await open_tunnel(self._tls, primary, "primary", self.routes.generation)
             finally:
                 self._connecting.discard(attempt)
+
+
+def _has_lower_priority(client: asyncio.StreamWriter) -> bool:
+    """Return whether the process at the other end of a Unix socket runs at a lower priority, as the steward does."""
+    credentials = client.get_extra_info("socket").getsockopt(
+        socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i")
+    )
+    pid, _, _ = struct.unpack("3i", credentials)
+    return os.getpriority(os.PRIO_PROCESS, pid) > os.getpriority(os.PRIO_PROCESS, 0)
