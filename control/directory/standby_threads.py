@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import threading
 from collections.abc import Callable
 from functools import partial
 from typing import Any, TypeVar
@@ -17,6 +18,8 @@ from dataplane.metadata.database.standby_reads import StandbyFallback
 R = TypeVar("R")
 
 _THREADS = 2
+_REUSE_SECONDS = 10
+"""A connection serves one failover. The agent has closed it by the next one."""
 
 
 class StandbyThreadPool:
@@ -27,6 +30,7 @@ class StandbyThreadPool:
         self._primary = primary
         self._settings = settings
         self._standby = OrmThreadPool("directory-standby", _THREADS, repeatable=False)
+        self._thread = threading.local()
         self._fallback = StandbyFallback()
 
     def submit(self, function: Callable[..., R], *arguments: object) -> asyncio.Future[R]:
@@ -40,9 +44,10 @@ class StandbyThreadPool:
         self._standby.close()
 
     def _on_standby(self, call: Callable[[], R]) -> R:
-        settings = {**connections.settings[DEFAULT_DB_ALIAS], **self._settings}
-        # Django keeps connections per thread, so this affects no other.
-        connections[DEFAULT_DB_ALIAS] = load_backend(settings["ENGINE"]).DatabaseWrapper(settings, DEFAULT_DB_ALIAS)
+        if not hasattr(self._thread, "connection"):
+            settings = {**connections.settings[DEFAULT_DB_ALIAS], **self._settings, "CONN_MAX_AGE": _REUSE_SECONDS}
+            self._thread.connection = load_backend(settings["ENGINE"]).DatabaseWrapper(settings, DEFAULT_DB_ALIAS)
+            connections[DEFAULT_DB_ALIAS] = self._thread.connection  # Django keeps connections per thread too.
         try:
             return call()
         except Error as error:

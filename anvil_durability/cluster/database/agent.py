@@ -277,6 +277,7 @@ class DatabaseAgent:
                 self._layout, self._record, self._state.scope, self._tls, self._settings, gate=self._gate
             )
             self._host.failover.start(self._router.poll_now)
+            self._router.on_change = self._host.failover.check_now
         if node not in self._hosts:
             is_replaced = primary is not None and len(primary.synchronous) >= 2
             self._host.retire(delete=is_replaced and self._record.role == Role.STORAGE)

@@ -51,10 +51,14 @@ class Failover:
         self.reads = ReadCheck(name, LocalSession(sockets), GrantStore(EtcdClient(tls, hosts, scope)))
         self._hosts = hosts
         self._tls = tls
+        self._wake = threading.Event()
 
     def start(self, on_change: Callable[[], None]) -> None:
         """Start the thread, which calls `on_change` when the node starts or ceases to serve."""
         threading.Thread(target=self._run, args=(on_change,), name="failover", daemon=True).start()
+
+    def check_now(self) -> None:
+        self._wake.set()
 
     def _run(self, on_change: Callable[[], None]) -> None:
         previous = 0, False
@@ -63,7 +67,8 @@ class Failover:
             if (state := (self._gate.state.term(), self.watch.offers_reads)) != previous:
                 previous = state
                 on_change()
-            time.sleep(pause_seconds)
+            if self._wake.wait(pause_seconds):
+                self._wake.clear()
 
     def _step(self) -> float:
         if not self._gate.state.is_suspended:

@@ -92,6 +92,7 @@ class PrimaryGate:
             self._renew()
         except psycopg.Error:
             self._close()
+            self._store.end_grant(self._name)  # The standbys need not wait for its expiry.
             raise
         except ServiceError:
             self._adapt(min(now() - began, self._grant_seconds / 2))

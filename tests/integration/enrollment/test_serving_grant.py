@@ -12,6 +12,7 @@ from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any
 
+import psycopg
 import pytest
 
 from anvil_durability.cluster.database import clients, gate, grants
@@ -289,3 +290,15 @@ def test_a_deposed_primary_cannot_promote_itself_again(cluster: Cluster) -> None
         node.step()
     assert cluster.p.promotion_request.exists()
     assert not cluster.a.promotion_request.exists()
+
+
+def test_reads_move_at_once_when_only_the_primarys_server_fails(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(cluster.p, "query", LocalSession(cluster.p.promotion_request.parent).query)
+    with pytest.raises(psycopg.OperationalError):
+        cluster.p.step()
+    for node in (cluster.a, cluster.b):
+        node.step()
+    assert not cluster.p.gate.is_open()
+    assert cluster.b.watch.offers_reads

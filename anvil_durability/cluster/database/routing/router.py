@@ -7,7 +7,7 @@ import contextlib
 import os
 import socket
 import threading
-from collections.abc import Coroutine, Iterable, Mapping
+from collections.abc import Callable, Coroutine, Iterable, Mapping
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -53,6 +53,8 @@ class Router:
         self.reports: Mapping[Member, AgentReport] = {}
         """The last reports of the members that respond."""
         self.primary: Member | None = None
+        self.on_change: Callable[[], None] = lambda: None
+        """The router's thread calls this when a route has changed."""
         self._tls = tls
         self._directory = directory
         self._generation = generation
@@ -208,4 +210,5 @@ class Router:
             if self._forwarders is not None:
                 self._forwarders.reroute(routes)
             self._wake_pollers()
+            self.on_change()
         self._start_pollers()
