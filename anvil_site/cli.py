@@ -97,7 +97,13 @@ The node is found by STORAGE_PATH. Django's own commands work too: anvil help --
 
 
 def main(argv: Sequence[str] | None = None) -> None:
-    given = _command_first(sys.argv[1:] if argv is None else argv)
+    try:
+        _run(_command_first(sys.argv[1:] if argv is None else argv))
+    except KeyboardInterrupt:  # It may also arrive while a command waits for its database.
+        sys.exit(INTERRUPTED)
+
+
+def _run(given: list[str]) -> None:
     match given:
         case ["help", name, *_] if name in COMMANDS:
             _run_client_command([name, "--help"])
@@ -137,8 +143,6 @@ def main(argv: Sequence[str] | None = None) -> None:
 
     try:
         ManagementUtility(["anvil", *arguments]).execute()
-    except KeyboardInterrupt:
-        sys.exit(INTERRUPTED)
     except BrokenPipeError:  # The reader, such as `head`, has closed the pipe.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())  # Discard any buffered output.
         sys.exit(PIPE_CLOSED)

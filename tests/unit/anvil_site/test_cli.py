@@ -176,3 +176,13 @@ def test_an_incomplete_command_is_explained(
 def test_version_shows_the_number_and_the_commit(capsys: pytest.CaptureFixture[str]) -> None:
     main(["--version"])
     assert capsys.readouterr().out == f"anvil {__version__} (commit {source_commit()})\n"
+
+
+def test_an_interruption_while_connecting_prints_no_traceback(tmp_path: Path) -> None:
+    script = (
+        "import signal; from anvil_site import cli; signal.signal(signal.SIGINT, signal.default_int_handler); "
+        "cli._connect = lambda _: signal.raise_signal(signal.SIGINT); cli.main(['cluster', 'rotate-ca'])"
+    )
+    environment = {**os.environ, "STORAGE_PATH": str(tmp_path)}
+    result = subprocess.run([sys.executable, "-c", script], cwd=ROOT, env=environment, capture_output=True, check=False)
+    assert (result.returncode, result.stderr) == (130, b"")
