@@ -13,8 +13,8 @@ from django.db import Error, connections
 from anvil_durability.cluster import renewal
 from anvil_durability.cluster.addresses import format_endpoint
 from anvil_durability.cluster.authority import AuthorityState, files_lock
-from anvil_durability.cluster.certificates import key_fingerprint, load_key, remaining_validity
-from anvil_durability.cluster.database.state import DatabaseState
+from anvil_durability.cluster.certificates import LIFETIME, key_fingerprint, load_key, remaining_validity
+from anvil_durability.cluster.database.state import DatabaseState, PendingStep
 from anvil_durability.cluster.issuer import Issuer, describe_members, record_certificate
 from anvil_durability.cluster.membership import ClusterError, ClusterFiles, MembershipRecord, Role, require_membership
 from anvil_durability.cluster.protocol import EnrollmentServer, MemberRemoved
@@ -53,6 +53,7 @@ class MemberAgent:
         """Register the member and start the threads. Raises `ClusterError`, OSError or a database error."""
         record = require_membership(self._layout)
         self._register(record)
+        self._restore_removals()
         synchronize_secrets(self._layout, self._policy.configured_secrets)
         self._store_initial_tokens()
         endpoint = record.listen_host, record.node.enrollment_port
@@ -79,6 +80,16 @@ class MemberAgent:
             cluster_members.register_member(details, self._node_id, others, origin=self._origin)
         except AccessDenied as error:
             raise ClusterError(str(error)) from error
+
+    def _restore_removals(self) -> None:
+        """Record the removals that a recovered database lacks, before this node's list is replaced with its own."""
+        has_recovered = DatabaseState.load(self._layout).pending == PendingStep.RESET_MEMBERS
+        for name, each in Revocations.load(self._files).removed.items():
+            details = MemberDetails(name, each.address, each.port, each.public_key)
+            certificates = dict.fromkeys(each.serials, time.time() + LIFETIME.total_seconds())
+            cluster_members.restore_removed_member(details, each.node_id, certificates, origin=self._origin)
+            if has_recovered:  # On any other start, an active row means that the member was readmitted.
+                cluster_members.remove_member(name, origin=self._origin)
 
     def _store_initial_tokens(self) -> None:
         """Move the hashes of the tokens that `anvil cluster init` has printed into the database."""
@@ -120,8 +131,10 @@ class MemberAgent:
             self._refresh_at = time.monotonic() + _REFRESH_SECONDS
             try:
                 renewal.refresh(self._layout, self._revision or 0)
+            except MemberRemoved as error:
+                logger.error("The other nodes refuse this one: stop it", extra={"reason": str(error)})
             except ClusterError as error:
-                if is_due or isinstance(error, MemberRemoved):
+                if is_due:
                     logger.warning("Cannot renew the cluster certificate", extra={"reason": str(error)})
 
     def _follow_certificates(self) -> None:
@@ -135,7 +148,13 @@ class MemberAgent:
             self._revision, self._refresh_at = revision, 0.0
         in_use = {row.node_id for row in active}
         removed = {
-            row.name: RemovedMember("" if row.node_id in in_use else row.node_id, sorted(row.certificates))
+            row.name: RemovedMember(
+                "" if row.node_id in in_use else row.node_id,
+                sorted(row.certificates),
+                row.address,
+                row.port,
+                row.public_key,
+            )
             for row in cluster_members.removed_members()
         }
         # A node that was mistaken for lost may be the primary or a needed voter, so it first hands over its role.

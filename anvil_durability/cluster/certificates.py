@@ -158,6 +158,10 @@ def revocation_list(files: ClusterFiles, serials: Iterable[int]) -> bytes:
     return signed.public_bytes(serialization.Encoding.DER)
 
 
+def creation_time(pem: str) -> datetime:
+    return x509.load_pem_x509_certificate(pem.encode()).not_valid_before_utc + _BACKDATING
+
+
 def encode_certificate(certificate: x509.Certificate) -> str:
     return certificate.public_bytes(_PEM).decode()
 

@@ -64,10 +64,12 @@ class Issuer:
         """Describe the authority. The response is public, because the client is not authenticated."""
         with files_lock(self._files):
             state, tls = AuthorityState.load(self._files), TlsFiles.read(self._files)
+        record = require_membership(self._files.layout)
         return {
             "ca_certificate": tls.authorities.decode(),
             "time": time.time(),
-            "cluster_id": require_membership(self._files.layout).cluster_id,
+            "cluster_id": record.cluster_id,
+            "name": record.node.name,
             "authority": state.encode(),
             "tls_digest": tls.digest,
         }

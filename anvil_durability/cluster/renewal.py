@@ -7,6 +7,8 @@ import logging
 import ssl
 import threading
 import time
+from collections.abc import Iterable
+from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 
 from anvil_durability.cluster import protocol
@@ -37,6 +39,10 @@ _RENEWAL_THRESHOLD = LIFETIME * 2 / 3
 _PROVISIONAL_LIFETIME = timedelta(days=1)
 _TIMEOUT_SECONDS = 3.0
 _RETRY_SECONDS = 5.0
+_MISSED_ROTATION = (
+    "The cluster has replaced its certificate authority while this node was away. Let the node run, so that it gets a "
+    "new certificate, or run the command on another node."
+)
 
 
 def needs_renewal(files: ClusterFiles, record: MembershipRecord) -> bool:
@@ -97,6 +103,28 @@ def refresh(layout: StorageLayout, revision: int = 0) -> None:
         # A readmitted member may run the database by now, and the current list can only be read through it.
         Revocations.load(files).without([each["name"] for each in response["database_members"]]).save(files)
     update_members(layout, response)
+
+
+def explain_refusal(layout: StorageLayout, members: Iterable[Member]) -> str:
+    """Ask database nodes why they refuse this node's certificate, without changing any file. Return "" if none does.
+
+    To a node that is refused, a working database looks like one that has lost its majority.
+    """
+    files = ClusterFiles(layout)
+
+    def ask(member: Member) -> str:
+        try:
+            known = AuthorityState.load(files)
+            response = _call(member, protocol.sign(load_key(files.key), {"operation": "renew"}), known)
+            current = offered_authority(response, known)
+        except MemberRemoved as error:
+            return str(error)
+        except (ClusterError, OSError):
+            return ""
+        return "" if current.trusted[0] in known.trusted and known.trusted[0] in current.trusted else _MISSED_ROTATION
+
+    with ThreadPoolExecutor() as pool:
+        return next(filter(None, pool.map(ask, members)), "")
 
 
 def offered_authority(response: Message, known: AuthorityState) -> AuthorityState:

@@ -17,6 +17,10 @@ class RemovedMember:
     node_id: str
     serials: list[str]
     """The hexadecimal serial numbers of the member's last certificates."""
+    address: str = ""
+    port: int = 0
+    public_key: str = ""
+    """The key's fingerprint. With the address and port, it restores the member's row in a recovered database."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -13,7 +13,7 @@ from django import db
 
 from anvil_durability.cluster import protocol
 from anvil_durability.cluster.authority import AuthorityState, Phase
-from anvil_durability.cluster.certificates import load_key
+from anvil_durability.cluster.certificates import creation_time, load_key
 from anvil_durability.cluster.database.command_access import collect_reports, known_hosts
 from anvil_durability.cluster.membership import ClusterError, ClusterFiles, Member, Role, require_membership
 from anvil_durability.cluster.protocol import ClusterUnavailable, Message
@@ -43,6 +43,8 @@ class AuthorityRotation:
         self._report = report
         self._awaited = {require_membership(layout).node}
         self._final_revision: int | None = None
+        self._excluded: set[str] = set()
+        """The removed members because of which this run has already started another rotation."""
 
     def run(self, wait_seconds: float) -> None:
         """Complete the rotation that is in progress, or else a new one. Raises `ClusterError`."""
@@ -77,7 +79,11 @@ class AuthorityRotation:
         if self._final_revision is None:
             self._final_revision = state.revision - state.phase + len(Phase)
         if state.revision >= self._final_revision:
-            return True
+            if not (exposed := _removed_during_rotation(state) - self._excluded):
+                return True
+            self._excluded |= exposed
+            self._final_revision += len(Phase)
+            self._report(f"Rotating again, because these nodes were removed meanwhile: {', '.join(sorted(exposed))}.")
         phase = Phase((state.phase + 1) % len(Phase))
         request = {"operation": "rotate-authority", "revision": state.revision}
         with cluster_members.membership_lock():
@@ -124,6 +130,19 @@ class AuthorityRotation:
     def _call(self, member: Member, request: Message) -> Message:
         trusted = self._files.ca_certificate.read_text()
         return protocol.call((member.address, member.enrollment_port), request, trusted, _TIMEOUT_SECONDS)
+
+
+def _removed_during_rotation(state: AuthorityState) -> set[str]:
+    """Return the removed members that may have the key of the newest authority, or a certificate from it.
+
+    The time covers a member that was lost before it could report its revision.
+    """
+    began_at, before = creation_time(state.history[-1][0]), state.revision - (state.phase or len(Phase))
+    return {
+        row.name
+        for row in cluster_members.removed_members()
+        if row.authority_revision > before or (row.removed_at is not None and row.removed_at > began_at)
+    }
 
 
 def _names(members: list[Member]) -> str:

@@ -254,10 +254,14 @@ def _rebalancing(repair: RepairStatus, count: ShardCount | None) -> tuple[ShardT
     return ShardTotal(shards, round(shards * total.bytes / total.shards)), seconds
 
 
+def still_running_message(name: str) -> str:
+    return f"The node {name} was removed and still runs: stop it."
+
+
 def _member_problem(node: NodeStatus) -> str:
     label = node.label
     if node.state == "removed":
-        return f"The node {label} was removed and still runs: stop it."
+        return still_running_message(label)
     if node.member in ("", "alive") or node.state == "drained":
         return ""
     if node.member == "suspect":

@@ -92,6 +92,8 @@ def test_a_removed_node_is_refused_and_the_authority_is_replaced_under_load(clus
         check_that_patroni_refuses_changes(outsider, first)
         eventually(lambda: not DatabaseFiles(files_of(removed).layout).available.exists(), "its tunnels are closed")
         wait_until(lambda: "left" in gossip_states(first), "gossip drops the running node", pause_seconds=1)
+        eventually(lambda: "node4 was removed and still runs" in first.run("cluster", "status").stdout, "a warning")
+        eventually(lambda: "was removed from its cluster" in removed.run("cluster", "status").stdout, "the reason")
         removed.stop()
 
     rotate, primary = shell_block("operate/cluster-certificates.md", "rotate-ca").strip(), first.status.primary

@@ -28,6 +28,7 @@ from anvil_durability.cluster.database.state import (
     socket_path,
 )
 from anvil_durability.cluster.membership import ClusterFiles, Member, require_membership
+from anvil_durability.cluster.renewal import explain_refusal
 from anvil_durability.storage_layout import StorageError, StorageLayout
 
 _T = TypeVar("_T")
@@ -43,13 +44,14 @@ def find_router(layout: StorageLayout) -> Path:
     directory = Path(tempfile.mkdtemp(prefix="anvil-"))
     atexit.register(shutil.rmtree, directory, ignore_errors=True)
     router = Router(TlsContexts(ClusterFiles(layout)), directory, DatabaseState.load(layout).generation)
-    atexit.register(router.close)
     router.configure(known_hosts(layout), {})
     deadline = time.monotonic() + HOLD_SECONDS
     while router.primary is None:
         if time.monotonic() >= deadline or (router.has_polled_all and not router.reports):
-            raise StorageError(NO_PRIMARY)
+            router.close()
+            raise StorageError(explain_refusal(layout, known_hosts(layout) - router.reports.keys()) or NO_PRIMARY)
         time.sleep(0.05)
+    atexit.register(router.close)
     return directory
 
 

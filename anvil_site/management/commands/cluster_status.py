@@ -13,9 +13,10 @@ from urllib.parse import urlsplit
 from django.core.management.base import CommandError
 from django.db import DatabaseError, InterfaceError
 
+from anvil_durability.cluster.membership import ClusterError, require_membership
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.mirrors.status import read_database_status
-from anvil_durability.storage_layout import StorageLayout
+from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site import __version__
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.management.local_node import local_layout, local_url, require_local_node
@@ -53,6 +54,9 @@ class Command(ControlCommand):
             self._write_without_node(layout, str(error), options["format"])
             raise
         document = _document(layout)
+        if node.is_member and (problems := _removal_problems(layout, document)):
+            others = document["troubles"] if "nodes" in document else []  # A refused node takes the others for lost.
+            document |= {"well": False, "troubles": list(dict.fromkeys([*problems, *others]))}
         members = view.members if view is not None else (_single_member(node, document),)
         names = _member_names() if node.is_member and "nodes" in document else {}
         if options["format"] == "table":
@@ -131,6 +135,24 @@ def _document(layout: StorageLayout) -> dict[str, Any]:
         return cluster_document(cluster_status.status())
     except (DatabaseError, InterfaceError) as error:
         return _outage_document(layout, f"{unknown}: {' '.join(str(error).split())}")
+
+
+def _removal_problems(layout: StorageLayout, document: dict[str, Any]) -> list[str]:
+    """Report the removed members that still run or, without a database, the reason why this member is refused."""
+    from anvil_durability.cluster.renewal import explain_refusal
+    from anvil_site.cluster.removed_members import find_running
+    from control.services.cluster_status import still_running_message
+
+    try:
+        record = require_membership(layout)
+        if "nodes" in document:
+            return [still_running_message(name) for name in find_running(record.cluster_id)]
+    except (DatabaseError, InterfaceError, ClusterError, StorageError, OSError):
+        return []  # The rest of the status reports failures of the database and the stores.
+    hosts = (document["cluster_database"] or {}).get("members", ())
+    responding = {host["name"] for host in hosts if host["role"] != "unreachable"}
+    refusal = explain_refusal(layout, [each for each in record.database_members if each.name not in responding])
+    return [refusal] if refusal else []
 
 
 def _member_names() -> dict[str, str]:

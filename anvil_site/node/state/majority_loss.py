@@ -14,6 +14,7 @@ from anvil_durability.cluster.database.copies import DatabaseCopy, WalEnd, linea
 from anvil_durability.cluster.database.detach import restore_mirror
 from anvil_durability.cluster.database.state import MANUAL, DatabaseState, PendingStep
 from anvil_durability.cluster.membership import ClusterError, ClusterFiles, Member, require_membership, save_membership
+from anvil_durability.cluster.renewal import explain_refusal
 from anvil_durability.databases.binaries import OPTION, EmbeddedPostgresError, selected_version
 from anvil_durability.databases.mirrors.directory import MirrorDamaged, MirrorDirectory
 from anvil_durability.databases.postgres import data_version
@@ -105,6 +106,8 @@ def _choose_source(
     """Return this node's copy, or None for a snapshot, with a description. Raise if there is a better source."""
     node, hosts = require_membership(layout).node, known_hosts(layout)
     reports = collect_reports(layout, hosts)
+    if refusal := explain_refusal(layout, hosts - reports.keys()):
+        raise ClusterError(f"The database needs no recovery. {refusal}")
     if primary := next((member for member, report in reports.items() if report.is_primary), None):
         raise ClusterError(f"The database needs no recovery: {primary.name} is its primary. Let this node run.")
     if starting := next((member for member, report in reports.items() if report.elects_alone), None):

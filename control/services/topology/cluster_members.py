@@ -174,6 +174,18 @@ def remove_member(name: str, *, origin: AuditOrigin) -> ClusterMember:
     return member
 
 
+def restore_removed_member(
+    details: MemberDetails, node_id: str, certificates: dict[str, float], *, origin: AuditOrigin
+) -> None:
+    """Add a removed member that the database has lost in a recovery. A member that it knows remains unchanged."""
+    with membership_lock():
+        if not ClusterMember.objects.filter(name=details.name).exists():
+            ClusterMember.objects.create(
+                role=MemberRole.STORAGE, node_id=node_id, certificates=certificates, **dataclasses.asdict(details)
+            )
+            remove_member(details.name, origin=origin)
+
+
 @contextmanager
 def membership_lock() -> Iterator[None]:
     """Open a transaction that excludes all other changes to the membership."""

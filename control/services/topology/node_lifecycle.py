@@ -61,9 +61,9 @@ def cancel_drain(node: Node, *, origin: AuditOrigin) -> Node:
     """
     with transaction.atomic():
         locked = _locked(node)
+        database_roles.readmit_with_node(locked, origin=origin)  # A recovery can make a removed member's node active.
         if locked.state == NodeState.ACTIVE:
             return locked
-        database_roles.readmit_with_node(locked, origin=origin)
         _set_state(locked, NodeState.ACTIVE, "node.keep", origin)
         for store in _stores_of(locked).filter(left_with_node=True):
             stores.reactivate_with_node(store, origin=origin)

@@ -9,6 +9,9 @@ from contextlib import ExitStack, suppress
 import psycopg
 import pytest
 
+from anvil_durability.cluster.membership import ClusterFiles
+from anvil_durability.cluster.revocations import RemovedMember, Revocations
+from anvil_durability.storage_layout import StorageLayout
 from tests.support.cluster.tunnel import TunnelEnd, forwarded_tunnel
 from tests.support.waiting import wait_until
 
@@ -66,5 +69,15 @@ def test_no_statement_passes_once_the_agent_has_closed_the_gate(
 def test_a_change_of_the_primary_ends_idle_sessions(ends: Ends) -> None:
     with psycopg.connect(ends[1].url, autocommit=True) as connection:
         ends[0].gate.is_suspended = True
+        with pytest.raises(psycopg.OperationalError):
+            list(connection.notifies(timeout=60))
+
+
+def test_a_forwarder_ends_the_sessions_of_a_removed_member(ends: Ends) -> None:
+    """Both ends share one store and certificate. Their routers never reload it, so only a forwarder can refuse."""
+    files = ClusterFiles(StorageLayout(ends[1].sockets))
+    with psycopg.connect(ends[1].url, autocommit=True) as connection, ExitStack() as stack:
+        Revocations({"primary": RemovedMember("", [])}).save(files)
+        stack.callback(files.revocations.unlink)
         with pytest.raises(psycopg.OperationalError):
             list(connection.notifies(timeout=60))
