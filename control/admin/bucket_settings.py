@@ -218,7 +218,9 @@ class SettingsView(BucketView):
             case "webhooks":
                 prefix = f"arn:aws:sns:{self.bucket.region.name}:{tenant.name}:"
                 rows = tenant.webhooks.all()[:MAX_SUGGESTED]
-                return [(row.minio_arn if ":" in row.lookup_name else prefix + row.name, row.url) for row in rows]
+                return [
+                    (row.minio_arn if ":" in row.lookup_name else prefix + row.name, row.redacted_url) for row in rows
+                ]
             case "keys":
                 names = tenant.encryption_keys.values_list("name", flat=True)[:MAX_SUGGESTED]
                 return [(f"alias/{name}", "") for name in names]

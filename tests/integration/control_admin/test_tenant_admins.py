@@ -229,9 +229,11 @@ def test_the_events_tab_offers_a_new_webhook_only_to_super_admins(
 
     deployment.install(replace(installed, store=StoreAccess("us-east-1", "", 9000, nothing_set)))
     events, add = reverse("admin:control_bucket_events", args=["ours-bucket"]), reverse("admin:control_webhook_add")
+    Webhook.objects.update(url="https://hooks.example/in?token=SECRET")
     of_tenant, of_operator = (each.get(events).content.decode() for each in (tenant_client, client))
     assert "Only a SuperAdmin can add one" in of_tenant
     assert add not in of_tenant
+    assert "https://hooks.example/***" in of_tenant and "SECRET" not in of_tenant
     assert f'href="{add}?tenant={Tenant.objects.get(name="ours").pk}"' in of_operator
 
 
