@@ -17,9 +17,11 @@ from dataplane.metadata.tasks.kinds import JournalEvent
 from dataplane.runtime.clock import Clock
 from dataplane.watch.feed import ChangeSource, EpochChanged, Watch
 from dataplane.watch.filters import BUCKET_CREATED, BUCKET_REMOVED, WatchFilter, WatchQuery
-from dataplane.watch.watches import REAUTHORIZE_SECONDS, VisibilityFilter
+from dataplane.watch.watches import VisibilityFilter
 
 ROUND_SECONDS: Final = 1.0
+BUCKET_CHECK_SECONDS: Final = 30.0
+"""The interval between checks of the permission for each bucket. The credential is checked in every round."""
 
 
 class WatchPermission(NamedTuple):
@@ -94,7 +96,7 @@ class TenantWatch:
             known = self._buckets.get(bucket_id)
             if known is None:
                 yield self._bucket_event(await self._add(bucket), BUCKET_CREATED)
-            elif self._clock.monotonic() - known.checked_at >= REAUTHORIZE_SECONDS:
+            elif self._clock.monotonic() - known.checked_at >= BUCKET_CHECK_SECONDS:
                 await self._add(bucket)
         async for records in self._changes(current, position, last):
             yield records
@@ -120,7 +122,7 @@ class TenantWatch:
     async def _visible(self, bucket: _Bucket, events: list[JournalEvent]) -> EventRecords:
         watch_filter, permission = bucket.wanted, bucket.permission
         # A slow client can make one round last longer than a permission is valid.
-        if self._clock.monotonic() - bucket.checked_at >= 2 * REAUTHORIZE_SECONDS - ROUND_SECONDS:
+        if self._clock.monotonic() - bucket.checked_at >= 2 * BUCKET_CHECK_SECONDS - ROUND_SECONDS:
             permission = (await self._add(watch_filter.bucket)).permission
         if permission is None:
             return []

@@ -23,7 +23,7 @@ from dataplane.watch.token import WatchTokenSigner
 
 HEARTBEAT_SECONDS: Final = 20.0
 """The time without changes after which a watch reports its position."""
-REAUTHORIZE_SECONDS: Final = 30.0
+REAUTHORIZE_SECONDS: Final = 5.0
 """The interval between permission checks.
 
 An idle watch may take `HEARTBEAT_SECONDS` longer to notice a revocation, which is still within a minute.
