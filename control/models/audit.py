@@ -6,12 +6,14 @@ Sign-ins and issued tokens are added in the background, by `services/auth_event_
 from __future__ import annotations
 
 import json
+from os.path import commonprefix
 from typing import Any
 
 from django.db import models
 from django.db.models.functions import Now
 
 _SUMMARY_VALUE_CHARACTERS = 80
+_CONTEXT_CHARACTERS = 30
 
 
 class AuditEntry(models.Model):
@@ -51,10 +53,18 @@ class AuditEntry(models.Model):
         for name in sorted(before.keys() | after.keys()):
             values = [state[name] for state in (before, after) if name in state]
             if before.get(name) != after.get(name) and values not in ([""], [[]], [{}]):
-                parts.append(f"{name}: {' -> '.join(map(_format_value, values))}")
+                parts.append(f"{name}: {' -> '.join(_excerpts(values))}")
         return "; ".join(parts)
 
 
+def _excerpts(values: list[Any]) -> list[str]:
+    """Shorten long values, such as two versions of a policy, to the place where they first differ."""
+    texts, start = [_format_value(value) for value in values], 0
+    if len(texts) > 1 and max(map(len, texts)) > _SUMMARY_VALUE_CHARACTERS:
+        start = max(0, len(commonprefix(texts)) - _CONTEXT_CHARACTERS)  # noqa: RUF071 - these are not paths
+    stop = start + _SUMMARY_VALUE_CHARACTERS
+    return [f"{'...' if start else ''}{text[start:stop]}{'...' if len(text) > stop else ''}" for text in texts]
+
+
 def _format_value(value: Any) -> str:
-    text = " ".join(value.split()) if value and isinstance(value, str) else json.dumps(value, ensure_ascii=False)
-    return text if len(text) <= _SUMMARY_VALUE_CHARACTERS else f"{text[:_SUMMARY_VALUE_CHARACTERS]}..."
+    return " ".join(value.split()) if value and isinstance(value, str) else json.dumps(value, ensure_ascii=False)

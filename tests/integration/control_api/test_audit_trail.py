@@ -115,3 +115,9 @@ def test_lists_cannot_be_filtered_by_secret_columns(viewer: AdminUser, query: st
     browser = Client()
     browser.force_login(viewer)
     assert browser.get(f"/admin/control/{query}").status_code == 400
+
+
+def test_the_summary_shows_where_long_values_differ() -> None:
+    before, after = ({"policy": f"{'x' * 200} {effect} {'y' * 200}"} for effect in ("Deny", "Allow"))
+    old, new = AuditEntry(before=before, after=after).summary.split(" -> ")
+    assert "Deny" in old and "Allow" in new and len(new) < 100
