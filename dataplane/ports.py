@@ -7,12 +7,13 @@ memory. `s3gateway/body/reader.py` implements `Body`. `anvil_site/node/` connect
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Protocol
 
 from dataplane.contracts.buckets import EMPTY_DOCUMENTS, BucketRecord, DocumentKind, Versioning
 from dataplane.contracts.checksums import Checksum
+from dataplane.contracts.identity import ExternalCaller
 from dataplane.contracts.minio_admin import MinioAdminRequest, MinioAdminResponse
 from dataplane.contracts.pages import ObjectPage
 from dataplane.contracts.principals import Credential, Principal
@@ -80,6 +81,7 @@ class AccountCall:
     """A function that returns the request's value for a policy condition key."""
     now_seconds: float
     request_id: str
+    external_caller: ExternalCaller = field(default_factory=ExternalCaller)
 
 
 class Accounts(Protocol):

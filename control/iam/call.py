@@ -95,6 +95,11 @@ class IamCall:
     def origin(self) -> AuditOrigin:
         return AuditOrigin(self.principal.actor, request_id=self._request.request_id)
 
+    def identify_caller(self, actor: str, *, tenant: str, issuer: str, subject: str) -> None:
+        """Name the person whom a provider has authenticated, so that even a refusal is audited under their name."""
+        caller = self._request.external_caller
+        caller.actor, caller.tenant, caller.issuer, caller.subject = actor[:255], tenant, issuer, subject[:255]
+
     # Parameters
 
     def find(self, name: str) -> str | None:

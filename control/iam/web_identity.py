@@ -95,6 +95,8 @@ def verify(request: WebIdentityRequest, key: jwt.PyJWK | None) -> dict[str, Any]
 def assume(call: IamCall, asked: WebIdentityRequest, claims: Mapping[str, Any]) -> IamResult:
     """Issue credentials for the role if its trust policy admits the identity that the claims describe."""
     role, provider = asked.role, asked.provider
+    issuer, subject = str(claims["iss"]), str(claims["sub"])
+    call.identify_caller(f"web-identity:{subject}", tenant=role.tenant.name, issuer=issuer, subject=subject)
     account = call.deployment.account_of(role.tenant.name)
     address = provider.url.partition("://")[2]
     principal = Principal(
@@ -122,12 +124,12 @@ def assume(call: IamCall, asked: WebIdentityRequest, claims: Mapping[str, Any]) 
         sts.trust_policy_of(role, call.deployment.accountless_tenant),
     ).allowed:
         raise _access_denied()
-    person = external_identities.session_stamp(str(claims["iss"]), str(claims["sub"]))
+    person = external_identities.session_stamp(issuer, subject, token_issued_at=int(claims.get("iat", 0)))
     source = SessionSource(provider_id=provider.pk, person=person)
     result = sts.role_session(call, role, attributes, source, max_seconds=role.max_session_seconds)
     return {
         **result,
-        "SubjectFromWebIdentityToken": str(claims["sub"]),
+        "SubjectFromWebIdentityToken": subject,
         "Audience": next(iter(audience), ""),
         "Provider": provider_arn(account, provider.url),
     }

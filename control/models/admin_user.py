@@ -112,6 +112,10 @@ class AdminUser(SecondFactorUser):
         return self.role == Role.MEMBER
 
     @property
+    def tenant_name(self) -> str:
+        return self.tenant.name if self.tenant else ""
+
+    @property
     def is_external(self) -> bool:
         """Whether the person signs in through LDAP or OpenID Connect."""
         return bool(self.issuer) and not self.credential_id

@@ -8,21 +8,19 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Mapping
-from typing import Final
 
 from django.db import transaction
 
 from control.models import AdminUser, App, AuditEntry, Credential, Role, Tenant
 from control.services import audit
 from control.services.accounts import admin_users, apps, credentials, grants, tenants
+from control.services.accounts.root_key import ROOT_USER_ACTION
 from control.services.origin import AuditOrigin
 from control.services.provisioning import DEFAULT_APP, DEFAULT_TENANT, lock_provisioning
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidArgument
 
 logger = logging.getLogger(__name__)
-
-_ACTION: Final = "root_user.set"
 
 
 def set_root_user(
@@ -35,7 +33,7 @@ def set_root_user(
     """
     with transaction.atomic():
         lock_provisioning()
-        entry = AuditEntry.objects.filter(action=_ACTION).order_by("-id").first()
+        entry = AuditEntry.objects.filter(action=ROOT_USER_ACTION).order_by("-id").first()
         before: Mapping[str, int] = (entry.after if entry else None) or {}
         previous_name = entry.target if entry else ""
         previous_key = Credential.objects.filter(pk=before.get("credential_id", 0), access_key=previous_name).first()
@@ -46,17 +44,9 @@ def set_root_user(
         user = _set_console_user(name, password, previous_user, initial_password, origin)
         after = {"credential_id": key.pk, "user_id": user.pk}
         if after != before:
-            audit.record(origin, _ACTION, name, before=before or None, after=after)
+            audit.record(origin, ROOT_USER_ACTION, name, before=before or None, after=after)
     if not (key.enabled and key.app.enabled and key.app.tenant.enabled and user.is_active and user.is_superuser):
         logger.warning("An administrator has disabled or demoted the root user; a restart does not undo that")
-
-
-def root_key_of(user: AdminUser) -> Credential | None:
-    """Return the access key that has the user's name and password, if this is the root user."""
-    entry = AuditEntry.objects.filter(action=_ACTION).order_by("-id").first()
-    if entry is None or not entry.after or entry.after.get("user_id") != user.pk:
-        return None
-    return Credential.objects.filter(pk=entry.after["credential_id"], access_key=user.username).first()
 
 
 def _root_app(origin: AuditOrigin) -> App:

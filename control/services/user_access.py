@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from django.contrib.auth import HASH_SESSION_KEY, SESSION_KEY
@@ -15,8 +15,8 @@ from rest_framework.authtoken.models import Token
 from control.models import AdminUser, AuditEntry, BucketDocument, Credential
 from control.services import audit
 from control.services.accounts import admin_users, apps, credentials, external_identities
+from control.services.accounts.root_key import disable_root_key, root_key_of
 from control.services.origin import AuditOrigin
-from control.services.root_user import root_key_of
 from dataplane.access.mandates import MandateKind, read_mandate
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import InvalidArgument
@@ -37,16 +37,14 @@ def end_access(user: AdminUser, *, origin: AuditOrigin, disable_created_keys: bo
         Token.objects.filter(user=row).delete()
         if row.app is not None:
             apps.set_enabled(row.app, enabled=False, origin=origin)
-        for key in own_keys(row):
-            if key.app_id == row.app_id:
+            for key in row.app.credentials.all():
                 credentials.delete(key, origin=origin)
-            else:  # A restart would recreate the root user's key, but leaves it disabled.
-                credentials.set_enabled(key, enabled=False, origin=origin)
+        disable_root_key(row, origin=origin)
         for key in created_keys(row) if disable_created_keys else ():
             credentials.set_enabled(key, enabled=False, origin=origin)
         if row.is_external:
             external_identities.revoke_sessions(row.issuer, row.subject, keep_grant=False)
-        audit.record(origin, "user.end_access", row.username)
+        audit.record(origin, "user.end_access", row.username, tenant=row.tenant_name)
     return row
 
 
@@ -80,15 +78,22 @@ def console_sessions(user: AdminUser) -> list[datetime]:
 def issued_credentials(user: AdminUser) -> list[tuple[AuditEntry, datetime]]:
     """Return the audit entries of unexpired share links and temporary credentials, each with its expiry time."""
     now = timezone.now()
-    revoked = AuditEntry.objects.filter(action__in=("user.end_access", "user.suspend"), target=user.username).first()
     entries = _actions_of(user, "object.share", "object.presign", "user.issue_credentials")
-    recent = entries.filter(created_at__gt=now - _MAX_LINK_LIFETIME, pk__gt=revoked.pk if revoked else 0)
+    recent = entries.filter(created_at__gt=max(now - _MAX_LINK_LIFETIME, _revoked_at(user)))
     found = ((entry, entry.created_at + timedelta(seconds=(entry.after or {}).get("seconds", 0))) for entry in recent)
     return [(entry, expires) for entry, expires in found if expires > now]
 
 
+def sts_sessions(user: AdminUser) -> QuerySet[AuditEntry]:
+    """Return the audit entries of the unexpired sessions that the person got with their keys or from their provider."""
+    entries = _actions_of(user, "auth.sts")
+    if user.is_external:
+        entries |= AuditEntry.objects.filter(action="auth.sts", after__issuer=user.issuer, after__subject=user.subject)
+    return entries.filter(created_at__gt=_revoked_at(user), after__expires_at__gt=timezone.now().isoformat())
+
+
 def replicated_buckets(user: AdminUser) -> list[str]:
-    """Return the buckets whose replication runs as the person's app, or as a role that the person assumed."""
+    """Return the buckets whose replication the person configured with their app or with a role."""
     identity, names = external_identities.find(user.issuer, user.subject), []
     for name, text in BucketDocument.objects.filter(kind=DocumentKind.REPLICATION).values_list("bucket__name", "text"):
         config = read_replication(text)
@@ -104,9 +109,16 @@ def replicated_buckets(user: AdminUser) -> list[str]:
     return names
 
 
+def _revoked_at(user: AdminUser) -> datetime:
+    entry = AuditEntry.objects.filter(action__in=("user.end_access", "user.suspend"), target=user.username).first()
+    return entry.created_at if entry else datetime.fromtimestamp(0, UTC)
+
+
 def _actions_of(user: AdminUser, *actions: str) -> QuerySet[AuditEntry]:
     """Return the audit entries of the person and their app, without those of an earlier owner of the name."""
     actor = Q(actor=f"user:{user.username}", created_at__gte=user.date_joined)
     if (app := user.app) is not None:
         actor |= (Q(actor=f"app:{app}") | Q(actor__startswith=f"app:{app}/")) & Q(created_at__gte=app.created_at)
+    if (root_key := root_key_of(user)) is not None:
+        actor |= Q(actor=f"app:{root_key.app}")
     return AuditEntry.objects.filter(actor, action__in=actions)

@@ -18,7 +18,7 @@ def report_success(request: HttpRequest, user: AdminUser, kind: AuthKind) -> Non
         kind,
         actor=f"user:{user.username}",
         target=user.username,
-        tenant=user.tenant.name if user.tenant else "",
+        tenant=user.tenant_name,
         request_id=request_id_of(request),
         details={"provider": user.issuer or "local", "role": str(user.role), "second_factor": user.has_second_factor},
     )

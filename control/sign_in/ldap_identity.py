@@ -31,6 +31,8 @@ def assume(config: SignInConfig, call: IamCall) -> IamResult:
             raise InvalidArgument(name, value[:64], advice)
     person = _authenticate(config.ldap, call)
     rule, sts_rule = (ldap_directory.find_rule(rules, person) for rules in (config.roles, config.ldap.sts_roles))
+    tenant = next((each.tenant for each in (sts_rule, rule) if each is not None), "")
+    call.identify_caller(f"ldap:{person.username}", tenant=tenant, issuer=person.issuer, subject=person.subject)
     origin = provider_origin(person, rule, call.request_id)
     if rule is None:
         end_access(person, origin=origin)

@@ -91,3 +91,13 @@ class ServiceAccount:
     access_key: str
     has_policy: bool
     expires_epoch_seconds: float | None
+
+
+@dataclass(slots=True)
+class ExternalCaller:
+    """The person behind an unsigned STS call, for the audit trail. It is empty until the call authenticates them."""
+
+    actor: str = ""
+    tenant: str = ""
+    issuer: str = ""
+    subject: str = ""

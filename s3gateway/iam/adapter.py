@@ -6,6 +6,7 @@ import hashlib
 import logging
 from typing import Final
 
+from dataplane.contracts.identity import ExternalCaller
 from dataplane.errors import DomainError, Unavailable
 from dataplane.ports import AccountCall, Accounts
 from s3gateway.admission.body_buffer import read_full_body
@@ -45,6 +46,7 @@ class AccountAdapter:
         """Return the result or error response for a request. Only `ClientDisconnected` and unexpected errors escape."""
         context.operation = _OPERATIONS[service]
         parameters: dict[str, str] = {}
+        caller = ExternalCaller()
         try:
             body = await read_full_body(
                 stream,
@@ -59,10 +61,10 @@ class AccountAdapter:
                 context.request, now_seconds, service, payload_hash
             )
             values = request_values(context.request, principal, self._settings, now_seconds)
-            call = AccountCall(service, parameters, principal, values, now_seconds, context.request_id)
+            call = AccountCall(service, parameters, principal, values, now_seconds, context.request_id, caller)
             result = await self._accounts.handle(call)
             if service == "sts" and result is not None:
-                report_sts_success(context, parameters, result, self._settings.accountless_tenant)
+                report_sts_success(context, caller, parameters, result, self._settings.accountless_tenant)
             document = result_document(service, parameters["Action"], result, context.request_id)
             return Response(200, [(b"content-type", b"text/xml")], document)
         except (DomainError, S3Error) as error:
@@ -70,6 +72,6 @@ class AccountAdapter:
                 logger.warning("%s request failed: %s", service, error)
             code, status, message = to_iam_error(error, service)
             if service == "sts":
-                report_sts_failure(context, parameters, code)
+                report_sts_failure(context, caller, parameters, code)
             document = error_document(service, code, message, status, context.request_id)
             return Response(status, [(b"content-type", b"text/xml")], document)

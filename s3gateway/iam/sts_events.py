@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any, Final
 from urllib.parse import unquote
 
+from dataplane.contracts.identity import ExternalCaller
 from dataplane.telemetry.auth_events import ANONYMOUS, AUTH_EVENTS, AuthEvent, AuthKind
 from s3gateway.authorization.context import RequestContext
 
@@ -16,7 +18,11 @@ _ACCESS_KEY: Final = re.compile(r"Credential=([^/&]{1,256})/")
 
 
 def report_sts_success(
-    context: RequestContext, parameters: Mapping[str, str], result: Mapping[str, Any], accountless_tenant: str
+    context: RequestContext,
+    caller: ExternalCaller,
+    parameters: Mapping[str, str],
+    result: Mapping[str, Any],
+    accountless_tenant: str,
 ) -> None:
     if (operation := parameters["Action"]) not in _AUDITED:
         return
@@ -27,11 +33,9 @@ def report_sts_success(
         "issued_key": issued["AccessKeyId"],
         "expires_at": issued["Expiration"].isoformat(),
     }
-    tenant = ""
-    if "SubjectFromWebIdentityToken" in result:
-        actor, details["provider"] = f"web-identity:{result['SubjectFromWebIdentityToken']}", result["Provider"]
-    elif operation == _LDAP:
-        actor = f"ldap:{parameters['LDAPUsername']}"
+    if caller.actor:
+        actor, tenant = caller.actor, caller.tenant
+        details |= {"issuer": caller.issuer, "subject": caller.subject}
     else:
         assert principal is not None, "the other operations need a signature"
         actor, tenant, details["signing_key"] = principal.actor, principal.tenant_name, principal.access_key
@@ -48,7 +52,9 @@ def report_sts_success(
     AUTH_EVENTS.add(event)
 
 
-def report_sts_failure(context: RequestContext, parameters: Mapping[str, str], error_code: str) -> None:
+def report_sts_failure(
+    context: RequestContext, caller: ExternalCaller, parameters: Mapping[str, str], error_code: str
+) -> None:
     if (operation := parameters.get("Action", "")) not in _AUDITED:
         return
     principal = context.principal
@@ -66,6 +72,9 @@ def report_sts_failure(context: RequestContext, parameters: Mapping[str, str], e
         request_id=context.request_id,
         details=details,
     )
+    if caller.actor:
+        details |= {"issuer": caller.issuer, "subject": caller.subject}
+        event = replace(event, actor=caller.actor, tenant=caller.tenant, claimed_name="", details=details)
     AUTH_EVENTS.add(event)
 
 

@@ -25,6 +25,7 @@ from control.sign_in_config import LDAP_ISSUER
 from dataplane.errors import DomainError
 
 MAX_LINKS: Final = 100
+MAX_SESSIONS: Final = 20
 
 
 class Item(NamedTuple):
@@ -62,6 +63,8 @@ def _end_access(request: HttpRequest, person: AdminUser) -> HttpResponse:
         consequence = "The account is deactivated. Its keys, sessions and share links cannot be restored."
         if disable_created_keys:
             consequence += " Programs that use the keys that this person created for other apps stop working."
+        if buckets := user_access.replicated_buckets(person):
+            consequence += f" The replication of {', '.join(buckets)} stops until someone else saves the rules again."
         question = Confirmation(f"End all access of {person.username}?", consequence, "End all access")
         return confirmation_page(request, question)
     try:
@@ -80,7 +83,10 @@ def _held(person: AdminUser) -> list[Item]:
     identity = external_identities.find(person.issuer, person.subject)
     if identity is not None and identity.ldap_role and (person.is_active or person.suspended):
         items.append(Item("Role through LDAP", identity.ldap_role))
-    items += [Item("Replication rules", bucket) for bucket in user_access.replicated_buckets(person)]
+    for bucket in user_access.replicated_buckets(person):
+        detail = bucket if person.can_sign_in else f"{bucket} (stopped)"
+        items.append(Item("Replication rules", detail, reverse("admin:control_bucket_replication", args=[bucket])))
+    items += _session_items(person)
     issued = user_access.issued_credentials(person)
     for entry, expires in issued[:MAX_LINKS]:
         key = (entry.after or {}).get("access_key")
@@ -88,6 +94,15 @@ def _held(person: AdminUser) -> list[Item]:
         items.append(Item(kind, f"{key or entry.target}, until {_time(expires)} at the latest"))
     if len(issued) > MAX_LINKS:
         items.append(Item("Older links and temporary credentials", f"{len(issued) - MAX_LINKS:,} more"))
+    return items
+
+
+def _session_items(person: AdminUser) -> list[Item]:
+    sessions, items = user_access.sts_sessions(person), []
+    for target, expires in sessions.values_list("target", "after__expires_at")[:MAX_SESSIONS]:
+        items.append(Item("STS session", f"{target}, until {_time(datetime.fromisoformat(expires))} at the latest"))
+    if len(items) == MAX_SESSIONS and (older := sessions.count() - MAX_SESSIONS) > 0:
+        items.append(Item("Older STS sessions", f"{older:,} more"))
     return items
 
 

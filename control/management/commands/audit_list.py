@@ -28,6 +28,8 @@ class Command(ControlCommand):
         for field, option in (("actor", "actor"), ("action", "action"), ("tenant", "tenant_name")):
             if options[option] is not None:
                 found = found.filter(**{field: options[option]})
+        if (actor := options["actor"]) and ":" not in actor and not found.exists():
+            self.stderr.write(f"No entry matches. Actors have a prefix, as in user:{actor} or app:TENANT/{actor}.")
         if options["client_address"] is not None:
             found = found.filter(client_address=options["client_address"])
         if options["before"] is not None:

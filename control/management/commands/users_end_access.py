@@ -6,6 +6,7 @@ from argparse import ArgumentParser
 from typing import Any
 
 from control.management.output import ControlCommand
+from dataplane.errors import InvalidArgument
 
 
 class Command(ControlCommand):
@@ -22,10 +23,16 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.management.rows import user_row
+        from control.models import AdminUser, App
         from control.services import user_access
         from control.services.lookup import get_user
 
-        user, disable = get_user(options["username"]), options["disable_created_keys"]
+        name = options["username"]
+        if App.objects.filter(name=name).exists() and not AdminUser.objects.filter(username=name).exists():
+            advice = f"this is an app or IAM user, not a console user. Run `anvil admin apps disable {name}`."
+            raise InvalidArgument("user", name, advice)
+        user, disable = get_user(name), options["disable_created_keys"]
         user = user_access.end_access(user, origin=self.origin(options), disable_created_keys=disable)
         remaining = [key.access_key for key in user_access.created_keys(user)]
-        self.show(user_row(user) | {"created_keys_still_enabled": remaining})
+        stopped = user_access.replicated_buckets(user)
+        self.show(user_row(user) | {"created_keys_still_enabled": remaining, "replication_stopped": stopped})

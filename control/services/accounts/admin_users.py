@@ -15,6 +15,7 @@ from control.models import AdminUser, App, Role, Tenant
 from control.models.admin_user import TENANT_ROLES
 from control.services import audit
 from control.services.accounts import apps, external_identities
+from control.services.accounts.root_key import disable_root_key
 from control.services.constraints import violated_constraint
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
@@ -46,7 +47,7 @@ def insert(user: AdminUser, *, origin: AuditOrigin) -> AdminUser:
                 raise AlreadyExists("user", user.username)
             _ensure_app(user, origin)
             user.save()
-            audit.record(origin, "user.create", user.username, after=_snapshot(user))
+            audit.record(origin, "user.create", user.username, tenant=user.tenant_name, after=_snapshot(user))
     except IntegrityError as error:
         if "username" in (violated_constraint(error) or ""):
             raise AlreadyExists("user", user.username) from error
@@ -94,9 +95,11 @@ def update(
                 if row.is_active != before["is_active"]:
                     row.app = apps.set_enabled(app, enabled=row.is_active, origin=origin)
                 publish_invalidation(InvalidationKind.APP, app.pk)  # Its group access may have changed.
+            if before["is_active"] and not row.is_active:
+                disable_root_key(row, origin=origin)
             if is_active is False and row.is_external:
                 external_identities.revoke_sessions(row.issuer, row.subject)
-            audit.record(origin, "user.update", row.username, before=before, after=after)
+            audit.record(origin, "user.update", row.username, tenant=row.tenant_name, before=before, after=after)
     return row
 
 
@@ -116,7 +119,7 @@ def suspend(user: AdminUser, *, origin: AuditOrigin) -> None:
             apps.set_enabled(app, enabled=False, origin=origin)
         row.save()
         external_identities.revoke_sessions(row.issuer, row.subject)
-        audit.record(origin, "user.suspend", row.username, before=before, after=_snapshot(row))
+        audit.record(origin, "user.suspend", row.username, tenant=row.tenant_name, before=before, after=_snapshot(row))
 
 
 def lock(user: AdminUser) -> AdminUser:
@@ -133,7 +136,7 @@ def set_password(user: AdminUser, *, password: str, origin: AuditOrigin) -> Admi
         _validate_password(password, row)
         row.set_password(password)
         row.save(update_fields=["password"])
-        audit.record(origin, "user.set_password", row.username)
+        audit.record(origin, "user.set_password", row.username, tenant=row.tenant_name)
     return row
 
 
@@ -144,10 +147,11 @@ def delete(user: AdminUser, *, origin: AuditOrigin) -> None:
         if is_last:
             _raise_last_admin(row)
         before = _snapshot(row)
+        disable_root_key(row, origin=origin)
         row.delete()
         if row.is_external:
             external_identities.revoke_sessions(row.issuer, row.subject, keep_grant=False)
-        audit.record(origin, "user.delete", user.username, before=before)
+        audit.record(origin, "user.delete", user.username, tenant=user.tenant_name, before=before)
         if (app := _own_app(row)) is not None:
             apps.delete(app, origin=origin)
 

@@ -91,7 +91,13 @@ def delete(app: App, *, origin: AuditOrigin) -> None:
         for member in row.console_users.filter(role=Role.MEMBER):
             if member.is_external and not member.is_active:
                 continue  # Without the deactivated account, the person's next sign-in would create an active one.
-            audit.record(origin, "user.delete", member.username, before=audit.snapshot(member, "username", "role"))
+            audit.record(
+                origin,
+                "user.delete",
+                member.username,
+                tenant=member.tenant_name,
+                before=audit.snapshot(member, "username", "role"),
+            )
             member.delete()
             if member.is_external:
                 external_identities.revoke_sessions(member.issuer, member.subject, keep_grant=False)

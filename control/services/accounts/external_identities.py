@@ -8,7 +8,7 @@ import json
 from django.db import transaction
 from django.db.models import F
 
-from control.models import AdminUser, ExternalIdentity
+from control.models import AdminUser, AuditEntry, ExternalIdentity
 from control.services import audit
 from control.services.origin import AuditOrigin
 from control.sign_in_config import LDAP_ISSUER, RoleRule
@@ -24,13 +24,21 @@ def find(issuer: str, subject: str) -> ExternalIdentity | None:
     return ExternalIdentity.objects.filter(digest=_digest(issuer, subject)).first()
 
 
-def session_stamp(issuer: str, subject: str) -> str:
-    """Return the stamp for a new role session. Raises `AccessDenied` if an administrator has deactivated the person."""
+def session_stamp(issuer: str, subject: str, *, token_issued_at: int | None = None) -> str:
+    """Return the stamp for a new role session.
+
+    Raises `AccessDenied` if an administrator has deactivated the person, or if they are suspended and present a token
+    from before the suspension. A later token shows that the provider still knows them, and has their current groups.
+    """
     stamp = _stamp(_digest(issuer, subject))  # Read it first, so that a concurrent deactivation invalidates it.
     if subject.isprintable():
-        user = AdminUser.objects.filter(issuer=issuer, subject=subject, is_active=False, suspended=False).first()
-        if user is not None:
+        user = AdminUser.objects.filter(issuer=issuer, subject=subject, is_active=False).first()
+        if user is not None and not user.suspended:
             raise AccessDenied(f"The account of {user.username} is disabled. Ask an administrator.")
+        if user is not None and token_issued_at is not None:
+            suspension = AuditEntry.objects.filter(action="user.suspend", target=user.username).first()
+            if suspension is not None and token_issued_at < suspension.created_at.timestamp():
+                raise AccessDenied(f"The token was issued before {user.username} was suspended. Get a new token.")
     return stamp
 
 

@@ -62,7 +62,7 @@ def enable(
         # Sessions are bound to the hash. With a new salt, earlier ones stay invalid even after a reset.
         row.set_password(password)
         row.save(update_fields=["password", *FIELDS])
-        audit.record(origin, "user.enable_otp", row.username)
+        audit.record(origin, "user.enable_otp", row.username, tenant=row.tenant_name)
         user.refresh_from_db(fields=["password", *FIELDS])
     return codes
 
@@ -90,7 +90,7 @@ def renew_recovery_codes(user: AdminUser, *, origin: AuditOrigin) -> list[str]:
         row = lock_unchanged(user)
         codes = _replace_recovery_codes(row)
         row.save(update_fields=FIELDS)
-        audit.record(origin, "user.renew_recovery_codes", row.username)
+        audit.record(origin, "user.renew_recovery_codes", row.username, tenant=row.tenant_name)
     return codes
 
 
@@ -110,7 +110,7 @@ def reset(user: AdminUser, *, origin: AuditOrigin) -> AdminUser:
             row.password = row.password.removeprefix(PASSWORD_MARKER)
             row.save(update_fields=["password", *FIELDS])
             apps.get_model("authtoken", "Token")._default_manager.filter(user=row).delete()
-            audit.record(origin, "user.reset_otp", row.username)
+            audit.record(origin, "user.reset_otp", row.username, tenant=row.tenant_name)
     return row
 
 
@@ -150,7 +150,9 @@ def _use_recovery(row: AdminUser, code: str, origin: AuditOrigin) -> bool:
     if given not in hashes:
         return False
     row.otp_recovery_hashes = [each for each in hashes if each != given]
-    audit.record(origin, "user.use_recovery_code", row.username, after={"remaining": len(hashes) - 1})
+    audit.record(
+        origin, "user.use_recovery_code", row.username, tenant=row.tenant_name, after={"remaining": len(hashes) - 1}
+    )
     return True
 
 

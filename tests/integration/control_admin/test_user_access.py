@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
+import re
+import time
+from datetime import timedelta
+
 import pytest
 from django.core.management import CommandError
 from django.test import Client
+from django.utils import timezone
 from rest_framework.authtoken.models import Token
 
 from control.directory.identities import load_external_source, role_principal
 from control.iam import sts
 from control.iam.call import IamCall, IamConfig
 from control.iam.resource_types import IamResourceType
-from control.models import AdminUser, Credential, IamRole, Role
+from control.models import AdminUser, AuditEntry, Credential, IamRole, Role
 from control.services.accounts import admin_users, apps, credentials, external_identities, tenants
 from control.services.origin import AuditOrigin
 from control.services.root_user import set_root_user
@@ -65,12 +70,51 @@ def test_ending_access_needs_a_super_admin_and_a_confirmation(client: Client, vi
     assert not AdminUser.objects.filter(is_active=False).exists()
 
 
-def test_the_root_users_key_stays_disabled_after_a_restart() -> None:
-    console.super_admin()
+@pytest.mark.parametrize(("method", "path"), [("POST", "end-access/"), ("PATCH", ""), ("DELETE", "")])
+def test_the_root_users_key_ends_with_the_account_and_stays_disabled(client: Client, method: str, path: str) -> None:
     set_root_user("minioadmin", PASSWORD, key_ring=KEY_RING, origin=ORIGIN)
-    command("users_end_access", "--username", "minioadmin")
+    body = '{"is_active": false}' if method == "PATCH" else ""
+    client.generic(method, f"/api/v1/users/minioadmin/{path}", body, "application/json")
     set_root_user("minioadmin", PASSWORD, key_ring=KEY_RING, origin=ORIGIN)
     assert not Credential.objects.get().enabled
+
+
+def test_service_accounts_of_the_root_user_are_reported() -> None:
+    console.super_admin()
+    set_root_user("minioadmin", PASSWORD, key_ring=KEY_RING, origin=ORIGIN)
+    app, by_root = Credential.objects.get().app, AuditOrigin("app:default/root")
+    key = credentials.issue(app, key_ring=KEY_RING, origin=by_root, service_account={})
+    assert command("users_end_access", "--username", "minioadmin")["created_keys_still_enabled"] == [key.access_key]
+
+
+def test_only_unexpired_sessions_of_the_person_are_listed(client: Client) -> None:
+    tenants.create("ours", origin=ORIGIN)
+    url = f"/admin/control/adminuser/{member().pk}/access/"
+    for name, subject, hours in (("live", ANN.subject, 1), ("expired", ANN.subject, -1), ("foreign", "2", 1)):
+        expires = (timezone.now() + timedelta(hours=hours)).isoformat()
+        after = {"issuer": ANN.issuer, "subject": subject, "expires_at": expires}
+        AuditEntry.objects.create(action="auth.sts", target=f"assumed-role/{name}", after=after)
+    assert re.findall(r"assumed-role/(\w+)", client.get(url).text) == ["live"]
+    command("users_end_access", "--username", "ann")
+    assert "There are none" in client.get(url).text
+    assert set(AuditEntry.objects.filter(target="ann").values_list("tenant", flat=True)) == {"ours"}
+
+
+def test_a_token_from_before_a_suspension_gets_no_new_session() -> None:
+    tenants.create("ours", origin=ORIGIN)
+    issued_at = int(time.time())
+    admin_users.suspend(member(), origin=ORIGIN)
+    with pytest.raises(AccessDenied, match="before ann was suspended"):
+        external_identities.session_stamp(ANN.issuer, ANN.subject, token_issued_at=issued_at)
+    assert external_identities.session_stamp(ANN.issuer, ANN.subject, token_issued_at=int(time.time()) + 1)
+
+
+def test_commands_explain_a_name_of_the_wrong_kind(capsys: pytest.CaptureFixture[str]) -> None:
+    apps.insert(tenants.create("ours", origin=ORIGIN), "carl", origin=ORIGIN)
+    with pytest.raises(CommandError, match="anvil admin apps disable carl"):
+        command("users_end_access", "--username", "carl")
+    assert command("audit_list", "--actor", "carl") == []
+    assert "user:carl" in capsys.readouterr().err
 
 
 def test_the_admin_of_a_disabled_tenant_is_locked_out() -> None:
