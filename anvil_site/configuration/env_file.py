@@ -11,7 +11,7 @@ import re
 from collections.abc import Collection, Container
 from typing import ClassVar
 
-from anvil_site.configuration.minio_variables import SERVER_MODE_VARIABLE
+from anvil_site.configuration.minio_variables import SERVER_MODE_VARIABLE, Handling, find_variable
 from anvil_site.configuration.option_suggestions import is_environment_only, suggest_option
 
 _LINE = re.compile(r"(?P<before>\s*(?:export\s+)?)(?P<name>[A-Za-z_0-9]+)(?P<sign>\s*[=:])(?P<value>.*)")
@@ -58,7 +58,8 @@ def _content_lines(text: str) -> list[tuple[int, str]]:
 def _warning(line: str, options: Collection[str], environ: Container[str]) -> str:
     match = _LINE.fullmatch(line)
     name, value = (match["name"], match["value"]) if match else ("", "")
-    if name in options or (name.startswith("MINIO_") and SERVER_MODE_VARIABLE in environ):
+    is_sign_in_switch = (row := find_variable(name)) is not None and row.handling is Handling.SIGN_IN
+    if name in options or is_sign_in_switch or (name.startswith("MINIO_") and SERVER_MODE_VARIABLE in environ):
         return _value_warning(name, value)
     if name in environ and is_environment_only(name):  # The service manager has read the same file.
         return ""

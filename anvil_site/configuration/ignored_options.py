@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import Final
 
 from anvil.s3.path_ranges import PATH_RANGE
-from anvil_site.configuration.minio_variables import SERVER_MODE_VARIABLE, TRANSLATED
+from anvil_site.configuration.minio_variables import SERVER_MODE_VARIABLE, Handling, find_variable
 from anvil_site.configuration.option_sources import option_file_warnings, option_text
 from anvil_site.configuration.option_suggestions import suggest_option
 from anvil_site.configuration.options import OPTIONS, Options
@@ -32,7 +32,7 @@ def ignored_option_warnings(environ: Mapping[str, str], options: Options, *, emb
         for name in ("STORAGE_PATHS", "storage_path")
         if environ.get(name)
     ]
-    found += _minio_warnings(environ)
+    found += minio_warnings(environ, options)
     if options.tls_directory is not None:
         with suppress(TlsFileError):  # An unreadable directory stops the start with its own message.
             read_authorities(options.tls_directory, skipped=found)
@@ -55,14 +55,32 @@ def ignored_option_warnings(environ: Mapping[str, str], options: Options, *, emb
     return found
 
 
-def _minio_warnings(environ: Mapping[str, str]) -> list[str]:
-    aliases = {alias for option in OPTIONS for alias in option.aliases}
+def minio_warnings(environ: Mapping[str, str], options: Options, *, only_protections: bool = False) -> list[str]:
+    """Return a warning with Anvil's equivalent for each of MinIO's variables that has no effect."""
+    applied = {alias for option in OPTIONS for alias in option.aliases} | _applied_switches(options)
     found = []
-    for name in sorted(name for name, value in environ.items() if name.startswith("MINIO_") and value):
-        if name.removesuffix("_FILE") in aliases or _NOT_REPORTED.fullmatch(name):
+    for name in sorted(name for name, value in environ.items() if name.startswith("MINIO_") and value.strip()):
+        row = find_variable(name)
+        if name.removesuffix("_FILE") in applied or _NOT_REPORTED.fullmatch(name):
             continue
-        if name not in TRANSLATED:
-            found.append(f"{name} is ignored. {suggest_option(name, ()) or '`anvil config` lists the options.'}")
+        if row is None:  # An unknown variable may be a protection too.
+            found.append(f"{name} is ignored. `anvil config` lists the options.")
+        elif environ[name].strip().lower() in row.accepted or (only_protections and not row.protects):
+            continue
+        elif row.handling in (Handling.IGNORED, Handling.SIGN_IN):
+            found.append(f"{name} is ignored{', so its protection does not apply' if row.protects else ''}. {row.note}")
         elif SERVER_MODE_VARIABLE not in environ:
             found.append(f"{name} is ignored: only `anvil server` reads it. {suggest_option(name, ())}".rstrip())
     return found
+
+
+def _applied_switches(options: Options) -> set[str]:
+    """Return the switches of MinIO's identity providers whose non-default value agrees with the options."""
+    is_plain = all(url.startswith("ldap://") for url in options.ldap_urls)
+    agrees = {
+        "OPENID_ENABLE": options.oidc_issuer is None,
+        "LDAP_ENABLE": not options.ldap_urls,
+        "LDAP_SERVER_STARTTLS": is_plain and options.ldap_tls_required,
+        "LDAP_SERVER_INSECURE": is_plain and not options.ldap_tls_required,
+    }
+    return {f"MINIO_IDENTITY_{name}" for name, is_applied in agrees.items() if is_applied}

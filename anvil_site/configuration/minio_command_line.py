@@ -15,7 +15,8 @@ from typing import Any, Final, NoReturn
 
 from anvil.s3.text_files import UnreadableText, read_text_file
 from anvil_site.configuration.env_file import parse_env_file
-from anvil_site.configuration.minio_variables import EQUIVALENTS, ROOT_PAIRS, SERVER_MODE_VARIABLE, TRANSLATED
+from anvil_site.configuration.minio_settings import convert_settings
+from anvil_site.configuration.minio_variables import EQUIVALENTS, OFF, ROOT_PAIRS, SERVER_MODE_VARIABLE, STRICT
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import add_flags, environment_with_flags, is_option_set, option_text
 from anvil_site.configuration.options import OPTIONS
@@ -24,7 +25,7 @@ from anvil_site.container_image import without_image_address
 from anvil_site.tls.directory import PAIR_NAMES, read_authorities
 
 DEFAULT_ADDRESS: Final = ":9000"
-_MINIO_DEFAULTS: Final = {"API_LISTEN_ADDR": DEFAULT_ADDRESS, "CORS_ALLOW_ORIGINS": "*"}
+_CORS_VARIABLE: Final = "MINIO_API_CORS_ALLOW_ORIGIN"
 _DOCKER_SECRETS: Final = Path("/run/secrets")
 _OPTIONS: Final = {option.variable: option for option in OPTIONS}
 _UNSUPPORTED_FLAGS: Final = {
@@ -47,10 +48,11 @@ def add_minio_flags(parser: argparse.ArgumentParser) -> None:
 
 
 def translate_command_line(environ: Mapping[str, str], flags: Mapping[str, Any]) -> tuple[dict[str, str], list[str]]:
-    """Return the node's environment and warnings about the flags. Raise `InvalidOptions`."""
+    """Return the node's environment and warnings about flags and values. Raise `InvalidOptions`."""
+    warnings: list[str] = []
     result = environment_with_flags(without_image_address(environ), flags)
-    result = _read_variables(result, "ENV_FILE") | result
-    result |= _read_variables(result, "MINIO_CONFIG_ENV_FILE")
+    result = _read_variables(result, "ENV_FILE", warnings) | result
+    result |= _read_variables(result, "MINIO_CONFIG_ENV_FILE", warnings)
     given = _parse_opts(result.get("MINIO_OPTS", "")) | {name: text for name, text in flags.items() if text is not None}
     if refused := [f"--{name}: {reason}" for name, reason in _UNSUPPORTED_FLAGS.items() if given.get(name)]:
         raise InvalidOptions(refused)
@@ -60,8 +62,11 @@ def translate_command_line(environ: Mapping[str, str], flags: Mapping[str, Any])
     if not given.get("storage_paths"):
         result = _with_directories(result, given.get("directories") or result.get("MINIO_VOLUMES", "").split())
     result = _with_root_user(_with_equivalents(result, given))
-    warnings = ["--anonymous has no effect: logs contain bucket and object names."] if given.get("anonymous") else []
+    warnings += ["--anonymous has no effect: logs contain bucket and object names."] if given.get("anonymous") else []
     result = _with_certificates(result, given.get("certs_dir"), warnings)
+    result |= convert_settings(result, warnings)
+    if not is_option_set("CORS_ALLOW_ORIGINS", result):  # An unusable restriction must not allow every origin.
+        result["CORS_ALLOW_ORIGINS"] = "none" if result.get(_CORS_VARIABLE, "").strip() else "*"
     return result | {SERVER_MODE_VARIABLE: "1"}, warnings
 
 
@@ -80,16 +85,21 @@ def _parse_opts(text: str) -> dict[str, Any]:
         parser.error(str(error))
 
 
-def _read_variables(environ: Mapping[str, str], variable: str) -> dict[str, str]:
+def _read_variables(environ: Mapping[str, str], variable: str, warnings: list[str]) -> dict[str, str]:
     """Return the MINIO_* variables in the file that `variable` names."""
     if not (path := environ.get(variable, "").strip()):
         return {}
     try:
-        values, problems = parse_env_file(read_text_file(Path(path).absolute()), TRANSLATED)
+        text = read_text_file(Path(path).absolute())
     except UnreadableText as error:
         raise InvalidOptions([f"{variable}: {error}"]) from None
-    if problems:
-        raise InvalidOptions([problem.replace("of ENV_FILE", f"of {variable}") for problem in problems])
+    values, problems = parse_env_file(text, set(re.findall(r"MINIO_\w+", text)))
+    problems = [problem.replace("of ENV_FILE", f"of {variable}") for problem in problems]
+    if refused := [problem for problem in problems if problem.partition(":")[0] in STRICT]:
+        raise InvalidOptions(refused)
+    warnings += [f"{problem}. The line is ignored." for problem in problems]
+    if any(problem.startswith(f"{_CORS_VARIABLE}:") for problem in problems):
+        values[_CORS_VARIABLE] = "none"
     return {name: value for name, value in values.items() if name.startswith("MINIO_")}
 
 
@@ -122,7 +132,7 @@ def _with_directories(environ: dict[str, str], directories: Sequence[str]) -> di
 
 
 def _with_equivalents(environ: dict[str, str], flags: Mapping[str, Any]) -> dict[str, str]:
-    has_console = environ.get("MINIO_BROWSER", "").strip().lower() not in ("off", "false", "0")
+    has_console = environ.get("MINIO_BROWSER", "").strip().lower() not in OFF
     if flags.get("address"):
         environ = _with_option(environ, "API_LISTEN_ADDR", flags["address"], "--address")
     if flags.get("console_address") and has_console:
@@ -136,7 +146,7 @@ def _with_equivalents(environ: dict[str, str], flags: Mapping[str, Any]) -> dict
         elif variable == "ADMIN_TRUSTED_ORIGINS":
             text = "/".join(text.split("/")[:3])
         environ = _with_option(environ, variable, text, name)
-    return environ | {name: text for name, text in _MINIO_DEFAULTS.items() if not is_option_set(name, environ)}
+    return environ if is_option_set("API_LISTEN_ADDR", environ) else environ | {"API_LISTEN_ADDR": DEFAULT_ADDRESS}
 
 
 def _with_root_user(environ: dict[str, str]) -> dict[str, str]:

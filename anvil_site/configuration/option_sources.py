@@ -18,7 +18,7 @@ from anvil_site.configuration.option_checks import find_option_conflicts
 from anvil_site.configuration.option_definition import InvalidOptions, Option, flag
 from anvil_site.configuration.option_kinds import ListenAddress
 from anvil_site.configuration.options import OPTIONS, Options
-from anvil_site.configuration.sign_in_setup import without_unused_minio_variables
+from anvil_site.configuration.sign_in_setup import apply_minio_switches
 from anvil_site.configuration.vault_options import without_vault_cli_variables
 
 _MAX_DEFAULT_WORKERS = 8
@@ -65,7 +65,7 @@ def options_from(environ: Mapping[str, str], flags: Mapping[str, Any]) -> Option
     sources = [environment_with_flags(environ, flags)]
     sources.append(_env_file(sources[0], problems))
     sources[0] = without_vault_cli_variables(sources[0], sources[1])
-    sources = without_unused_minio_variables(sources)
+    sources = apply_minio_switches(sources)
     values: dict[str, Any] = {}
     for option in OPTIONS:
         text, source = _lookup(option, sources, problems)

@@ -6,16 +6,8 @@ import difflib
 from collections.abc import Collection
 from typing import Final
 
-from anvil_site.configuration.minio_variables import EQUIVALENTS, ROOT_VARIABLES
+from anvil_site.configuration.minio_variables import Handling, find_variable
 
-_EQUIVALENTS: Final = {
-    **EQUIVALENTS,
-    **dict.fromkeys(ROOT_VARIABLES, "ROOT_USER and ROOT_PASSWORD"),
-    "DATABASE_URL": "GLOBAL_DATABASE_URL and REGIONAL_DATABASE_URL",
-    "MINIO_KMS_SECRET_KEY": "ANVIL_SECRET_ENCRYPTION_KEY",
-    "MINIO_STORAGE_CLASS_STANDARD": "STORAGE_CLASS_PROFILES",
-    "MINIO_VOLUMES": "STORAGE_PATH",
-}
 _ENVIRONMENT_ONLY: Final = ("AWS_", "OTEL_", "HTTP_PROXY", "HTTPS_PROXY", "NO_PROXY", "SSL_CERT_")
 
 
@@ -29,8 +21,10 @@ def suggest_option(name: str, options: Collection[str]) -> str:
     name = name.upper()
     if is_environment_only(name):
         return "Set it in the node's environment instead."
-    if name in _EQUIVALENTS:
-        return f"Did you mean {_EQUIVALENTS[name]}?"
+    if name == "DATABASE_URL":
+        return "Did you mean GLOBAL_DATABASE_URL and REGIONAL_DATABASE_URL?"
+    if (row := find_variable(name)) is not None and (row.option or row.handling is Handling.IGNORED):
+        return f"Did you mean {row.option}?" if row.option else row.note
     for spelling in (name.removeprefix("ANVIL_").removeprefix("MINIO_"), name):
         if close := difflib.get_close_matches(spelling, options, n=1, cutoff=0.75):
             return f"Did you mean {close[0]}?"

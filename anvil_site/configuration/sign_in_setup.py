@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import importlib.util
+import re
+from collections import ChainMap
 from collections.abc import Iterator
 
 from anvil_site.configuration import sign_in_kinds
+from anvil_site.configuration.minio_variables import OFF, ON
 from anvil_site.configuration.options import Options
 from control.sign_in_config import LdapConfig, OidcConfig, SignInConfig, issuer_of
 
@@ -19,12 +22,32 @@ def sign_in_problems(options: Options) -> list[str]:
     return [*_oidc_problems(options), *_ldap_problems(options)]
 
 
-def without_unused_minio_variables(sources: list[dict[str, str]]) -> list[dict[str, str]]:
-    """Drop MinIO's provider settings unless a group has a role, so that a file kept from MinIO still starts a node."""
-    names = [f"{name}{suffix}" for name in ("SIGN_IN_ROLES", "LDAP_STS_ROLES") for suffix in ("", "_FILE")]
-    if any(source.get(name, "").strip() for source in sources for name in names):
+def apply_minio_switches(sources: list[dict[str, str]]) -> list[dict[str, str]]:
+    """Drop the variables of MinIO's providers that are disabled, and apply its switches for LDAP's transport.
+
+    Both providers count as disabled until a group has a role, so that a file kept from MinIO still starts a node.
+    """
+
+    def is_set(*names: str) -> bool:
+        return any(each.get(name + end, "").strip() for each in sources for name in names for end in ("", "_FILE"))
+
+    def setting(name: str) -> str:
+        return ChainMap(*sources).get(f"MINIO_IDENTITY_{name}", "").strip().lower()
+
+    dropped: tuple[str, ...] = () if is_set("SIGN_IN_ROLES", "LDAP_STS_ROLES") else ("MINIO_IDENTITY_",)
+    if setting("OPENID_ENABLE") in OFF and not is_set("OIDC_ISSUER", "OIDC_CLIENT_ID"):
+        dropped += ("MINIO_IDENTITY_OPENID_",)
+    if setting("LDAP_ENABLE") in OFF and not is_set("LDAP_URL", "LDAP_USER_BASE", "LDAP_STS_ROLES"):
+        dropped += ("MINIO_IDENTITY_LDAP_",)
+    sources = [{name: text for name, text in each.items() if not name.startswith(dropped)} for each in sources]
+    # Other addresses may work with TLS today, and a leftover switch must not break or downgrade them.
+    if is_set("LDAP_URL") or not re.fullmatch(r"[^/,]+:\d*389", address := setting("LDAP_SERVER_ADDR")):
         return sources
-    return [{name: text for name, text in each.items() if not name.startswith("MINIO_IDENTITY_")} for each in sources]
+    if setting("LDAP_SERVER_STARTTLS") in ON:
+        return [{"LDAP_URL": f"ldap://{address}"}, *sources]
+    if setting("LDAP_SERVER_INSECURE") in ON:
+        return [{"LDAP_URL": f"ldap://{address}"}, *sources, {"LDAP_TLS_REQUIRED": "false"}]
+    return sources
 
 
 def _oidc_config(options: Options) -> OidcConfig | None:

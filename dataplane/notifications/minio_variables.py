@@ -22,12 +22,13 @@ _COMMON_SETTINGS: Final = "ENABLE COMMENT QUEUE_DIR QUEUE_LIMIT"
 _SETTINGS: Final = {
     "WEBHOOK": "ENDPOINT AUTH_TOKEN CLIENT_CERT CLIENT_KEY",
     "KAFKA": "BROKERS TOPIC SASL SASL_USERNAME SASL_PASSWORD SASL_MECHANISM TLS TLS_SKIP_VERIFY TLS_CLIENT_AUTH "
-    "CLIENT_TLS_CERT CLIENT_TLS_KEY VERSION COMPRESSION_CODEC COMPRESSION_LEVEL BATCH_SIZE BATCH_COMMIT_TIMEOUT",
+    "CLIENT_TLS_CERT CLIENT_TLS_KEY VERSION COMPRESSION_CODEC COMPRESSION_LEVEL BATCH_SIZE BATCH_COMMIT_TIMEOUT "
+    "PRODUCER_COMPRESSION_CODEC PRODUCER_COMPRESSION_LEVEL",
     "AMQP": "URL EXCHANGE EXCHANGE_TYPE ROUTING_KEY MANDATORY DURABLE NO_WAIT INTERNAL AUTO_DELETED DELIVERY_MODE "
-    "PUBLISHER_CONFIRMS",
+    "PUBLISHER_CONFIRMS PUBLISHING_CONFIRMS IMMEDIATE",
     "NATS": "ADDRESS SUBJECT USERNAME PASSWORD TOKEN TLS TLS_SKIP_VERIFY PING_INTERVAL CERT_AUTHORITY CLIENT_CERT "
     "CLIENT_KEY JETSTREAM STREAMING STREAMING_ASYNC STREAMING_MAX_PUB_ACKS_IN_FLIGHT STREAMING_CLUSTER_ID "
-    "TLS_HANDSHAKE_FIRST",
+    "TLS_HANDSHAKE_FIRST USER_CREDENTIALS",
     "MQTT": "BROKER TOPIC USERNAME PASSWORD QOS KEEP_ALIVE_INTERVAL RECONNECT_INTERVAL",
 }
 """All settings, including unsupported ones. They are needed to tell where a target's ID begins."""
@@ -38,8 +39,12 @@ _IGNORE_REASONS: Final = {
     "QOS": "Messages are always published with QoS 1.",
     "PUBLISHER_CONFIRMS": "Publisher confirms are always on.",
     "COMPRESSION_CODEC": "Only gzip is supported, so messages are sent uncompressed.",
+    "PUBLISHING_CONFIRMS": "Publisher confirms are always on.",
+    "PRODUCER_COMPRESSION_CODEC": "Only gzip is supported, so messages are sent uncompressed.",
+    "USER_CREDENTIALS": "Credentials files are not supported. Use USERNAME and PASSWORD, TOKEN or CLIENT_CERT.",
     "VERSION": "The protocol version is negotiated with the broker.",
 }
+UNKNOWN_SETTING: Final = "Anvil does not support this setting."
 _UNUSED: Final = "Anvil does not support this setting, or it depends on a setting that is off."
 
 
@@ -149,7 +154,7 @@ def _group_variables(environment: Mapping[str, str]) -> tuple[list[_Settings], d
             if f"{rest}_".startswith(f"{setting}_")
         ]
         if not readings:
-            ignored[variable] = "Anvil does not support this setting."
+            ignored[variable] = UNKNOWN_SETTING
             continue
         # EXCHANGE_TYPE_A is either the exchange type of the target A or the exchange of the target TYPE_A.
         declared = (each for each in readings if _Settings(kind, each[1]).variable("ENABLE") in environment)
@@ -166,9 +171,11 @@ def _webhook(settings: _Settings) -> tuple[str, str]:
 
 def _kafka(settings: _Settings) -> tuple[str, str]:
     user = password = ""
-    settings.take_if("COMPRESSION_CODEC", "none")
+    # MinIO reads the first name, but its help shows the second.
+    codec = "PRODUCER_COMPRESSION_CODEC" if "PRODUCER_COMPRESSION_CODEC" in settings.values else "COMPRESSION_CODEC"
+    settings.take_if(codec, "none")
     # The cluster is the operator's own, so the addresses that it advertises are trusted.
-    options = {"advertised": "*", "compression": settings.take_if("COMPRESSION_CODEC", "gzip")}
+    options = {"advertised": "*", "compression": settings.take_if(codec, "gzip")}
     if settings.is_on("SASL"):
         user, password = settings.require("SASL_USERNAME"), settings.require("SASL_PASSWORD")
         mechanism = settings.take("SASL_MECHANISM").lower()
@@ -183,6 +190,8 @@ def _amqp(settings: _Settings) -> tuple[str, str]:
     if url.query:
         raise InvalidArgument(settings.variable("URL"), _HIDDEN, "query parameters are not supported; remove them.")
     settings.take_if("PUBLISHER_CONFIRMS", *_ON)
+    settings.take_if("PUBLISHING_CONFIRMS", *_ON)
+    settings.take_if("IMMEDIATE", *_OFF)
     settings.take_if("INTERNAL", *_OFF)
     settings.take_if("NO_WAIT", *_OFF)
     exchange = settings.take("EXCHANGE")

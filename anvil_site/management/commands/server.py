@@ -9,15 +9,20 @@ from typing import Any, Final
 from django.core.management.base import CommandError
 
 from anvil_durability.storage_layout import StorageError
+from anvil_site.configuration.ignored_options import minio_warnings
 from anvil_site.configuration.minio_command_line import add_minio_flags, translate_command_line
-from anvil_site.configuration.minio_variables import EQUIVALENTS, SERVER_MODE_VARIABLE
+from anvil_site.configuration.minio_variables import SERVER_MODE_VARIABLE, VARIABLES, Handling
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import format_option_value, load_options
 from anvil_site.configuration.options import Options
 from anvil_site.management.serve_command import USAGE, ServeCommand
 from anvil_site.server_registry import register_server
 
-_PUBLISHED: Final = (*EQUIVALENTS.values(), "TLS_REQUIRED", SERVER_MODE_VARIABLE)
+_PUBLISHED: Final = (
+    *(row.option for row in VARIABLES if row.handling in (Handling.COPIED, Handling.CONVERTED)),
+    "TLS_REQUIRED",
+    SERVER_MODE_VARIABLE,
+)
 """The variables, apart from paths, that other commands take from a running server."""
 
 
@@ -47,6 +52,7 @@ class Command(ServeCommand):
         try:
             environ, warnings = translate_command_line(os.environ, flags)
             options = load_options(environ)
+            warnings += minio_warnings(environ, options, only_protections=True)  # LOG_LEVEL must not hide these.
             os.environ.clear()
             os.environ.update(environ)
             warnings += _prepare(options)

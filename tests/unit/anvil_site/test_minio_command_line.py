@@ -3,20 +3,27 @@
 from __future__ import annotations
 
 import os
+import re
 import shlex
+from io import StringIO
 from pathlib import Path
 
 import pytest
 import trustme
+from django.core.management import call_command
 
 from anvil_site.configuration.ignored_options import ignored_option_warnings
 from anvil_site.configuration.minio_command_line import translate_command_line
+from anvil_site.configuration.minio_variables import STRICT, VARIABLES
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import format_option_value, load_options
+from anvil_site.configuration.options import OPTIONS
 from anvil_site.container_image import IMAGE_LISTEN_ADDR, IMAGE_STORAGE_PATH
 from anvil_site.management.commands.server import Command
+from anvil_site.management.serve_command import ServeCommand
 from anvil_site.node.start.minio_directories import find_bucket_directories
 from anvil_site.server_registry import register_server, server_variables
+from docs.generator.minio_variables import variables_section
 
 ROOT = {"MINIO_ROOT_USER": "minioadmin", "MINIO_ROOT_PASSWORD": "hunter22"}
 IMAGE = dict.fromkeys(("API_LISTEN_ADDR", IMAGE_LISTEN_ADDR), "0.0.0.0:50051")
@@ -51,6 +58,13 @@ def translate(line: str, environ: dict[str, str]) -> dict[str, str]:
         ("/d", {"MINIO_API_CORS_ALLOW_ORIGIN": "http://a, http://b"}, "cors_allow_origins", "http://a,http://b"),
         ("/d", {"CORS_ALLOW_ORIGINS": "none"}, "cors_allow_origins", "none"),
         ("/d", {"MINIO_CERT_PASSWD": "sesame"}, "tls_key_password", "sesame"),
+        ("/d --console-address :9001", {"MINIO_BROWSER": "disabled"}, "admin_listen", "127.0.0.1:50052"),
+        ("/d", {"MINIO_API_STALE_UPLOADS_EXPIRY": "1h30m"}, "abandoned_upload_seconds", "5400"),
+        ("/d", {"MINIO_IDLE_TIMEOUT": "1500ms"}, "idle_timeout_seconds", "1.5"),
+        ("/d", {"MINIO_API_REQUESTS_MAX": "64"}, "max_requests", "64"),
+        ("/d", {"MINIO_HEAL_BITROTSCAN": "1m"}, "scrub_interval_seconds", "2592000"),
+        ("/d", {"MINIO_KMS_AUTO_ENCRYPTION": "off"}, "encrypt_at_rest", "true"),
+        ("/d{1...4}", {"MINIO_STORAGE_CLASS_STANDARD": "EC:2"}, "storage_class_profiles", ""),
         ("/d --quiet", {}, "log_level", "warning"),
     ],
 )
@@ -90,6 +104,54 @@ def test_files_are_read_and_only_ignored_variables_are_reported(variable: str, t
     assert (options.root_user, options.root_password) == ("ann", "from a file")
     [warning] = ignored_option_warnings(environ, options, embedded=True)
     assert warning.startswith("MINIO_COMPRESSION_ENABLE is ignored")
+
+
+def test_storage_classes_become_profiles() -> None:
+    environ = translate("/d{1...8}", {"MINIO_STORAGE_CLASS_STANDARD": "EC:4", "MINIO_STORAGE_CLASS_RRS": "EC:1"})
+    profiles = {name: str(profile) for name, profile in load_options(environ).storage_class_profiles}
+    assert profiles == {"STANDARD": "4+4", "REDUCED_REDUNDANCY": "7+1"}
+
+
+@pytest.mark.parametrize("value", ["on", "off", "0", "-1", "1ns", "99999999h", "EC:0", "EC:99", ",", "a\nb"])
+def test_variables_that_were_ignored_never_stop_a_start(value: str) -> None:
+    environ = {name: value for row in VARIABLES for name in row.names if name not in STRICT}
+    options = load_options(translate("/d{1...4}", environ))
+    assert (options.encrypt_at_rest, options.storage_class_profiles) == (True, ())
+    assert "*" not in options.cors_allow_origins
+
+
+@pytest.mark.parametrize(
+    ("lines", "advice"),
+    [
+        ("MINIO_API_ROOT_ACCESS=off", "Disable its access key"),
+        ("MINIO_API_ROOT_ACCESS=off # hardened", "a comment needs a line of its own"),
+        ("MINIO_API_CORS_ALLOW_ORIGIN=https://a.test # ours", "The line is ignored"),
+        ("MINIO_KMS_SECRET_KEY=key:hunter2", "ANVIL_SECRET_ENCRYPTION_KEY"),
+        ("MINIO_AUDIT_WEBHOOK_ENABLE_SIEM=on", "ACCESS_LOG"),
+        ("MINIO_KMS_AUTO_ENCRYPTION=on\nENCRYPT_AT_REST=false", "ENCRYPT_AT_REST is set"),
+        ("MINIO_STORAGE_CLASS_STANDARD=EC:2", "STORAGE_CLASS_PROFILES"),
+        ("MINIO_OF_A_LATER_RELEASE=on\nMINIO_PROMETHEUS_AUTH_TYPE=public", "anvil config"),
+    ],
+)
+def test_no_log_level_hides_an_ignored_protection(
+    lines: str, advice: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "env").write_text(lines)
+    monkeypatch.setattr(os, "environ", {"ENV_FILE": str(tmp_path / "env"), "TMPDIR": str(tmp_path)})
+    monkeypatch.setattr(ServeCommand, "handle", lambda *_, **__: None)
+    errors = StringIO()
+    call_command("server", str(tmp_path / "data"), "--log-level=error", stderr=errors)
+    [warning] = errors.getvalue().splitlines()
+    assert warning.startswith(f"anvil: warning: {lines.partition('=')[0]}")
+    assert advice in warning
+    assert "hunter2" not in warning
+    assert os.environ["CORS_ALLOW_ORIGINS"] == ("none" if "CORS" in lines else "*")
+
+
+def test_the_advice_names_existing_options() -> None:
+    named = set(re.findall(r"`(?!MINIO_)([A-Z][A-Z0-9_]+)[`=]", variables_section()))
+    assert "MAX_REQUESTS" in named
+    assert named <= {option.variable for option in OPTIONS}
 
 
 def test_serve_only_warns_about_leftover_variables() -> None:

@@ -114,3 +114,39 @@ def test_settings_left_from_minio_cause_only_a_warning(environ: dict[str, str]) 
     assert (options.oidc_issuer, options.ldap_urls) == (None, ())
     (warning,) = ignored_option_warnings(environ, options, embedded=True)
     assert "SIGN_IN_ROLES" in warning
+
+
+@pytest.mark.parametrize(
+    ("address", "switch", "urls", "tls_required", "warns"),
+    [
+        ("dc:389", "SERVER_STARTTLS=on", ("ldap://dc:389",), True, False),
+        ("dc:1389", "SERVER_INSECURE=on", ("ldap://dc:1389",), False, False),
+        ("dc:636", "SERVER_INSECURE=on", ("ldaps://dc:636",), True, True),
+        ("ldap://dc:389", "SERVER_INSECURE=on", ("ldap://dc:389",), True, True),
+        ("dc:636", "ENABLE=off", (), True, False),
+    ],
+)
+def test_minio_switches_for_ldap(
+    *,
+    address: str,
+    switch: str,
+    urls: tuple[str, ...],
+    tls_required: bool,
+    warns: bool,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("importlib.util.find_spec", lambda _: object())  # The quick tests run without python-ldap.
+    name, _, value = switch.partition("=")
+    minio = {"SERVER_ADDR": address, "USER_DN_SEARCH_BASE_DN": "dc=a", "GROUP_SEARCH_BASE_DN": "dc=a", name: value}
+    environ = CONSOLE | {f"MINIO_IDENTITY_LDAP_{name}": text for name, text in minio.items()}
+    options = load_options(environ)
+    assert (options.ldap_urls, options.ldap_tls_required) == (urls, tls_required)
+    assert bool(ignored_option_warnings(environ, options, embedded=True)) == warns
+
+
+def test_a_provider_that_minio_disables_is_off_or_reported() -> None:
+    environ = CONSOLE | {"MINIO_IDENTITY_OPENID_ENABLE": "off", "MINIO_IDENTITY_OPENID_CONFIG_URL": "https://id.test"}
+    assert load_options(environ).oidc_issuer is None
+    environ["OIDC_CLIENT_ID"] = "console"
+    [warning] = ignored_option_warnings(environ, load_options(environ), embedded=True)
+    assert warning.startswith("MINIO_IDENTITY_OPENID_ENABLE is ignored, so its protection does not apply")

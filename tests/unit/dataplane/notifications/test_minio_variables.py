@@ -49,3 +49,10 @@ def test_an_unusable_target_names_its_variable(settings: str) -> None:
     with pytest.raises(InvalidArgument, match="MINIO_NOTIFY_MQTT_BROKER") as caught:
         read_targets(environment("MQTT", settings))
     assert "secret" not in str(caught.value)
+
+
+def test_the_codec_is_read_under_the_name_that_minio_reads() -> None:
+    settings = {"ENABLE": "on", "BROKERS": "kafka:9092", "TOPIC": "events", "PRODUCER_COMPRESSION_CODEC": "gzip"}
+    [target], ignored = read_targets({f"MINIO_NOTIFY_KAFKA_{name}_A": value for name, value in settings.items()})
+    assert "compression=gzip" in target.url
+    assert not ignored

@@ -1,0 +1,103 @@
+"""Converts MinIO's settings, such as durations and parities, to options.
+
+Earlier releases ignored these variables, so an unusable value causes a warning and never stops the start.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+from typing import Final
+
+from anvil_site.configuration.minio_variables import OFF, ON, VARIABLES, Handling
+from anvil_site.configuration.option_sources import is_option_set, load_options, option_text
+from anvil_site.configuration.options import OPTIONS, Options
+from dataplane.erasure.profile import choose_profile
+
+_UNIT_SECONDS: Final = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600, "d": 86400}
+_DURATION_PART: Final = rf"(\d+(?:\.\d*)?|\.\d+)({'|'.join(_UNIT_SECONDS)})"
+_MONTH_SECONDS: Final = 30 * 86400
+_MAX_STRIPE: Final = 16
+"""The size of MinIO's largest erasure set."""
+
+
+def convert_settings(environ: Mapping[str, str], warnings: list[str]) -> dict[str, str]:
+    """Return the options that MinIO's settings stand for. Raise `InvalidOptions` if other options are invalid."""
+    options, kinds = load_options(environ), {option.variable: option.kind for option in OPTIONS}
+    converted: dict[str, str] = {}
+    for name, row in ((name, row) for row in VARIABLES if row.handling is Handling.CONVERTED for name in row.names):
+        if not (given := environ.get(name, "").strip()):
+            continue
+        try:
+            if not (text := _CONVERTERS[name](given, options)):
+                continue
+            value = kinds[row.option].parse(text)
+        except ValueError as error:
+            warnings.append(f"{name} is ignored: {given!r} {error}. Anvil's option is {row.option}.")
+            continue
+        if not is_option_set(row.option, environ):
+            converted[row.option] = f"{converted[row.option]},{text}" if row.option in converted else text
+        elif value != kinds[row.option].parse(option_text(row.option, environ) or text):
+            warnings.append(f"{name} is ignored, because {row.option} is set and takes precedence.")
+    return converted
+
+
+def _duration(text: str, _: Options) -> str:
+    if not re.fullmatch(f"(?:{_DURATION_PART})+", text):
+        raise ValueError("is not a duration such as 90s or 1h30m")
+    return str(sum(float(number) * _UNIT_SECONDS[unit] for number, unit in re.findall(_DURATION_PART, text)))
+
+
+def _scrub_interval(text: str, _: Options) -> str:
+    if text.lower() in ON:
+        return ""
+    if not (match := re.fullmatch(r"(\d+)m", text)):
+        raise ValueError("is neither on nor a number of months such as 1m, and scrubs cannot be turned off")
+    return str(int(match[1]) * _MONTH_SECONDS)
+
+
+def _encryption(text: str, _: Options) -> str:
+    if text.lower() not in (*ON, *OFF):
+        raise ValueError("is neither on nor off")
+    return "true" if text.lower() in ON else ""
+
+
+def _stripe(text: str, options: Options) -> tuple[int, int]:
+    """Return the numbers of data and parity shards for a storage class such as `EC:2`."""
+    if not (match := re.fullmatch(r"EC:(\d+)", text)):
+        raise ValueError("is not a parity such as EC:2")
+    if options.cluster_secret is not None:
+        raise ValueError("does not apply to a cluster")
+    width, parity = min(len(options.storage_paths), _MAX_STRIPE), int(match[1])
+    if 2 * parity > width:
+        raise ValueError(f"is more parity than this node's drives allow, which is EC:{width // 2}")
+    return width - parity, parity
+
+
+def _standard_class(text: str, options: Options) -> str:
+    data, parity = _stripe(text, options)
+    default = choose_profile(len(options.storage_paths))
+    assert default is not None, "a node has at least one store"
+    if parity < default.m:
+        raise ValueError(f"is less parity than the default profile {default}, which stays in use")
+    return f"STANDARD={data}+{parity}" if parity > default.m else ""
+
+
+def _reduced_class(text: str, options: Options) -> str:
+    data, parity = _stripe(text, options)
+    return f"REDUCED_REDUNDANCY={data}+{parity}"
+
+
+_CONVERTERS: Final[Mapping[str, Callable[[str, Options], str]]] = {
+    "MINIO_API_CORS_ALLOW_ORIGIN": lambda text, _: text,
+    "MINIO_API_REQUESTS_MAX": lambda text, _: "" if text == "0" else text,
+    "MINIO_API_STALE_UPLOADS_EXPIRY": _duration,
+    "MINIO_IDLE_TIMEOUT": _duration,
+    "MINIO_READ_HEADER_TIMEOUT": _duration,
+    "MINIO_SHUTDOWN_TIMEOUT": _duration,
+    "MINIO_HEAL_BITROTSCAN": _scrub_interval,
+    "MINIO_KMS_AUTO_ENCRYPTION": _encryption,
+    "MINIO_STORAGE_CLASS_STANDARD": _standard_class,
+    "MINIO_STORAGE_CLASS_RRS": _reduced_class,
+}
+"""Each function returns the option's text, or "" to keep its default, and raises `ValueError` for an unusable value."""
