@@ -15,7 +15,7 @@ from typing import Any, Final, NoReturn
 
 from anvil.s3.text_files import UnreadableText, read_text_file
 from anvil_site.configuration.env_file import parse_env_file
-from anvil_site.configuration.minio_settings import convert_settings
+from anvil_site.configuration.minio_settings import InheritedOptions, convert_settings
 from anvil_site.configuration.minio_variables import EQUIVALENTS, OFF, ROOT_PAIRS, SERVER_MODE_VARIABLE, STRICT
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import add_flags, environment_with_flags, is_option_set, option_text
@@ -47,7 +47,9 @@ def add_minio_flags(parser: argparse.ArgumentParser) -> None:
         add(f"--{name}", help=argparse.SUPPRESS)
 
 
-def translate_command_line(environ: Mapping[str, str], flags: Mapping[str, Any]) -> tuple[dict[str, str], list[str]]:
+def translate_command_line(
+    environ: Mapping[str, str], flags: Mapping[str, Any], inherited: InheritedOptions = lambda _: {}
+) -> tuple[dict[str, str], list[str]]:
     """Return the node's environment and warnings about flags and values. Raise `InvalidOptions`."""
     warnings: list[str] = []
     result = environment_with_flags(without_image_address(environ), flags)
@@ -64,7 +66,7 @@ def translate_command_line(environ: Mapping[str, str], flags: Mapping[str, Any])
     result = _with_root_user(_with_equivalents(result, given))
     warnings += ["--anonymous has no effect: logs contain bucket and object names."] if given.get("anonymous") else []
     result = _with_certificates(result, given.get("certs_dir"), warnings)
-    result |= convert_settings(result, warnings)
+    result |= convert_settings(result, inherited, warnings)
     if not is_option_set("CORS_ALLOW_ORIGINS", result):  # An unusable restriction must not allow every origin.
         result["CORS_ALLOW_ORIGINS"] = "none" if result.get(_CORS_VARIABLE, "").strip() else "*"
     return result | {SERVER_MODE_VARIABLE: "1"}, warnings

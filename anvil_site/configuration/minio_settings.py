@@ -21,11 +21,19 @@ _MAX_STRIPE: Final = 16
 """The size of MinIO's largest erasure set."""
 
 
-def convert_settings(environ: Mapping[str, str], warnings: list[str]) -> dict[str, str]:
+InheritedOptions = Callable[[Mapping[str, str]], Mapping[str, str]]
+"""Returns the options that a node with this environment takes from its cluster."""
+
+
+def convert_settings(environ: Mapping[str, str], inherited: InheritedOptions, warnings: list[str]) -> dict[str, str]:
     """Return the options that MinIO's settings stand for. Raise `InvalidOptions` if other options are invalid."""
+    rows = {name: row for row in VARIABLES if row.handling is Handling.CONVERTED for name in row.names}
+    if rows.keys().isdisjoint(environ):
+        return {}
+    environ = {**environ, **inherited(environ)}
     options, kinds = load_options(environ), {option.variable: option.kind for option in OPTIONS}
     converted: dict[str, str] = {}
-    for name, row in ((name, row) for row in VARIABLES if row.handling is Handling.CONVERTED for name in row.names):
+    for name, row in rows.items():
         if not (given := environ.get(name, "").strip()):
             continue
         try:

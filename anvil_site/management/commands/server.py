@@ -49,8 +49,10 @@ class Command(ServeCommand):
         super().add_arguments(parser)
 
     def handle(self, *_: Any, **flags: Any) -> None:
+        from anvil_site.node.cluster.member_stores import variables_for_command
+
         try:
-            environ, warnings = translate_command_line(os.environ, flags)
+            environ, warnings = translate_command_line(os.environ, flags, variables_for_command)
             options = load_options(environ)
             warnings += minio_warnings(environ, options, only_protections=True)  # LOG_LEVEL must not hide these.
             os.environ.clear()

@@ -112,6 +112,13 @@ def test_storage_classes_become_profiles() -> None:
     assert profiles == {"STANDARD": "4+4", "REDUCED_REDUNDANCY": "7+1"}
 
 
+def test_the_drives_of_one_node_do_not_determine_a_clusters_profile() -> None:
+    given = {"MINIO_VOLUMES": "/d{1...8}", "MINIO_STORAGE_CLASS_STANDARD": "EC:4"}
+    environ, [warning] = translate_command_line(given, {}, lambda _: {"CLUSTER_SECRET": "s" * 16})
+    assert not load_options(environ).storage_class_profiles
+    assert "does not apply to a cluster" in warning
+
+
 @pytest.mark.parametrize("value", ["on", "off", "0", "-1", "1ns", "99999999h", "EC:0", "EC:99", ",", "a\nb"])
 def test_variables_that_were_ignored_never_stop_a_start(value: str) -> None:
     environ = {name: value for row in VARIABLES for name in row.names if name not in STRICT}
