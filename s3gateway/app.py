@@ -176,7 +176,7 @@ class S3Gateway:
         """Return the handler's response or an error response. Only disconnects and cancellations propagate."""
         try:
             response = await self._pipeline.run(context, stream, self._now(), inflight)
-            if self._access_logs is not None:
+            if self._access_logs is not None and isinstance(response.body, bytes):  # Else, see `keepalive.py`.
                 await self._access_logs.write_change(context, response, stream.received_bytes)
             return response
         except S3Error as error:

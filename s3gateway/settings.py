@@ -69,6 +69,8 @@ class GatewaySettings:
     """The minimum average transfer rate, below which a request is aborted. 0 disables the check."""
     floor_grace_seconds: float = 30.0
     """The window over which the upload rate is averaged."""
+    copy_keepalive_seconds: float = 15.0
+    """How long a copy may run before status 200 is sent. Common clients and proxies wait for at least 30 seconds."""
     work_timeout_seconds: float = 600.0
     """The timeout between the end of a request and its response. It allows for a CopyObject that rereads 5 GiB."""
     drain_before_reply_bytes: int = 1 * MIB

@@ -295,7 +295,7 @@ def _irregularities(key: str) -> tuple[bool, ...]:
 
 def _copy_source(place: ObjectPath, etag: str) -> dict[str, str]:
     condition = {"x-amz-copy-source-if-match": f'"{etag}"'} if etag else {}
-    return {"x-amz-copy-source": quote(f"/{place}", safe="/-._~"), **condition}
+    return {"x-amz-copy-source": quote(f"/{place}", safe="/-._~"), **condition, **protocol.ACCEPT_LATE_ERRORS}
 
 
 def _null_version(entry: StoredObject) -> Version:

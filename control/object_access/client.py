@@ -81,6 +81,8 @@ class BucketClient:
         Raises `GatewayError` for an error response and `StoreTimeout` on timeout.
         """
         sent = {**(headers or {}), "host": _INTERNAL_HOST}
+        if "x-amz-copy-source" in sent:
+            sent |= protocol.ACCEPT_LATE_ERRORS
         target = self._sign(method, key, sent, query, _INTERNAL_EXPIRES_SECONDS)
         if method in ("PUT", "POST"):
             sent["content-length"] = str(len(body))

@@ -79,6 +79,16 @@ class ImportedVersion:
     """Whether it must go below a newer version. Otherwise a deleted object could reappear."""
 
 
+@dataclass(slots=True)
+class VersionReservation:
+    """Lets a slow write and its response agree on the version ID, whichever of them needs it first."""
+
+    planned: str | None = None
+    """The ID that the commit has chosen. A retried transaction may choose another."""
+    announced: str | None = None
+    """The ID that the client has been told. The commit must use it or fail."""
+
+
 @dataclass(frozen=True, slots=True)
 class WriteGuards(WriteConditions):
     """Write conditions beyond those of S3, checked in the committing transaction.
@@ -100,9 +110,10 @@ class WriteGuards(WriteConditions):
     is_moved: bool = False
     """Whether `replica_of` marks an import by an earlier release, which is replicated like a new version."""
     imported: ImportedVersion | None = None
+    reservation: VersionReservation | None = None
 
     def __bool__(self) -> bool:
-        extra = self.last_in_prefix or self.token or self.fence or self.replica_of or self.imported
+        extra = self.last_in_prefix or self.token or self.fence or self.replica_of or self.imported or self.reservation
         return self.needs_object or extra is not None or WriteConditions.__bool__(self)
 
     @property

@@ -6,7 +6,7 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
-from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.buckets import BucketRecord, Versioning
 from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm, ChecksumType
 from dataplane.contracts.objects import (
     CommitResult,
@@ -17,7 +17,8 @@ from dataplane.contracts.objects import (
     WriteConditions,
     WriteKind,
 )
-from dataplane.errors import NotFound
+from dataplane.contracts.preconditions import require_for_rename, require_for_write
+from dataplane.errors import NotFound, VersioningUnwanted
 from dataplane.objects.commit import Committer
 from dataplane.objects.ingest import Ingest, StoredBody
 from dataplane.objects.metadata_port import MetadataPort
@@ -97,6 +98,8 @@ class PutService:
 
         Raises `ObjectDamaged` if the source is unreadable, and `OperationAborted` if it was deleted concurrently.
         """
+        if source.inline is None:
+            await self._check_conditions(bucket, key, conditions)
         source = _flatten_single_part(source)
         checksum = source.checksum
         becomes_encrypted = self._settings.encrypt_at_rest and is_unencrypted(source)
@@ -134,9 +137,27 @@ class PutService:
         """Rename an opened version. It is verified first if it replaces an object and is small enough for a copy."""
         source = wanted.source
         may_verify = source.key != wanted.key and source.size <= MAX_PART_BYTES
-        if may_verify and await self._metadata.lookup(bucket, wanted.key, content=False) is not None:
+        replaced = await self._metadata.lookup(bucket, wanted.key, content=False) if may_verify else None
+        if replaced is not None:
+            state = await self._metadata.bucket_state(bucket.id)
+            if state is not None and state.versioning is not Versioning.UNVERSIONED:
+                raise VersioningUnwanted(bucket.name)
+            if not (wanted.token and await self._metadata.was_renamed(bucket, wanted.token, wanted.request)):
+                require_for_rename(wanted.conditions, exists=True, etag=replaced.etag, created=replaced.last_modified)
             await self._reread.verify(source, 0, source.size)
         await self._metadata.rename(bucket, wanted)
+
+    async def _check_conditions(self, bucket: BucketRecord, key: str, conditions: WriteConditions) -> None:
+        """Fail before a long read if S3's preconditions do not hold. The commit checks them again."""
+        if not WriteConditions.__bool__(conditions):
+            return
+        found = await self._metadata.lookup(bucket, key, content=False)
+        if found is None or found.delete_marker:
+            require_for_write(conditions, key, exists=False, etag="", created=None, size=0)
+        else:
+            require_for_write(
+                conditions, key, exists=True, etag=found.etag, created=found.last_modified, size=found.size
+            )
 
     async def _rewrite_blob(
         self, source: ObjectVersion, bucket: BucketRecord, new: NewVersion, conditions: WriteConditions

@@ -6,9 +6,10 @@ from datetime import UTC, datetime
 
 from s3gateway.admission.memory import copy_memory
 from s3gateway.http.ranges import as_slice, parse_copy_range
-from s3gateway.http.response import Response, xml_response
+from s3gateway.http.response import Headers, Response, xml_response
 from s3gateway.operations.call import Call
 from s3gateway.operations.copy_source import MAX_COPY_BYTES, open_copy_source, source_too_large
+from s3gateway.operations.keepalive import respond_to_copy
 from s3gateway.operations.multipart import parse_part_number
 from s3gateway.operations.object_headers import encryption_headers
 from s3gateway.operations.object_restore import require_restored_source
@@ -29,10 +30,16 @@ async def upload_part_copy(call: Call) -> Response:
     if stop - start > MAX_COPY_BYTES:
         raise source_too_large()
     await call.hold(copy_memory(stop - start, call.settings))
-    part = await call.objects.upload_part_copy(
-        call.bucket, call.key, upload.upload_id, number, source.version, start, stop, seal
-    )
-    reply = source.headers() + encryption_headers(seal, encrypts=call.settings.encrypts_at_rest)
-    moment = part.last_modified or datetime.now(UTC)
-    document = copy_document("CopyPartResult", part.etag, moment, part.checksum, typed=False)
-    return xml_response(document, headers=reply)
+
+    async def reply_headers() -> Headers:
+        return source.headers() + encryption_headers(seal, encrypts=call.settings.encrypts_at_rest)
+
+    async def work() -> Response:
+        part = await call.objects.upload_part_copy(
+            call.bucket, call.key, upload.upload_id, number, source.version, start, stop, seal
+        )
+        moment = part.last_modified or datetime.now(UTC)
+        document = copy_document("CopyPartResult", part.etag, moment, part.checksum, typed=False)
+        return xml_response(document, headers=await reply_headers())
+
+    return await respond_to_copy(call, work, reply_headers)

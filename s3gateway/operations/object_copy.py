@@ -3,18 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
+from dataclasses import asdict, replace
+from datetime import UTC, datetime
 from typing import NamedTuple
 
-from dataplane.contracts.buckets import DocumentKind
+from dataplane.contracts.buckets import DocumentKind, Versioning
 from dataplane.contracts.checksums import ChecksumAlgorithm
+from dataplane.contracts.guards import VersionReservation, WriteGuards
 from dataplane.contracts.objects import ObjectAttributes
+from dataplane.metadata.records.version_ids import new_id
 from s3gateway.admission.memory import copy_memory
 from s3gateway.body.checksums import parse_algorithm
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.preconditions import write_conditions
 from s3gateway.http.request import header_text
-from s3gateway.http.response import Response, xml_response
+from s3gateway.http.response import Headers, Response, xml_response
 from s3gateway.operations.bucket_lifecycle import expiration_headers
 from s3gateway.operations.call import Call
 from s3gateway.operations.copy_source import (
@@ -24,6 +27,7 @@ from s3gateway.operations.copy_source import (
     require_tagging,
     source_too_large,
 )
+from s3gateway.operations.keepalive import respond_to_copy
 from s3gateway.operations.new_object import admit_object
 from s3gateway.operations.object_headers import encryption_headers, is_encrypted, written_version_headers
 from s3gateway.operations.object_restore import require_restored_source
@@ -53,21 +57,30 @@ class PlannedCopy(NamedTuple):
 async def copy_object(call: Call) -> Response:
     """Copy a version to the request's key and return a CopyObjectResult."""
     source, attributes, algorithm = await plan_copy(call)
-    result = await call.objects.copy(
-        source.bucket,
-        source.version,
-        call.bucket,
-        call.key,
-        attributes,
-        write_conditions(call.request.headers),
-        checksum_algorithm=algorithm,
-    )
-    reply = source.headers() + written_version_headers(result.version_id)
-    reply += encryption_headers(attributes.seal, encrypts=call.settings.encrypts_at_rest, written=True)
-    if DocumentKind.LIFECYCLE in call.bucket.documents:
-        reply += await expiration_headers(call, call.key, result.size, attributes.tags, result.last_modified)
-    document = copy_document("CopyObjectResult", result.etag, result.last_modified, result.checksum, typed=True)
-    return xml_response(document, headers=reply)
+    reservation = VersionReservation()
+    guards = WriteGuards(**asdict(write_conditions(call.request.headers)), reservation=reservation)
+
+    async def reply_headers(version_id: str | None, modified: datetime) -> Headers:
+        reply = source.headers() + written_version_headers(version_id)
+        reply += encryption_headers(attributes.seal, encrypts=call.settings.encrypts_at_rest, written=True)
+        if DocumentKind.LIFECYCLE in call.bucket.documents:
+            reply += await expiration_headers(call, call.key, source.version.size, attributes.tags, modified)
+        return reply
+
+    async def early_headers() -> Headers:
+        state, now = await call.objects.bucket_state(call.bucket), datetime.now(UTC)
+        if state.versioning is Versioning.ENABLED:
+            reservation.announced = reservation.planned or new_id(now)
+        return await reply_headers(reservation.announced, now)
+
+    async def work() -> Response:
+        result = await call.objects.copy(
+            source.bucket, source.version, call.bucket, call.key, attributes, guards, checksum_algorithm=algorithm
+        )
+        document = copy_document("CopyObjectResult", result.etag, result.last_modified, result.checksum, typed=True)
+        return xml_response(document, headers=await reply_headers(result.version_id, result.last_modified))
+
+    return await (respond_to_copy(call, work, early_headers) if source.version.inline is None else work())
 
 
 async def plan_copy(call: Call) -> PlannedCopy:

@@ -37,6 +37,7 @@ from s3gateway.operations.copy_source import (
     require_tagging,
     source_candidates,
 )
+from s3gateway.operations.keepalive import accepts_late_errors, respond_to_copy
 from s3gateway.operations.links import is_link
 from s3gateway.operations.new_object import require_link_target
 from s3gateway.operations.sse import reseal_version
@@ -74,10 +75,15 @@ async def rename_object(call: Call) -> Response:
     conditions = read_conditions(headers) or NO_READ_CONDITIONS
     if version.inline is None:
         await call.hold(copy_memory(version.size, call.settings))
-    await call.objects.rename(bucket, RenameRequest(version, call.key, conditions, seal, token, request))
-    if old_key != call.key:
-        call.context.deleted = [(old_key, None)]
-    return Response(200)
+
+    async def work() -> Response:
+        await call.objects.rename(bucket, RenameRequest(version, call.key, conditions, seal, token, request))
+        if old_key != call.key:
+            call.context.deleted = [(old_key, None)]
+        return Response(200)
+
+    # The response has no result document, so other clients may report success as soon as they see the status.
+    return await (respond_to_copy(call, work) if accepts_late_errors(call) else work())
 
 
 def _source_keys(headers: Mapping[bytes, bytes]) -> tuple[str, list[str]]:

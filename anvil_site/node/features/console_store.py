@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from concurrent.futures import TimeoutError as FutureTimeoutError
+import threading
+from concurrent.futures import wait
 
 from starlette.types import ASGIApp, Message
 
@@ -14,7 +15,7 @@ from control.store_access import StoreAccess, StoreRequest, StoreResponse, Store
 from dataplane.contracts.connection import TLS_VERSION
 
 TIMEOUT_SECONDS = 60.0
-"""The timeout for a request, during which a user is waiting and a console thread is occupied."""
+"""The timeout for a request, which occupies a console thread. It is extended while a slow copy sends whitespace."""
 MAX_REPLY_BYTES = 16 * 1024 * 1024
 """The maximum response size. A listing of 1,000 keys takes up to 4 MiB, and browsers fetch object content directly."""
 
@@ -25,12 +26,14 @@ def store_access(gateway: ASGIApp, node: RunningNode, options: Options) -> Store
 
     def send(request: StoreRequest) -> StoreResponse:
         """Send a request and wait for its response. This must not be called from the event loop's thread."""
-        future = asyncio.run_coroutine_threadsafe(_exchange(gateway, request, _tls_version(options)), loop)
-        try:
-            return future.result(TIMEOUT_SECONDS)
-        except FutureTimeoutError:
-            future.cancel()
-            raise StoreTimeout(f"The store did not answer within {TIMEOUT_SECONDS:.0f} seconds.") from None
+        progress = threading.Event()
+        future = asyncio.run_coroutine_threadsafe(_exchange(gateway, request, _tls_version(options), progress), loop)
+        while not wait([future], TIMEOUT_SECONDS).done:
+            if not progress.is_set():
+                future.cancel()
+                raise StoreTimeout(f"The store did not answer within {TIMEOUT_SECONDS:.0f} seconds.")
+            progress.clear()
+        return future.result()
 
     port = int(node.api_address.rpartition(":")[2])
     credentials = find_layout(options.storage_paths).credentials.absolute()
@@ -45,7 +48,9 @@ def _tls_version(options: Options) -> str:
     return min(version, options.proxy_tls_version) if tls.forwarded else version
 
 
-async def _exchange(gateway: ASGIApp, request: StoreRequest, tls_version: str) -> StoreResponse:
+async def _exchange(
+    gateway: ASGIApp, request: StoreRequest, tls_version: str, progress: threading.Event
+) -> StoreResponse:
     path, _, query = request.target.encode().partition(b"?")
     scope = {
         "type": "http",
@@ -70,6 +75,8 @@ async def _exchange(gateway: ASGIApp, request: StoreRequest, tls_version: str) -
 
     async def send(message: Message) -> None:
         nonlocal status, headers, complete
+        if request.method == "PUT":
+            progress.set()
         if message["type"] == "http.response.start":
             status = message["status"]
             headers = {name.decode().lower(): value.decode("utf-8", "replace") for name, value in message["headers"]}

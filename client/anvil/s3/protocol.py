@@ -25,6 +25,8 @@ from anvil.s3.request_signing import Credential, signed_headers
 
 UNKNOWN_TIME: Final = datetime.fromtimestamp(0, UTC)
 """The timestamp of a listing entry for which the store sent none."""
+ACCEPT_LATE_ERRORS: Final = {"x-anvil-accept-late-errors": "true"}
+"""The header with which a copy request promises to check its response with `is_error_document`."""
 _ERROR_DOCUMENT: Final = re.compile(rb"(?:\xef\xbb\xbf)?\s*(?:<[?!][^>]*>\s*){0,8}<(?:\w+:)?Error[\s/>]")
 _STATUS_OF_LATE_ERROR: Final = {"InternalError": 500, "ServiceUnavailable": 503, "SlowDown": 503, "NoSuchUpload": 404}
 _ESCAPES: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;", "\t": "&#9;", "\n": "&#10;", "\r": "&#13;"})

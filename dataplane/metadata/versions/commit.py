@@ -8,13 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import Any
 
 from dataplane.contracts.buckets import BucketRecord, Versioning
 from dataplane.contracts.guards import WriteGuards, import_of, original_version_id
 from dataplane.contracts.objects import NULL_VERSION, CommitResult, NewVersion, PartRecord, WriteConditions, WriteKind
+from dataplane.contracts.preconditions import require_for_write
 from dataplane.contracts.storage import BlobRecord
-from dataplane.errors import PreconditionFailed
+from dataplane.errors import OperationAborted, PreconditionFailed
 from dataplane.metadata.database.arrays import Int8Array, TextArray, UuidArray
 from dataplane.metadata.database.pool import Connection, WriteRaceError
 from dataplane.metadata.database.tables import (
@@ -43,7 +45,6 @@ from dataplane.metadata.versions.blob_refs import (
     share_blobs,
 )
 from dataplane.metadata.versions.key_lock import TICK, LockedKey, LockedRow, lock_key
-from dataplane.metadata.versions.preconditions.conditions import require_for_write
 from dataplane.metadata.versions.preconditions.group_payloads import require_unreferenced
 from dataplane.metadata.versions.preconditions.guards import require_guards, save_put_token
 from dataplane.metadata.versions.replicas import admit_import, is_latest, renumber_newer
@@ -175,16 +176,32 @@ def plan_version(
             return VersionPlan(replica_of, (), current if latest else None, kind, values, is_current=latest)
         if conditions.is_moved and current is not None and current.created > created:
             raise PreconditionFailed("the imported version is not older than the one that it replaces")
+    reservation = conditions.reservation if isinstance(conditions, WriteGuards) else None
+    if reservation is not None and reservation.announced is not None:
+        created = _announced_time(held, reservation.announced)
+        return VersionPlan(reservation.announced, (), current, kind, {"created": created, **columns})
     if current is not None and current.created >= created:
         created = current.created + TICK
     values = {"created": created, **columns}
     if held.versioning is Versioning.ENABLED:
-        return VersionPlan(new_id(created), (), current, kind, values)
+        version_id = new_id(created)
+        if reservation is not None:
+            reservation.planned = version_id
+        return VersionPlan(version_id, (), current, kind, values)
     replaced = held.null_version
     if replaced is not None:
         held.require_removable(replaced)
     demoted = current if current is not replaced else None
     return VersionPlan(NULL_VERSION, (replaced,) if replaced else (), demoted, kind, values)
+
+
+def _announced_time(held: LockedKey, version_id: str) -> datetime:
+    """Return the time in an announced ID. Raises `OperationAborted` if the key's newest version cannot have that ID."""
+    created, current = id_timestamp(version_id), held.current
+    assert created is not None, "announced IDs come from new_id"
+    if held.versioning is not Versioning.ENABLED or (current is not None and current.created >= created):
+        raise OperationAborted(f"the key {held.key!r}")
+    return created
 
 
 async def write_version(connection: Connection, held: LockedKey, plan: VersionPlan) -> int:

@@ -13,6 +13,7 @@ from dataplane.contracts.buckets import BucketRecord, Versioning
 from dataplane.contracts.change_origin import ChangeOrigin, current_origin
 from dataplane.contracts.guards import import_of, original_version_id
 from dataplane.contracts.objects import NULL_VERSION, DeleteItem, DeleteResult
+from dataplane.contracts.preconditions import require_match
 from dataplane.errors import NoSuchKey, NoSuchVersion
 from dataplane.metadata.database.arrays import Int8Array, TextArray
 from dataplane.metadata.database.pool import Connection, MetadataPool
@@ -29,7 +30,6 @@ from dataplane.metadata.versions.batch_items import BatchFallback
 from dataplane.metadata.versions.blob_refs import release_ctes
 from dataplane.metadata.versions.commit import plan_version, release_content, write_version
 from dataplane.metadata.versions.key_lock import LockedKey, LockedRow, lock_key
-from dataplane.metadata.versions.preconditions.conditions import require_match
 from dataplane.metadata.versions.preconditions.group_payloads import is_payload_key, require_unreferenced
 from dataplane.metadata.versions.preconditions.guards import require_guards
 from dataplane.telemetry.metrics import DATABASE_DELETE

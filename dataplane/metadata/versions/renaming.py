@@ -10,6 +10,7 @@ from psycopg import errors as pg
 
 from dataplane.contracts.buckets import BucketRecord, Versioning
 from dataplane.contracts.objects import RenameRequest
+from dataplane.contracts.preconditions import require_for_rename
 from dataplane.errors import NoSuchKey, OperationAborted, TokenReused, VersioningUnwanted
 from dataplane.metadata.database.pool import Connection, MetadataPool, WriteRaceError
 from dataplane.metadata.database.tables import JOURNAL, JOURNAL_SEQUENCE, OBJECT_VERSION, RENAME_TOKEN, statement
@@ -24,7 +25,6 @@ from dataplane.metadata.tasks.kinds import JournalKind
 from dataplane.metadata.versions.commit import release_content
 from dataplane.metadata.versions.key_lock import LockedKey, LockedRow, lock_key
 from dataplane.metadata.versions.preconditions.client_tokens import TOKEN_PRUNE_LIMIT, TOKEN_SECONDS, prune_statement
-from dataplane.metadata.versions.preconditions.conditions import require_for_rename
 from dataplane.metadata.versions.preconditions.group_payloads import require_unreferenced
 
 # The move depends on `room`, which counts `gone`, so the destination key is freed first.

@@ -31,6 +31,7 @@ from dataplane.contracts.objects import (
     WriteConditions,
 )
 from dataplane.contracts.pages import ListedObject, ListedVersion, ObjectPage, PartPage, UploadPage, VersionPage
+from dataplane.contracts.preconditions import require_for_write, require_match
 from dataplane.contracts.storage import BlobRecord
 from dataplane.errors import (
     DomainError,
@@ -47,7 +48,6 @@ from dataplane.errors import (
 )
 from dataplane.metadata.records.version_ids import derived_id, is_well_formed
 from dataplane.metadata.versions.key_lock import LockedKey, LockedRow
-from dataplane.metadata.versions.preconditions.conditions import require_for_write, require_match
 from dataplane.metadata.versions.removal import _nothing_to_delete
 from dataplane.metadata.versions.updates.object_lock import _extends
 from dataplane.metadata.versions.updates.row_updates import require_object, require_unchanged

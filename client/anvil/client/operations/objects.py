@@ -24,6 +24,8 @@ from anvil.client.values import Deleted, Fetched, Folder, ObjectInfo, Written
 
 MAX_KEYS: Final = 1000
 """The maximum number of keys in one batch request."""
+COPY_SECONDS: Final = 600.0
+"""The minimum time to wait for a copy, for which the node reads up to 5 GiB."""
 _READ_AHEAD_OBJECTS: Final = 8
 """The number of objects that a batch read receives ahead of the caller."""
 
@@ -68,7 +70,9 @@ async def copy(session: ClientSession, request: pb.CopyObjectRequest) -> Written
     A conditional copy is not retried after a lost response, because its conditions would fail if the first attempt had
     succeeded.
     """
-    response = await session.call(COPY_OBJECT, request, repeatable=not request.HasField("conditions"))
+    response = await session.call(
+        COPY_OBJECT, request, repeatable=not request.HasField("conditions"), work_seconds=COPY_SECONDS
+    )
     return write_result(response)
 
 

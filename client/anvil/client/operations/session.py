@@ -107,18 +107,22 @@ class ClientSession:
         self.timeout = timeout
         self.apart = apart
 
-    async def call(self, method: Method[Q, R], request: Q, *, repeatable: bool = True) -> R:
-        """Make a unary call with retries. `repeatable` means that it is safe to send again after a lost response."""
+    async def call(self, method: Method[Q, R], request: Q, *, repeatable: bool = True, work_seconds: float = 0.0) -> R:
+        """Make a unary call with retries. `repeatable` means that it is safe to send again after a lost response.
+
+        Each attempt gets at least `work_seconds`, but none begins after the timeout.
+        """
         deadline = time.monotonic() + self.timeout
         attempts = RetryState(self, repeatable=repeatable, deadline=deadline)
         last_error: AnvilError | None = None
         while True:
-            left = max(0.001, deadline - time.monotonic())
+            left = max(0.001, work_seconds, deadline - time.monotonic())
             try:
                 return await self.waits.network(self.transport.call(method, request, left))
             except TimedOut as error:
                 # An earlier error is more informative than the timeout of the last attempt.
-                timed_out = TimedOut(f"no answer within {self.timeout:g} s", request_id=error.request_id)
+                waited = max(self.timeout, work_seconds)
+                timed_out = TimedOut(f"no answer within {waited:g} s", request_id=error.request_id)
                 raise last_error or timed_out from None
             except AnvilError as error:
                 last_error = error

@@ -7,8 +7,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from dataplane.contracts.objects import NO_CONDITIONS, NO_READ_CONDITIONS, ReadConditions, WriteConditions
+from dataplane.contracts.preconditions import require_for_rename, require_for_write
 from dataplane.errors import DomainError, NoSuchKey, PreconditionFailed
-from dataplane.metadata.versions.preconditions.conditions import require_for_rename, require_for_write
 
 CREATED = datetime(2026, 11, 20, 8, 30, 15, 123456, tzinfo=UTC)
 WHOLE_SECOND = CREATED.replace(microsecond=0)

@@ -1,0 +1,137 @@
+"""Real clients wait for a slow copy, get its headers, and never take its late failure for a success."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import subprocess
+import sys
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+from botocore.exceptions import ClientError
+from starlette.types import Message, Receive, Scope, Send
+
+from dataplane.contracts.buckets import Versioning
+from dataplane.errors import Unavailable
+from dataplane.metadata.store import MetadataStore
+from dataplane.objects.reread import StoredDataReader
+from s3gateway.settings import GatewaySettings
+from tests.support.doubles.memory_directory import MemoryDirectory
+from tests.support.engine import memory_engine
+from tests.support.gateway import gateway_over
+from tests.support.listener import listening
+from tests.support.metadata import make_bucket
+from tests.support.node_process import ROOT
+from tests.support.postgres import Databases
+from tests.support.programs.other_stores import OtherStore, program
+from tests.support.s3_node import App
+
+DATA = bytes(100_000)
+KEY, SECRET = "AKIDCOPY", "secret-for-copies"
+
+
+class SlowGateway:
+    """A gateway whose reads of a source last until it has sent whitespace. They then run `meanwhile`."""
+
+    url: str
+    s3: Any
+
+    def __init__(self, directory: MemoryDirectory, store: MetadataStore) -> None:
+        self.meanwhile: Callable[[], object] = lambda: None
+        self.reads = 0
+        self._gateway = gateway_over(directory, memory_engine(store), GatewaySettings(copy_keepalive_seconds=0.3))
+        self._kept_alive = asyncio.Event()
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        async def observe(message: Message) -> None:
+            await send(message)
+            if message.get("body") == b" ":
+                self._kept_alive.set()
+
+        await self._gateway(scope, receive, observe)
+
+    async def read(self, *_: object) -> None:
+        self.reads += 1
+        self._kept_alive.clear()
+        await self._kept_alive.wait()
+        await asyncio.to_thread(self.meanwhile)
+
+    def content(self, bucket: str, key: str, **more: str) -> bytes:
+        return bytes(self.s3.get_object(Bucket=bucket, Key=key, **more)["Body"].read())
+
+
+@pytest.fixture
+def slow(databases: Databases, monkeypatch: pytest.MonkeyPatch) -> Iterator[SlowGateway]:
+    directory, store = MemoryDirectory(), MetadataStore(databases.regional_url)
+    directory.add_app(KEY, SECRET)
+    for name, versioning in (("plain", Versioning.UNVERSIONED), ("versioned", Versioning.ENABLED)):
+        bucket_id = make_bucket(databases.regional_url, versioning).id
+        directory.buckets[name] = replace(directory.add_bucket(name), id=bucket_id)
+    gateway = SlowGateway(directory, store)
+    monkeypatch.setattr(StoredDataReader, "verify", gateway.read)
+    with listening(gateway) as server:
+        asyncio.run_coroutine_threadsafe(store.open(), server.loop).result()
+        gateway.url, gateway.s3 = server.url, App(server.url, "us-east-1", KEY, SECRET).s3()
+        gateway.s3.put_object(Bucket="plain", Key="source", Body=DATA)
+        gateway.s3.put_object(Bucket="plain", Key="good", Body=b"good")
+        yield gateway
+        asyncio.run_coroutine_threadsafe(store.close(), server.loop).result()
+
+
+def fail_read() -> None:
+    raise Unavailable("The drive failed.")
+
+
+def test_slow_operations_return_their_results(slow: SlowGateway) -> None:
+    s3, place = slow.s3, {"Bucket": "versioned", "Key": "copy"}
+    copied = s3.copy_object(**place, CopySource="plain/source")
+    assert copied["ServerSideEncryption"] == "AES256"
+    assert slow.content("versioned", "copy", VersionId=copied["VersionId"]) == DATA
+    upload_id = s3.create_multipart_upload(**place)["UploadId"]
+    part = s3.upload_part_copy(**place, UploadId=upload_id, PartNumber=1, CopySource="versioned/copy")
+    assert part["CopySourceVersionId"] == copied["VersionId"]
+    assert part["CopyPartResult"]["ETag"] == copied["CopyObjectResult"]["ETag"]
+    s3.rename_object(Bucket="plain", Key="good", RenameSource="source")
+    assert (slow.content("plain", "good"), slow.reads) == (DATA, 3)
+
+
+def test_an_announced_version_never_hides_a_newer_one(slow: SlowGateway) -> None:
+    slow.meanwhile = lambda: slow.s3.put_object(Bucket="versioned", Key="copy", Body=b"newer")
+    with pytest.raises(ClientError, match="OperationAborted"):
+        slow.s3.copy_object(Bucket="versioned", Key="copy", CopySource="plain/source")
+    assert slow.content("versioned", "copy") == b"newer"
+
+
+def test_failed_conditions_need_no_read(slow: SlowGateway) -> None:
+    with pytest.raises(ClientError, match="PreconditionFailed"):
+        slow.s3.copy_object(Bucket="plain", Key="good", CopySource="plain/source", IfNoneMatch="*")
+    with pytest.raises(ClientError, match="PreconditionFailed"):
+        slow.s3.rename_object(Bucket="plain", Key="good", RenameSource="source", DestinationIfNoneMatch="*")
+    assert slow.reads == 0
+
+
+def test_clients_that_check_get_the_late_error(slow: SlowGateway) -> None:
+    slow.meanwhile = fail_read
+    with pytest.raises(ClientError, match="ServiceUnavailable"):
+        slow.s3.rename_object(Bucket="plain", Key="good", RenameSource="source")
+    environment = OtherStore(slow.url, KEY, SECRET).environment() | {"AWS_MAX_ATTEMPTS": "1"}
+    command = [sys.executable, str(ROOT / "manage.py"), "mv", "s3://plain/source", "s3://plain/good"]
+    moved = subprocess.run(command, env=os.environ | environment, capture_output=True, text=True, check=False)
+    assert (moved.returncode, "ServiceUnavailable" in moved.stderr) == (1, True), moved.stderr
+    assert (slow.content("plain", "source"), slow.content("plain", "good")) == (DATA, b"good")
+
+
+def test_mc_deletes_the_source_only_after_a_successful_copy(slow: SlowGateway, tmp_path: Path) -> None:
+    environment = {"HOME": str(tmp_path), "MC_HOST_a": slow.url.replace("://", f"://{KEY}:{SECRET}@")}
+    command = [program("mc"), "mv", "a/plain/source", "a/plain/good"]
+    slow.meanwhile = fail_read
+    moved = subprocess.run(command, env=environment, capture_output=True, check=False)
+    assert (slow.content("plain", "source"), slow.content("plain", "good")) == (DATA, b"good")
+    assert (moved.returncode, slow.reads) == (1, 1)
+    slow.meanwhile = lambda: None
+    subprocess.run(command, env=environment, capture_output=True, check=True)
+    assert slow.content("plain", "good") == DATA
