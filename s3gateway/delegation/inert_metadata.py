@@ -20,7 +20,7 @@ async def inert_metadata(
     """Return the replica's metadata and a note for each renamed entry.
 
     A link remains a link only if its target is also replicated, because the writer has no rights to other keys in the
-    destination.
+    destination. Otherwise the target's name is omitted, because readers of the replica need no right to the target.
     """
     commands = [EXTRACT_METADATA] if remote and EXTRACT_METADATA in source.user_metadata else []
     if is_link(source) and not await _has_replicated_target(bucket, source, is_replicated):
@@ -28,6 +28,8 @@ async def inert_metadata(
     metadata = {
         INERT_PREFIX + name if name in commands else name: value for name, value in source.user_metadata.items()
     }
+    if LINK_METADATA in commands:
+        metadata[INERT_PREFIX + LINK_METADATA] = "omitted"
     notes = [
         f"The metadata {name!r} was stored as {INERT_PREFIX + name!r}, so that it has no effect." for name in commands
     ]

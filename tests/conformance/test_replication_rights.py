@@ -184,7 +184,7 @@ def test_replication_cannot_bypass_a_deny_or_expose_other_objects(
     assert keys(s3, copies) == ["link", "read-only", "secret", "short", "spy", "taken"]
     assert not is_public(s3, copies, "taken")
     metadata = [s3.head_object(Bucket=copies, Key=key)["Metadata"] for key in ("spy", "link")]
-    assert metadata == [{"anvil-inert-anvil-link": "secret"}, {"anvil-link": "read-only"}]
+    assert metadata == [{"anvil-inert-anvil-link": "omitted"}, {"anvil-link": "read-only"}]
 
 
 def test_start_does_not_wait_for_the_next_retry(s3_node: S3Node, s3: Any, versioned: str, target: str) -> None:
