@@ -57,8 +57,8 @@ def event_record(event: JournalEvent, bucket: BucketRecord, subscription_id: str
     record = _record(name, bucket, event.created, subscription_id, object_fields | {"sequencer": sequencer(event)})
     if origin := event.details:
         record["userIdentity"]["principalId"] = origin["principal"]
-        record["requestParameters"]["sourceIPAddress"] = origin["address"] or UNKNOWN_ADDRESS
-        record["responseElements"]["x-amz-request-id"] = origin["request_id"]
+        record["requestParameters"]["sourceIPAddress"] = origin.get("address") or UNKNOWN_ADDRESS
+        record["responseElements"]["x-amz-request-id"] = origin.get("request_id", "")
     return record
 
 

@@ -77,7 +77,7 @@ class NotificationRows(EventRows):
         rows = [
             (each.id, *each.details["attributes"]) for each in events if each.details and "attributes" in each.details
         ]
-        events = [event for event in events if event.details is None]
+        events = [event for event in events if "request_id" not in (event.details or {})]
         parameters = {
             "ids": Int8Array([event.id for event in events]),
             "bucket_ids": Int8Array([event.bucket_id for event in events]),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import AsyncIterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Any, Final, NamedTuple
 
@@ -24,7 +24,7 @@ _EVENT_PREFIX: Final = "s3:"
 
 
 class WatchQuery(NamedTuple):
-    """The fields of `WatchFilter` other than the bucket."""
+    """The fields of `WatchFilter` that come from the query string."""
 
     events: Sequence[str]
     prefix: str
@@ -56,6 +56,8 @@ class WatchFilter:
     """The S3 event names, which may end in the wildcard `:*`."""
     prefix: str = ""
     suffix: str = ""
+    shows_origin: bool = False
+    """Whether the client may learn who made a change."""
 
     def includes(self, name: str) -> bool:
         """Return whether the client asked for events of this name."""
@@ -68,7 +70,8 @@ class WatchFilter:
 
     def record(self, event: JournalEvent) -> dict[str, Any]:
         """Return the event in notification format, with a URL-encoded key, but with `s3:` before its name."""
-        return event_record(event, self.bucket, "") | {"eventName": EVENT_NAMES[event.kind]}
+        shown = event if self.shows_origin else replace(event, details=None)
+        return event_record(shown, self.bucket, "") | {"eventName": EVENT_NAMES[event.kind]}
 
     def minio_record(self, event: JournalEvent) -> dict[str, Any]:
         """Return the event for MinIO's listen request, whose clients do not decode the key."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Collection, Sequence
 from contextlib import aclosing
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final, NamedTuple, Protocol
 
 from dataplane.contracts.buckets import BucketRecord
@@ -28,6 +28,7 @@ class WatchPermission(NamedTuple):
     """The permission to watch a bucket. `shown` selects the visible keys; None means that all are visible."""
 
     shown: VisibilityFilter | None = None
+    shows_origin: bool = False
 
 
 class TenantBuckets(Protocol):
@@ -132,6 +133,7 @@ class TenantWatch:
         if events and permission.shown is not None:
             shown = await permission.shown({event.key for event in events})
             events = [event for event in events if event.key in shown]
+        watch_filter = replace(watch_filter, shows_origin=permission.shows_origin)
         return [watch_filter.minio_record(event) for event in events]
 
     def _bucket_event(self, bucket: _Bucket, name: str) -> EventRecords:

@@ -117,14 +117,14 @@ class Call:
         return body
 
     def bind_change_origin(self) -> Token[ChangeOrigin | None]:
-        """Attribute the changes that the current task makes from now on to this call, for event notifications."""
+        """Attribute the changes that the current task makes from now on to this call, for events and watches."""
         context, principal = self.context, self.context.principal
-        if context.bucket is None or DocumentKind.NOTIFICATION not in context.bucket.documents:
-            return current_origin.set(None)
         name = ""
         if principal is not None:
             is_derived = principal.session is not None or principal.service_account is not None
             name = principal.app_name if is_derived else principal.access_key or principal.app_name
+        if context.bucket is None or DocumentKind.NOTIFICATION not in context.bucket.documents:
+            return current_origin.set({"principal": name})
         address = origin_of(self.request, self.settings.trusted_proxies).address or ""
         return current_origin.set(ChangeOrigin(principal=name, address=address, request_id=context.request_id))
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import uuid
 from contextlib import closing
 from typing import Any
 
@@ -10,7 +11,7 @@ import pytest
 from anvil.s3.endpoints import Endpoint
 from anvil.s3.request_signing import Credential
 from anvil_cli.s3.watch import WatchEvent, WatchRefused, follow_events
-from tests.support.requests.listen import listening
+from tests.support.requests.listen import listening, listening_to_records
 from tests.support.s3_node import App, S3Node
 
 EVERYTHING = (("events", "s3:*"),)
@@ -95,3 +96,17 @@ def test_keys_are_plain_for_minio_and_given_both_ways_in_server_sent_events(
         assert next(lines) == ("s3:ObjectCreated:Put", bucket, key)
         change = next(told for told in events if told.kind == "change")
     assert (change.data["key"], keys(change)) == (key, "day%3D1/M%C3%BCller+a%2Bb+100%25.txt")
+
+
+def test_the_writer_is_not_named_to_callers_who_may_only_list(s3_node: S3Node, s3: Any, bucket: str) -> None:
+    main, lister = s3_node.main, s3_node.add_app("default", ("bucket:list", bucket))
+    for app, path, expected in (
+        (main, f"/{bucket}", main.access_key),
+        (main, "/", main.access_key),
+        (lister, f"/{bucket}", ""),
+    ):
+        key = uuid.uuid4().hex
+        with listening_to_records(app, path, prefix=key) as records:
+            s3.put_object(Bucket=bucket, Key=key)
+            s3.delete_object(Bucket=bucket, Key=key)
+            assert [next(records)["userIdentity"]["principalId"] for _ in range(2)] == [expected] * 2

@@ -29,9 +29,10 @@ class BatchItem(Protocol):
 
 
 def returned_details(origin: str = ORIGIN) -> str:
-    """Return the RETURNING item `details` of a version row. It is NULL without an origin."""
+    """Return the RETURNING item `details` of a version row. Only a complete origin gets the attributes."""
     attributes = "jsonb_build_array(content_type, headers, user_metadata, storage_class)"
-    return f"CASE WHEN {ORIGIN} IS NOT NULL THEN jsonb_set({origin}, '{{attributes}}', {attributes}) END AS details"
+    complete = f"jsonb_set({origin}, '{{attributes}}', {attributes})"
+    return f"CASE WHEN {origin} ? 'request_id' THEN {complete} ELSE {origin} END AS details"
 
 
 def origin_parameter() -> dict[str, str | None]:

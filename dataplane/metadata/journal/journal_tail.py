@@ -44,7 +44,7 @@ CHUNKS = statement(
 
 CHANGES = statement(
     f"""
-    SELECT id, created, bucket_id, kind, key, version_id, size, etag FROM {JOURNAL}
+    SELECT id, created, bucket_id, kind, key, version_id, size, etag, details - 'attributes' FROM {JOURNAL}
     WHERE {_FOLLOWING} AND xid <= %(last_xid)s::text::xid8 AND bucket_id = ANY (%(bucket_ids)s::bigint[])
     ORDER BY id
     """

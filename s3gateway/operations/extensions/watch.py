@@ -13,6 +13,7 @@ from contextlib import aclosing, suppress
 from dataclasses import replace
 from typing import Final
 
+from dataplane.access.actions import BUCKET_READ
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.errors import AccessDenied, DomainError, InvalidArgument
 from dataplane.watch.errors import TooManyWatches, WatchCursorExpired, WatchEnded, WatchTokenInvalid
@@ -21,6 +22,7 @@ from dataplane.watch.filters import BUCKET_CREATED, BUCKET_REMOVED, WatchFilter,
 from dataplane.watch.tenant_watch import TenantWatch, WatchPermission
 from dataplane.watch.watches import HEARTBEAT_SECONDS, OpenWatch, WatchManager
 from s3gateway.auth.authenticate import find_credential
+from s3gateway.authorization.stages import ResourceAccess
 from s3gateway.http.errors import S3Error, invalid_argument, not_implemented
 from s3gateway.http.response import Response
 from s3gateway.operations.call import Call
@@ -41,7 +43,7 @@ async def listen_notification(call: Call) -> Response:
     Server-Sent Events, `after` or `Last-Event-ID` is the token to resume from, and `initial=true` lists the existing
     objects first.
     """
-    watch_filter, server_sent = WatchFilter(call.bucket, *_query(call)), _wants_server_sent(call)
+    watch_filter, server_sent = WatchFilter(call.bucket, *_query(call), _may_see_origin(call)), _wants_server_sent(call)
     pieces = _stream_bucket(call, _watches(call), watch_filter, server_sent=server_sent)
     return await _respond(call, pieces, CONTENT_TYPE if server_sent else "application/json")
 
@@ -88,8 +90,10 @@ async def _stream_bucket(
 ) -> AsyncGenerator[bytes, None]:
     async def still_allowed() -> bool:
         permission = await _permission(call, call.bucket)
+        if permission is None or (watch_filter.shows_origin and not permission.shows_origin):
+            return False
         # An unfiltered watch ends if the caller may now see only some of the keys.
-        return permission is not None and (permission.shown is None or call.authorization.visible is not None)
+        return permission.shown is None or call.authorization.visible is not None
 
     query = call.request.query
     token = (call.request.header(b"last-event-id") or query.get("after")) if server_sent else ""
@@ -169,7 +173,14 @@ async def _permission(call: Call, bucket: BucketRecord) -> WatchPermission | Non
     new_call = await _reauthorize(call, bucket)
     if new_call is None:
         return None
-    return WatchPermission(None if new_call.authorization.visible is None else new_call.authorization.listed)
+    shown = None if new_call.authorization.visible is None else new_call.authorization.listed
+    return WatchPermission(shown, _may_see_origin(new_call))
+
+
+def _may_see_origin(call: Call) -> bool:
+    """Return whether the caller may learn the access keys of writers. Permission to list a bucket is not enough."""
+    access = ResourceAccess(BUCKET_READ, ("s3:GetBucketNotification",), call.bucket)
+    return call.tenant_id == call.bucket.tenant_id and call.authorization.may(access)
 
 
 async def _reauthorize(call: Call, bucket: BucketRecord | None) -> Call | None:
