@@ -12,11 +12,13 @@ from anvil_durability.backup.targets.base import BackupFailed, BackupTarget
 from anvil_durability.backup.targets.packed_files import read_verified
 
 
-def verify(target: BackupTarget, manifest: Manifest, progress: BackupProgress) -> Iterator[str]:
-    """Yield a message for each problem in the backup, and mark damaged content files for repair."""
+def verify(
+    target: BackupTarget, manifest: Manifest, progress: BackupProgress, on_lost: Callable[[str], None] = lambda _: None
+) -> Iterator[str]:
+    """Yield a message for each problem, mark damaged content files for repair, and pass their blobs to `on_lost`."""
     yield from verify_metadata(target, manifest, progress)
     if find_damage(target, manifest.blobs) is None:
-        yield from verify_content(target, manifest, progress)
+        yield from verify_content(target, manifest, progress, on_lost=on_lost)
 
 
 def find_damage(target: BackupTarget, file: ManifestFile) -> str | None:
@@ -48,17 +50,20 @@ def verify_content(
     manifest: Manifest,
     progress: BackupProgress,
     wanted: Callable[[StoredBlob], bool] = lambda _: True,
+    on_lost: Callable[[str], None] = lambda _: None,
 ) -> Iterator[str]:
     """Check the `wanted` blobs. The backup's list of blobs must be intact."""
     unreadable = set(manifest.unreadable)
     for blob in filter(wanted, stored_blobs(target, manifest.blobs)):
         if blob.modified is None and blob.id in unreadable:
+            on_lost(blob.id)
             yield f"blob {blob.id} was unreadable when the backup was made"
             continue
         try:
             for chunk in verified_content(target, blob.id):
                 progress.bytes += len(chunk)
         except BackupFailed as error:
+            on_lost(blob.id)
             yield f"{error}{_mark(target, blob)}"
         progress.blobs += 1
 

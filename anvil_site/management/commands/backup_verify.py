@@ -6,7 +6,7 @@ import os
 import sys
 from argparse import ArgumentParser
 from collections.abc import Iterable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from anvil_site.management.backup_command import (
     BackupCommand,
@@ -15,6 +15,10 @@ from anvil_site.management.backup_command import (
     target_from_argument,
 )
 from control.management.output import EXIT_FAILURE
+
+if TYPE_CHECKING:
+    from anvil_durability.backup.manifest import Manifest
+    from anvil_durability.backup.targets.base import BackupTarget
 
 
 class Command(BackupCommand):
@@ -37,22 +41,22 @@ class Command(BackupCommand):
 
         target, progress = target_from_argument(given["target"]), BackupProgress()
         manifest = select_manifest(target, given["backup"])
-        findings: Iterable[str] = verify(target, manifest, progress)
+        lost: list[str] = []
+        findings: Iterable[str] = verify(target, manifest, progress, lost.append)
         damaged = repaired = 0
         if given["repair"]:
-            from anvil_durability.backup.affected_objects import describe_affected_objects
             from anvil_durability.backup.repair import repair
             from anvil_site.configuration.option_sources import load_options
             from anvil_site.node.features.backups import backup_source
 
             source = backup_source(load_options(os.environ))
             outcome = run_with_progress(repair(source, target, manifest, progress), progress)
-            findings, repaired = outcome.problems, outcome.repaired
-            for message in describe_affected_objects(source.options, target, manifest, outcome.lost_blobs):
-                self.stderr.write(message)
+            findings, repaired, lost = outcome.problems, outcome.repaired, outcome.lost_blobs
         for finding in findings:
             damaged += 1
             self.stderr.write(finding)
+        for message in _affected_objects(target, manifest, lost) if lost else ():
+            self.stderr.write(message)
         self.show(
             {
                 "backup": manifest.id,
@@ -66,8 +70,36 @@ class Command(BackupCommand):
         )
         if damaged:
             if not given["repair"]:
-                self.stderr.write(
-                    "Add --repair to copy content again and to name the objects that remain affected. "
-                    "Damaged metadata needs a new backup."
-                )
+                self.stderr.write("Add --repair to copy content again. Damaged metadata needs a new backup.")
             sys.exit(EXIT_FAILURE)
+
+
+def _affected_objects(target: BackupTarget, manifest: Manifest, blob_ids: list[str]) -> list[str]:
+    """Name the objects that need these blobs if this machine has the server key. No database is opened."""
+    from anvil_durability.backup.affected_objects import describe_affected_objects
+    from anvil_durability.backup.server_keys import first_unusable_key
+    from anvil_durability.node_state.primary_store import find_layout
+    from anvil_durability.storage_layout import StorageError
+    from anvil_site.configuration.option_definition import InvalidOptions
+    from anvil_site.configuration.option_sources import load_options
+    from anvil_site.node.cluster.member_stores import variables_for_command
+    from dataplane.errors import DomainError
+
+    try:
+        environ = {**os.environ, **variables_for_command(os.environ)}
+        options = load_options(environ)
+        if options.secret_encryption_key is None:
+            key_file = find_layout(options.storage_paths).secret_encryption_key
+            options = load_options(environ | {"ANVIL_SECRET_ENCRYPTION_KEY_FILE": str(key_file)})
+        current_id, keys = options.secret_keys
+        known = {key_id: check for key_id, check in manifest.keys.items() if key_id in keys}
+        if first_unusable_key(known, current_id, keys, manifest.id) is None:
+            return describe_affected_objects(options, target, manifest, blob_ids)
+    except DomainError as error:
+        return [f"The affected objects cannot be named: {error}"]
+    except (InvalidOptions, StorageError, OSError):
+        pass  # This machine has no node, or this account cannot read its key.
+    return [
+        "The names of the affected objects are encrypted. To see them, run this command on a node of the deployment, "
+        "or set ANVIL_SECRET_ENCRYPTION_KEY to its server key."
+    ]

@@ -11,12 +11,15 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
+from io import StringIO
 from pathlib import Path
 from typing import Any, NamedTuple
+from unittest.mock import patch
 
 import psycopg
 import pytest
 from botocore.exceptions import ClientError
+from django.core.management import call_command
 
 from anvil_durability.databases.postgres import EmbeddedPostgres, create_databases
 from tests.integration.node.conftest import Node, StartNode
@@ -235,7 +238,15 @@ def test_backup_damage_is_reported_repaired_and_left_out_of_a_restore(
     first = shown(node, "backup_create", str(place))["backup"]
     rotten, overwritten, *_ = place.glob("blobs/*/*")
     flip_silently(rotten)
-    assert f"{rotten.relative_to(place)} has changed" in refusal(node, "backup_verify", str(place))
+    said = refusal(node, "backup_verify", str(place))
+    assert f"{rotten.relative_to(place)} has changed" in said
+    assert said.count("lacks the content of 'old/") == 1
+    for key in ("", "ab" * 32):  # Another machine has no server key, or a different one.
+        errors = StringIO()
+        elsewhere = {"STORAGE_PATH": str(tmp_path / "none"), "ANVIL_SECRET_ENCRYPTION_KEY": key}
+        with patch.dict(os.environ, elsewhere, clear=True), pytest.raises(SystemExit, match="1"):
+            call_command("backup_verify", str(place), stderr=errors)
+        assert "affected objects are encrypted" in errors.getvalue()
     flip(overwritten)
     second = shown(node, "backup_create", str(place))
     assert second["repaired"] == 2
