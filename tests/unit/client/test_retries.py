@@ -25,7 +25,8 @@ from anvil.client import (
     PreconditionFailed,
     Unavailable,
 )
-from tests.support.doubles.fake_store import SECRET, Failure, FakeStore
+from dataplane.native.v1.objects_pb2 import PutObjectResponse
+from tests.support.doubles.fake_store import SECRET, Failure, FakeStore, fake_store
 from tests.support.node_process import ROOT
 
 LARGE = os.urandom(2_500_000)
@@ -230,3 +231,16 @@ def test_an_async_client_outlives_its_loop(store: FakeStore) -> None:
     for key in "ab":
         asyncio.run(client.bucket("photos").put(key, b""))
     assert sorted(store.data) == ["a", "b"]
+
+
+def test_a_copy_may_take_longer_than_the_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
+    deadlines = []
+
+    def copy(_store: FakeStore, _request: object, context: grpc.ServicerContext) -> PutObjectResponse:
+        deadlines.append(context.time_remaining())
+        return PutObjectResponse()
+
+    monkeypatch.setattr(FakeStore, "CopyObject", copy)
+    with fake_store() as store, Client(store.url, "app", SECRET, timeout=10) as client:
+        client.bucket("photos").copy("a", "b")
+    assert deadlines[0] > 500
