@@ -140,7 +140,7 @@ VARIABLES: Final = (
         "The length of console sessions is fixed. An administrator can end a person's access in the console.",
     ),
     _unenforced(
-        "BROWSER_CONTENT_SECURITY_POLICY BROWSER_REFERRER_POLICY BROWSER_HSTS_*",
+        "BROWSER_CONTENT_SECURITY_POLICY BROWSER_CSP_POLICY BROWSER_REFERRER_POLICY BROWSER_HSTS_*",
         "The console's security headers are fixed and do not include HSTS. Set others in a proxy.",
     ),
     _unenforced(

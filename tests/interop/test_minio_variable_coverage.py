@@ -43,6 +43,7 @@ def test_variables_in_the_executable() -> None:
     content = Path(program("minio")).read_bytes()
     pattern = rb"MINIO_(?<!_MINIO_)[A-Z_]{4}(?:(?!_?MINIO_|CONSOLE_)[A-Z0-9_])*"
     names = {found.decode() for found in re.findall(pattern, content)}
+    names.discard("MINIO_SRVR_PID")  # This is a local variable of an embedded shell script.
     assert len(names) > 200
 
     def has_covered_reading(name: str) -> bool:

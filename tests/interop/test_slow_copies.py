@@ -16,7 +16,7 @@ from botocore.exceptions import ClientError
 from starlette.types import Message, Receive, Scope, Send
 
 from dataplane.contracts.buckets import Versioning
-from dataplane.errors import Unavailable
+from dataplane.errors import ObjectDamaged
 from dataplane.metadata.store import MetadataStore
 from dataplane.objects.reread import StoredDataReader
 from s3gateway.settings import GatewaySettings
@@ -80,10 +80,12 @@ def slow(databases: Databases, monkeypatch: pytest.MonkeyPatch) -> Iterator[Slow
         gateway.s3.put_object(Bucket="plain", Key="good", Body=b"good")
         yield gateway
         asyncio.run_coroutine_threadsafe(store.close(), server.loop).result()
+        gateway.s3.close()
+        server.stop(60)
 
 
 def fail_read() -> None:
-    raise Unavailable("The drive failed.")
+    raise ObjectDamaged("blob", 0, 1)
 
 
 def test_slow_operations_return_their_results(slow: SlowGateway) -> None:
@@ -91,7 +93,7 @@ def test_slow_operations_return_their_results(slow: SlowGateway) -> None:
     copied = s3.copy_object(**place, CopySource="plain/source")
     assert copied["ServerSideEncryption"] == "AES256"
     assert slow.content("versioned", "copy", VersionId=copied["VersionId"]) == DATA
-    upload_id = s3.create_multipart_upload(**place)["UploadId"]
+    upload_id = s3.create_multipart_upload(**place, ChecksumAlgorithm="CRC32")["UploadId"]
     part = s3.upload_part_copy(**place, UploadId=upload_id, PartNumber=1, CopySource="versioned/copy")
     assert part["CopySourceVersionId"] == copied["VersionId"]
     assert part["CopyPartResult"]["ETag"] == copied["CopyObjectResult"]["ETag"]
@@ -116,12 +118,12 @@ def test_failed_conditions_need_no_read(slow: SlowGateway) -> None:
 
 def test_clients_that_check_get_the_late_error(slow: SlowGateway) -> None:
     slow.meanwhile = fail_read
-    with pytest.raises(ClientError, match="ServiceUnavailable"):
+    with pytest.raises(ClientError, match="Too few shards"):
         slow.s3.rename_object(Bucket="plain", Key="good", RenameSource="source")
     environment = OtherStore(slow.url, KEY, SECRET).environment() | {"AWS_MAX_ATTEMPTS": "1"}
     command = [sys.executable, str(ROOT / "manage.py"), "mv", "s3://plain/source", "s3://plain/good"]
     moved = subprocess.run(command, env=os.environ | environment, capture_output=True, text=True, check=False)
-    assert (moved.returncode, "ServiceUnavailable" in moved.stderr) == (1, True), moved.stderr
+    assert (moved.returncode, "Too few shards" in moved.stderr) == (1, True), moved.stderr
     assert (slow.content("plain", "source"), slow.content("plain", "good")) == (DATA, b"good")
 
 
