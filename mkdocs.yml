@@ -159,6 +159,7 @@ nav:
       - reference/options.md
       - reference/commands.md
       - reference/s3-compatibility.md
+      - reference/minio-differences.md
       - reference/iam.md
       - reference/errors.md
       - reference/limits.md

@@ -33,6 +33,7 @@ from s3gateway.authorization.context import RequestContext
 from s3gateway.cors import ORIGIN, SIGNED_ORIGIN, sandbox_headers
 from s3gateway.http.client_address import audited_address
 from s3gateway.http.errors import S3Error
+from s3gateway.http.minio_clients import minio_error_headers
 from s3gateway.http.request import S3Request, header_text
 from s3gateway.http.response import Headers, Response
 from s3gateway.http.stream import ClientDisconnected, RequestStream
@@ -208,7 +209,7 @@ class S3Gateway:
             return error_page(error, headers, context.request_id)
         headers.append((b"content-type", b"application/xml"))
         if context.request.method == "HEAD":
-            return Response(error.status, headers)
+            return Response(error.status, headers + minio_error_headers(context.request, error))
         resource = header_text(context.request.raw_path)
         document = error_document(
             error, resource, context.request_id, self._settings.host_id, of_control=is_control_request(context.request)

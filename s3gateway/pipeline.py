@@ -35,12 +35,13 @@ from s3gateway.cors import (
 from s3gateway.error_map import to_s3_error
 from s3gateway.http.errors import S3Error, not_implemented
 from s3gateway.http.headers import Header, check_header_size
+from s3gateway.http.minio_clients import READ_INSIDE_ZIP, reject_path_inside_zip
 from s3gateway.http.request import S3Request
 from s3gateway.http.response import Response
 from s3gateway.http.stream import RequestStream
 from s3gateway.iam.adapter import AccountAdapter
 from s3gateway.iam.calls import service_of
-from s3gateway.minio_admin.adapter import ADMIN_PREFIX, MinioAdminAdapter
+from s3gateway.minio_admin.adapter import MINIO_PREFIX, MinioAdminAdapter
 from s3gateway.operations.call import Call
 from s3gateway.regions.relay_header import RELAY_HEADER
 from s3gateway.routing.addressing import AddressParser, check_key
@@ -112,7 +113,7 @@ class Pipeline:
                 return await self._accounts.handle(service, context, stream, now_seconds, flight)
             if self._vectors is not None and (name := vector_operation(context.request)):
                 return await self._vectors.handle(name, context, stream, now_seconds, flight)
-            if context.request.raw_path.startswith(ADMIN_PREFIX) and (admin := await self._admin_for(context.request)):
+            if context.request.raw_path.startswith(MINIO_PREFIX) and (admin := await self._admin_for(context.request)):
                 return await admin.handle(context, stream, now_seconds, flight)
             operation = self._route(context)
             request = context.request
@@ -176,6 +177,8 @@ class Pipeline:
         await call.authorization.before_lookup()
         if operation.support is SupportLevel.REFUSED:
             raise not_implemented(operation.name)
+        if READ_INSIDE_ZIP in call.request.headers:
+            reject_path_inside_zip(call.request, call.key)
         if not call.stream.finished and (count := body_memory(call.request, operation.body, self._settings)):
             await call.hold(count)
         call.bind_change_origin()

@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
+from dataplane.contracts.minio_differences import refusal_of_route
 from dataplane.contracts.principals import Credential
 
 
@@ -40,3 +41,11 @@ class MinioAdminError(Exception):
         super().__init__(message)
         self.status = status
         self.code = code
+
+
+def unsupported_route(method: str, route: str) -> MinioAdminError:
+    """Build the error for a route that Anvil does not have. It names the equivalent, if there is one."""
+    if (difference := refusal_of_route(route)) is not None:
+        return MinioAdminError(501, "NotImplemented", difference.message)
+    supported = "It supports users, groups, policies, service accounts, bucket quotas and info."
+    return MinioAdminError(501, "NotImplemented", f"Anvil does not support {method} {route}. {supported}")

@@ -27,6 +27,7 @@ def pages() -> dict[str, str]:
     from docs.generator.jobs import jobs_page  # noqa: PLC0415
     from docs.generator.limits import limits_page  # noqa: PLC0415
     from docs.generator.metrics import metrics_page  # noqa: PLC0415
+    from docs.generator.minio_differences import minio_differences_page  # noqa: PLC0415
     from docs.generator.options import options_page  # noqa: PLC0415
     from docs.generator.s3_compatibility import s3_compatibility_page  # noqa: PLC0415
 
@@ -41,6 +42,7 @@ def pages() -> dict[str, str]:
         "jobs.md": jobs_page(),
         "limits.md": limits_page(),
         "metrics.md": metrics_page(),
+        "minio-differences.md": minio_differences_page(),
         "options.md": options_page(),
         "s3-compatibility.md": s3_compatibility_page(),
     }

@@ -12,6 +12,7 @@ import hmac
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from itertools import product
 
 from s3gateway.auth.presigned import hoisted_headers
 from s3gateway.http.errors import S3Error
@@ -141,10 +142,10 @@ def verify_v2(request: S3Request, claim: ClaimV2, secret_key: str, virtual_bucke
         headers.get(b"content-md5", b"").strip(),
         headers.get(b"content-type", b"").strip(),
     )
-    amz_headers, parameters = _amz_headers(headers), _signed_parameters(request.raw_query)
+    amz_headers, queries = _amz_headers(headers), _signed_queries(request.raw_query)
     first = b""
     for path in _paths(request.raw_path, virtual_bucket):
-        for moment in claim.timestamp_candidates:
+        for moment, parameters in product(claim.timestamp_candidates, queries):
             text = b"%b%b\n%b%b%b" % (kind, moment.encode(), amz_headers, path, parameters)
             computed = base64.b64encode(hmac.digest(secret_key.encode(), text, "sha1"))
             if hmac.compare_digest(computed, claim.signature.encode()):
@@ -176,10 +177,11 @@ def _amz_headers(headers: Mapping[bytes, bytes]) -> bytes:
     return b"".join(b"%b:%b\n" % (name, headers[name].strip()) for name in sorted(headers) if name.startswith(prefix))
 
 
-def _signed_parameters(raw_query: bytes) -> bytes:
-    """Return the canonical query, such as `?acl&versionId=1`.
+def _signed_queries(raw_query: bytes) -> list[bytes]:
+    """Return the canonical queries that the client may have signed, such as `?acl&versionId=1`.
 
-    Parameters are sorted by name, values are decoded, and a name without `=` stays bare.
+    Parameters are sorted by name, values are decoded, and a name without `=` stays bare. minio-go sends `?acl=` but
+    signs `?acl`, which has the same meaning.
     """
     items = []
     for item in raw_query.split(b"&"):
@@ -188,7 +190,9 @@ def _signed_parameters(raw_query: bytes) -> bytes:
         if decoded in SIGNED_PARAMETERS:
             items.append((decoded, equals + decode_query_component(value).encode()))
     items.sort(key=lambda pair: pair[0])
-    return b"?" + b"&".join(name.encode() + rest for name, rest in items) if items else b""
+    as_sent = b"&".join(name.encode() + rest for name, rest in items)
+    bare = b"&".join(name.encode() + (b"" if rest == b"=" else rest) for name, rest in items)
+    return [b"?" + query for query in dict.fromkeys((as_sent, bare))] if items else [b""]
 
 
 def _paths(raw_path: bytes, virtual_bucket: str) -> Iterator[bytes]:

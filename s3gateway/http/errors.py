@@ -232,9 +232,11 @@ def invalid_argument(name: str, value: str, message: str = "") -> S3Error:
     return S3Error("InvalidArgument", message, fields={"ArgumentName": name, "ArgumentValue": value})
 
 
-def not_implemented(what: str) -> S3Error:
+def not_implemented(what: str, advice: str = "") -> S3Error:
     """Build a 501 error that names an unsupported S3 operation or header."""
-    return S3Error("NotImplemented", f"{what} is not implemented by this store.", fields={"Header": what})
+    return S3Error(
+        "NotImplemented", f"{what} is not implemented by this store. {advice}".rstrip(), fields={"Header": what}
+    )
 
 
 def no_object_lock() -> S3Error:

@@ -8,7 +8,7 @@ import logging
 import re
 from typing import Final
 
-from dataplane.contracts.minio_admin import MinioAdminError, MinioAdminRequest, MinioAdminResponse
+from dataplane.contracts.minio_admin import MinioAdminError, MinioAdminRequest, MinioAdminResponse, unsupported_route
 from dataplane.errors import DomainError, Unavailable
 from dataplane.ports import Accounts, Directory
 from s3gateway.admission.body_buffer import read_full_body
@@ -27,10 +27,11 @@ from s3gateway.settings import KIB, GatewaySettings
 
 logger = logging.getLogger(__name__)
 
-ADMIN_PREFIX: Final = b"/minio/admin/"
+MINIO_PREFIX: Final = b"/minio/"
 MAX_BODY_BYTES: Final = 512 * KIB
 """The maximum size of a request body. It allows for a group that has all users of a tenant."""
-_PATH: Final = re.compile(r"/minio/admin/(v[0-9]{1,3})/([\w/-]{1,100})", re.ASCII)
+_PATH: Final = re.compile(r"/minio/admin/(v[0-9]{1,3})/([\w/.%~-]{1,1000})", re.ASCII)
+_OTHER_API: Final = re.compile(r"/minio/(kms/v1|v2/metrics|metrics/v3|prometheus/metrics)(/[\w/.-]*)?", re.ASCII)
 _OPERATION: Final = Operation("MinioAdmin", "POST", ResourceScope.SERVICE, "")
 """The placeholder operation that represents these requests in metrics and the access log."""
 
@@ -48,8 +49,8 @@ class MinioAdminAdapter:
 
     async def serves(self, request: S3Request) -> bool:
         """Return whether this is an admin request. An existing bucket named `minio` keeps all other paths."""
-        version, route = _split_path(request)
-        return bool(version) and (
+        _, route = _split_path(request)
+        return bool(route) and (
             self._accounts.has_admin_route(request.method, route) or await self._directory.bucket("minio") is None
         )
 
@@ -82,6 +83,8 @@ class MinioAdminAdapter:
             stream, flight, max_bytes=MAX_BODY_BYTES, free_bytes=settings.small_body_bytes, step_bytes=MAX_BODY_BYTES
         )
         version, route = _split_path(request)
+        if not version:
+            raise unsupported_route(request.method, route)
         if version != "v3":  # Newer clients repeat the request with v3 after this status.
             raise MinioAdminError(426, "XMinioAdminVersionMismatch", f"Use version v3 of the admin API, not {version}.")
         payload_hash = hashlib.sha256(body).hexdigest().encode()
@@ -107,6 +110,9 @@ class MinioAdminAdapter:
 
 
 def _split_path(request: S3Request) -> tuple[str, str]:
-    """Return the API version and the route, or empty strings for any other path."""
-    match = _PATH.fullmatch(request.raw_path.decode("latin-1"))
+    """Return the API version and the route. MinIO's other APIs have only a route, and any other path has neither."""
+    path = request.raw_path.decode("latin-1")
+    if match := _OTHER_API.fullmatch(path):
+        return "", match[1]
+    match = _PATH.fullmatch(path)
     return ("", "") if match is None else (match[1], match[2])

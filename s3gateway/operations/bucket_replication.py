@@ -27,6 +27,7 @@ from dataplane.replication.rules import (
 from s3gateway.authorization.stages import ResourceAccess
 from s3gateway.http.errors import S3Error
 from s3gateway.http.headers import Header
+from s3gateway.http.minio_clients import is_minio_client
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.bucket_lifecycle import new_rule_id
 from s3gateway.operations.call import Call
@@ -88,9 +89,9 @@ async def get_bucket_replication(call: Call) -> Response:
 
 
 async def delete_bucket_replication(call: Call) -> Response:
-    """Delete the replication configuration and respond with 204. Pending versions are no longer copied."""
+    """Delete the replication configuration. Pending versions are no longer copied."""
     await call.store_document(DocumentKind.REPLICATION, None)
-    return Response(204)
+    return Response(200 if is_minio_client(call.request) else 204)  # minio-go treats 204 as an error.
 
 
 async def replication_headers(call: Call, version: ObjectVersion) -> list[Header]:

@@ -7,13 +7,15 @@ from dataclasses import replace
 from typing import Final
 
 from dataplane.access.actions import OBJECT_DELETE
-from dataplane.contracts.buckets import DocumentKind
+from dataplane.contracts.buckets import DocumentKind, Versioning
+from dataplane.contracts.minio_differences import MinioDifference
 from dataplane.contracts.objects import DeleteItem, DeleteResult
 from dataplane.errors import DomainError, NoSuchVersion
 from s3gateway.authorization.condition_values import ExtraValues
 from s3gateway.authorization.stages import ResourceAccess
 from s3gateway.error_map import to_s3_error
 from s3gateway.http.errors import S3Error, invalid_argument
+from s3gateway.http.minio_clients import FORCE_DELETE, minio_refusal
 from s3gateway.http.preconditions import delete_conditions
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.call import Call
@@ -33,6 +35,8 @@ async def delete_object(call: Call) -> Response:
     The response is 204 even for a missing key, unless If-Match is given.
     """
     headers = call.request.headers
+    if FORCE_DELETE in headers and headers[FORCE_DELETE].lower() == b"true":
+        await _reject_purge(call)
     conditions = delete_conditions(headers)
     if REPLICA in headers or IMPORT in headers:
         conditions = await replica_of(call, conditions)
@@ -46,6 +50,16 @@ async def delete_object(call: Call) -> Response:
     if outcome.delete_marker:
         reply.insert(0, DELETE_MARKER)
     return Response(204, reply)
+
+
+async def _reject_purge(call: Call) -> None:
+    """Refuse MinIO's forced deletion if an ordinary one would leave versions, or a folder that the caller can see."""
+    state = await call.objects.bucket_state(call.bucket)
+    folder = call.key.removesuffix("/") + "/"
+    page = await call.objects.list_objects(call.bucket, prefix=folder, after=call.key, limit=1)
+    leaves_versions = call.version_id is None and state.versioning in (Versioning.ENABLED, Versioning.SUSPENDED)
+    if leaves_versions or (page.objects and call.authorization.may_see_not_found()):
+        raise minio_refusal(MinioDifference.PURGE)
 
 
 async def delete_objects(call: Call) -> Response:

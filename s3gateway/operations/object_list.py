@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any, Final
 
@@ -11,9 +12,11 @@ from dataplane.objects.partial_listing import list_visible
 from s3gateway.authorization.policies import enforced_owner
 from s3gateway.http.errors import invalid_argument
 from s3gateway.http.headers import parse_version_id
+from s3gateway.http.minio_clients import is_minio_client
 from s3gateway.http.request import QueryParams
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.call import Call
+from s3gateway.operations.extensions.listed_metadata import listed_metadata
 from s3gateway.shapes.listing import (
     ListingRequest,
     objects_document_v1,
@@ -55,6 +58,7 @@ def _listing_request(call: Call) -> ListingRequest:
         limit=parse_limit(query, "max-keys", "maxKeys"),
         url_encoded=parse_encoding(query),
         restores_at=datetime.now(UTC) if "RestoreStatus" in optional else None,
+        milliseconds=is_minio_client(call.request),
     )
 
 
@@ -107,6 +111,8 @@ async def list_objects_v2(call: Call) -> Response:
     fetch_owner = query.get("fetch-owner").lower() == "true"
     after = decode_token(OBJECTS, token) if token else start_after or ""
     page = await _page(call, request, after)
+    if query.get("metadata") == "true":
+        request = replace(request, metadata=await listed_metadata(call, page.objects))
     document = objects_document_v2(
         request,
         page,
@@ -138,6 +144,8 @@ async def list_object_versions(call: Call) -> Response:
             after_version_id=parse_version_id(version_marker) if version_marker else None,
             limit=request.limit,
         )
+    if query.get("metadata") == "true":
+        request = replace(request, metadata=await listed_metadata(call, page.versions))
     document = versions_document(
         request,
         page,

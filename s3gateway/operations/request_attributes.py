@@ -12,6 +12,7 @@ from functools import lru_cache
 from typing import Final
 
 from dataplane.contracts.buckets import BucketRecord, Retention
+from dataplane.contracts.minio_differences import MinioDifference
 from dataplane.contracts.objects import NO_HEADERS, STORAGE_CLASSES, ObjectAttributes
 from s3gateway.body.checksums import HEADER_BY_ALGORITHM
 from s3gateway.http.errors import S3Error, no_object_lock, not_implemented
@@ -69,7 +70,7 @@ def parse_attributes(
         return _default_attributes(owner) if content is NO_HEADERS else ObjectAttributes(headers=content, owner=owner)
     check_encryption(headers)
     if _WRITE_OFFSET in headers:
-        raise not_implemented("x-amz-write-offset-bytes")
+        raise not_implemented("x-amz-write-offset-bytes", MinioDifference.APPEND.message)
     tagging = headers.get(_TAGGING)
     retention, legal_hold = _object_lock(headers, bucket, now)
     return ObjectAttributes(

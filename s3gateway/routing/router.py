@@ -8,7 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from dataplane.contracts.minio_differences import MinioDifference
 from s3gateway.http.errors import S3Error
+from s3gateway.http.minio_clients import REPLICATION_PARAMETERS, minio_refusal
 from s3gateway.http.request import QueryParams, S3Request
 from s3gateway.routing.spec import Operation, ResourceScope
 
@@ -127,6 +129,8 @@ class Router:
         for name in query.names:
             if name in used:
                 continue
+            if name in REPLICATION_PARAMETERS and scope is ResourceScope.BUCKET:
+                raise minio_refusal(MinioDifference.REPLICATION_STATUS)
             if name in self._subresources:
                 for row in group.rows:
                     missing = [required for required in row.required if required not in query]

@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from dataplane.contracts.buckets import BucketRecord, Versioning
+from dataplane.contracts.minio_differences import MinioDifference
 from s3gateway.http.errors import S3Error, not_implemented
 from s3gateway.http.headers import last_modified_text
+from s3gateway.http.minio_clients import minio_refusal
 from s3gateway.shapes.tagging import MAX_BUCKET_TAGS, parse_tag_set
 from s3gateway.xml.reader import Element
 from s3gateway.xml.writer import XmlWriter, escape
@@ -64,6 +66,8 @@ def parse_versioning(root: Element) -> Versioning:
         raise root.malformed("needs Enabled or Disabled in <MfaDelete>")
     if mfa_delete == "Enabled":
         raise not_implemented("MFA delete (VersioningConfiguration/MfaDelete)")
+    if root.child("ExcludedPrefixes") is not None or (root.text_of("ExcludeFolders") or "").lower() in ("true", "1"):
+        raise minio_refusal(MinioDifference.VERSIONING_EXCLUSIONS)
     match root.text_of("Status"):
         case "Enabled":
             return Versioning.ENABLED

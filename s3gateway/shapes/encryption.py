@@ -138,7 +138,9 @@ def key_reference(given: str, bucket: BucketRecord) -> str | None:
 
     Return None if the key belongs to another tenant or the name is too long.
     """
-    if given.startswith("arn:"):
+    if given.startswith("arn:aws:kms:") and given.count(":") == 3:  # MinIO's ARNs have only the key's name.
+        given = given.rpartition(":")[2]
+    elif given.startswith("arn:"):
         *_, tenant, given = given.split(":", 5)
         if tenant != bucket.tenant_name:
             return None

@@ -6,14 +6,21 @@ A page can have 1,000 entries, so each is built from a single string template.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime
+from urllib.parse import quote, urlencode
 
 from dataplane.contracts.checksums import Checksum
-from dataplane.contracts.objects import restore_expiry
+from dataplane.contracts.objects import ObjectVersion, restore_expiry
 from dataplane.contracts.pages import ListedObject, ListedVersion, ObjectPage, VersionPage
-from s3gateway.http.headers import iso_date, last_modified_text, version_text
+from s3gateway.http.headers import (
+    content_header_lines,
+    iso_date,
+    last_modified_text,
+    user_metadata_headers,
+    version_text,
+)
 from s3gateway.http.percent import encode_path
 from s3gateway.xml.writer import XmlWriter, escape
 
@@ -21,6 +28,7 @@ Encode = Callable[[str], str]
 
 _XML_TEXT = re.compile("[\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]*")
 """Matches text that XML 1.0 can represent."""
+_XML_NAME = re.compile(rb"[\w.-]+")
 
 # In these documents, `enforced_owner` is the owner of all objects, or "" if each object has its own.
 
@@ -36,6 +44,10 @@ class ListingRequest:
     url_encoded: bool
     restores_at: datetime | None = None
     """The time for which to report each object's restore status, or None if it was not requested."""
+    milliseconds: bool = False
+    """Whether times have milliseconds, as in MinIO's listings. `mc mirror` compares them to detect changes."""
+    metadata: Mapping[ListedObject | ListedVersion, str] | None = None
+    """The additional elements of each entry, if `metadata=true` requested them."""
 
     @property
     def encode(self) -> Encode:
@@ -67,13 +79,33 @@ def _restore(item: ListedObject | ListedVersion, moment: datetime | None) -> str
     )
 
 
+def metadata_element(version: ObjectVersion) -> str:
+    """Serialize each header as an element of that name, as MinIO does. Omit those that XML cannot represent."""
+    user_metadata = (
+        (b"-".join(map(bytes.capitalize, name.split(b"-"))), value)
+        for name, value in user_metadata_headers(version.user_metadata)
+    )
+    children = "".join(
+        f"<{name.decode()}>{escape(value.decode())}</{name.decode()}>"
+        for name, value in (*content_header_lines(version.headers), *user_metadata)
+        if _XML_NAME.fullmatch(name) and _XML_TEXT.fullmatch(value.decode())
+    )
+    return f"<UserMetadata>{children}</UserMetadata>"
+
+
+def tags_element(tags: Mapping[str, str]) -> str:
+    return f"<UserTags>{escape(urlencode(tags, quote_via=quote))}</UserTags>" if tags else ""
+
+
 def _contents(request: ListingRequest, objects: Iterable[ListedObject], *, with_owner: bool, sole_owner: str) -> str:
-    encode, moment = request.encode, request.restores_at
+    encode, moment, metadata = request.encode, request.restores_at, request.metadata
+    time_text = iso_date if request.milliseconds else last_modified_text
     return "".join(
-        f"<Contents><Key>{escape(encode(item.key))}</Key><LastModified>{last_modified_text(item.last_modified)}</LastModified>"
+        f"<Contents><Key>{escape(encode(item.key))}</Key><LastModified>{time_text(item.last_modified)}</LastModified>"
         f"<ETag>&quot;{item.etag}&quot;</ETag>{_checksum(item.checksum)}<Size>{item.size}</Size>"
         f"{_owner(sole_owner or item.owner) if with_owner else ''}"
-        f"<StorageClass>{item.storage_class}</StorageClass>{_restore(item, moment)}</Contents>"
+        f"<StorageClass>{item.storage_class}</StorageClass>{_restore(item, moment)}"
+        f"{metadata.get(item, '') if metadata else ''}</Contents>"
         for item in objects
     )
 
@@ -136,17 +168,18 @@ def objects_document_v2(
 
 
 def _version(request: ListingRequest, item: ListedVersion, bucket_owner: str, sole_owner: str) -> str:
+    time_text = iso_date if request.milliseconds else last_modified_text
     head = (
         f"<Key>{escape(request.encode(item.key))}</Key><VersionId>{version_text(item.version_id)}</VersionId>"
         f"<IsLatest>{'true' if item.is_current else 'false'}</IsLatest>"
-        f"<LastModified>{last_modified_text(item.last_modified)}</LastModified>"
+        f"<LastModified>{time_text(item.last_modified)}</LastModified>"
     )
     if item.delete_marker:  # Delete markers do not record their writer.
         return f"<DeleteMarker>{head}{_owner(bucket_owner)}</DeleteMarker>"
     return (
         f"<Version>{head}<ETag>&quot;{item.etag}&quot;</ETag>{_checksum(item.checksum)}<Size>{item.size}</Size>"
         f"<StorageClass>{item.storage_class}</StorageClass>{_restore(item, request.restores_at)}"
-        f"{_owner(sole_owner or item.owner)}</Version>"
+        f"{_owner(sole_owner or item.owner)}{request.metadata.get(item, '') if request.metadata else ''}</Version>"
     )
 
 

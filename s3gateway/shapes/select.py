@@ -72,7 +72,7 @@ def _input(element: Element) -> CsvInput | JsonInput | ParquetInput:
     if form.name == "Parquet":
         return ParquetInput()
     if form.name == "JSON":
-        kind = form.text_of("Type")
+        kind = (form.text_of("Type") or "").upper()
         if kind not in ("LINES", "DOCUMENT"):
             raise S3Error("InvalidJsonType")
         return JsonInput(lines=kind == "LINES")

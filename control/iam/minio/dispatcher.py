@@ -19,18 +19,13 @@ from control.services.iam import entities
 from control.services.invalidations import InvalidationKind
 from dataplane.access.minio_admin import has_self_service, might_allow_admin_call
 from dataplane.access.sessions import require_unlimited
-from dataplane.contracts.minio_admin import MinioAdminError, MinioAdminRequest, MinioAdminResponse
+from dataplane.contracts.minio_admin import MinioAdminRequest, MinioAdminResponse, unsupported_route
 from dataplane.crypto.sealed_body import SealAlgorithm, SealedBodyError, open_body, seal_body
 from dataplane.errors import Overloaded
 
 WAITING_LIMIT: Final = 64
 """The maximum number of unfinished encrypted calls. Each occupies one of the worker's slots for S3 requests."""
 TENANT_WAITING_LIMIT: Final = 16
-_SUPPORTED: Final = "It supports users, groups, policies, service accounts, bucket quotas and info."
-_ALTERNATIVES: Final = {
-    "set-config-kv": "Configure the node with environment variables, such as MINIO_NOTIFY_* for event targets.",
-    "service": "Changes made with mc need no restart. To restart or stop a node, use its service manager.",
-}
 
 
 class AdminDispatcher:
@@ -84,8 +79,7 @@ def _admitted_route(request: MinioAdminRequest) -> AdminRoute:
     """Return the request's route, unless the caller can be refused without the database or the body."""
     route, principal = ROUTES.get((request.method, request.route)), request.credential.principal
     if route is None:
-        hint = _ALTERNATIVES.get(request.route, _SUPPORTED)
-        raise MinioAdminError(501, "NotImplemented", f"Anvil does not support {request.method} {request.route}. {hint}")
+        raise unsupported_route(request.method, request.route)
     if route.changes_identities:
         require_unlimited(principal)
     iam_actions = [f"iam:{operation}" for operation in route.iam_operations]

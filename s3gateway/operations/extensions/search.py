@@ -20,6 +20,7 @@ from dataplane.search.paging import ReadCheck, SearchCaller
 from dataplane.search.query import MAX_QUERY_BYTES, SearchQuery, parse_query
 from dataplane.search.service import SearchPage, SearchService
 from s3gateway.authorization.condition_values import ExtraValues
+from s3gateway.authorization.policy_actions import versioned_action
 from s3gateway.authorization.stages import ResourceAccess
 from s3gateway.http.errors import not_implemented
 from s3gateway.http.response import Response
@@ -83,6 +84,14 @@ async def check_readable(call: Call, versions: Sequence[ObjectVersion], *, with_
     actions = (_GET, _GET_TAGS) if with_tags else (_GET,)
     accesses = [
         ResourceAccess(OBJECT_READ, actions, bucket, version.key, ExtraValues(existing_tags=version.tags))
+        if version.is_current
+        else ResourceAccess(
+            OBJECT_READ,
+            tuple(map(versioned_action, actions)),
+            bucket,
+            version.key,
+            ExtraValues(version.version_id or "null", existing_tags=version.tags),
+        )
         for version in versions
     ]
     allowed = await authorization.allows_each(accesses)

@@ -9,6 +9,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from datetime import UTC, datetime, time
 from typing import Any, Final
 
+from dataplane.contracts.minio_differences import MinioDifference
 from dataplane.contracts.objects import STORAGE_CLASSES
 from dataplane.lifecycle.rules import (
     Expiration,
@@ -261,7 +262,8 @@ def _transition(element: Element, old_form: bool) -> Transition:
         raise element.malformed(f"needs <StorageClass> and <{days_name}>" + ("" if noncurrent else " or <Date>"))
     storage_class = fields["StorageClass"].text.strip()
     if storage_class not in STORAGE_CLASSES:
-        raise fields["StorageClass"].malformed(f"must be one of {', '.join(_TARGETS)}, not {storage_class[:100]!r}")
+        problem = f"must be one of {', '.join(_TARGETS)}, not {storage_class[:100]!r}"
+        raise fields["StorageClass"].malformed(f"{problem}. {MinioDifference.TIERS.message}")
     if storage_class not in _TARGETS:
         raise invalid_argument("StorageClass", storage_class, "Invalid target Storage class for Transition action")
     if date is not None:

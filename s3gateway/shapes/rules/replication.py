@@ -13,10 +13,12 @@ from datetime import datetime
 from itertools import pairwise
 from typing import Final
 
+from dataplane.contracts.minio_differences import MinioDifference
 from dataplane.contracts.objects import STORAGE_CLASSES
 from dataplane.lifecycle.rules import RuleFilter
 from dataplane.replication.rules import ReplicationConfig, ReplicationRule
 from s3gateway.http.errors import S3Error, invalid_argument, not_implemented
+from s3gateway.http.minio_clients import minio_refusal
 from s3gateway.shapes.rules.lifecycle import MAX_ID_CHARACTERS, MAX_RULES, children_by_name, parse_filter, parse_prefix
 from s3gateway.shapes.stored_only_config import ConfigSchema, normalize_config
 from s3gateway.xml.reader import Element
@@ -66,6 +68,8 @@ def _require_order(rules: Sequence[ReplicationRule], old_forms: Sequence[bool]) 
 
 
 def _rule(element: Element, since: datetime, new_id: Callable[[], str]) -> ReplicationRule:
+    if element.child("DeleteReplication") is not None:
+        raise minio_refusal(MinioDifference.REPLICATION_RULES)
     fields = children_by_name(element, _FIELDS)
     if "Destination" not in fields or ("Prefix" in fields and "Filter" in fields):
         raise element.malformed("needs <Destination>, and cannot have both <Prefix> and <Filter>")
