@@ -28,6 +28,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 from tests.support.node_process import ROOT
 from tests.support.ports import free_ports
 from tests.support.programs.foreign_programs import accepts, running
+from tests.support.tls import Authority
 from tests.support.waiting import wait_until
 
 INSTALLED = ROOT / ".cache" / "other-stores" / "bin"
@@ -81,10 +82,20 @@ def program(name: str) -> str:
 
 
 @contextmanager
-def minio_server(directory: Path, settings: Mapping[str, str] | None = None) -> Iterator[OtherStore]:
-    """Run MinIO on one drive, with versioning and object lock. `settings` are additional MINIO_* variables."""
+def minio_server(
+    directory: Path, settings: Mapping[str, str] | None = None, authority: Authority | None = None
+) -> Iterator[OtherStore]:
+    """Run MinIO on one drive, with versioning and object lock. `settings` are additional MINIO_* variables.
+
+    With an authority, it serves only HTTPS.
+    """
     [port] = free_ports(1)
-    store = OtherStore(f"http://127.0.0.1:{port}", "minio-admin", secrets.token_hex(16))
+    if authority is not None:
+        certificates = directory / ".minio" / "certs"
+        authority.issue(certificates)
+        (certificates / "tls.crt").rename(certificates / "public.crt")
+        (certificates / "tls.key").rename(certificates / "private.key")
+    store = OtherStore(f"{'https' if authority else 'http'}://127.0.0.1:{port}", "minio-admin", secrets.token_hex(16))
     environment = {
         "HOME": str(directory),
         "MINIO_ROOT_USER": store.access_key,
@@ -95,7 +106,9 @@ def minio_server(directory: Path, settings: Mapping[str, str] | None = None) -> 
         **(settings or {}),
     }
     command = [program("minio"), "server", "--quiet", "--address", f"127.0.0.1:{port}", str(directory / "data")]
-    with running(command, environment, directory / "minio.log", lambda: _answers(f"{store.url}/minio/health/cluster")):
+    with running(
+        command, environment, directory / "minio.log", lambda: _answers(f"{store.url}/minio/health/cluster", authority)
+    ):
         yield store
 
 
@@ -168,9 +181,10 @@ def garage(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OtherStore]:
         yield store
 
 
-def _answers(url: str) -> bool:
+def _answers(url: str, authority: Authority | None) -> bool:
+    https = urllib.request.HTTPSHandler(context=authority.client_context() if authority else None)
     try:
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(url, timeout=5):
+        with urllib.request.build_opener(urllib.request.ProxyHandler({}), https).open(url, timeout=5):
             return True
     except OSError as error:
         getattr(error, "close", lambda: None)()  # an HTTPError holds its connection

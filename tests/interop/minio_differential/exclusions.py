@@ -1,0 +1,42 @@
+"""The commands, flags and methods that no script uses, by reason. A command includes its subcommands and flags."""
+
+from __future__ import annotations
+
+_BY_REASON = {
+    "It contacts MinIO's own services, or needs a registration there.": (
+        "mc update",
+        "mc admin update",
+        "mc license",
+        "mc support",
+        "admin.update",
+    ),
+    "It sends no request.": (
+        "mc alias list",
+        "mc alias remove",
+        "mc alias import",
+        "mc alias export",
+        "mc admin prometheus generate",
+        "mc admin top",
+        "mc --autocompletion",
+        "mc --help",
+        "mc --version",
+    ),
+    "It configures only the client.": (
+        "mc --config-dir",
+        "mc --debug",
+        "mc --disable-pager",
+        "mc --resolve",
+        "mc mirror --monitoring-address",
+        *(f"{client}.{name}" for client in ("client", "admin") for name in ("set_app_info", "trace_on", "trace_off")),
+        *(
+            f"client.{verb}_{kind}_endpoint"
+            for verb in ("enable", "disable")
+            for kind in ("accelerate", "dualstack", "virtual_style")
+        ),
+    ),
+    "Every command without --no-color runs with it.": ("mc --json",),
+    "It waits forever on a single node. test_minio_start.py checks the route.": ("mc ready --maintenance",),
+    "Only MinIO's commercial server supports it.": ("client.prompt_object",),
+    "MinIO restores only from a remote tier, and Anvil has none.": ("mc ilm restore",),
+}
+EXCLUDED = frozenset(name for names in _BY_REASON.values() for name in names)
