@@ -29,11 +29,11 @@ from s3gateway.operations.links import is_link, linked_version
 from s3gateway.operations.new_object import new_object
 from s3gateway.operations.object_copy import plan_copy
 from s3gateway.operations.object_delete import refused_deletions
-from s3gateway.operations.object_list import visible_page
 from s3gateway.operations.object_restore import require_restored
 from s3gateway.operations.request_acl import new_bucket_documents
 from s3gateway.operations.sse import is_sse_c, unseal_upload, unseal_version
 from s3gateway.operations.subrequest_log import SubrequestKind, failed_subrequest, log_subrequests, read_subrequest
+from s3gateway.operations.visible_objects import visible_page
 from s3gateway.routing.addressing import check_key
 
 

@@ -33,7 +33,7 @@ from s3gateway.http.stream import no_body
 from s3gateway.native.admitted_call import AdmittedCall
 from s3gateway.native.errors import raise_domain_error, translate_errors
 from s3gateway.operations.call import Call
-from s3gateway.operations.object_list import VisibleObjects
+from s3gateway.operations.visible_objects import VisibleObjects
 from s3gateway.routing.addressing import check_bucket_name, check_key
 from s3gateway.routing.spec import ResourceScope
 from s3gateway.routing.table import OPERATIONS

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 from datetime import UTC, datetime
-from typing import Any, Final
+from typing import Final
 
-from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.pages import ObjectPage, VersionPage
-from dataplane.objects.partial_listing import list_visible
 from s3gateway.authorization.policies import enforced_owner
 from s3gateway.http.errors import invalid_argument
 from s3gateway.http.headers import parse_version_id
@@ -17,6 +15,7 @@ from s3gateway.http.request import QueryParams
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.call import Call
 from s3gateway.operations.extensions.listed_metadata import listed_metadata
+from s3gateway.operations.visible_objects import visible_page
 from s3gateway.shapes.listing import (
     ListingRequest,
     objects_document_v1,
@@ -69,28 +68,6 @@ async def _page(call: Call, request: ListingRequest, after: str) -> ObjectPage:
     return await visible_page(
         call, prefix=request.prefix, delimiter=request.delimiter, after=after, limit=request.limit
     )
-
-
-async def visible_page(call: Call, *, prefix: str, delimiter: str, after: str, limit: int) -> ObjectPage:
-    """Return a page of the objects that the caller may see."""
-    visible = call.authorization.visible
-    arguments: Any = {"prefix": prefix, "delimiter": delimiter, "after": after, "limit": limit}
-    if visible is not None:
-        return await list_visible(call.objects, call.bucket, visible, **arguments)
-    page: ObjectPage = await call.objects.list_objects(call.bucket, **arguments)
-    return page
-
-
-class VisibleObjects:
-    """An `ObjectLister` for the request's bucket that lists only the objects that the caller may see."""
-
-    def __init__(self, call: Call) -> None:
-        self._call = call
-
-    async def list_objects(
-        self, bucket: BucketRecord, *, prefix: str = "", delimiter: str = "", after: str = "", limit: int = MAX_KEYS
-    ) -> ObjectPage:
-        return await visible_page(self._call, prefix=prefix, delimiter=delimiter, after=after, limit=limit)
 
 
 async def list_objects(call: Call) -> Response:

@@ -26,7 +26,7 @@ from s3gateway.authorization.stages import ResourceAccess
 from s3gateway.http.errors import S3Error, invalid_argument, not_implemented
 from s3gateway.http.response import Response
 from s3gateway.operations.call import Call
-from s3gateway.operations.object_list import VisibleObjects
+from s3gateway.operations.visible_objects import VisibleObjects
 from s3gateway.routing.table import OPERATIONS
 
 MAX_BUCKETS: Final = 1_000
