@@ -102,6 +102,7 @@ class AdminUserAdmin(ConsoleAdmin):
     add_form_class = UserAddForm
     change_form_class = UserChangeForm
     removable = True
+    deletion_warning = "The keys, share links and replication rules of this person stop working."
     change_form_outer_before_template = "control/admin/user_before.html"
 
     def get_urls(self) -> list[URLPattern]:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from control.models import AdminUser, App, Credential, IamRole, OpenIdProvider
+from django.db.models import Q
+
+from control.models import AdminUser, App, Credential, IamRole, OpenIdProvider, Role
 from control.services.accounts import bucket_access, external_identities
 from control.services.accounts.limits import rates_of
 from control.services.iam import managed_policies
@@ -88,6 +90,12 @@ def load_console_user(stamp: str) -> str | None:
     """Return the stamp if it is still that of an active user, else None."""
     user = AdminUser.objects.filter(pk=stamp.partition(":")[0], is_active=True).first()
     return stamp if user is not None and user.can_sign_in and console_user_stamp(user) == stamp else None
+
+
+def is_administrator(user_id: int, tenant_id: int) -> bool:
+    """Return whether the console user is active and may change the tenant's buckets."""
+    roles = Q(role=Role.SUPER_ADMIN) | Q(role=Role.TENANT_ADMIN, tenant_id=tenant_id)
+    return AdminUser.objects.filter(roles, pk=user_id, is_active=True).exists()
 
 
 def load_external_source(key: str) -> str | None:

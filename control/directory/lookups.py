@@ -18,6 +18,7 @@ from django.db.models import Prefetch, QuerySet
 from control.deployment import RegionalServices
 from control.directory.identities import (
     credential_principal,
+    is_administrator,
     load_app,
     load_console_user,
     load_external_source,
@@ -162,6 +163,9 @@ class DjangoDirectory:
 
     async def has_access(self, source: SessionSource) -> bool:
         return await self._sessions.has_access(source)
+
+    async def is_administrator(self, user_id: int, tenant_id: int) -> bool:
+        return await self._readers.submit(is_administrator, user_id, tenant_id)
 
     async def app(self, app_id: int) -> Principal | None:
         """Return the app with its rights, bypassing the cache. None means that it or its tenant is gone or disabled."""

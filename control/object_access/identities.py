@@ -19,7 +19,7 @@ from control.models import AdminUser, Credential, IamRole
 from control.object_access.signing import SigningKey
 from dataplane.access.policy.principals import ROOT_APP
 from dataplane.access.sessions import SessionClaims, seal_claims
-from dataplane.contracts.identity import PrincipalKind, Session
+from dataplane.contracts.identity import PrincipalKind, Session, SessionSource
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import NoSuchResource
 
@@ -105,12 +105,13 @@ def signing_key(
     now = int(time.time())
     # Policies can test the source identity, and a member may have chosen their user name at a provider.
     name = (identity.name if user.is_member else user.get_username())[:_NAME_LIMIT]
+    source = SessionSource(administrator_id=0 if user.is_member else user.pk)
     claims = SessionClaims(
         access_key=new_key_id(TEMPORARY_KEY_PREFIX),
         secret_key=secrets.token_hex(20),
         kind=identity.kind,
         behind=identity.behind,
-        session=Session(name, now, now + seconds, source_identity=name),
+        session=Session(name, now, now + seconds, source_identity=name, source=source),
         policies=None if user.can_change_objects else (_VIEWER_POLICY,),
         console_user=console_user_stamp(user),
         app_id=identity.app_id,

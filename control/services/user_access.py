@@ -93,7 +93,7 @@ def sts_sessions(user: AdminUser) -> QuerySet[AuditEntry]:
 
 
 def replicated_buckets(user: AdminUser) -> list[str]:
-    """Return the buckets whose replication the person configured with their app or with a role."""
+    """Return the buckets whose replication the person configured: in the console, with their app or with a role."""
     identity, names = external_identities.find(user.issuer, user.subject), []
     for name, text in BucketDocument.objects.filter(kind=DocumentKind.REPLICATION).values_list("bucket__name", "text"):
         config = read_replication(text)
@@ -104,7 +104,7 @@ def replicated_buckets(user: AdminUser) -> list[str]:
         if mandate.session is not None:
             source = mandate.session.source
             is_own |= source.app_id == user.app_id or bool(identity and source.person.startswith(identity.digest))
-        if is_own:
+        if is_own or mandate.administrator_id == user.pk:
             names.append(name)
     return names
 

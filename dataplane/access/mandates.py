@@ -3,7 +3,7 @@
 A mandate holds no permissions. The identity's grants and policies are looked up each time the work runs, so revoking
 them stops the work. Rotating an access key does not, because a mandate names the app or role. A service account is
 an identity of its own, so its current policy, expiry and status also apply. The work of a role also stops when the
-app or person that assumed the role loses access.
+app or person that assumed the role loses access, and work from the console stops when its administrator does.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from dataplane.access.actions import WILDCARD
 from dataplane.access.policy.principals import ROOT_APP
 from dataplane.access.sessions import read_source, within_session, write_source
 from dataplane.contracts.buckets import BucketRecord
-from dataplane.contracts.identity import PrincipalKind, Session
+from dataplane.contracts.identity import PrincipalKind, Session, SessionSource
 from dataplane.contracts.principals import Grant, Principal
 
 FORMAT: Final = 1
@@ -58,6 +58,11 @@ class Mandate:
     """The version that the original request negotiated with a node, for `s3:TlsVersion`, or "" if there was none."""
     service_account: tuple[str, int] | None = None
     """The access key and credential ID of the service account that requested the work, if any."""
+
+    @property
+    def administrator_id(self) -> int:
+        """The console administrator who requested the work as the app or role, or 0."""
+        return 0 if self.session is None else self.session.source.administrator_id
 
 
 def mandate_of(principal: Principal | None, *, address: str | None, secure: bool, tls_version: str = "") -> Mandate:
@@ -130,7 +135,10 @@ def write_mandate(mandate: Mandate) -> dict[str, Any]:
             "policies": None if session.policies is None else list(session.policies),
             "tags": {key: list(values) for key, values in session.tags.items()},
         }
-        if mandate.mandator is MandateKind.ROLE and (source := write_source(session.source)):
+        is_role = mandate.mandator is MandateKind.ROLE
+        if source := write_source(
+            session.source if is_role else SessionSource(administrator_id=mandate.administrator_id)
+        ):
             stored["session"]["source"] = source
     return stored
 

@@ -61,6 +61,8 @@ class SessionSource:
     """The stamp of a person whom an LDAP directory or an OpenID Connect provider authenticated."""
     chain_expires_epoch_seconds: int = 0
     """The time beyond which role chaining cannot extend the session."""
+    administrator_id: int = 0
+    """The console administrator who acts as the app or role. Work that they request stops when they lose access."""
 
 
 @dataclass(frozen=True, slots=True)

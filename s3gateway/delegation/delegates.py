@@ -39,6 +39,8 @@ class IdentityLookup(Protocol):
 
     async def has_access(self, source: SessionSource) -> bool: ...
 
+    async def is_administrator(self, user_id: int, tenant_id: int) -> bool: ...
+
     async def bucket_by_id(self, bucket_id: int) -> BucketRecord | None: ...
 
 
@@ -93,6 +95,12 @@ class GatewayDelegates:
             raise AccessDenied(
                 f"{mandate.actor} requested this work, and the user who assumed that role has lost access. Put the "
                 "configuration again with another credential."
+            )
+        user_id = mandate.administrator_id
+        if user_id and not await self._identities.is_administrator(user_id, mandate.tenant_id):
+            raise AccessDenied(
+                f"An administrator requested this work in the console as {mandate.actor}, and has lost access. Save "
+                "the configuration again as another administrator, or put it with an app's key."
             )
         return acting_principal(mandate, identity)
 

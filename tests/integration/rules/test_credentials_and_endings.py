@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -25,9 +26,9 @@ from tests.support.waiting import wait_until
 from tests.support.ways.credentials import CONSOLE_ROLES, Holder, Site
 from tests.support.ways.scene import Administrator
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.timeout(900)
 
-JOBS = {"job", "role job"}
+JOBS = {"job", "role job", "console job"}
 CONSOLE = {"cookie", "share link", "console credentials", "console role session"}
 LOCAL = ("local member", "local super admin")
 MIXED = ("LDAP member", "local super admin")
@@ -68,6 +69,7 @@ def delete_provider(holder: Holder) -> None:
 
 KEY = "credentials/{key.access_key}/"
 set_password = rest("POST", "users/{name}/set-password/", {"password": "another long phrase"})
+demote = rest("PATCH", "users/{name}/", {"role": "ReadOnlyViewer"})
 ENDINGS = (
     Ending("nothing", ("LDAP member", "OIDC member", "LDAP role", "web identity"), lambda _: None, lambda _: True),
     Ending("key disabled", ("app",), rest("PATCH", KEY, OFF), is_independent_of_key),
@@ -77,7 +79,10 @@ ENDINGS = (
     Ending("app deleted", ("app", "local member"), rest("DELETE", "apps/{app_id}/")),
     Ending("tenant disabled", ("local member", "local tenant admin"), rest("PATCH", "tenants/{name}/", OFF)),
     Ending("new password", ("local member",), set_password, lambda credential: credential not in CONSOLE),
-    Ending("new password", ("local super admin",), set_password, lambda credential: credential == "share link"),
+    Ending(
+        "new password", ("local super admin",), set_password, lambda credential: credential in {"share link", *JOBS}
+    ),
+    Ending("demoted", ("local tenant admin",), demote, lambda credential: credential == "cookie"),
     Ending("user deactivated", MIXED, rest("PATCH", "users/{name}/", {"is_active": False})),
     Ending("user deleted", MIXED, rest("DELETE", "users/{name}/")),
     Ending("all access ended", OIDC, rest("POST", "users/{name}/end-access/")),
@@ -93,6 +98,17 @@ CASES = {
     for row, ending in enumerate(ENDINGS)
     for column, kind in enumerate(ending.holders)
 }
+CORE = {
+    ("key reset", "app"),
+    ("tenant disabled", "local member"),
+    ("new password", "local super admin"),
+    ("demoted", "local tenant admin"),
+    ("all access ended", "OIDC super admin"),
+    ("group lost", "LDAP member"),
+    ("person deleted", "LDAP role"),
+    ("provider deleted", "web identity"),
+}
+"""The cases of every CI run. Together they have every kind of credential."""
 
 
 def role_options() -> dict[str, str]:
@@ -102,7 +118,7 @@ def role_options() -> dict[str, str]:
     return {"SIGN_IN_ROLES": ",".join(console), "LDAP_STS_ROLES": ",".join(sts)}
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture
 def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
     (port,) = free_ports(1)
     folder, address = tmp_path_factory.mktemp("providers"), f"127.0.0.1:{port}"
@@ -139,32 +155,70 @@ def settle(holder: Holder) -> None:
             wait_until(lambda probe=probe: not probe(), f"the {credential} of {holder.name} ends", pause_seconds=2)
 
 
-def test_each_ending_stops_exactly_its_credentials(site: Site) -> None:
-    """The cases run together, because an open watch checks its permission only twice a minute."""
-    holders = [Holder(site, name, kind) for name, (_, kind) in CASES.items()]
+def access_url(holder: Holder) -> str:
+    return f"control/adminuser/{holder.rest('GET', f'users/{holder.name}/')['id']}/access/"
+
+
+def check_records(console: ConsolePerson, by_kind: dict[str, Holder]) -> None:
+    """Check that the audit trail and the access page attribute sessions and jobs to their holders."""
+
+    def sts_entry(holder: Holder, prefix: str) -> Any:
+        path = f"audit/?action=auth.sts&actor={prefix}:{holder.name}"
+        return wait_until(lambda: holder.rest("GET", path)["results"], "the STS call is audited")[0]
+
+    for holder, prefix in ((by_kind["LDAP role"], "ldap"), (by_kind["web identity"], "web-identity")):
+        assert sts_entry(holder, prefix)["tenant"] == holder.host.tenant
+    member, admin = by_kind["LDAP member"], by_kind["local super admin"]
+    entry, page = sts_entry(member, "ldap"), console.get(access_url(member))[1]
+    assert entry["tenant"] == member.name
+    assert entry["after"]["issued_key"] in page and f"assumed-role/work/{member.name}" in page
+    assert re.findall(r"settings/([^/]+)/replication/", console.get(access_url(admin))[1]) == [admin.name]
+
+
+def unexpected(holders: list[Holder], *, ended: bool) -> list[tuple[str, str, str]]:
+    """Return the cells of the matrix whose credential works although it should not, or the reverse."""
     with ThreadPoolExecutor(len(holders)) as pool:
+        return [
+            (ending.name, kind, credential)
+            for holder, found in zip(holders, pool.map(working, holders), strict=True)
+            for ending, kind in [CASES[holder.name]]
+            for credential in holder.probes
+            if (credential in found) != (not ended or ending.spares(credential))
+        ]
 
-        def unexpected(is_expected: Callable[[Ending, str], bool]) -> list[tuple[str, str, str]]:
-            return [
-                (ending.name, kind, credential)
-                for (ending, kind), holder, found in zip(
-                    CASES.values(), holders, pool.map(working, holders), strict=True
-                )
-                for credential in holder.probes
-                if (credential in found) != is_expected(ending, credential)
-            ]
 
-        assert unexpected(lambda _ending, _credential: True) == []
-        for holder in holders:
-            CASES[holder.name][0].apply(holder)
+def apply_endings(holders: list[Holder]) -> None:
+    """The cases run together, so that they share the waits for the periodic checks of watches and providers."""
+    assert unexpected(holders, ended=False) == []
+    for holder in holders:
+        CASES[holder.name][0].apply(holder)
+    with ThreadPoolExecutor(len(holders)) as pool:
         list(pool.map(settle, holders))
-        # Stop both providers: the people who remain must keep everything, and the others must regain nothing.
-        node = site.administrator.node
-        console = ConsolePerson(node, node.credentials["ANVIL_ADMIN_USER"], node.credentials["ANVIL_ADMIN_PASSWORD"])
-        for holder, server in zip(holders, (site.slapd, site.provider), strict=False):
-            url = f"control/adminuser/{holder.rest('GET', f'users/{holder.name}/')['id']}/access/"
-            listed = ("Service account", holder.key.access_key, f"{holder.name}/file", f"{holder.name}-host")
-            assert [text for text in (*listed, "attempt failed") if text in console.get(url)[1]] == list(listed)
-            server.program.kill()
-            wait_until(lambda url=url: "attempt failed" in console.get(url)[1], "a check fails", pause_seconds=1)
-        assert unexpected(lambda ending, credential: ending.spares(credential)) == []
+
+
+@pytest.fixture
+def console(site: Site) -> ConsolePerson:
+    node = site.administrator.node
+    return ConsolePerson(node, node.credentials["ANVIL_ADMIN_USER"], node.credentials["ANVIL_ADMIN_PASSWORD"])
+
+
+def test_the_core_endings_stop_exactly_their_credentials(site: Site, console: ConsolePerson) -> None:
+    holders = [Holder(site, name, kind) for name, (ending, kind) in CASES.items() if (ending.name, kind) in CORE]
+    assert len(holders) == len(CORE)
+    check_records(console, {CASES[holder.name][1]: holder for holder in holders})
+    apply_endings(holders)
+    assert unexpected(holders, ended=True) == []
+
+
+@pytest.mark.long
+def test_the_other_endings_and_an_outage_of_the_providers(site: Site, console: ConsolePerson) -> None:
+    holders = [Holder(site, name, kind) for name, (ending, kind) in CASES.items() if (ending.name, kind) not in CORE]
+    apply_endings(holders)
+    # Stop both providers: the people who remain must keep everything, and the others must regain nothing.
+    for holder, server in zip(holders, (site.slapd, site.provider), strict=False):
+        url = access_url(holder)
+        listed = ("Service account", holder.key.access_key, f"{holder.name}/file", f"{holder.name}-host")
+        assert [text for text in (*listed, "attempt failed") if text in console.get(url)[1]] == list(listed)
+        server.program.kill()
+        wait_until(lambda url=url: "attempt failed" in console.get(url)[1], "a check fails", pause_seconds=1)
+    assert unexpected(holders, ended=True) == []

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import hashlib
 import html
 import re
 import uuid
 from collections.abc import Callable
 from contextlib import ExitStack
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Final
 from urllib.parse import urlencode
@@ -55,6 +57,7 @@ class Holder:
         self.console = f"http://127.0.0.1:{site.administrator.node.admin_port}"
         self.owner, self.host = self._tenant(name), self._tenant(f"{name}-host")
         self._create_role()
+        self._let_host_write()
         if self.origin == "LDAP":
             self.dn = site.slapd.add_person(name)
             self.group = site.slapd.add_group(name, self.dn)
@@ -75,6 +78,16 @@ class Holder:
         self.site.administrator.grant(owner, "*")
         owner.app.raw("PUT", f"/{new_bucket(owner, name)}/file")
         return owner
+
+    def _let_host_write(self) -> None:
+        """Jobs and watches need new objects even after the holder's tenant is disabled."""
+        statement = allow("s3:*", resource=f"arn:aws:s3:::{self.name}/*", Principal={"AWS": self.host.arn})
+        reply = self.owner.app.raw("PUT", f"/{self.name}", "policy", body=document(statement).encode())
+        assert reply.status == 204, reply.body
+        rule = b"<Rule><ObjectOwnership>BucketOwnerEnforced</ObjectOwnership></Rule>"
+        controls = b"<OwnershipControls>%s</OwnershipControls>" % rule
+        reply = self.owner.app.raw("PUT", f"/{self.name}", "ownershipControls", body=controls)
+        assert reply.status == 200, reply.body
 
     def _create_role(self) -> None:
         iam = self.host.client("iam")
@@ -124,6 +137,10 @@ class Holder:
             self.probes["console role session"] = _reader(
                 self._sts(session, "AssumeRole", **self.role), self.host.tenant
             )
+        else:
+            tab = f"control/bucket/settings/{self.name}/replication/"
+            submit(tab, document=_new_rule(self.owner).decode(), seen=hashlib.sha256().hexdigest())
+            self.probes["console job"] = partial(self._replicates, self.name)
         text = submit(f"control/bucket/objects/{self.name}/object/?key=file", key="file", action="share", share="86400")
         link = html.unescape(_find(r'(http://[^"<\s]+X-Amz-Expires=86400[^"<\s]+)', text))
         self.probes["share link"] = lambda: requests.get(link).ok
@@ -149,7 +166,7 @@ class Holder:
             "presigned URL": lambda: requests.get(url).ok,
             "access token": self._access_token(),
             "role session of a session": _reader(self._sts(session, "AssumeRole", **self.role), self.host.tenant),
-            "job": _job(key, self.owner),
+            "job": self._job(key, self.owner),
             "watch": self._watch(key, self.owner),
         }
         self._add_role_session(self._sts(key, "AssumeRole", **self.role))
@@ -160,7 +177,7 @@ class Holder:
             "role session": _reader(session, self.host.tenant),
             "chained session": _reader(chained, self.host.tenant),
             "renewal": lambda: _call_sts(chained, "AssumeRole", self.role).ok,
-            "role job": _job(chained, self.host),
+            "role job": self._job(chained, self.host),
             "role watch": self._watch(chained, self.host),
         }
 
@@ -188,10 +205,25 @@ class Holder:
 
         def receives_events() -> bool:
             key = uuid.uuid4().hex
-            owner.app.raw("PUT", f"{path}/{key}")
+            assert self.host.app.raw("PUT", f"{path}/{key}").status == 200
             return any(key.encode() in line for line in lines)
 
         return receives_events
+
+    def _job(self, caller: App, owner: Identity) -> Probe:
+        reply = caller.raw("PUT", f"/{owner.tenant}", "replication", body=_new_rule(owner))
+        assert reply.status == 200, reply.body
+        return partial(self._replicates, owner.tenant)
+
+    def _replicates(self, bucket: str) -> bool:
+        path = f"/{bucket}/job/{uuid.uuid4().hex}"
+
+        def status() -> str:
+            return self.host.app.raw("HEAD", path).headers["x-amz-replication-status"]
+
+        assert self.host.app.raw("PUT", path).status == 200
+        wait_until(lambda: status() != "PENDING", "the replication is attempted", pause_seconds=0.3)
+        return status() == "COMPLETED"
 
 
 def _call_sts(caller: App, action: str, parameters: dict[str, str]) -> requests.Response:
@@ -213,19 +245,5 @@ def _reader(signer: App, bucket: str) -> Probe:
     return lambda: signer.raw("GET", f"/{bucket}/file").status == 200
 
 
-def _job(caller: App, owner: Identity) -> Probe:
-    rule = replication_rule("job/", f"arn:aws:s3:::{new_bucket(owner)}")
-    reply = caller.raw("PUT", f"/{owner.tenant}", "replication", body=rule)
-    assert reply.status == 200, reply.body
-
-    def replicates() -> bool:
-        path = f"/{owner.tenant}/job/{uuid.uuid4().hex}"
-
-        def status() -> str | None:
-            return owner.app.raw("HEAD", path).headers.get("x-amz-replication-status")
-
-        owner.app.raw("PUT", path)
-        wait_until(lambda: status() != "PENDING", "the replication is attempted", pause_seconds=0.3)
-        return status() == "COMPLETED"
-
-    return replicates
+def _new_rule(owner: Identity) -> bytes:
+    return replication_rule("job/", f"arn:aws:s3:::{new_bucket(owner)}")
