@@ -36,8 +36,15 @@ class Flood(ClientThreads):
         key = f"flood/{choices.getrandbits(64)}"
         while not self._stop.is_set():
             body, name = choices.randbytes(choices.choice(SIZES)), f"{key}/{choices.randrange(20)}"
-            reply = request(self._app, "PUT", name, body) and request(self._app, "GET", name)
-            self.outcomes["unavailable" if reply is None else "intact" if reply.body == body else "wrong"] += 1
+            reply = request(self._app, "PUT", name, body)
+            if reply is not None and reply.status == 200:
+                reply = request(self._app, "GET", name)
+            if reply is None:
+                self.outcomes["unavailable"] += 1
+            elif reply.status != 200:
+                self.outcomes[f"status {reply.status}"] += 1
+            else:
+                self.outcomes["intact" if reply.body == body else "wrong content"] += 1
 
 
 @pytest.mark.timeout(SECONDS + 1800)
@@ -60,4 +67,4 @@ def test_full_load_causes_no_failover(tmp_path: Path) -> None:
         print(f"\nProcessors: {psutil.cpu_percent()} % busy. Objects written and read: {dict(outcomes)}")
         assert (cluster.primary, timelines()) == (primary, before)
         assert not any("Starting an election" in machine.log.read_text() for machine in cluster.machines)
-        assert outcomes["intact"] and not outcomes["wrong"]
+        assert outcomes.keys() - {"unavailable"} == {"intact"}

@@ -63,6 +63,9 @@ async def choose_stores(
             return with_space, stripe
         is_full = True
     if is_full:
+        # A store that has timed out meanwhile is not full, and clients do not repeat a request that found no space.
+        if lost := {store.number for store in live} - {store.number for store in await transport.writable(0)}:
+            raise QuorumNotReached(len(live) - len(lost), len(live), "stores have stopped responding; try again")
         raise StorageFull(settings.segment_bytes if size is None else size)
     raise _too_few_stores(live, floor)
 

@@ -10,7 +10,7 @@ from itertools import combinations
 
 import pytest
 
-from dataplane.contracts.storage import ErasureProfile
+from dataplane.contracts.storage import ErasureProfile, StoreRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.object_keys import ObjectCipher
 from dataplane.erasure.frames import unpack_header
@@ -141,6 +141,17 @@ async def test_full_stores_do_not_cause_a_write_without_redundancy() -> None:
     transport.stores[1].free_bytes = 0
     with pytest.raises(StorageFull):
         await write(writer_over(transport), data_of(SEGMENT))
+
+
+async def test_stores_that_time_out_during_their_selection_are_not_reported_as_full() -> None:
+    class TimingOut(MemoryTransport):
+        async def writable(self, needed_bytes: int, *, fresh: bool = False) -> list[StoreRecord]:
+            found = await super().writable(needed_bytes, fresh=fresh)
+            self.stores[1].live = False
+            return found
+
+    with pytest.raises(QuorumNotReached, match="stopped responding"):
+        await write(writer_over(TimingOut(2)), data_of(SEGMENT))
 
 
 async def test_stores_that_fill_up_during_a_write_raise_storage_full() -> None:
