@@ -142,7 +142,7 @@ async def test_standbys_answer_from_the_expiry_until_a_successor_serves(cluster:
         a.step()
         b.step()
         assert p.gate.is_open() and await a.reads.current_state() is None
-        cluster.now += 1
+        cluster.now += 0.75
     cluster.pass_in_silence(0)
     assert (cluster.leader, p.gate.is_open()) == ("P", False)
     assert await a.reads.current_state()
@@ -163,7 +163,7 @@ async def test_standbys_answer_from_the_expiry_until_a_successor_serves(cluster:
 
 
 async def test_a_renewal_ends_the_reads_and_defeats_a_delayed_deposal(cluster: Cluster) -> None:
-    cluster.pass_in_silence(2)
+    cluster.pass_in_silence(1.5)
     assert cluster.b.store.view.may_depose()
     cluster.p.step()
     assert not cluster.b.store.depose()
@@ -178,7 +178,7 @@ async def readers(cluster: Cluster) -> str:
 async def test_only_the_most_advanced_standby_answers(cluster: Cluster, position: int, expected: str) -> None:
     cluster.b.position = position
     for _ in ("before the election", "during the election"):
-        cluster.pass_in_silence(2)
+        cluster.pass_in_silence(1.5)
         assert await readers(cluster) == expected
 
 
@@ -191,7 +191,7 @@ async def test_a_standby_shows_no_commit_that_the_election_may_miss(cluster: Clu
     else:
         cluster.record_standbys("P", "A")
     cluster.b.position = 101
-    cluster.pass_in_silence(2)
+    cluster.pass_in_silence(1.5)
     assert await readers(cluster) == ("A" if case == "arrived late" else "")
 
 

@@ -41,6 +41,9 @@ class Accounts:
         self.asked.append(call)
         if self._error is not None:
             raise self._error
+        if call.parameters.get("Action") == "AssumeRoleWithWebIdentity":
+            call.external_caller.actor = "web:someone"
+            return {"Credentials": {"AccessKeyId": "ASIA", "Expiration": datetime.now(UTC)}}
         return {"Name": "here"}
 
 
