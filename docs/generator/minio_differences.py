@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataplane.contracts.minio_differences import Difference, MinioDifference, Refusal
 from docs.generator.markdown import code, page, table
+from docs.generator.minio_variables import variables_section
 
 _INTRODUCTION = """\
 This page lists what `mc` and minio-py find different when Anvil runs
@@ -26,6 +27,7 @@ def minio_differences_page() -> str:
         table(_HEADER, (_row(each) for each in differences if isinstance(each, Refusal))),
         "## Different results",
         table(_HEADER, (_row(each) for each in differences if not isinstance(each, Refusal))),
+        variables_section(),
     )
 
 
