@@ -291,6 +291,12 @@ class MinioDifference(enum.Enum):
         "Name a bucket of the same region as `arn:aws:s3:::BUCKET`.",
         "use/replication.md",
     )
+    EXISTING_BUCKET = Difference(
+        ("mc mb", "make_bucket"),
+        "In the region `us-east-1`, creating a bucket that you already own succeeds and resets its ACL, as at AWS.",
+        "Use `mc stat` or `bucket_exists` to find out whether a bucket exists.",
+        "reference/s3-compatibility.md",
+    )
     ADDITIONS = Difference(
         ("mc cors", "mc cp --storage-class", "mc admin accesskey info"),
         "Anvil accepts CORS rules, AWS's storage classes and the query for an access key, which this release of MinIO"

@@ -9,7 +9,6 @@ from dataplane.contracts.buckets import BucketRecord, DocumentKind
 from dataplane.errors import BucketAlreadyOwnedByYou
 from s3gateway.authorization.bucket_lookup import RemoteRegionError
 from s3gateway.http.errors import S3Error, invalid_argument, not_implemented
-from s3gateway.http.minio_clients import is_minio_client
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.bucket_logging import deliver_before_deletion, discard_after_deletion
 from s3gateway.operations.bucket_notifications import flush_notifications
@@ -94,7 +93,7 @@ async def create_bucket(call: Call) -> Response:
     """Create a bucket and return its Location.
 
     If the caller already owns the bucket, the response is 409 BucketAlreadyOwnedByYou. As on AWS, us-east-1 instead
-    responds with 200 and resets the bucket's ACL, except to MinIO's clients, which expect MinIO's 409.
+    responds with 200 and resets the bucket's ACL.
     """
     name = check_bucket_name(call.context.bucket_name)
     principal = call.context.principal
@@ -122,8 +121,9 @@ async def create_bucket(call: Call) -> Response:
             actor=call.actor,
         )
     except BucketAlreadyOwnedByYou:
-        is_repeatable = call.settings.region == "us-east-1" and not is_minio_client(call.request)
-        if not is_repeatable or not await try_reset_bucket_acl(call, name, documents):
+        if lock == "true" and not (await call.find_bucket(name)).object_lock:
+            raise  # Success would promise a protection that the bucket lacks.
+        if call.settings.region != "us-east-1" or not await try_reset_bucket_acl(call, name, documents):
             raise
     return Response(200, [(b"location", b"/" + name.encode())])
 
