@@ -212,7 +212,8 @@ class GossipAgent:
 
     def _spawn(self, work: Coroutine[Any, Any, None], name: str) -> None:
         if self._running:
-            self._tasks.create_task(_log_errors(work, name), name=name)
+            task = self._tasks.create_task(_log_errors(work, name), name=name)
+            task.add_done_callback(lambda _: work.close())  # A task that is cancelled at once never starts `work`.
         else:
             work.close()
 
