@@ -9,6 +9,7 @@ from argparse import ArgumentParser
 from typing import Any, Final
 
 from django.core.management.base import CommandError
+from django.db import connections
 
 from anvil_site.management.local_node import client_url
 from control.management.output import EXIT_FAILURE, EXIT_USAGE, ControlCommand
@@ -39,16 +40,28 @@ class Command(ControlCommand):
         if not url.startswith(("http://", "https://")):
             raise CommandError(f"{url!r} is not http://HOST:PORT or https://HOST", returncode=EXIT_USAGE)
         trial = SmokeContext(url, load_options(os.environ).region)
-        signal.signal(signal.SIGTERM, signal.default_int_handler)
         progress, outcomes, interrupted = progress_line(), [], False
+
+        def interrupt(*_: object) -> None:
+            # The node may complete the request of an aborted check after the cleanup, so only a second signal aborts.
+            nonlocal interrupted
+            if interrupted:
+                raise KeyboardInterrupt
+            interrupted = True
+            os.write(2, b"anvil: Stopping after this check. Interrupt again to stop at once.\n")
+
+        for number in (signal.SIGINT, signal.SIGTERM):
+            signal.signal(number, interrupt)
         try:
             progress(f"1 of {len(CHECKS)}: {CHECKS[0].name}")
             for outcome in run_checks(CHECKS, trial):
                 outcomes.append(outcome)
+                if interrupted:
+                    break
                 if outcome.number < len(CHECKS):
                     progress(f"{outcome.number + 1} of {len(CHECKS)}: {CHECKS[outcome.number].name}")
         except KeyboardInterrupt:
-            interrupted = True
+            connections.close_all()  # The signal may have arrived inside a transaction.
         finally:
             progress("")
             removed = self._remove(trial)
