@@ -22,6 +22,8 @@ class Region(models.Model):
     """The number of nodes whose loss objects should survive, or null for the default."""
     tolerated_drives = models.SmallIntegerField(default=0, db_default=0, editable=False)
     """The number of drives that may fail in addition to those nodes."""
+    refuses_old_nodes = models.BooleanField(default=False, db_default=False, editable=False)
+    """Whether the region may hold data that version 0.1 cannot read."""
     created_at = models.DateTimeField(db_default=Now(), editable=False)
 
     class Meta:

@@ -9,17 +9,17 @@ from dataclasses import replace
 from django.db import transaction
 
 from control.deployment import get_deployment_or_none
-from control.models import Node, NodeState, Region, Store
+from control.models import Region, Store
 from control.services import audit
 from control.services.lookup import get_region
 from control.services.origin import AuditOrigin
+from control.services.topology.node_versions import old_nodes
 from dataplane.contracts.storage import ErasureProfile, StoreRecord, StoreState
 from dataplane.errors import InvalidArgument
 from dataplane.placement.policy import StripePolicy
 from dataplane.placement.tolerance import Tolerance, format_count
 
 _AUDITED = ("tolerated_nodes", "tolerated_drives")
-_OLD_VERSION_PREFIX = "0.1."
 
 
 def stripe_policy(region: str, floor: ErasureProfile | None) -> StripePolicy:
@@ -39,12 +39,6 @@ def current_policy(region: str) -> StripePolicy:
 
 def configured_tolerance(region: Region) -> Tolerance | None:
     return None if region.tolerated_nodes is None else Tolerance(region.tolerated_nodes, region.tolerated_drives)
-
-
-def old_nodes(region: str) -> list[str]:
-    """Return the IDs of the nodes that last started with a version without wide stripes."""
-    nodes = Node.objects.filter(region__name=region, version__startswith=_OLD_VERSION_PREFIX)
-    return list(nodes.exclude(state=NodeState.REMOVED).values_list("node_id", flat=True))
 
 
 def record_of(row: Store) -> StoreRecord:

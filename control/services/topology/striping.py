@@ -8,7 +8,8 @@ from dataclasses import dataclass
 
 from control.models import Store
 from control.services.topology.erasure_profiles import bucket_profiles
-from control.services.topology.failure_tolerance import current_policy, old_nodes
+from control.services.topology.failure_tolerance import current_policy
+from control.services.topology.node_versions import old_nodes
 from control.services.topology.shard_counts import ShardCount
 from control.sizes import in_units
 from dataplane.erasure.profile import parse_profile
