@@ -7,6 +7,8 @@ store can therefore be read one period at a time, and new blobs touch only the l
 from django.db import migrations
 from django.db.backends.base.schema import BaseDatabaseSchemaEditor
 
+from dataplane.metadata.database.concurrent_index import ensure_index
+
 CREATE_FUNCTION = """
 CREATE OR REPLACE FUNCTION blob_store_keys(uuid, smallint[]) RETURNS bigint[]
 LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE AS $$
@@ -14,16 +16,11 @@ LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE AS $$
 $$
 """
 # With a pending list, every lookup would read that list, and an occasional write would have to merge it.
-DEFINITION = "blob_by_store ON blob USING gin (blob_store_keys(id, stores)) WITH (fastupdate = off)"
+DEFINITION = "USING gin (blob_store_keys(id, stores)) WITH (fastupdate = off)"
 
 
 def create_index(_apps: object, editor: BaseDatabaseSchemaEditor) -> None:
-    with editor.connection.cursor() as cursor:
-        # A concurrent build waits for all transactions. `anvil recover` holds one while it migrates an empty database.
-        cursor.execute("SELECT true FROM blob LIMIT 1")
-        mode = "CONCURRENTLY" if cursor.fetchone() else ""
-        cursor.execute(f"DROP INDEX {mode} IF EXISTS blob_by_store")  # An interrupted build leaves an invalid index.
-        cursor.execute(f"CREATE INDEX {mode} {DEFINITION}")
+    ensure_index(editor, "blob_by_store", "blob", DEFINITION)
 
 
 class Migration(migrations.Migration):

@@ -1,0 +1,18 @@
+"""Builds an index in a migration without blocking writes."""
+
+from __future__ import annotations
+
+from django.db.backends.base.schema import BaseDatabaseSchemaEditor
+
+
+def ensure_index(editor: BaseDatabaseSchemaEditor, name: str, table: str, definition: str) -> None:
+    """Create the index unless a valid one exists, as it does when a restore repeats the migration."""
+    with editor.connection.cursor() as cursor:
+        cursor.execute("SELECT true FROM pg_index WHERE indexrelid = to_regclass(%s) AND indisvalid", [name])
+        if cursor.fetchone():
+            return
+        # A concurrent build waits for all transactions. `anvil recover` holds one while it migrates an empty database.
+        cursor.execute(f"SELECT true FROM {table} LIMIT 1")
+        mode = "CONCURRENTLY" if cursor.fetchone() else ""
+        cursor.execute(f"DROP INDEX {mode} IF EXISTS {name}")  # An interrupted build leaves an invalid index.
+        cursor.execute(f"CREATE INDEX {mode} {name} ON {table} {definition}")
