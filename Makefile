@@ -281,6 +281,10 @@ start-time: $(DEV_STAMP) ## Measure whether a node's second start takes under th
 mirror-cost: $(DEV_STAMP) ## Measure what the database's mirrors cost, and the time of a recovery: ARGS="--help"
 	$(BIN)/python -m benchmarks.mirror_cost $(ARGS)
 
+.PHONY: pack-cost
+pack-cost: $(DEV_STAMP) other-stores ## Measure the speed and space of small objects beside MinIO: ARGS="--size 100KiB"
+	$(BIN)/python -m benchmarks.pack_cost $(ARGS)
+
 .PHONY: tunnel-cost
 tunnel-cost: $(DEV_STAMP) ## Measure how many statements a second the database tunnel can carry
 	$(BIN)/python -m benchmarks.tunnel_cost $(ARGS)

@@ -91,6 +91,7 @@ nav:
       - operate/drives.md
       - operate/nodes.md
       - operate/tolerance.md
+      - operate/packs.md
       - operate/repair.md
       - operate/quotas.md
       - operate/limits.md
@@ -150,6 +151,7 @@ nav:
           - decisions/native-modules.md
           - decisions/large-writes.md
           - decisions/wide-stripes.md
+          - decisions/packs.md
           - decisions/cli-transport.md
           - decisions/launcher.md
           - decisions/fast-start.md

@@ -20,6 +20,8 @@ compile_once(os.environ)
 # After a fork, gRPC would restart its thread pool from the forking thread, which may be in a test's network namespace.
 # All later gRPC connections of this process would then start there.
 os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
+# Tests that damage shard files or roll back must not depend on their duration. Set 0.2 to run others with packs.
+os.environ.setdefault("PACK_AFTER_SECONDS", "86400")
 # Collected tests and loaded modules are long-lived. The default threshold makes the collector scan them too often.
 gc.set_threshold(20_000)
 # Hypothesis must not fail a test because the machine is busy, and its examples depend only on the run's seed.

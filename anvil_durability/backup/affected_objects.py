@@ -41,6 +41,6 @@ def _names(tables: SavedTables, blob_ids: set[str]) -> Iterator[str]:
     ):
         with_parts = {row[parent] for row in tables.rows(parts) if row["blob_id"] in blob_ids}
         for row in tables.rows(table):
-            if row["id"] in with_parts or row.get("blob_id") in blob_ids:
+            if row["id"] in with_parts or (row.get("blob_id") or row.get("pack_id")) in blob_ids:
                 name = f"{row['key']!r} in {buckets.get(row['bucket_id'], 'a deleted bucket')}"
                 yield f"{name} ({label} {row[id_column]})" if row[id_column] else name

@@ -14,7 +14,7 @@ from psycopg import sql
 
 from anvil_durability.backup.snapshot import Connection
 from anvil_durability.backup.tables import SCHEDULE, TOPOLOGY_TABLES, load
-from dataplane.metadata.database.tables import JOURNAL, TASK, TEXT_INDEX, VECTOR_INDEX
+from dataplane.metadata.database.tables import JOURNAL, PACK_STATE, TASK, TEXT_INDEX, VECTOR_INDEX
 from dataplane.metadata.journal.restored_journal import REQUEST_RECOUNT
 
 TableDumps = Iterable[tuple[str, Sequence[str], Iterator[bytes]]]
@@ -45,6 +45,8 @@ _HELD_DAYS: Final = 36_500
 
 
 def load_regional(connection: Connection, _region: str, dumps: TableDumps) -> None:
+    # Packing starts again and finds the unpacked versions gradually. Staging them all at once would slow clients.
+    connection.execute(f"DELETE FROM {PACK_STATE}")
     replace_rows(connection, dumps)
     for change in _RESET_DERIVED_STATE:
         connection.execute(change)

@@ -42,11 +42,12 @@ from control.models import AuditEntry, BackupSchedule, Bucket
 from control.services import audit
 from control.services.buckets import bucket_phases
 from control.services.origin import AuditOrigin
+from control.services.topology.node_versions import exclude_old_nodes
 from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.erasure.profile import parse_profile
-from dataplane.metadata.database.tables import BLOB, LEASE, VECTOR_ITEM
+from dataplane.metadata.database.tables import BLOB, LEASE, PACK, VECTOR_ITEM
 from dataplane.metadata.tasks.lease_rows import LeaseRows
 from dataplane.search.vectors.item_rows import VectorsUnavailable
 from dataplane.shards.blob_ids import new_blob_id
@@ -120,6 +121,8 @@ async def restore(
             losses = RestoreLosses(**cursor["losses"])
         else:
             await asyncio.to_thread(steps.check_preconditions, aliases)
+            if any(table["rows"] for table in manifest.tables if table["table"] == PACK):
+                await in_thread(require_pack_support, options.region)
             await leases.save_cursor(*held, cursor)
             losses = await steps.load(cursor["attempt"])
         await steps.finish(aliases, cursor["attempt"])
@@ -167,6 +170,12 @@ def require_compatible(options: DurabilityOptions, manifest: Manifest) -> None:
             f"the backup is of the region {manifest.region!r} and REGION is {options.region!r}: start the nodes with "
             f"REGION={manifest.region}"
         )
+
+
+def require_pack_support(region: str) -> None:
+    """Raise `BackupFailed` if a node of the region cannot read packs."""
+    if nodes := exclude_old_nodes(region):
+        raise BackupFailed(f"The backup holds packed objects. Upgrade or remove these nodes first: {', '.join(nodes)}.")
 
 
 def unknown_migrations(manifest: Manifest) -> list[str]:

@@ -26,6 +26,8 @@ from dataplane.metadata.database.tables import (
     JOURNAL,
     JOURNAL_CURSOR,
     LEASE,
+    PACK_STATE,
+    STAGED_VERSION,
     TASK,
     TRACE_WATCHER,
     TRACED,
@@ -49,7 +51,7 @@ _EXCLUDED_TABLES: Final = {
     },
     REGIONAL_ALIAS: {
         INDEX_DOCUMENT, INDEX_ENTRY, INDEX_PASSAGE, INDEX_RETRY, JOURNAL, JOURNAL_CURSOR, LEASE, _LOG_LINE,
-        TRACE_WATCHER, TRACED,
+        PACK_STATE, STAGED_VERSION, TRACE_WATCHER, TRACED,
     },
 }  # fmt: skip
 """The tables that are not backed up because they are transient or can be rebuilt."""

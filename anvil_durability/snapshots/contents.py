@@ -12,6 +12,7 @@ from django.db import connections
 from anvil_durability.backup.tables import TOPOLOGY_TABLES, tables_of
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from dataplane.metadata.database.tables import ACCESS_LOG, BUCKET_USAGE, JOURNAL_SEQUENCE, LEASE, STATISTICS, TASK
+from dataplane.metadata.models import RetiredBlobsRow
 
 _BOOKKEEPING: Final = frozenset(
     {
@@ -67,4 +68,6 @@ def read_state(key_ids: Iterable[str]) -> DatabaseState:
             cursor.execute(_ACTIVITY, [sorted(set(tables[alias]) - _BOOKKEEPING), JOURNAL_SEQUENCE])
             now, activity = cursor.fetchone()
         parts.append(activity)
+    if RetiredBlobsRow.objects.exists():
+        parts.append(str(now))  # Their space returns only when newer snapshots replace those that refer to them.
     return DatabaseState(now, hashlib.sha256("\n".join(parts).encode()).hexdigest()[:16])

@@ -249,8 +249,15 @@ class Options(SignInOptions):
         "INLINE_OBJECT_BYTES",
         kinds.size(0, 1 << 20),
         "64KiB",
-        "Objects up to this size are stored inline in their metadata row: one commit, no shard files.",
+        "Objects up to this size are written into their metadata row in one commit, and packed later.",
         unit="bytes",
+    )
+    pack_after_seconds: float = _option(
+        "PACK_AFTER_SECONDS",
+        kinds.seconds(0, 86400),
+        "300",
+        "How long small objects wait to be packed. 0 switches packing off. Set the same value on all nodes.",
+        unit="seconds",
     )
     segment_bytes: int = _option(
         "SEGMENT_BYTES",

@@ -70,6 +70,8 @@ class Engine:
     is_transferring: Callable[[], bool]
     """Returns whether this process is reading or writing the shards of an object."""
     secrets: LiveSecrets
+    shard_reader: ShardReader
+    shard_writer: ShardWriter
 
 
 @asynccontextmanager
@@ -108,15 +110,12 @@ async def _open_engine(
     repairs = RepairQueue(RepairRows(metadata.pool))
     envelope = Envelope(KeyRing(*options.secret_keys))
     writer = ShardWriter(transport, envelope if options.encrypt_at_rest else None, write_settings(options))
+    own_files = own_stores if options.native_reads else None
+    reader = ShardReader(transport, envelope, own_files=own_files, on_damage=_damage_reporter(repairs))
     objects = ObjectStore(
         metadata,
         writer,
-        ShardReader(
-            transport,
-            envelope,
-            own_files=own_stores if options.native_reads else None,
-            on_damage=_damage_reporter(repairs),
-        ),
+        reader,
         envelope,
         ObjectSettings(
             native_hashes=options.native_reads,
@@ -141,7 +140,9 @@ async def _open_engine(
         def is_transferring() -> bool:
             return objects.is_reading or writer.memory.used_bytes > 0
 
-        yield Engine(metadata, own_stores, transport, objects, watch, set_peers, is_transferring, secrets)
+        yield Engine(
+            metadata, own_stores, transport, objects, watch, set_peers, is_transferring, secrets, reader, writer
+        )
     finally:
         await objects.close()
         await repairs.close()

@@ -43,6 +43,7 @@ from anvil_site.node.features.embeddings import open_embedding_jobs
 from anvil_site.node.features.lifecycle import lifecycle_job
 from anvil_site.node.features.log_delivery import NodeLogShipper
 from anvil_site.node.features.notifications import open_notification_jobs
+from anvil_site.node.features.packing import packing_jobs
 from anvil_site.node.features.personaldb import projections_job
 from anvil_site.node.features.relations import relation_writers_job
 from anvil_site.node.features.remote_copies import RemoteDestinations
@@ -130,6 +131,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
             ),
             *passes.periodic(),
             *repairs.periodic,
+            *packing_jobs(options, engine, keeper),
             lifecycle_job(options, pool, rows, keeper).periodic_job(),
             access_log_job(options, delegation.log_delivery, keeper),
             *event_jobs,

@@ -6,6 +6,7 @@ import enum
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
+from uuid import UUID
 
 from dataplane.contracts.change_origin import ChangeOrigin, current_origin
 from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm, ChecksumType
@@ -47,6 +48,19 @@ class InlineBody:
 
 
 @dataclass(frozen=True, slots=True)
+class PackedBody:
+    """The location of a body in a pack. The bytes there are those of an `InlineBody` with this `encryption`."""
+
+    pack: BlobRecord
+    offset: int
+    length: int
+    checksum: int
+    encryption: Encryption | None
+    original_blob_id: UUID | None
+    """The blob that held an SSE-C or SSE-KMS body before it was packed. Its cipher is derived from this ID."""
+
+
+@dataclass(frozen=True, slots=True)
 class PartRecord:
     """A part of a multipart object or upload. Parts are ordered by number, and their offsets are computed."""
 
@@ -76,7 +90,7 @@ NO_HEADERS = ObjectHeaders()
 
 @dataclass(frozen=True, slots=True)
 class ObjectVersion:
-    """An object version. Unless it is a delete marker, exactly one of `inline`, `blob` and `parts` holds its body."""
+    """An object version. Unless it is a delete marker, its body is in one of `inline`, `packed`, `blob` and `parts`."""
 
     bucket_id: int
     key: str
@@ -112,6 +126,7 @@ class ObjectVersion:
     restored_until: datetime | None = None
     """The expiry of the restore, for an object in one of the `ARCHIVE_CLASSES` classes."""
     parts_start: int = 0  # The offset of the first of `parts`; a `Portion` loads only the parts that it overlaps.
+    packed: PackedBody | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -80,6 +80,18 @@ class StripeLayout:
         last = self.segments - 1
         return self.frame_offset(last) + self.frame_bytes(last)
 
+    def data_extents(self, start: int, stop: int) -> list[tuple[int, int, int]]:
+        """Return (shard, file offset, length) for the consecutive pieces of [start, stop) in an unencrypted blob."""
+        extents = []
+        while start < stop:
+            segment, position = divmod(start, self.segment_bytes)
+            fragment_bytes = self.fragment_bytes(segment)
+            shard, offset = divmod(position, fragment_bytes)
+            length = min(stop - start, fragment_bytes - offset, self.segment_bytes - position)
+            extents.append((shard, self.frame_offset(segment) + FRAME_HEAD_BYTES + offset, length))
+            start += length
+        return extents
+
     def cover(self, start: int, stop: int) -> list[SegmentRange]:
         """Return the segment ranges that make up the byte range [start, stop)."""
         if not 0 <= start <= stop <= self.size:

@@ -43,6 +43,8 @@ from dataplane.metadata.database.replica import DatabaseReader, ReplicaReader
 from dataplane.metadata.database.standby_reads import StandbyReader
 from dataplane.metadata.journal.restored_journal import RestoredJournal
 from dataplane.metadata.listings import listing, version_listing
+from dataplane.metadata.listings.inventory import Inventory
+from dataplane.metadata.packs.staging import StagingRows
 from dataplane.metadata.records import lookup, range_lookup
 from dataplane.metadata.records.lookup import KeyLookup
 from dataplane.metadata.uploads import multipart, upload_listing
@@ -453,6 +455,12 @@ class MetadataStore:
             lambda connection: bucket_rows.set_object_lock(connection, bucket_id, default),
             what=f"bucket {bucket_id}",
         )
+
+    async def reload(self, version: ObjectVersion) -> ObjectVersion | None:
+        return await Inventory(self.pool).version(version.bucket_id, version.row_id)
+
+    async def slowed_buckets(self) -> frozenset[int]:
+        return await StagingRows(self.pool).slowed_buckets()
 
     async def postpone_removal(self, shards_ids: Collection[UUID]) -> None:
         """Restart the deletion grace period of the unreferenced shards with the given ids."""

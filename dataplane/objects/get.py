@@ -1,14 +1,16 @@
-"""Resolves a request to an object version and reads its plaintext from the database row or from shards."""
+"""Resolves a request to an object version and reads its plaintext from the database row, a pack or shards."""
 
 from __future__ import annotations
 
 import logging
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from uuid import UUID
 
 from dataplane.contracts.buckets import BucketRecord, Versioning
-from dataplane.contracts.objects import ObjectVersion
+from dataplane.contracts.objects import InlineBody, ObjectVersion
+from dataplane.contracts.packs import MAX_PACKED_BYTES
 from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import DecryptionError
@@ -17,6 +19,7 @@ from dataplane.objects.long_reads import LongReadTracker
 from dataplane.objects.metadata_port import MetadataPort
 from dataplane.objects.sse import require_object_key
 from dataplane.ports import Portion
+from dataplane.shards.reading.packed import read_packed
 from dataplane.shards.reading.reader import ShardReader
 from dataplane.telemetry import metrics
 
@@ -77,17 +80,39 @@ class GetService:
         """Return the plaintext of a version that is stored inline. Raises `ObjectDamaged` or `EncryptionKeyMissing`."""
         if version.inline is None:
             raise ValueError(f"the version of {version.key!r} is not kept inline")
+        return self._decrypt(version, version.inline)
+
+    async def unpack(self, version: ObjectVersion) -> ObjectVersion:
+        """Return a packed version with its body inline. It must not have an `original_blob_id`."""
+        assert version.packed is not None and version.packed.original_blob_id is None
         try:
-            data = self._envelope.open_inline(version.inline)
+            return replace(version, inline=await read_packed(self._shards, version.packed), packed=None)
+        except ObjectDamaged:
+            if (moved := await self._moved(version)) is None:
+                raise
+            return await self.unpack(moved)
+
+    async def _moved(self, version: ObjectVersion) -> ObjectVersion | None:
+        """Return the version with its new location if its body has moved into a pack since it was looked up."""
+        if version.size > MAX_PACKED_BYTES or version.part_count:
+            return None
+        now = await self._metadata.reload(version)
+        if now is None or now.packed is None or (now.last_modified, now.etag) != (version.last_modified, version.etag):
+            return None
+        return None if now.packed == version.packed else replace(version, blob=None, packed=now.packed)
+
+    def _decrypt(self, version: ObjectVersion, body: InlineBody, blob_id: UUID | None = None) -> bytes:
+        try:
+            data = self._envelope.open_inline(body)
         except DecryptionError as error:
             metrics.BLOB_READS_DAMAGED.inc()
             extra = {"bucket": version.bucket_id, "key": version.key, "reason": str(error)}
             logger.error("Decryption failed for an inline object", extra=extra)
             raise ObjectDamaged(f"in the row of {version.key!r}", 0, 1) from error
-        return data if version.seal is None else require_object_key(version.seal, version.key).transform(None)(data)
+        return data if version.seal is None else require_object_key(version.seal, version.key).transform(blob_id)(data)
 
     async def read(self, version: ObjectVersion, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
-        """Yield the verified plaintext bytes [start, stop) in pieces of at most one segment.
+        """Yield the verified plaintext bytes [start, stop) in pieces of at most one segment or packed body.
 
         Close the iterator if it is not read to the end. Raises `ObjectDamaged`, `EncryptionKeyMissing` or
         `CustomerKeyNeeded`.
@@ -101,18 +126,28 @@ class GetService:
         key = None if version.seal is None else require_object_key(version.seal, version.key)
         read = self.under_way.begin(version)
         try:
+            if version.packed is not None and start < stop:
+                body = await read_packed(self._shards, version.packed)
+                data = self._decrypt(version, body, version.packed.original_blob_id)
+                del body
+                yield data[start:stop]
             for extent in extents(version, start, stop):
                 decrypt = None if key is None else key.transform(extent.blob.id, extent.start)
                 async with aclosing(self._shards.read(extent.blob, extent.start, extent.stop)) as pieces:
                     async for piece in pieces:
+                        start += len(piece)
                         yield piece if decrypt is None else decrypt(piece)
                         del piece
+        except ObjectDamaged:
+            if (moved := await self._moved(version)) is None:
+                raise
+            yield b"".join([piece async for piece in self.read(moved, start, stop)])
         finally:
             self.under_way.end(read)
 
 
 def extents(version: ObjectVersion, start: int, stop: int) -> list[BlobExtent]:
-    """Return the blob extents that hold the bytes [start, stop) of a version, in order. An inline body has none."""
+    """Return the extents of a version's own blobs that hold its bytes [start, stop), in order."""
     if version.blob is not None:
         return [BlobExtent(version.blob, start, stop)] if start < stop else []
     found = []

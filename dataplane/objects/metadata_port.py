@@ -121,6 +121,14 @@ class MetadataPort(Protocol):
 
     async def set_object_lock(self, bucket_id: int, default: DefaultRetention | None) -> None: ...
 
+    async def reload(self, version: ObjectVersion) -> ObjectVersion | None:
+        """Return what the version's row holds now, without parts, or None if it is gone."""
+        ...
+
+    async def slowed_buckets(self) -> frozenset[int]:
+        """Return the IDs of the buckets whose small writes must wait for packing."""
+        ...
+
     async def postpone_removal(self, shards_ids: Collection[UUID]) -> None:
         """Restart the deletion grace period of the unreferenced shards with the given ids."""
         ...

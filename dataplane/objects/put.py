@@ -26,6 +26,7 @@ from dataplane.objects.reread import StoredDataReader
 from dataplane.objects.results import PutResult
 from dataplane.objects.settings import MAX_PART_BYTES, ObjectSettings
 from dataplane.objects.sse import encrypt_checksums, is_unencrypted, require_object_key, shares_bytes
+from dataplane.objects.staging_gate import StagingGate
 from dataplane.ports import Body
 
 
@@ -45,6 +46,7 @@ class PutService:
         self._committer = committer
         self._reread = reread
         self._settings = settings
+        self._staging = StagingGate(metadata.slowed_buckets)
 
     async def put(
         self,
@@ -76,6 +78,7 @@ class PutService:
             owed_shards=stored.owed_shards,
             kind=kind,
         )
+        await self._staging.admit(new)
         to_store = new if seal is None else encrypt_checksums(new)
         committed = await self._committer.commit(stored, lambda: self._metadata.put(bucket, to_store, conditions))
         return PutResult(new.etag, committed.version_id, new.checksum, new.size, committed.last_modified)
@@ -98,6 +101,8 @@ class PutService:
 
         Raises `ObjectDamaged` if the source is unreadable, and `OperationAborted` if it was deleted concurrently.
         """
+        if source.packed and not source.packed.original_blob_id and source.size <= self._settings.inline_bytes:
+            source = await self._reread.unpack(source)
         if source.inline is None:
             await self._check_conditions(bucket, key, conditions)
         source = _flatten_single_part(source)
@@ -107,7 +112,7 @@ class PutService:
             algorithm = checksum_algorithm or (checksum.algorithm if checksum is not None else None)
             body = self._reread.body(source, 0, source.size, algorithm)
             return await self.put(bucket, key, body, attributes, conditions=conditions, kind=WriteKind.COPY)
-        needs_shards = not share and source.inline is None
+        needs_shards = source.packed is not None or (not share and source.inline is None)
         is_in_place = source.is_current and (source.bucket_id, source.key) == (bucket.id, key)
         if checksum_algorithm is not None and not _has_full_checksum(checksum, checksum_algorithm):
             checksum = await self._reread.checksum(source, 0, source.size, checksum_algorithm)
@@ -130,6 +135,7 @@ class PutService:
             rewrite = self._rewrite_parts if source.parts else self._rewrite_blob
             committed = await rewrite(source, bucket, encrypt_checksums(new), conditions)
         else:
+            await self._staging.admit(new)
             committed = await self._metadata.put(bucket, encrypt_checksums(new), conditions)
         return PutResult(new.etag, committed.version_id, new.checksum, new.size, committed.last_modified)
 

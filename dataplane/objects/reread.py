@@ -32,6 +32,10 @@ class StoredDataReader:
             async for piece in pieces:
                 del piece
 
+    async def unpack(self, version: ObjectVersion) -> ObjectVersion:
+        """See `GetService.unpack`."""
+        return await self._get_service.unpack(version)
+
     async def checksum(self, version: ObjectVersion, start: int, stop: int, algorithm: ChecksumAlgorithm) -> Checksum:
         """Read the bytes [start, stop) of a version and return their checksum."""
         running = new_digest(algorithm)

@@ -37,8 +37,8 @@ def shares_bytes(source: ObjectVersion, seal: ObjectSeal | None) -> bool:
 
 def is_unencrypted(source: ObjectVersion) -> bool:
     """Return whether any of the version's data was written without encryption at rest."""
-    if source.inline is not None:
-        return source.inline.encryption is None
+    if (body := source.inline or source.packed) is not None:
+        return body.encryption is None
     blobs = [source.blob] if source.blob is not None else [part.blob for part in source.parts]
     return any(blob.encryption is None for blob in blobs)
 

@@ -354,6 +354,17 @@ METADATA_SNAPSHOT_AGE = _gauge(
     "Age of the oldest change that no metadata snapshot holds; 0 while the newest snapshot is up to date.",
     mode="livemostrecent",
 )
+PACKED_OBJECTS = _counter("anvil_packed_objects_total", "Versions that packing or compaction has moved into a pack.")
+PACK_BACKLOG = _gauge(
+    "anvil_pack_backlog_ratio",
+    "Bodies that wait in the database to be packed, as a share of the limit; from 1 on, clients get SlowDown.",
+    mode="livemostrecent",
+)
+PACK_RETIRED_BYTES = _gauge(
+    "anvil_pack_retired_bytes",
+    "Size of the packed objects whose previous copy is kept, normally because a metadata snapshot refers to it.",
+    mode="livemostrecent",
+)
 LEASES_LOST = _counter("anvil_leases_lost_total", "Leases lost while work was in progress; the work stopped.")
 UPLOADS_ABANDONED = _counter("anvil_uploads_abandoned_total", "Abandoned multipart uploads that were aborted.")
 LIFECYCLE = _counter(

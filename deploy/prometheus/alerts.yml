@@ -83,6 +83,12 @@ groups:
         annotations:
           summary: "Changes older than two hours are in no metadata snapshot and would be lost with the database. The log says why."
           runbook: docs/operate/troubleshoot.md#metadata-snapshots-are-late
+      - alert: AnvilPackingBehind
+        expr: max(anvil_pack_backlog_ratio) > 0.8
+        for: 10m
+        annotations:
+          summary: "Small objects are written faster than they are packed. At the limit, their writers get SlowDown."
+          runbook: docs/operate/packs.md#if-packing-falls-behind
   - name: anvil-cluster-database
     rules:
       - alert: AnvilDatabaseNoPrimary

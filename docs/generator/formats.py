@@ -34,6 +34,10 @@ def formats_page() -> str:
         "consists of a header followed by one frame per segment.",
         table(("offset", "bytes", "header"), _header()),
         table(("property of a frame", "description"), _frame()),
+        "## Packs",
+        "A [pack](../operate/packs.md) is an unencrypted blob that consists of bodies without separators. Each body is "
+        "encrypted as one segment with its own data key. Its row in `object_version` holds that key, the offset, and "
+        "the XXH3-64 of the stored bytes. Versions before 0.2.0 cannot read packs.",
         "## Paths in a store",
         table(("path", "contents"), _paths()),
         "Blob ids are version 7 UUIDs, and the directory names below `shards` come from their timestamp. If a store "

@@ -74,6 +74,7 @@ LEASES: Final = (
         "[replication](../use/replication.md)",
     ),
     (("scrub/N", "orphans/N", LOSSES), "[scan the stores](../operate/repair.md) for bit rot, orphans, missing shards"),
+    (("packing/N", "compaction"), "[pack small objects](../operate/packs.md), and return the space of deleted ones"),
     ((MOVES, REBALANCE), "move shards off stores that are being removed, and onto new ones"),
     (
         (TEXT_INDEXES, VECTORS),

@@ -37,10 +37,8 @@ def is_encrypted(version: ObjectVersion, default: bool) -> bool:
 
     If it was loaded without its content, as for HEAD, return `default`, which is the node's setting.
     """
-    if version.inline is not None:
-        return version.inline.encryption is not None
-    if version.blob is not None:
-        return version.blob.encryption is not None
+    if (body := version.inline or version.packed or version.blob) is not None:
+        return body.encryption is not None
     if version.parts:
         return version.parts[0].blob.encryption is not None
     return default

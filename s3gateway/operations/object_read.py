@@ -41,6 +41,8 @@ _OVERRIDES: Final = {
     "response-content-disposition": b"content-disposition",
     "response-content-encoding": b"content-encoding",
 }
+UNSTREAMED_BYTES = 64 << 10
+"""The size up to which a packed object is sent in one write, like an inline one."""
 
 
 async def get_object(call: Call) -> Response:
@@ -104,6 +106,8 @@ async def _respond(call: Call, *, with_body: bool) -> Response:
         return Response(status, headers)
     await call.hold(response_memory(version.size, stop - start, call.settings))
     pieces = call.objects.read(version, start, stop)
+    if version.packed is not None and version.size <= UNSTREAMED_BYTES:
+        return Response(status, headers, b"".join([piece async for piece in pieces]))
     # Read the first piece now, so that an unreadable object still gets an error status.
     return Response(status, headers, PrefetchedIterator(await anext(pieces), pieces), stop - start)
 

@@ -108,6 +108,8 @@ REPLICATION_POINTS = ("cluster.replication_prepared", "cluster.replication_recor
 """Hit by the supervisor of a cluster's first node while it hands its database to Patroni."""
 UPGRADE_POINTS = ("upgrade.converted", "upgrade.fenced", "upgrade.committed", "upgrade.installed")
 """Hit by `anvil database upgrade`."""
+PACK_POINTS = ("packs.published", "packs.recorded", "packs.rows_moved", "packs.released")
+"""Hit by the steward while it compacts packs, and all but the last while it packs."""
 
 
 def covered() -> set[str]:
@@ -117,4 +119,5 @@ def covered() -> set[str]:
         *RECOVERY_POINTS,
         *REPLICATION_POINTS,
         *UPGRADE_POINTS,
+        *PACK_POINTS,
     }

@@ -91,7 +91,8 @@ _BROKEN = {
     "a blob whose references are miscounted": """
         SELECT b.id, b.refs, count(r.blob_id) FROM blob b LEFT JOIN (
             SELECT blob_id FROM object_version UNION ALL SELECT blob_id FROM version_part
-            UNION ALL SELECT blob_id FROM upload_part
+            UNION ALL SELECT blob_id FROM upload_part UNION ALL SELECT id FROM pack
+            UNION ALL SELECT unnest(blob_ids) FROM retired_blobs
         ) r ON r.blob_id = b.id
         GROUP BY b.id, b.refs HAVING b.refs <> count(r.blob_id)
         """,
@@ -100,6 +101,15 @@ _BROKEN = {
             SELECT blob_id FROM object_version WHERE blob_id IS NOT NULL UNION ALL SELECT blob_id FROM version_part
             UNION ALL SELECT blob_id FROM upload_part
         ) r LEFT JOIN blob b ON b.id = r.blob_id WHERE b.id IS NULL
+        """,
+    "a version whose pack is released": """
+        SELECT v.id FROM object_version v WHERE v.pack_id IS NOT NULL AND v.pack_id NOT IN (SELECT id FROM pack)
+        """,
+    "a version with two bodies": "SELECT id FROM object_version WHERE num_nonnulls(body, blob_id, pack_id) > 1",
+    "a pack whose live bytes are miscounted": """
+        SELECT id FROM pack p
+        WHERE live_bytes - (SELECT coalesce(sum(size), 0) FROM pack_garbage WHERE pack_id = p.id)
+            <> (SELECT coalesce(sum(size), 0) FROM object_version WHERE pack_id = p.id)
         """,
     "a dead blob without exactly one task": """
         SELECT b.id, count(t.id) FROM blob b

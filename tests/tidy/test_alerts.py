@@ -33,6 +33,7 @@ FIRING = {
     "AnvilClusterCertificateExpires": [
         'anvil_cluster_certificate_expiry_timestamp_seconds{certificate="node"} 1000000'
     ],
+    "AnvilPackingBehind": ["anvil_pack_backlog_ratio{} 0.9"],
     "AnvilMetadataSnapshotLate": ["anvil_metadata_snapshot_age_seconds{} 7201"],
     "AnvilTaskDead": ['anvil_task_queue_length{kind="RepairBlob",state="dead"} 1'],
     "AnvilTasksLate": ['anvil_task_oldest_seconds{kind="RepairBlob"} 4000'],

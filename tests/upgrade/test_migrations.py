@@ -32,10 +32,14 @@ HARMLESS = {
     ("control.0028_service_accounts", "control_credential"): "a row for each access key; old rows meet the new rule",
     ("control.0035_audit_client_address", "control_auditentry"): "adds a trigger, which reads no existing row",
     ("control.0036_redact_webhook_urls", "control_auditentry"): "updates the few entries of webhooks, found by index",
+    ("control.0037_refuse_old_nodes", "control_node"): "adds a trigger, which reads no existing row",
+    ("control.0037_refuse_old_nodes", "control_region"): "only the body of a function reads it",
     ("metadata.0015_count_usage_again", "journal_cursor"): "inserts one row",
     ("metadata.0037_blob_by_store", "any"): "builds an index, concurrently unless the table is empty",
     ("metadata.0038_vector_usage", "vector_index"): "only the bodies of functions use it",
     ("metadata.0038_vector_usage", "vector_item"): "adds triggers, which read no existing row",
+    ("metadata.0041_packs", "object_version"): "adds triggers and vacuum settings, which read no existing row",
+    ("metadata.0042_version_by_pack", "any"): "builds an index, concurrently unless the table is empty",
 }
 """Why a migration may do to a table what `dangers` objects to."""
 

@@ -22,6 +22,7 @@ from dataplane.metadata.database.tables import (
     JOURNAL,
     JOURNAL_SEQUENCE,
     OBJECT_VERSION,
+    PACK,
     VERSION_PART,
     columns,
 )
@@ -33,6 +34,7 @@ _BATCH_KEYS: Final = 32
 VERSIONS: Final = "backup_version"
 PARTS: Final = "backup_part"
 BLOBS: Final = "backup_blob"
+PACK_COPIES: Final = "backup_pack_copy"
 
 _SKIP_EXISTING_KEYS: Final = f"""
     DELETE FROM {VERSIONS} v
@@ -54,6 +56,7 @@ PREPARE_TABLES: Final = (
     f"DELETE FROM {PARTS} p WHERE NOT EXISTS (SELECT FROM {VERSIONS} v WHERE v.id = p.version_row_id)",
     f"CREATE INDEX ON {PARTS} (version_row_id)",
     f"CREATE UNIQUE INDEX ON {BLOBS} (id)",
+    f"CREATE TEMPORARY TABLE {PACK_COPIES} (saved_id uuid PRIMARY KEY, id uuid NOT NULL)",
     f"ANALYZE {VERSIONS}",
     f"ANALYZE {PARTS}",
     f"ANALYZE {BLOBS}",
@@ -75,6 +78,18 @@ _LOCK_BUCKET: Final = f"SELECT FROM {BUCKET_STATE} WHERE bucket_id = %s AND NOT 
 
 _ADD_REFERENCES: Final = f"UPDATE {BLOB} SET refs = refs + %s WHERE id = %s AND refs > 0"
 """The statement that adds references to a blob if the cluster still has it."""
+
+_USE_PACKS: Final = f"""
+    WITH used AS (
+        SELECT pack_id, sum(size) AS size FROM {VERSIONS} WHERE key = ANY (%s) AND pack_id IS NOT NULL GROUP BY pack_id
+    )
+    , locked AS (
+        UPDATE {PACK} p SET live_bytes = live_bytes + used.size, idle_since = clock_timestamp()
+        FROM used JOIN {PACK_COPIES} c ON c.saved_id = used.pack_id WHERE p.id = c.id RETURNING p.id
+    )
+    SELECT (SELECT count(*) FROM used) = (SELECT count(*) FROM locked)
+    """
+"""The statement that keeps the packs of some keys from being released, and returns whether all of them exist."""
 
 
 @dataclass(slots=True)
@@ -121,7 +136,7 @@ def exclude_blob(
 ) -> None:
     """Exclude the versions of `keys` that refer to the blob from the restore."""
     in_parts = f"EXISTS (SELECT FROM {PARTS} p WHERE p.version_row_id = {VERSIONS}.id AND p.blob_id = %(blob_id)s)"
-    condition = f"key = ANY (%(keys)s) AND (blob_id = %(blob_id)s OR {in_parts})"
+    condition = f"key = ANY (%(keys)s) AND (coalesce(blob_id, pack_id) = %(blob_id)s OR {in_parts})"
     exclude_versions(connection, condition, {"keys": list(keys), "blob_id": blob_id}, reason, report)
 
 
@@ -176,6 +191,9 @@ def commit(
     """
     if not connection.execute(_LOCK_BUCKET, [bucket_id]).rowcount:
         raise BackupFailed("the bucket was deleted while it was restored")
+    if connection.execute(_USE_PACKS, [list(keys)]).fetchone() != (True,):
+        connection.rollback()
+        return False
     new = {blob.id: blob for blob in written}
     for blob_id, ref_count in needed.items():
         taken = (
@@ -234,7 +252,7 @@ def _insert_versions(connection: Connection, keys: Sequence[str], bucket_id: int
 
     Each version gets a journal entry, which updates usage, indexes and watches.
     """
-    own = ("id", "bucket_id", "change")
+    own = ("id", "bucket_id", "change", "pack_id")
     kept = [name for name in columns_of(connection, OBJECT_VERSION) if name not in own]
     of_part = [name for name in columns_of(connection, VERSION_PART) if name != "version_row_id"]
     connection.execute(
@@ -255,8 +273,8 @@ def _insert_versions(connection: Connection, keys: Sequence[str], bucket_id: int
                     CASE WHEN v.delete_marker THEN {marker} ELSE {put} END, v.key, v.version_id, v.etag
                 FROM chosen c JOIN {versions} v ON v.id = c.old_id
             )
-            INSERT INTO {table} (id, bucket_id, change, {kept})
-            SELECT c.new_id, %(bucket_id)s, c.change, {selected}
+            INSERT INTO {table} (id, bucket_id, change, pack_id, {kept})
+            SELECT c.new_id, %(bucket_id)s, c.change, (SELECT id FROM {copies} WHERE saved_id = v.pack_id), {selected}
             FROM chosen c JOIN {versions} v ON v.id = c.old_id
             """
         ).format(
@@ -265,6 +283,7 @@ def _insert_versions(connection: Connection, keys: Sequence[str], bucket_id: int
             part_table=sql.Identifier(VERSION_PART),
             of_part=_names(of_part),
             selected_of_part=_names(of_part, "p"),
+            copies=sql.Identifier(PACK_COPIES),
             parts=sql.Identifier(PARTS),
             table=sql.Identifier(OBJECT_VERSION),
             kept=_names(kept),

@@ -15,7 +15,7 @@ from uuid import UUID
 from django.db import transaction
 
 from anvil_durability.backup.blob_files import read_blob
-from anvil_durability.backup.bucket import objects
+from anvil_durability.backup.bucket import objects, packs
 from anvil_durability.backup.bucket.access_entries import access_entry_notices
 from anvil_durability.backup.bucket.grantees import stale_grant_warnings
 from anvil_durability.backup.bucket.objects import BLOBS, PARTS, PREPARE_TABLES, VERSIONS, BucketRestoreReport
@@ -32,7 +32,7 @@ from anvil_durability.backup.cluster_stores import ClusterStores, RestoreDestina
 from anvil_durability.backup.deployment import DeploymentIdentity
 from anvil_durability.backup.manifest import Manifest
 from anvil_durability.backup.progress import BackupProgress
-from anvil_durability.backup.restore import require_compatible, require_intact
+from anvil_durability.backup.restore import require_compatible, require_intact, require_pack_support
 from anvil_durability.backup.saved_tables import SavedTables
 from anvil_durability.backup.snapshot import Connection, disable_timeouts, open_connection
 from anvil_durability.backup.tables import load
@@ -57,6 +57,7 @@ from dataplane.metadata.database.tables import (
 )
 from dataplane.metadata.journal.usage_rows import UsageRows
 from dataplane.metadata.models import PersonalDbGroupRow, TextIndexRow
+from dataplane.metadata.packs.moves import PackMoves
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.maintenance.coded_content import write_content
 from dataplane.usage.quotas import QuotaEnforcer
@@ -179,6 +180,7 @@ class BucketRestore:
     async def _put(self, connection: Connection, keys: Sequence[str], bucket_id: int, stores: ClusterStores) -> None:
         written: dict[UUID, BlobRecord] = {}
         for _ in range(_ATTEMPTS):
+            await self._copy_packs(connection, keys, bucket_id, stores)
             _, missing = await asyncio.to_thread(objects.blobs_of, connection, keys)
             for blob in (blob for blob in missing if blob.id not in written):
                 try:
@@ -191,6 +193,22 @@ class BucketRestore:
             if await asyncio.to_thread(objects.commit, connection, keys, bucket_id, needed, new):
                 return
         raise BackupFailed(f"the content of {keys[0]!r} is deleted again and again while it is restored")
+
+    async def _copy_packs(
+        self, connection: Connection, keys: Sequence[str], bucket_id: int, stores: ClusterStores
+    ) -> None:
+        for saved, storage_class in await asyncio.to_thread(packs.missing_packs, connection, keys):
+            await in_thread(require_pack_support, self._options.region)
+            blob = replace(saved, id=new_blob_id(), coded_as=None)
+            try:
+                blob = await write_content(stores.transport, blob, read_blob(self._target, saved), self._settings)
+            except DamagedFile as damage:
+                await asyncio.to_thread(objects.exclude_blob, connection, keys, saved.id, str(damage), self._report)
+                continue
+            await PackMoves(stores.pool).add_pack(blob, bucket_id, storage_class, blob.size)
+            await asyncio.to_thread(packs.record_copy, connection, saved.id, blob.id)
+            self._progress.blobs += 1
+            self._progress.bytes += blob.size
 
     async def _write(self, blob: BlobRecord, stores: ClusterStores) -> BlobRecord:
         """Write a blob's shards under a new id, because its old shards may be in the process of being deleted."""

@@ -1131,6 +1131,7 @@ INSERT INTO public.auth_permission VALUES
 	(200, 'Can view journal row', 54, 'view_journalrow'),
 	(201, 'Can add object version row', 55, 'add_objectversionrow'),
 	(202, 'Can change object version row', 55, 'change_objectversionrow'),
+	(297, 'Can add pack row', 79, 'add_packrow'),
 	(203, 'Can delete object version row', 55, 'delete_objectversionrow'),
 	(204, 'Can view object version row', 55, 'view_objectversionrow'),
 	(205, 'Can add task', 56, 'add_taskrow'),
@@ -1216,7 +1217,26 @@ INSERT INTO public.auth_permission VALUES
 	(285, 'Can add index passage row', 76, 'add_indexpassagerow'),
 	(286, 'Can change index passage row', 76, 'change_indexpassagerow'),
 	(287, 'Can delete index passage row', 76, 'delete_indexpassagerow'),
-	(288, 'Can view index passage row', 76, 'view_indexpassagerow');
+	(288, 'Can view index passage row', 76, 'view_indexpassagerow'),
+	(289, 'Can add pack garbage row', 77, 'add_packgarbagerow'),
+	(290, 'Can change pack garbage row', 77, 'change_packgarbagerow'),
+	(291, 'Can delete pack garbage row', 77, 'delete_packgarbagerow'),
+	(292, 'Can view pack garbage row', 77, 'view_packgarbagerow'),
+	(293, 'Can add pack state row', 78, 'add_packstaterow'),
+	(294, 'Can change pack state row', 78, 'change_packstaterow'),
+	(295, 'Can delete pack state row', 78, 'delete_packstaterow'),
+	(296, 'Can view pack state row', 78, 'view_packstaterow'),
+	(298, 'Can change pack row', 79, 'change_packrow'),
+	(299, 'Can delete pack row', 79, 'delete_packrow'),
+	(300, 'Can view pack row', 79, 'view_packrow'),
+	(301, 'Can add retired blobs row', 80, 'add_retiredblobsrow'),
+	(302, 'Can change retired blobs row', 80, 'change_retiredblobsrow'),
+	(303, 'Can delete retired blobs row', 80, 'delete_retiredblobsrow'),
+	(304, 'Can view retired blobs row', 80, 'view_retiredblobsrow'),
+	(305, 'Can add staged version row', 81, 'add_stagedversionrow'),
+	(306, 'Can change staged version row', 81, 'change_stagedversionrow'),
+	(307, 'Can delete staged version row', 81, 'delete_stagedversionrow'),
+	(308, 'Can view staged version row', 81, 'view_stagedversionrow');
 INSERT INTO public.django_content_type VALUES
 	(1, 'admin', 'logentry'),
 	(2, 'auth', 'permission'),
@@ -1293,7 +1313,12 @@ INSERT INTO public.django_content_type VALUES
 	(73, 'metadata', 'personaldbgrouprow'),
 	(74, 'metadata', 'personaldbentryrow'),
 	(75, 'metadata', 'loglinerow'),
-	(76, 'metadata', 'indexpassagerow');
+	(76, 'metadata', 'indexpassagerow'),
+	(77, 'metadata', 'packgarbagerow'),
+	(78, 'metadata', 'packstaterow'),
+	(79, 'metadata', 'packrow'),
+	(80, 'metadata', 'retiredblobsrow'),
+	(81, 'metadata', 'stagedversionrow');
 INSERT INTO public.django_migrations VALUES
 	(1, 'contenttypes', '0001_initial', now()),
 	(2, 'contenttypes', '0002_remove_content_type_name', now()),
@@ -1393,10 +1418,12 @@ INSERT INTO public.django_migrations VALUES
 	(96, 'metadata', '0038_vector_usage', now()),
 	(97, 'metadata', '0039_count_vectors', now()),
 	(98, 'metadata', '0040_journal_details', now()),
-	(99, 'sessions', '0001_initial', now());
+	(99, 'metadata', '0041_packs', now()),
+	(100, 'metadata', '0042_version_by_pack', now()),
+	(101, 'sessions', '0001_initial', now());
 SELECT pg_catalog.setval('public.auth_group_id_seq', 1, false);
 SELECT pg_catalog.setval('public.auth_group_permissions_id_seq', 1, false);
-SELECT pg_catalog.setval('public.auth_permission_id_seq', 288, true);
+SELECT pg_catalog.setval('public.auth_permission_id_seq', 308, true);
 SELECT pg_catalog.setval('public.control_adminuser_groups_id_seq', 1, false);
 SELECT pg_catalog.setval('public.control_adminuser_id_seq', 1, false);
 SELECT pg_catalog.setval('public.control_adminuser_user_permissions_id_seq', 1, false);
@@ -1432,8 +1459,8 @@ SELECT pg_catalog.setval('public.control_task_id_seq', 1, false);
 SELECT pg_catalog.setval('public.control_tenant_id_seq', 1, false);
 SELECT pg_catalog.setval('public.control_webhook_id_seq', 1, false);
 SELECT pg_catalog.setval('public.django_admin_log_id_seq', 1, false);
-SELECT pg_catalog.setval('public.django_content_type_id_seq', 76, true);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 99, true);
+SELECT pg_catalog.setval('public.django_content_type_id_seq', 81, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 101, true);
 ALTER TABLE ONLY public.control_app
     ADD CONSTRAINT app_tenant_name_unique UNIQUE (tenant_id, name);
 ALTER TABLE ONLY public.auth_group

@@ -47,7 +47,7 @@ _UNKNOWN_SHARDS: Final = f"""
 _LOST_OBJECTS: Final = f"""
     SELECT bucket_id, key, version_id, upload_id, bool_and(may_return) FROM (
         SELECT v.bucket_id, v.key, v.version_id, '' AS upload_id, l.may_return
-        FROM recovery_lost l JOIN {OBJECT_VERSION} v ON v.blob_id = l.id
+        FROM recovery_lost l JOIN {OBJECT_VERSION} v ON coalesce(v.blob_id, v.pack_id) = l.id
         UNION ALL
         SELECT v.bucket_id, v.key, v.version_id, '', l.may_return
         FROM recovery_lost l JOIN {VERSION_PART} p ON p.blob_id = l.id

@@ -12,13 +12,14 @@ from concurrent.futures import Executor
 from typing import Protocol
 from uuid import UUID
 
+from dataplane.contracts.objects import InlineBody, PackedBody
 from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope, SegmentCipher
 from dataplane.crypto.keys import DecryptionError
 from dataplane.erasure.codec import codec_for
 from dataplane.erasure.frames import BadFrame, open_frame, shard_seed
 from dataplane.erasure.stripes import StripeLayout
-from dataplane.errors import EncryptionKeyMissing
+from dataplane.errors import EncryptionKeyMissing, ObjectDamaged
 from dataplane.jobs.verify.verdicts import HEALTHY, BadShard, Redundancy, VerifyDepth, VerifyResult, VerifyTotals
 from dataplane.objects.digests import ContentHash, DigestFeed
 from dataplane.ports import Digest
@@ -29,6 +30,8 @@ from dataplane.shards.maintenance.inspect import (
     failure_state,
     inspect_shard,
 )
+from dataplane.shards.reading.packed import read_packed
+from dataplane.shards.reading.reader import ShardReader
 from dataplane.transport.base import ReadGroup, ShardFailure, ShardTransport
 
 MAX_ATTEMPTS = 5
@@ -77,6 +80,30 @@ class BlobVerifier:
         self._pace = pace
         self._slots = asyncio.Semaphore(SHARD_CONCURRENCY)
         self._verified: OrderedDict[UUID, tuple[UUID, tuple[int, ...]]] = OrderedDict()
+        self._reader = ShardReader(transport, envelope)
+        self._packs: OrderedDict[tuple[UUID, tuple[int, ...]], VerifyResult] = OrderedDict()
+        self._pack_lock = asyncio.Lock()
+
+    async def prove_packed(self, body: PackedBody) -> tuple[VerifyResult, InlineBody | None]:
+        """Verify a body's pack, once for all its bodies. Raises `BlobChangedError`.
+
+        The body itself is returned at depth READ, and if the pack is partly lost but the body is still readable.
+        """
+        async with self._pack_lock:
+            if (verdict := self._packs.pop(body.pack.places, None)) is None:
+                verdict = await self.prove(body.pack)
+            self._packs[body.pack.places] = verdict
+            if len(self._packs) > VERIFIED_CACHE_SIZE:
+                self._packs.popitem(last=False)
+        if self._depth is not VerifyDepth.READ and verdict.state is not Redundancy.LOST:
+            return verdict, None
+        if self._pace is not None:
+            await self._pace(body.length)
+        try:
+            content = await read_packed(self._reader, body)
+        except ObjectDamaged:
+            return VerifyResult(Redundancy.LOST, verdict.shards, detail="its bytes cannot be read from its pack"), None
+        return verdict if verdict.state is Redundancy.FULL else VerifyResult(Redundancy.SHORT, verdict.shards), content
 
     async def prove(self, blob: BlobRecord, digests: Sequence[Digest] = ()) -> VerifyResult:
         """Verify a blob and return the verdict.

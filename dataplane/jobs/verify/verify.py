@@ -125,9 +125,13 @@ class BucketVerifier:
         return VerifyFinding(bucket.name, version.key, version.version_id, "", version.size, verdict)
 
     async def _verify_version(self, version: ObjectVersion) -> VerifyResult:
-        """Verify a version's inline body, blob or parts. Raises `BlobChangedError`."""
+        """Verify a version's inline or packed body, blob or parts. Raises `BlobChangedError`."""
         if version.inline is not None:
             return self._verify_inline(version, version.inline)
+        if version.packed is not None:
+            verdict, body = await self._blob_verifier.prove_packed(version.packed)
+            content = HEALTHY if body is None else self._verify_inline(version, body)
+            return content if content.state is Redundancy.LOST else verdict
         if version.blob is not None:
             if version.blob.size != version.size:
                 return VerifyResult(Redundancy.LOST, detail=f"its blob has {version.blob.size} bytes of {version.size}")
@@ -217,7 +221,9 @@ class BucketVerifier:
 
 
 def _has_same_content(seen: ObjectVersion, current: ObjectVersion) -> bool:
-    """Return whether a row has been neither overwritten nor turned into a delete marker. Its shards may have moved."""
+    """Return whether a row has been neither overwritten nor packed. The shards of its own blob may have moved."""
+    if seen.packed != current.packed:
+        return False
     return (seen.last_modified, seen.etag, seen.part_count, seen.delete_marker, seen.blob and seen.blob.id) == (
         current.last_modified,
         current.etag,

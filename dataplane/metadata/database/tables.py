@@ -19,11 +19,16 @@ from dataplane.metadata.models import (
     JournalRow,
     LeaseRow,
     ObjectVersionRow,
+    PackGarbageRow,
+    PackRow,
+    PackStateRow,
     PersonalDbEntryRow,
     PersonalDbGroupRow,
     PersonalDbKeyRow,
     PutTokenRow,
     RenameTokenRow,
+    RetiredBlobsRow,
+    StagedVersionRow,
     StatisticsRow,
     TaskRow,
     TextIndexRow,
@@ -78,11 +83,16 @@ JOURNAL_CURSOR = JournalCursorRow._meta.db_table
 JOURNAL_SEQUENCE = f"{JOURNAL}_id_seq"
 LEASE = LeaseRow._meta.db_table
 OBJECT_VERSION = ObjectVersionRow._meta.db_table
+PACK = PackRow._meta.db_table
+PACK_GARBAGE = PackGarbageRow._meta.db_table
+PACK_STATE = PackStateRow._meta.db_table
 PERSONALDB_ENTRY = PersonalDbEntryRow._meta.db_table
 PERSONALDB_GROUP = PersonalDbGroupRow._meta.db_table
 PERSONALDB_KEY = PersonalDbKeyRow._meta.db_table
 PUT_TOKEN = PutTokenRow._meta.db_table
 RENAME_TOKEN = RenameTokenRow._meta.db_table
+RETIRED_BLOBS = RetiredBlobsRow._meta.db_table
+STAGED_VERSION = StagedVersionRow._meta.db_table
 STATISTICS = StatisticsRow._meta.db_table
 TASK = TaskRow._meta.db_table
 TEXT_INDEX = TextIndexRow._meta.db_table

@@ -41,12 +41,13 @@ VERSIONS_PER_PAGE = 64
 PARTS_PER_PAGE = 256
 UPLOADS_PER_PAGE = 64
 
-_SELECTED = f"""
+VERSION_COLUMNS = f"""
     v.key, {columns(ObjectVersionRow, *VERSION_FIELDS, prefix="v.")}, {columns(BlobRow, *BLOB_FIELDS, prefix="b.")}
     """
-_BLOB_OF_VERSION = f"""
+BLOB_OF_VERSION = f"""
     LEFT JOIN LATERAL (
-        SELECT {columns(BlobRow, *BLOB_FIELDS)} FROM {BLOB} WHERE id = v.blob_id AND refs > 0 LIMIT 1
+        SELECT {columns(BlobRow, *BLOB_FIELDS)} FROM {BLOB}
+        WHERE id = coalesce(v.blob_id, v.pack_id) AND refs > 0 LIMIT 1
     ) b ON true
     """
 
@@ -80,14 +81,16 @@ PAGE_OF_VERSIONS = f"""
 Use it with `page_parameters`, and order by page.key, page.id DESC.
 """
 
-VERSIONS = statement(f"SELECT {_SELECTED} FROM {PAGE_OF_VERSIONS} {_BLOB_OF_VERSION} ORDER BY page.key, page.id DESC")
+VERSIONS = statement(
+    f"SELECT {VERSION_COLUMNS} FROM {PAGE_OF_VERSIONS} {BLOB_OF_VERSION} ORDER BY page.key, page.id DESC"
+)
 
 VERSION_OF_ROW = statement(
     f"""
-    SELECT {_SELECTED}
+    SELECT {VERSION_COLUMNS}
     FROM (
         SELECT * FROM {OBJECT_VERSION} WHERE id = %(row_id)s::bigint AND bucket_id = %(bucket_id)s::bigint LIMIT 1
-    ) v {_BLOB_OF_VERSION}
+    ) v {BLOB_OF_VERSION}
     """
 )
 

@@ -7,6 +7,7 @@ from dataplane.metadata.models.blob import BlobRow
 from dataplane.metadata.models.bucket_state import BucketStateRow, BucketUsageRow
 from dataplane.metadata.models.journal import JournalCursorRow, JournalRow
 from dataplane.metadata.models.object_version import ObjectVersionRow, VersionPartRow
+from dataplane.metadata.models.pack import PackGarbageRow, PackRow, PackStateRow, RetiredBlobsRow, StagedVersionRow
 from dataplane.metadata.models.personaldb import PersonalDbEntryRow, PersonalDbGroupRow, PersonalDbKeyRow
 from dataplane.metadata.models.put_token import PutTokenRow
 from dataplane.metadata.models.queue import LeaseRow, TaskRow
@@ -29,11 +30,16 @@ __all__ = [
     "JournalRow",
     "LeaseRow",
     "ObjectVersionRow",
+    "PackGarbageRow",
+    "PackRow",
+    "PackStateRow",
     "PersonalDbEntryRow",
     "PersonalDbGroupRow",
     "PersonalDbKeyRow",
     "PutTokenRow",
     "RenameTokenRow",
+    "RetiredBlobsRow",
+    "StagedVersionRow",
     "StatisticsRow",
     "TaskRow",
     "TextIndexRow",

@@ -11,9 +11,9 @@ from dataplane.metadata.models.fields import ClockTimestamp, SmallIntegerArrayFi
 class BlobRow(models.Model):
     """The location, erasure coding and reference count of a blob.
 
-    `refs` counts the rows of object_version, version_part and upload_part that refer to it. Once it reaches 0, the blob
-    cannot be referenced again, and a DeleteObject task removes its shards and then the row. `stores[i]` is the store
-    number of shard i.
+    `refs` counts the rows of object_version, version_part, upload_part, pack and retired_blobs that refer to it. Once
+    it reaches 0, the blob cannot be referenced again, and a DeleteObject task removes its shards and then the row.
+    `stores[i]` is the store number of shard i.
     """
 
     id = models.UUIDField(primary_key=True)

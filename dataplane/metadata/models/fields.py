@@ -68,3 +68,10 @@ class KeyArrayField(models.Field):  # type: ignore[type-arg]
 
     def db_type(self, connection: Any) -> str:
         return 'text[] COLLATE "C"'
+
+
+class UuidArrayField(models.Field):  # type: ignore[type-arg]
+    """A `uuid[]` column."""
+
+    def db_type(self, connection: Any) -> str:
+        return "uuid[]"

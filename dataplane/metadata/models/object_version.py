@@ -10,14 +10,14 @@ from dataplane.metadata.models.fields import ClockTimestamp, KeyField
 
 
 class ObjectVersionRow(AttributeColumns, ChecksumColumns):
-    """One version of a key. Its data is in at most one of `body`, `blob_id` and rows of `version_part`.
+    """One version of a key. Its data is in at most one of `body`, `pack_id`, `blob_id` and rows of `version_part`.
 
     Exactly one row of each key has `is_current` set, and it is the newest. Both `id` and `created` order the versions
     of a key: a writer raises `created` above its predecessor's if the clock has not advanced. `version_id` is "" for
     the null version, of which a key has at most one.
 
     In a bucket that never had versioning, every row is a current null version and is overwritten in place. An overwrite
-    must not change an indexed column, or it would have to update the indexes.
+    must not change an indexed column, or it would have to update the indexes. Only that of a packed body does.
 
     The `released_*` columns are scratch space. An upsert copies the replaced values there, because RETURNING cannot
     return old values before PostgreSQL 18.
@@ -39,7 +39,7 @@ class ObjectVersionRow(AttributeColumns, ChecksumColumns):
     version_id = KeyField(db_default="")
     etag = models.TextField(db_default="")
     encryption_key_id = models.TextField(null=True)
-    """The id of the encryption key for the inline body. A blob stores its own."""
+    """The id of the encryption key for the inline or packed body. A blob stores its own."""
     wrapped_key = models.BinaryField(null=True)
     body = models.BinaryField(null=True)
     restored_until = models.DateTimeField(null=True)
@@ -47,6 +47,12 @@ class ObjectVersionRow(AttributeColumns, ChecksumColumns):
     """The `ReplicationStatus`, or NULL if no rule applied to the version or it awaits its first replication."""
     replication_state = models.JSONField(null=True)
     """The version's replicas and the reason for a replication failure. See `dataplane.replication.replica_state`."""
+    pack_id = models.UUIDField(null=True)
+    """The pack that holds the body. A migration creates the index `object_version_by_pack` for it."""
+    pack_offset = models.IntegerField(null=True)
+    pack_checksum = models.BigIntegerField(null=True)
+    original_blob_id = models.UUIDField(null=True)
+    """See `PackedBody.original_blob_id`."""
 
     class Meta:
         db_table = "object_version"

@@ -42,7 +42,7 @@ assert VERSION_FIELDS[-1] == "body"
 # LIMIT 1 inside LATERAL forces one index probe per item, regardless of the planner's statistics.
 _BLOB = f"""
     LEFT JOIN LATERAL (
-        SELECT {columns(BlobRow, *BLOB_FIELDS)} FROM {BLOB} WHERE id = v.blob_id LIMIT 1
+        SELECT {columns(BlobRow, *BLOB_FIELDS)} FROM {BLOB} WHERE id = coalesce(v.blob_id, v.pack_id) LIMIT 1
     ) b ON true
     """
 
@@ -64,7 +64,7 @@ def version_query(condition: str, *, more_columns: str = "", more_joins: str = "
             {columns(ObjectVersionRow, *_WITHOUT_BODY, prefix="v.")}, CASE WHEN %(content)s::boolean THEN v.body END,
             {columns(BlobRow, *BLOB_FIELDS, prefix="b.")}{more_columns and ", "}{more_columns}
         FROM (
-            SELECT {columns(ObjectVersionRow, *VERSION_FIELDS, "blob_id")} FROM {OBJECT_VERSION}
+            SELECT {columns(ObjectVersionRow, *VERSION_FIELDS, "blob_id", "pack_id")} FROM {OBJECT_VERSION}
             WHERE bucket_id = %(bucket_id)s::bigint AND key = %(key)s::text AND {condition}
             LIMIT 1
         ) v {_BLOB} {more_joins}
@@ -79,7 +79,7 @@ CURRENT_VERSIONS = statement(
     FROM unnest(%(bucket_id)s::bigint[], %(key)s::text[], %(content)s::boolean[])
         WITH ORDINALITY AS i (bucket_id, key, content, place)
     JOIN LATERAL (
-        SELECT {columns(ObjectVersionRow, *VERSION_FIELDS, "blob_id")} FROM {OBJECT_VERSION} o
+        SELECT {columns(ObjectVersionRow, *VERSION_FIELDS, "blob_id", "pack_id")} FROM {OBJECT_VERSION} o
         WHERE o.bucket_id = i.bucket_id AND o.key = i.key AND o.is_current
         LIMIT 1
     ) v ON true {_BLOB}

@@ -19,10 +19,12 @@ from dataplane.contracts.objects import (
     ObjectAttributes,
     ObjectHeaders,
     ObjectVersion,
+    PackedBody,
     PartRecord,
 )
 from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile
 from dataplane.erasure.profile import parse_profile
+from dataplane.erasure.stripes import SEAL_BYTES
 from dataplane.metadata.records.seal_column import read_seal, seal_fields
 
 STANDARD = "STANDARD"
@@ -52,6 +54,9 @@ VERSION_FIELDS = (
     "seal",
     "restored_until",
     "replication",
+    "pack_offset",
+    "pack_checksum",
+    "original_blob_id",
     "encryption_key_id",
     "wrapped_key",
     "body",
@@ -95,12 +100,18 @@ def read_default_retention(row: Sequence[Any]) -> DefaultRetention | None:
 
 
 def read_version(bucket_id: int, key: str, row: Sequence[Any]) -> ObjectVersion:
-    """Build a version from a row of VERSION_FIELDS followed by BLOB_FIELDS, which are None if it has no blob."""
+    """Build a version from a row of VERSION_FIELDS followed by BLOB_FIELDS, which describe its blob or pack if any."""
     (
         row_id, version_id, is_current, size, etag, created, delete_marker, part_count, content_type, headers,
         user_metadata, tags, checksum_algorithm, checksum_value, checksum_type, storage_class, owner, retain_until,
-        lock_mode, legal_hold, acl, seal, restored_until, replication, key_id, wrapped_key, body, blob_id,
+        lock_mode, legal_hold, acl, seal, restored_until, replication, pack_offset, pack_checksum, original_blob_id,
+        key_id, wrapped_key, body, blob_id,
     ) = row[: len(VERSION_FIELDS) + 1]  # fmt: skip
+    encryption = Encryption(key_id, wrapped_key) if key_id is not None else None
+    blob, packed = read_blob(row[len(VERSION_FIELDS) :]) if blob_id is not None else None, None
+    if blob is not None and pack_offset is not None:
+        length = size if encryption is None else size + SEAL_BYTES
+        packed = PackedBody(blob, pack_offset, length, pack_checksum, encryption, original_blob_id)
     return ObjectVersion(
         bucket_id,
         key,
@@ -120,14 +131,15 @@ def read_version(bucket_id: int, key: str, row: Sequence[Any]) -> ObjectVersion:
         retain_until,
         lock_mode or "",
         legal_hold,
-        InlineBody(body, Encryption(key_id, wrapped_key) if key_id is not None else None) if body is not None else None,
-        read_blob(row[len(VERSION_FIELDS) :]) if blob_id is not None else None,
+        InlineBody(body, encryption) if body is not None else None,
+        blob if packed is None else None,
         (),
         row_id,
         None if seal is None else read_seal(seal),
         acl=acl or "",
         replication=replication or "",
         restored_until=restored_until,
+        packed=packed,
     )
 
 

@@ -22,7 +22,7 @@ VERSIONS_PER_PAGE = 100
 MARK_PAGE = statement(
     f"""
     WITH seen AS MATERIALIZED (
-        SELECT v.id, v.key, v.blob_id, v.part_count,
+        SELECT v.id, v.key, coalesce(v.blob_id, v.pack_id) AS blob_id, v.part_count,
             coalesce(v.storage_class, '{STANDARD}') <> ALL (%(other_classes)s::text[]) AS asks
         FROM {PAGE_OF_VERSIONS}
     )

@@ -71,6 +71,7 @@ def _put_statement(*, with_blobs: bool) -> Statement:
                 acl = NULL,
                 seal = NULL,
                 restored_until = NULL,
+                pack_id = NULL, pack_offset = NULL, pack_checksum = NULL, original_blob_id = NULL,
                 created = excluded.created,
                 change = nextval('{JOURNAL_SEQUENCE}'),
                 released_size = v.size,

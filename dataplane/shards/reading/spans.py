@@ -8,7 +8,7 @@ loop, which is cheaper than a thread, and others in their drive's threads. On an
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Protocol
 from uuid import UUID
 
@@ -19,7 +19,7 @@ from dataplane.erasure.stripes import SegmentRange, StripeLayout
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.native_read import NativeRead, native_read
 from dataplane.telemetry import metrics, tracing
-from dataplane.transport.base import StoreFailed
+from dataplane.transport.base import Extent, StoreFailed
 from dataplane.transport.local import LocalShards
 
 SPAN_SEGMENTS = 2
@@ -31,6 +31,10 @@ class LocalShardLocator(Protocol):
 
     def local_shards(self, blob_id: UUID, stores: Sequence[int]) -> LocalShards | None:
         """Return the files of shards 0, 1, ... on `stores`, or None unless all are on responsive local drives."""
+        ...
+
+    def cached(self, blob_id: UUID, stores: Mapping[int, int], extents: Sequence[Extent]) -> dict[int, bytes] | None:
+        """Return the joined extents of each shard if all are in this node's page cache, or None."""
         ...
 
 

@@ -94,6 +94,12 @@ class MemoryMetadata:
 
     # ReleasedBlobs
 
+    async def reload(self, version: ObjectVersion) -> ObjectVersion | None:
+        return version  # Nothing is packed, so bodies never move.
+
+    async def slowed_buckets(self) -> frozenset[int]:
+        return frozenset()
+
     async def postpone_removal(self, shards_ids: Collection[UUID]) -> None:
         self.postponed.append(set(shards_ids))
 

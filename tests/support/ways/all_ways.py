@@ -44,7 +44,10 @@ NO_WAYS: Final[Mapping[str, tuple[str, ...]]] = {
     "They work on shards, and neither show nor change an object.": (
         "task DeleteObject",
         "task RepairBlob",
-        *(f"lease {name}" for name in ("scrub/N", "orphans/N", "losses", "moves", "rebalance")),
+        *(
+            f"lease {name}"
+            for name in ("scrub/N", "orphans/N", "losses", "moves", "rebalance", "packing/N", "compaction")
+        ),
     ),
     "They count, or remove records that no request can reach any more.": (
         "task DeleteBucket",

@@ -1,0 +1,49 @@
+"""Sets up the jobs that pack small objects and compact the packs."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from anvil_durability.databases.in_thread import in_thread
+from anvil_durability.snapshots.period import NO_SNAPSHOTS, snapshot_period
+from anvil_site.configuration.options import Options
+from anvil_site.node.engine import Engine
+from control.models import Bucket
+from control.services.topology.node_versions import exclude_old_nodes, old_nodes
+from dataplane.contracts.storage import ErasureProfile
+from dataplane.erasure.profile import parse_profile
+from dataplane.jobs.packing.compaction import Compactor
+from dataplane.jobs.packing.pack_writer import PackWriter
+from dataplane.jobs.packing.packer import NAME, NodeVersions, Packer, PackSettings
+from dataplane.metadata.packs.garbage import GarbageRows
+from dataplane.metadata.packs.moves import PackMoves
+from dataplane.metadata.packs.staging import StagingRows
+from dataplane.tasks.leased import LeaseManager
+from dataplane.tasks.registry import LONG_IDLE_INTERVAL_SECONDS, PeriodicJob
+
+
+def packing_jobs(options: Options, engine: Engine, keeper: LeaseManager) -> list[PeriodicJob]:
+    """Return the jobs. Existing packs are compacted even if packing is off."""
+    pool, class_profiles = engine.metadata.pool, dict(options.storage_class_profiles)
+
+    async def wanted_profile(bucket_id: int, storage_class: str) -> ErasureProfile | None:
+        return class_profiles.get(storage_class) or await in_thread(_bucket_profile, bucket_id)
+
+    async def period() -> tuple[float, float]:
+        return await snapshot_period(pool) if options.metadata_snapshot_interval_seconds else NO_SNAPSHOTS
+
+    staging, garbage = StagingRows(pool), GarbageRows(pool)
+    writer = PackWriter(PackMoves(pool), engine.shard_reader, lambda: engine.shard_writer.settings, wanted_profile)
+    settings = PackSettings(options.pack_after_seconds or LONG_IDLE_INTERVAL_SECONDS)
+    compaction = Compactor(garbage, writer, period, settings).periodic_jobs(keeper)
+    if not options.pack_after_seconds:
+        return [*compaction, PeriodicJob(NAME, staging.stop, LONG_IDLE_INTERVAL_SECONDS)]
+    nodes = NodeVersions(
+        partial(in_thread, old_nodes, options.region), partial(in_thread, exclude_old_nodes, options.region)
+    )
+    return [*compaction, *Packer(staging, garbage, writer, keeper, nodes=nodes, settings=settings).periodic_jobs()]
+
+
+def _bucket_profile(bucket_id: int) -> ErasureProfile | None:
+    text = Bucket.objects.filter(pk=bucket_id).values_list("profile", flat=True).first()
+    return parse_profile(text) if text else None

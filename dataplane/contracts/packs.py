@@ -1,0 +1,19 @@
+"""The sizes that decide which objects are packed, and when. docs/decisions/packs.md gives the reasons."""
+
+from __future__ import annotations
+
+from typing import Final
+
+MAX_UNPACKED_BYTES: Final = 1 << 10
+"""Bodies up to this size stay in their row. The database triggers repeat this value and the next."""
+MAX_PACKED_BYTES: Final = 1 << 20
+PACK_BYTES: Final = 16 << 20
+SMALL_PACK_BYTES: Final = PACK_BYTES // 4
+"""Packs below this size are merged."""
+MIN_LIVE_PERCENT: Final = 70
+"""A pack is compacted when less of it is in use."""
+MAX_GARBAGE_DAYS: Final = 30
+"""A pack of this age is compacted if it holds any deleted body."""
+MAX_STAGED_BYTES: Final = 4 << 30
+MAX_STAGED_BODIES: Final = 250_000
+"""The limits of the bodies that wait in the database. Beyond either, clients get `SlowDown`."""

@@ -1,0 +1,1 @@
+"""Moves small objects into packs, and returns the space of deleted ones."""

@@ -1,0 +1,130 @@
+"""Packed objects on real nodes: kills at every step, backups, and a recovery from a metadata snapshot."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.faults.kill_cases import PACK_POINTS
+from tests.support import snapshots, text_search
+from tests.support.crashes.crash_load import content
+from tests.support.crashes.drive_node import DriveNode, destroy, drive_node
+from tests.support.metadata import assert_consistent, rows
+from tests.support.packs import PACK_AT_ONCE, Churn, wait_until_packed
+from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.timeout(900)
+
+OPTIONS = PACK_AT_ONCE | {"EMBEDDED_DATABASE_MIRRORS": "off"}
+BODIES = {"row": content("row", 5000), "blob": content("blob", 200_000), "text.txt": b"the walrus sleeps " * 200}
+
+
+def fill(node: DriveNode, **encryption: str) -> Any:
+    s3 = node.app.s3()
+    s3.create_bucket(Bucket="data")
+    for key, body in BODIES.items():
+        s3.put_object(Bucket="data", Key=key, Body=body, **({} if key == "text.txt" else encryption))
+    return s3
+
+
+def read_all(s3: Any, bucket: str = "data") -> dict[str, bytes]:
+    keys = [entry["Key"] for entry in s3.list_objects_v2(Bucket=bucket).get("Contents", [])]
+    return {key: s3.get_object(Bucket=bucket, Key=key)["Body"].read() for key in keys}
+
+
+def test_packed_objects_are_searched_and_restored_after_their_packs_are_lost(tmp_path: Path) -> None:
+    place = str(tmp_path / "backups")
+    with drive_node(tmp_path, 3, OPTIONS) as node:
+        node.start()
+        s3, url = fill(node, ServerSideEncryption="aws:kms"), node.databases.regional_url
+        wait_until_packed(url)
+        text_search.make_index(node.app, "data")
+        assert text_search.keys(node.app, "data", "walrus") == {"text.txt"}
+        assert s3.get_object(Bucket="data", Key="blob", Range="bytes=70-99")["Body"].read() == BODIES["blob"][70:100]
+        node.command("backup_create", place)
+
+        for file in snapshots.object_files(node.paths):
+            file.unlink(missing_ok=True)
+        assert node.app.raw("GET", "/data/row").status == 503
+        for key in BODIES:
+            s3.delete_object(Bucket="data", Key=key)
+        node.command("backup_restore", place, "--bucket", "data")
+        assert read_all(s3) == BODIES
+
+
+@pytest.mark.long
+def test_a_recovery_finds_objects_that_moved_after_its_snapshot(tmp_path: Path) -> None:
+    options = snapshots.snapshot_options() | OPTIONS
+    with drive_node(tmp_path, 3, options) as node:
+        node.start(PACK_AFTER_SECONDS="0")
+        s3 = fill(node)
+        s3.put_object(Bucket="data", Key="deleted", Body=bytes(60_000))
+        node.stop()
+        node.start()
+        url = node.databases.regional_url
+        wait_until_packed(url)
+        wait_until(lambda: not rows(url, "SELECT FROM retired_blobs"), "snapshots let go of the blob on an idle node")
+        snapshots.wait_for_snapshot(node.databases)
+        snapshots.block_snapshots(node.databases)
+        [(pack_id,)] = rows(url, "SELECT pack_id FROM object_version WHERE key = 'row'")
+        s3.delete_object(Bucket="data", Key="deleted")
+        is_overdue = "SELECT FROM retired_blobs WHERE %s = ANY (blob_ids) AND retired < now() - interval '5 s'"
+        wait_until(lambda: rows(url, is_overdue, [pack_id]), "the compacted pack is kept beyond its grace period")
+        node.stop()
+        destroy(node.primary / "postgres")
+
+        # The new pack counts as data that was written after the snapshot.
+        snapshots.recover(options | {"STORAGE_PATH": ",".join(map(str, node.paths))}, status=4)
+        node.start()
+        assert read_all(s3) == BODIES | {"deleted": bytes(60_000)}
+        node.command("verify", "--read")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("point", PACK_POINTS)
+def test_kills_during_packing_and_compaction_lose_nothing(tmp_path: Path, point: str) -> None:
+    options, place, bodies = snapshots.snapshot_options() | OPTIONS, str(tmp_path / "backups"), {}
+    options["METADATA_SNAPSHOT_INTERVAL_SECONDS"] = "0"  # Previous copies are then deleted as early as possible.
+    with drive_node(tmp_path / "first", 3, options) as node:
+        node.start(ANVIL_FAILPOINTS=f"{point}=kill@4")
+        url, churn = node.databases.regional_url, Churn(node.app, bodies, point)
+        fill(node).create_bucket(Bucket=Churn.BUCKET)
+        stewards: set[int] = set()
+
+        def was_killed_thrice() -> bool:
+            # This saves the wait for a dead steward's leases, and shows that safety does not depend on them.
+            if not stewards >= (now := {pid for name, pid in node.life.children().items() if "steward" in name}):
+                rows(url, "UPDATE lease SET expires = now() WHERE name ~ '^(packing|compaction)' RETURNING 1")
+                stewards.update(now)
+            return len(stewards) > 3
+
+        with churn.running():
+            wait_until(lambda: was_killed_thrice() or rows(url, "SELECT FROM pack"), "packing has begun")
+            node.command("backup_create", place)
+            wait_until(was_killed_thrice, "the steward was killed three times", pause_seconds=0.2)
+        for key in bodies:
+            churn.check(key)
+        node.command("verify", "--read")
+        node.stop()
+        node.start()
+        for key in bodies:
+            node.app.raw("DELETE", f"/{Churn.BUCKET}/{key}")
+        rows(url, "UPDATE lease SET expires = now() WHERE name ~ '^(packing|compaction)' RETURNING 1")
+        leftovers = """
+            SELECT FROM blob b WHERE NOT EXISTS (SELECT FROM object_version WHERE b.id IN (pack_id, blob_id))
+            UNION ALL SELECT FROM staged_version
+            """
+        wait_until(lambda: not rows(url, leftovers), "the space has returned", pause_seconds=0.2)
+        assert_consistent(url)
+        credentials = node.credentials
+
+    with drive_node(tmp_path / "second", 2, options) as node:
+        node.start()
+        node.command("backup_restore", place)
+        node.command("verify", "--read")
+        node.stop()
+        node.credentials = credentials
+        node.start()
+        assert read_all(node.app.s3()) == BODIES
