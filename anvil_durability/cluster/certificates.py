@@ -159,7 +159,8 @@ def revocation_list(files: ClusterFiles, serials: Iterable[int]) -> bytes:
 
 
 def creation_time(pem: str) -> datetime:
-    return x509.load_pem_x509_certificate(pem.encode()).not_valid_before_utc + _BACKDATING
+    """Return when an authority was created. The start of its validity is a fixed date, so the end is used."""
+    return x509.load_pem_x509_certificate(pem.encode()).not_valid_after_utc - _CA_LIFETIME
 
 
 def encode_certificate(certificate: x509.Certificate) -> str:
