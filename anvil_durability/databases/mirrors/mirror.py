@@ -28,6 +28,8 @@ from dataplane.runtime.drive_thread import start_drive_call
 
 MIN_WAL_BYTES = 128 << 20
 """A new base backup is taken when the WAL since the last one exceeds both this and the size of that backup."""
+RENEWAL_SECONDS = 60.0
+"""The pause between such backups while the WAL has room. Each forces a checkpoint, which increases the WAL in turn."""
 STALL_SECONDS = 4.0
 """How long commits wait for a mirror that makes no progress. Requests wait 10 seconds for a lock."""
 REPLACE_AFTER_SECONDS = 20.0
@@ -83,6 +85,7 @@ class Mirror:
         server's drive.
         """
         self._pruned_for: BaseBackup | None = None
+        self._renew_at = 0.0
 
     @property
     def received(self) -> int:
@@ -158,7 +161,11 @@ class Mirror:
         if self.is_stalled and any(text in self.fault for text in _BROKEN_STREAM_MESSAGES):
             raise MirrorLost(self.fault)
 
-    def maintain(self, scrub_interval_seconds: float) -> None:
+    def _is_outgrown(self, base: BaseBackup, max_wal_bytes: int) -> bool:
+        burst_bytes = max_wal_bytes if time.monotonic() < self._renew_at else 0
+        return self._received - base.start > max(MIN_WAL_BYTES, self._file_state.base_bytes, burst_bytes)
+
+    def maintain(self, scrub_interval_seconds: float, max_wal_bytes: int) -> None:
         """Start a base backup, the deletion of older files or a scrub, if one is due."""
         base = self._file_state.base
         if self._job is not None or self._slot.flushed is None or self.is_stalled or not self._job_retry.is_due():
@@ -166,7 +173,8 @@ class Mirror:
         if base is not None and base != self._pruned_for:
             if self._has_passed_barrier():
                 self._start_job(lambda: self._prune(base))
-        elif base is None or self._received - base.start > max(MIN_WAL_BYTES, self._file_state.base_bytes):
+        elif base is None or self._is_outgrown(base, max_wal_bytes):
+            self._renew_at = 0.0 if base is None else time.monotonic() + RENEWAL_SECONDS
             self._start_job(lambda: self._primary.back_up(self.files))
         elif self._unchecked_from is not None and not self._stalled_seconds:
             start, received, self._unchecked_from = max(base.start, self._unchecked_from), self._received, None

@@ -221,7 +221,7 @@ class MirrorSet:
         for mirror in self._mirrors:
             self._promote(mirror)
             if not self._check.damage:
-                mirror.maintain(upkeep.scrub_interval_seconds)
+                mirror.maintain(upkeep.scrub_interval_seconds, upkeep.retained_wal_bytes)
         if not self._check.damage:
             self._place_mirrors(upkeep.placement)
             self._delete_unused()
