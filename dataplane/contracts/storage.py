@@ -12,7 +12,7 @@ from uuid import UUID
 class Encryption:
     """The key material of an encrypted body: its own AES-256-GCM data key, wrapped by the server key `key_id`.
 
-    `wrapped_key` is nonce (12 bytes) + encrypted key (32) + tag (16). Segment i uses nonce i (96-bit big endian).
+    `wrapped_key` has one of the formats of `dataplane.crypto.keys`. Segment i uses nonce i (96-bit big endian).
     """
 
     key_id: str

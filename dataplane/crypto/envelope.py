@@ -97,6 +97,12 @@ class Envelope:
         """Unwrap a body's data key. Raises `EncryptionKeyMissing` or `DecryptionError`."""
         return self._ring.unwrap(encryption, binding)
 
+    def rewrap(self, encryption: Encryption, binding: bytes) -> Encryption:
+        """Return the same data key wrapped by the current key. Raises `EncryptionKeyMissing` or `DecryptionError`."""
+        if encryption.key_id == self._ring.current_id:
+            return encryption
+        return self._ring.wrap(self.data_key(encryption, binding), binding)
+
     def seal_inline(self, plain: bytes) -> InlineBody:
         encryption, cipher = self.create(INLINE_BINDING)
         return InlineBody(cipher.seal(0, plain, last=True), encryption)

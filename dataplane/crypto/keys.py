@@ -4,14 +4,20 @@ Each key is 32 bytes long and has an ID that is stored with the ciphertext. This
 encrypts, and any known key can decrypt.
 
 Separate subkeys for secrets and data keys are derived with HKDF-SHA256, so that one cannot be mistaken for the other.
-Both use AES-256-GCM with a random 96-bit nonce, which limits a ring key to 2**32 encryptions.
-`dataplane/jobs/key_usage.py` counts them.
+Both use AES-256-GCM with a random 96-bit nonce. There are two ciphertext formats, and both can always be decrypted:
+
+- The direct format is nonce + ciphertext + tag. It limits a key to 2**32 encryptions.
+- The salted format puts a marker and a random salt in front, and encrypts with a one-time key derived from the salt.
+  It has no practical limit, but version 0.1 cannot read it. See docs/decisions/server-key-rotation.md.
 """
 
 from __future__ import annotations
 
+import hmac
 import os
 from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass
 
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
@@ -26,12 +32,27 @@ NONCE_BYTES = 12
 TAG_BYTES = 16
 WRAPPED_KEY_BYTES = NONCE_BYTES + KEY_BYTES + TAG_BYTES
 
+_SALTED_MARKER = b"\xa5\x02"
+_SALT_BYTES = 12
+_SALTED_HEADER_BYTES = len(_SALTED_MARKER) + _SALT_BYTES
 _SECRET_PURPOSE = b"anvil/v1/sealed-secret"
 _DATA_KEY_PURPOSE = b"anvil/v1/wrapped-data-key"
 
 
 class DecryptionError(ValueError):
     """Decryption failed because the data was altered or truncated, or the key or context is wrong."""
+
+
+@dataclass(slots=True)
+class WriteFormat:
+    """The ciphertext format that a process writes, and the number of times that it has used the direct format."""
+
+    is_salted: bool = False
+    direct_uses: int = 0
+
+
+WRITE_FORMAT = WriteFormat()
+"""The state shared by all rings of this process, including the short-lived rings of customer keys and named keys."""
 
 
 class KeyRing:
@@ -47,8 +68,8 @@ class KeyRing:
             if len(key) != KEY_BYTES:
                 raise ValueError(f"key {key_id!r} has {len(key)} bytes; {KEY_BYTES} are needed")
         self._current_id = current_id
-        self._secret_keys = {key_id: _derive(key, _SECRET_PURPOSE) for key_id, key in keys.items()}
-        self._wrapping_keys = {key_id: _derive(key, _DATA_KEY_PURPOSE) for key_id, key in keys.items()}
+        self._secret_keys = {key_id: _Subkey(key, _SECRET_PURPOSE) for key_id, key in keys.items()}
+        self._wrapping_keys = {key_id: _Subkey(key, _DATA_KEY_PURPOSE) for key_id, key in keys.items()}
 
     def __repr__(self) -> str:
         return f"KeyRing(current_id={self._current_id!r}, ids={sorted(self._secret_keys)})"
@@ -62,34 +83,57 @@ class KeyRing:
         return frozenset(self._secret_keys)
 
     def seal(self, plain: bytes, context: str) -> tuple[str, bytes]:
-        """Encrypt a secret with the current key, and return (key ID, nonce + ciphertext + tag).
+        """Encrypt a secret with the current key, and return the key ID and the ciphertext.
 
         `context` identifies the secret, for example `credential:AKIA...`. It is authenticated but not stored, so
         ciphertext copied to another row cannot be decrypted there.
         """
-        return self._current_id, _seal(self._secret_keys[self._current_id], plain, context.encode())
+        return self._current_id, self._secret_keys[self._current_id].seal(plain, context.encode())
 
     def open(self, key_id: str, sealed: bytes, context: str) -> bytes:
         """Decrypt a secret. Raises `EncryptionKeyMissing` or `DecryptionError`."""
-        return _open(_require_key(self._secret_keys, key_id), sealed, context.encode(), f"the secret {context!r}")
+        return _require_key(self._secret_keys, key_id).open(sealed, context.encode(), f"the secret {context!r}")
 
     def wrap(self, data_key: bytes, binding: bytes) -> Encryption:
         """Wrap a data key with the current key. Unwrapping requires the same `binding`, such as the blob ID."""
         if len(data_key) != KEY_BYTES:
             raise ValueError(f"a data key has {KEY_BYTES} bytes, not {len(data_key)}")
-        return Encryption(self._current_id, _seal(self._wrapping_keys[self._current_id], data_key, binding))
+        return Encryption(self._current_id, self._wrapping_keys[self._current_id].seal(data_key, binding))
 
     def unwrap(self, encryption: Encryption, binding: bytes) -> bytes:
         """Unwrap a data key. Raises `EncryptionKeyMissing` or `DecryptionError`."""
         key = _require_key(self._wrapping_keys, encryption.key_id)
-        return _open(key, encryption.wrapped_key, binding, "a wrapped data key")
+        return key.open(encryption.wrapped_key, binding, "a wrapped data key")
 
 
-def _derive(key: bytes, purpose: bytes) -> AESGCM:
-    return AESGCM(HKDF(algorithm=SHA256(), length=KEY_BYTES, salt=None, info=purpose).derive(key))
+class _Subkey:
+    """The part of a ring key that serves one purpose."""
+
+    def __init__(self, key: bytes, purpose: bytes) -> None:
+        # A longer HKDF output starts with the shorter one, so the direct key is the one that version 0.1 derives.
+        derived = HKDF(algorithm=SHA256(), length=2 * KEY_BYTES, salt=None, info=purpose).derive(key)
+        self._direct = AESGCM(derived[:KEY_BYTES])
+        self._derivation_key = derived[KEY_BYTES:]
+
+    def seal(self, plain: bytes, associated: bytes) -> bytes:
+        if not WRITE_FORMAT.is_salted:
+            WRITE_FORMAT.direct_uses += 1
+            return _seal(self._direct, plain, associated)
+        header = _SALTED_MARKER + os.urandom(_SALT_BYTES)
+        return header + _seal(self._one_time_key(header), plain, associated)
+
+    def open(self, sealed: bytes, associated: bytes, what: str) -> bytes:
+        if sealed[: len(_SALTED_MARKER)] == _SALTED_MARKER:
+            with suppress(DecryptionError):  # The random nonce of the direct format can also start with the marker.
+                key = self._one_time_key(sealed[:_SALTED_HEADER_BYTES])
+                return _open(key, sealed[_SALTED_HEADER_BYTES:], associated, what)
+        return _open(self._direct, sealed, associated, what)
+
+    def _one_time_key(self, header: bytes) -> AESGCM:
+        return AESGCM(hmac.digest(self._derivation_key, header, "sha256"))
 
 
-def _require_key(keys: Mapping[str, AESGCM], key_id: str) -> AESGCM:
+def _require_key(keys: Mapping[str, _Subkey], key_id: str) -> _Subkey:
     key = keys.get(key_id)
     if key is None:
         raise EncryptionKeyMissing(key_id)

@@ -109,6 +109,17 @@ class ObjectKeyRing:
             kind, server_key_id, wrapped, holder_key_version=inner.key_id, context=context, object_key=object_key
         )
 
+    def rewrap(self, seal: ObjectSeal) -> ObjectSeal:
+        """Return the seal with its outer layer under the current server key. The holder's key is not needed.
+
+        Raises `DecryptionError` or `EncryptionKeyMissing`.
+        """
+        if seal.server_key_id == self._ring.current_id:
+            return seal
+        inner = self._ring.open(seal.server_key_id, seal.wrapped_key, _WRAPPED_OBJECT_KEY)
+        server_key_id, wrapped = self._ring.seal(inner, _WRAPPED_OBJECT_KEY)
+        return replace(seal, server_key_id=server_key_id, wrapped_key=wrapped)
+
     def open(self, seal: ObjectSeal, holder: KeyRing, place: str) -> ObjectSeal:
         """Return the seal with its object key unwrapped.
 

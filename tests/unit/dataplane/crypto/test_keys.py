@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+import hmac
+
 import pytest
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+from cryptography.hazmat.primitives.hashes import SHA256
+from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from dataplane.contracts.storage import Encryption
-from dataplane.crypto.keys import KEY_BYTES, NONCE_BYTES, WRAPPED_KEY_BYTES, DecryptionError, KeyRing
+from dataplane.crypto.keys import KEY_BYTES, NONCE_BYTES, WRAPPED_KEY_BYTES, WRITE_FORMAT, DecryptionError, KeyRing
 from dataplane.errors import EncryptionKeyMissing
 
 OLD, NEW = b"o" * 32, b"n" * 32
@@ -102,3 +107,26 @@ def test_bad_rings_are_refused() -> None:
 
 def test_repr_shows_no_key() -> None:
     assert repr(KeyRing("one", {"one": OLD})) == "KeyRing(current_id='one', ids=['one'])"
+
+
+@pytest.mark.parametrize("nonce", [bytes(12), b"\xa5\x02" + bytes(10)], ids=["ordinary", "starts-like-the-marker"])
+def test_ciphertext_of_version_0_1_opens(nonce: bytes) -> None:
+    key = HKDF(SHA256(), 32, None, b"anvil/v1/sealed-secret").derive(OLD)
+    sealed = nonce + AESGCM(key).encrypt(nonce, b"secret" * 9, b"c")
+    assert KeyRing("one", {"one": OLD}).open("one", sealed, "c") == b"secret" * 9
+
+
+def test_salted_format_uses_a_new_key_each_time_and_needs_only_the_server_key(monkeypatch: pytest.MonkeyPatch) -> None:
+    with monkeypatch.context() as patch:
+        patch.setattr(WRITE_FORMAT, "is_salted", True)
+        first, second = (KeyRing("one", {"one": OLD}).wrap(NEW, b"blob").wrapped_key for _ in range(2))
+    assert first[:14] != second[:14]
+    derivation_key = HKDF(SHA256(), 64, None, b"anvil/v1/wrapped-data-key").derive(OLD)[32:]
+    assert AESGCM(hmac.digest(derivation_key, first[:14], "sha256")).decrypt(first[14:26], first[26:], b"blob") == NEW
+
+    ring = KeyRing("one", {"one": OLD})
+    assert ring.unwrap(Encryption("one", first), b"blob") == NEW
+    for index in range(len(first)):
+        for damaged in (first[:index], first[:index] + bytes([first[index] ^ 1]) + first[index + 1 :]):
+            with pytest.raises(DecryptionError):
+                ring.unwrap(Encryption("one", damaged), b"blob")
