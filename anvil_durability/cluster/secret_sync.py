@@ -21,7 +21,7 @@ from dataplane.crypto.keys import DecryptionError
 
 logger = logging.getLogger(__name__)
 
-_CONTEXT = "cluster-secrets:1"
+ENCRYPTION_CONTEXT = "cluster-secrets:1"
 
 
 def synchronize_secrets(layout: StorageLayout, configured: tuple[str, ...]) -> None:
@@ -56,7 +56,9 @@ def _merge(local: VersionedSecrets) -> VersionedSecrets:
         row.version = newest.version
         row.is_finished = row.is_finished and Phase.of(newest.version) == Phase.REVOKE
     if row.sealed_version < newest.version:
-        row.key_id, row.sealed_secrets = get_deployment().key_ring.seal(json.dumps(newest.accepted).encode(), _CONTEXT)
+        row.key_id, row.sealed_secrets = get_deployment().key_ring.seal(
+            json.dumps(newest.accepted).encode(), ENCRYPTION_CONTEXT
+        )
         row.sealed_version = newest.version
         row.save()
     return newest
@@ -75,7 +77,7 @@ def _enter_phase(version: int, accepted: tuple[str, ...]) -> VersionedSecrets:
 
 def _decrypt(row: SecretRotation) -> VersionedSecrets:
     try:
-        content = get_deployment().key_ring.open(row.key_id, bytes(row.sealed_secrets), _CONTEXT)
+        content = get_deployment().key_ring.open(row.key_id, bytes(row.sealed_secrets), ENCRYPTION_CONTEXT)
     except DecryptionError as error:
         raise ClusterError(
             f"This node cannot decrypt the cluster secret with its server key {row.key_id!r}. Give all nodes the same "

@@ -69,7 +69,7 @@ def put(
     an older one.
     """
     validate_period(settings.every_seconds)
-    key_id, sealed = key_ring.seal(place.secret_key.encode(), _context(place.text))
+    key_id, sealed = key_ring.seal(place.secret_key.encode(), secret_context(place.text))
     changes = {
         "node_id": node_id if place.is_local else "",
         "bucket": place.bucket,
@@ -172,7 +172,7 @@ def destination_of(schedule: BackupSchedule, key_ring: KeyRing) -> BackupDestina
 
     Raises `EncryptionKeyMissing` or `DecryptionError`.
     """
-    secret = key_ring.open(schedule.key_id, bytes(schedule.sealed_secret or b""), _context(schedule.place))
+    secret = key_ring.open(schedule.key_id, bytes(schedule.sealed_secret or b""), secret_context(schedule.place))
     return BackupDestination(
         schedule.place,
         schedule.bucket,
@@ -184,5 +184,5 @@ def destination_of(schedule: BackupSchedule, key_ring: KeyRing) -> BackupDestina
     )
 
 
-def _context(place: str) -> str:
+def secret_context(place: str) -> str:
     return f"backup-schedule:{place}"

@@ -37,13 +37,19 @@ def store(person: ExternalPerson, grant: RefreshGrant | None) -> None:
 
 def swap(identity: ExternalIdentity, grant: RefreshGrant | None) -> bool:
     """Replace the grant that `identity` was loaded with. Return False if a sign-in has replaced it since."""
-    rows = ExternalIdentity.objects.filter(pk=identity.pk, sealed_grant=identity.sealed_grant)
-    return bool(rows.update(**_columns(identity, grant)))
+    rows, columns = ExternalIdentity.objects.filter(pk=identity.pk), _columns(identity, grant)
+    if rows.filter(sealed_grant=identity.sealed_grant).update(**columns):
+        return True
+    # Rewrapping with a new server key changes the ciphertext, but it must not cause a rotated token to be lost.
+    rewrapped = rows.exclude(key_id__in=("", identity.key_id)).first()
+    if rewrapped is None or load(rewrapped) != load(identity):
+        return False
+    return bool(rows.filter(sealed_grant=rewrapped.sealed_grant).update(**columns))
 
 
 def load(identity: ExternalIdentity) -> RefreshGrant:
     sealed = bytes(identity.sealed_grant or b"")
-    stored = json.loads(get_deployment().key_ring.open(identity.key_id, sealed, _context(identity)))
+    stored = json.loads(get_deployment().key_ring.open(identity.key_id, sealed, secret_context(identity)))
     if (version := stored.pop("format")) != FORMAT:
         raise Unavailable(f"The refresh token is stored in format {version}. Upgrade this node.")
     return RefreshGrant(**stored)
@@ -53,9 +59,9 @@ def _columns(identity: ExternalIdentity, grant: RefreshGrant | None) -> dict[str
     if grant is None:
         return {"key_id": "", "sealed_grant": None}
     plain = json.dumps({"format": FORMAT, **asdict(grant)}).encode()
-    key_id, sealed = get_deployment().key_ring.seal(plain, _context(identity))
+    key_id, sealed = get_deployment().key_ring.seal(plain, secret_context(identity))
     return {"key_id": key_id, "sealed_grant": sealed}
 
 
-def _context(identity: ExternalIdentity) -> str:
+def secret_context(identity: ExternalIdentity) -> str:
     return f"refresh-token:{identity.digest}"

@@ -30,7 +30,7 @@ class SigningKeys:
             usable = [key for key in await self._rows.all() if key.revoked is None]
             stored = usable[-1] if usable else await self._make()
             if self._current is None or self._current[0] != stored.name:
-                plain = self._ring.open(stored.server_key_id, stored.sealed_key, _context(stored.name))
+                plain = self._ring.open(stored.server_key_id, stored.sealed_key, secret_context(stored.name))
                 self._current = (stored.name, Ed25519PrivateKey.from_private_bytes(plain))
             self._until = time.monotonic() + _CACHE_SECONDS
         return self._current
@@ -48,9 +48,9 @@ def new_key(ring: KeyRing) -> StoredSigningKey:
     private = Ed25519PrivateKey.generate()
     public = private.public_key().public_bytes_raw()
     name = key_name(public)
-    return StoredSigningKey(name, public, *ring.seal(private.private_bytes_raw(), _context(name)))
+    return StoredSigningKey(name, public, *ring.seal(private.private_bytes_raw(), secret_context(name)))
 
 
-def _context(name: str) -> str:
+def secret_context(name: str) -> str:
     """Return the encryption context that binds an encrypted key to its row."""
     return f"personaldb key:{name}"

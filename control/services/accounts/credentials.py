@@ -149,7 +149,7 @@ def delete(credential: Credential, *, origin: AuditOrigin) -> None:
 def decrypt_secret(credential: Credential, *, key_ring: KeyRing) -> str:
     """Decrypt a credential's secret for signature verification. Raises `EncryptionKeyMissing` or `DecryptionError`."""
     sealed = bytes(credential.sealed_secret)
-    return key_ring.open(credential.server_key_id, sealed, _context(credential.access_key)).decode()
+    return key_ring.open(credential.server_key_id, sealed, secret_context(credential.access_key)).decode()
 
 
 def has_secret(credential: Credential, secret_key: str, *, key_ring: KeyRing) -> bool:
@@ -158,7 +158,7 @@ def has_secret(credential: Credential, secret_key: str, *, key_ring: KeyRing) ->
 
 
 def _set_secret(row: Credential, secret_key: str, key_ring: KeyRing) -> None:
-    row.key_id, row.sealed_secret = key_ring.seal(secret_key.encode(), _context(row.access_key))
+    row.key_id, row.sealed_secret = key_ring.seal(secret_key.encode(), secret_context(row.access_key))
     if row.service_account:
         row.key_id, row.service_key_id = SERVICE_ACCOUNT_MARKER, row.key_id
 
@@ -180,7 +180,7 @@ def _snapshot(row: Credential) -> dict[str, Any]:
     return state
 
 
-def _context(access_key: str) -> str:
+def secret_context(access_key: str) -> str:
     """Return the encryption context that binds a secret to its row, so that it cannot be decrypted in another."""
     return f"credential:{access_key}"
 

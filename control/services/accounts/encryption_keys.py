@@ -30,7 +30,7 @@ Daily rotation reaches it in about three years.
 KEYS_PER_TENANT_LIMIT = 10_000
 
 _AUDITED = ("name", "enabled", "vault_key")
-_IN_VAULT = "(none: the named key is in Vault; upgrade this node)"
+IN_VAULT = "(none: the named key is in Vault; upgrade this node)"
 """The `server_key_id` of a version that Vault wraps. Older versions of Anvil quote it when they refuse the key."""
 
 
@@ -161,7 +161,7 @@ def find(tenant_id: int, reference: str, *, key_ring: KeyRing) -> NamedKey | Non
     if key.vault_key:
         return _wrapped_key(key, rows)
     versions = {
-        str(row.number): key_ring.open(row.server_key_id, bytes(row.sealed_key), _context(key.pk, row.number))
+        str(row.number): key_ring.open(row.server_key_id, bytes(row.sealed_key), secret_context(key.pk, row.number))
         for row in rows
     }
     return NamedKey(str(key.pk), key.name, tenant_id, key.enabled, list(versions)[-1], versions)
@@ -171,7 +171,7 @@ def plaintext_versions(key: NamedKey, vault: VaultTransit | None) -> Mapping[str
     """Return the versions of a key from `find`, unwrapping them in Vault if necessary. Raises `VaultUnavailable`."""
     if not key.vault_key:
         return key.versions
-    wrapped = [(ciphertext, _context(key.id, number)) for number, ciphertext in key.wrapped_versions.items()]
+    wrapped = [(ciphertext, secret_context(key.id, number)) for number, ciphertext in key.wrapped_versions.items()]
     return dict(zip(key.wrapped_versions, require_vault(vault).unwrap(key.vault_key, wrapped), strict=True))
 
 
@@ -203,9 +203,9 @@ def _wrap(
     key: EncryptionKey, versions: Mapping[str, bytes], key_ring: KeyRing, vault: VaultTransit | None
 ) -> list[EncryptionKeyVersion]:
     """Return an unsaved row for each plaintext version."""
-    plain = [(secret, _context(key.pk, number)) for number, secret in versions.items()]
+    plain = [(secret, secret_context(key.pk, number)) for number, secret in versions.items()]
     if key.vault_key:
-        sealed = [(_IN_VAULT, text.encode()) for text in require_vault(vault).wrap(key.vault_key, plain)]
+        sealed = [(IN_VAULT, text.encode()) for text in require_vault(vault).wrap(key.vault_key, plain)]
     else:
         sealed = [key_ring.seal(secret, context) for secret, context in plain]
     return [
@@ -214,7 +214,7 @@ def _wrap(
     ]
 
 
-def _context(key_id: object, number: int | str) -> str:
+def secret_context(key_id: object, number: int | str) -> str:
     """Return the encryption context that binds a key version to its row, so that it cannot be decrypted in another."""
     return f"encryption key:{key_id}/{number}"
 

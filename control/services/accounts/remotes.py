@@ -86,7 +86,7 @@ def delete(remote: Remote, *, origin: AuditOrigin) -> None:
 
 def decrypt_secret(remote: Remote, *, key_ring: KeyRing) -> str:
     """Decrypt the remote's secret key. Raises `EncryptionKeyMissing` or `DecryptionError`."""
-    return key_ring.open(remote.key_id, bytes(remote.sealed_secret), _context(remote)).decode()
+    return key_ring.open(remote.key_id, bytes(remote.sealed_secret), secret_context(remote)).decode()
 
 
 def _apply_fields(remote: Remote, values: Mapping[str, str], key_ring: KeyRing) -> None:
@@ -104,10 +104,10 @@ def _apply_fields(remote: Remote, values: Mapping[str, str], key_ring: KeyRing) 
     remote.region = values.get("region", remote.region)
     remote.access_key = values.get("access_key", remote.access_key)
     if "secret_key" in values:
-        remote.key_id, remote.sealed_secret = key_ring.seal(values["secret_key"].encode(), _context(remote))
+        remote.key_id, remote.sealed_secret = key_ring.seal(values["secret_key"].encode(), secret_context(remote))
 
 
-def _context(remote: Remote) -> str:
+def secret_context(remote: Remote) -> str:
     """Return the encryption context that binds a secret to its row, so that it cannot be decrypted in another."""
     return f"remote:{remote.tenant_id}/{remote.name}"
 

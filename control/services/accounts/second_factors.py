@@ -56,7 +56,7 @@ def enable(
         row = lock_unchanged(user)
         if row.issuer or row.has_second_factor:
             raise InvalidArgument("user", row.username, "only a local account without a second factor can set one up.")
-        row.otp_key_id, row.otp_sealed_secret = key_ring.seal(secret, _context(row))
+        row.otp_key_id, row.otp_sealed_secret = key_ring.seal(secret, secret_context(row))
         row.otp_last_step = step
         codes = _replace_recovery_codes(row)
         # Sessions are bound to the hash. With a new salt, earlier ones stay invalid even after a reset.
@@ -127,7 +127,7 @@ def _use_app_code(row: AdminUser, code: str, key_ring: KeyRing) -> bool:
     if row.otp_retry_at is not None and row.otp_retry_at > now:
         raise CodesDelayed(math.ceil((row.otp_retry_at - now).total_seconds()))
     try:
-        secret = key_ring.open(row.otp_key_id, bytes(row.otp_sealed_secret or b""), _context(row))
+        secret = key_ring.open(row.otp_key_id, bytes(row.otp_sealed_secret or b""), secret_context(row))
     except (EncryptionKeyMissing, DecryptionError) as error:
         raise Unavailable(
             f"The code cannot be checked, because the server key {row.otp_key_id!r} is missing or has changed. Use a "
@@ -141,7 +141,7 @@ def _use_app_code(row: AdminUser, code: str, key_ring: KeyRing) -> bool:
         return False
     row.otp_last_step = step
     if row.otp_key_id != key_ring.current_id:
-        row.otp_key_id, row.otp_sealed_secret = key_ring.seal(secret, _context(row))
+        row.otp_key_id, row.otp_sealed_secret = key_ring.seal(secret, secret_context(row))
     return True
 
 
@@ -171,12 +171,12 @@ def _replace_recovery_codes(row: AdminUser) -> list[str]:
 
 def _recovery_hash(row: AdminUser, code: str) -> str:
     code = code.translate(str.maketrans("01", "ol"))  # Base32 lacks these digits, so they are misread letters.
-    return hashlib.sha256(f"{_context(row)}:{code}".encode(errors="replace")).hexdigest()
+    return hashlib.sha256(f"{secret_context(row)}:{code}".encode(errors="replace")).hexdigest()
 
 
 def _normalized(code: str) -> str:
     return re.sub(r"[\s-]", "", unicodedata.normalize("NFKC", code)).lower()
 
 
-def _context(row: AdminUser) -> str:
+def secret_context(row: AdminUser) -> str:
     return f"second-factor:{row.pk}"

@@ -82,7 +82,7 @@ def _create(
             if owner.webhooks.count() >= WEBHOOKS_PER_TENANT_LIMIT:
                 raise QuotaExceeded("The number of webhooks of a tenant", WEBHOOKS_PER_TENANT_LIMIT)
             webhook = Webhook(tenant=owner, name=name, url=url)
-            webhook.key_id, webhook.sealed_secret = key_ring.seal(secret.encode(), _context(webhook))
+            webhook.key_id, webhook.sealed_secret = key_ring.seal(secret.encode(), secret_context(webhook))
             _seal_credential(webhook, credential, key_ring)
             _require_user(webhook)
             webhook.save()
@@ -147,7 +147,7 @@ def reset_secret(webhook: Webhook, *, key_ring: KeyRing, origin: AuditOrigin) ->
     with transaction.atomic():
         row = _locked(webhook)
         before = _snapshot(row)
-        row.key_id, row.sealed_secret = key_ring.seal(secret.encode(), _context(row))
+        row.key_id, row.sealed_secret = key_ring.seal(secret.encode(), secret_context(row))
         row.save(update_fields=["key_id", "sealed_secret"])
         _record(origin, "webhook.reset_secret", row, before=before, after=_snapshot(row))
     return IssuedWebhook(row, secret)
@@ -166,7 +166,7 @@ def delete(webhook: Webhook, *, origin: AuditOrigin) -> None:
 
 def decrypt_secret(webhook: Webhook, *, key_ring: KeyRing) -> str:
     """Decrypt the webhook's signing secret. Raises `EncryptionKeyMissing` or `DecryptionError`."""
-    return key_ring.open(webhook.key_id, bytes(webhook.sealed_secret), _context(webhook)).decode()
+    return key_ring.open(webhook.key_id, bytes(webhook.sealed_secret), secret_context(webhook)).decode()
 
 
 def decrypt_credential(webhook: Webhook, *, key_ring: KeyRing) -> str:
@@ -174,7 +174,7 @@ def decrypt_credential(webhook: Webhook, *, key_ring: KeyRing) -> str:
     if webhook.sealed_credential is None:
         return ""
     sealed = bytes(webhook.sealed_credential)
-    return key_ring.open(webhook.credential_key_id, sealed, f"{_context(webhook)}/credential").decode()
+    return key_ring.open(webhook.credential_key_id, sealed, credential_context(webhook)).decode()
 
 
 def is_same_server(url: str, other: str) -> bool:
@@ -199,7 +199,7 @@ def _seal_credential(webhook: Webhook, credential: str, key_ring: KeyRing) -> No
         reason = f"it must be one line of at most {CREDENTIAL_LIMIT_CHARACTERS} printable characters."
         raise InvalidArgument("credential", "***", reason)
     if credential:
-        context = f"{_context(webhook)}/credential"
+        context = credential_context(webhook)
         webhook.credential_key_id, webhook.sealed_credential = key_ring.seal(credential.encode(), context)
     else:
         webhook.credential_key_id, webhook.sealed_credential = "", None
@@ -212,7 +212,11 @@ def _require_user(webhook: Webhook) -> None:
         raise _invalid_url(webhook.url, f"a password needs a user name, as in {kind}://USER@HOST.")
 
 
-def _context(webhook: Webhook) -> str:
+def credential_context(webhook: Webhook) -> str:
+    return f"{secret_context(webhook)}/credential"
+
+
+def secret_context(webhook: Webhook) -> str:
     """Return the encryption context that binds a secret to its row, so that it cannot be decrypted in another."""
     return f"webhook:{webhook.tenant_id}/{webhook.name}"
 

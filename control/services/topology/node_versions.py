@@ -9,6 +9,10 @@ from control.models import Node, NodeState, Region
 _OLD_VERSION_PREFIX = "0.1."
 
 
+def is_old_version(version: str) -> bool:
+    return version.startswith(_OLD_VERSION_PREFIX)
+
+
 def old_nodes(region: str) -> list[str]:
     """Return the IDs of the nodes that last started with version 0.1."""
     nodes = Node.objects.filter(region__name=region, version__startswith=_OLD_VERSION_PREFIX)
