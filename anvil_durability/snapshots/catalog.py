@@ -42,6 +42,8 @@ class SnapshotCatalog:
     """The complete snapshots, oldest first."""
     discarded: list[SnapshotLayout] = field(default_factory=list)
     """Snapshots whose files are to be deleted. One that is being written is listed here until it is complete."""
+    key_ids: dict[str, list[str]] = field(default_factory=dict)
+    """The IDs of the server keys that each complete snapshot needs, by its prefix."""
     fingerprint: str = ""
     """The state of the databases just before the newest snapshot."""
     offered: list[int] = field(default_factory=list)
@@ -76,6 +78,11 @@ class SnapshotCatalog:
 
     def is_check_due(self, now: float, schedule: SnapshotSchedule) -> bool:
         return bool(self.kept or self.discarded) and now >= self.checked_at + schedule.check_seconds
+
+    def record_key_ids(self, key_ids: list[str]) -> None:
+        """Record the server keys of the newest snapshot, and forget those of discarded snapshots."""
+        known = {**self.key_ids, self.kept[-1].prefix: key_ids}
+        self.key_ids = {each.prefix: known[each.prefix] for each in self.kept if each.prefix in known}
 
     def note_change(self, since: float) -> None:
         if self.pending_since is None:

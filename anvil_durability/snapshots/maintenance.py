@@ -113,6 +113,7 @@ class SnapshotMaintenance:
                 await self._delete_discarded()
         catalog.add(snapshot)
         catalog.fingerprint, catalog.offered = self._state.fingerprint, offered
+        catalog.record_key_ids(sorted(self._options.secret_keys[1]))
         logger.info(
             "Metadata snapshot written",
             extra={

@@ -1,4 +1,4 @@
-"""Ensures that only one process in a region runs a backup or a restore at a time."""
+"""Runs backups and restores under leases, which exclude other processes or tell them that the work is running."""
 
 from __future__ import annotations
 
@@ -47,3 +47,15 @@ async def run_exclusively(
     finally:
         await leases.close()
     return results[0]
+
+
+async def run_shared(options: DurabilityOptions, name: str, work: Callable[[], Awaitable[None]]) -> None:
+    """Run `work` under the first free lease of `name/1`, `name/2` and so on. Raise `LeaseLostError` if it is lost."""
+    leases = LeaseRows(REGIONAL_ALIAS, LeaseLockMode(options.lease_lock_mode))
+    keeper = LeaseManager(leases, f"{socket.gethostname()}/{os.getpid()}", ttl_seconds=_LEASE_SECONDS)
+    try:
+        number = 1
+        while not await keeper.run(f"{name}/{number}", lambda _: work()):
+            number += 1
+    finally:
+        await leases.close()

@@ -89,6 +89,8 @@ class Command(BackupCommand):
         from anvil_durability.backup.bucket.objects import BucketRestoreReport
         from anvil_durability.backup.bucket.restore import BucketRestore
         from anvil_durability.backup.bucket.rows import BucketRestoreRequest
+        from anvil_durability.backup.tables import RESTORE_LEASE
+        from anvil_durability.backup.targets.lock import run_shared
         from anvil_site.management.local_node import require_local_node
         from anvil_site.node.features.backups import restore_destination
 
@@ -97,7 +99,9 @@ class Command(BackupCommand):
             given["bucket"], self.origin(given), **{name: given[name] for name in _BUCKET_OPTIONS}
         )
         destination = restore_destination(options, require_local_node())
-        run_with_progress(BucketRestore(destination, target, manifest, progress, report=report).run(request), progress)
+        restore = BucketRestore(destination, target, manifest, progress, report=report)
+        # The lease tells the rewrap job that rows under previous server keys may appear.
+        run_with_progress(run_shared(options, RESTORE_LEASE, lambda: restore.run(request)), progress)
         self.show(
             {
                 "restored": manifest.id,
