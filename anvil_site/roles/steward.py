@@ -50,6 +50,7 @@ from anvil_site.node.features.remote_copies import RemoteDestinations
 from anvil_site.node.features.repairs import open_repairs
 from anvil_site.node.features.replication import replication_jobs
 from anvil_site.node.features.search_backend import open_search_backend
+from anvil_site.node.features.server_keys import server_key_jobs
 from anvil_site.node.features.statistics import StatisticsJob
 from anvil_site.node.features.store_passes import open_store_passes
 from anvil_site.node.features.tenant_vectors import tenant_vectors_job
@@ -60,7 +61,6 @@ from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.observability import logs
 from control.deployment import get_deployment
 from control.services.buckets import outbox
-from dataplane.jobs.key_usage import KeyUsageJob
 from dataplane.jobs.steward_jobs import node_periodic_jobs, region_periodic_jobs, steward_tasks
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.journal.journal import Journal
@@ -135,7 +135,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
             lifecycle_job(options, pool, rows, keeper).periodic_job(),
             access_log_job(options, delegation.log_delivery, keeper),
             *event_jobs,
-            KeyUsageJob(options.secret_keys[0], journal.latest_number, rows).periodic_job(keeper),
+            *server_key_jobs(options, journal, rows, keeper),
             *map(stack.enter_context, (relation_writers_job(), tenant_vectors_job(pool))),
             *snapshot_jobs(options, engine.transport, rows, keeper, version=__version__),
             *_admin_jobs(options, node, pool, keeper, stack),

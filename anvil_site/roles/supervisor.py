@@ -245,6 +245,7 @@ class Supervisor:
         origin = AuditOrigin(f"node:{identity.node_id}")
         api_url = self._options.public_api or api.url(self._certificate)
         admin_url = f"{admin.url(self._certificate)}/admin/"
+        provisioning.record_server_keys(identity.node_id, self._options)
         if storage.provisions:
             provisioning.provision(
                 layout,

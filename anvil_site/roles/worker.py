@@ -26,6 +26,7 @@ from anvil_durability.databases.migration_state import expected_migrations
 from anvil_durability.databases.mirrors.status import read_database_status
 from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE
 from anvil_durability.node_state.primary_store import find_layout
+from anvil_durability.server_keys.usage_limit import KeyUseReporter
 from anvil_http.grpc.server import GrpcServer, start_grpc
 from anvil_http.limits import ListenerLimits, limits_for
 from anvil_http.multiplexer import mux_protocol
@@ -129,7 +130,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
         )
         await stack.enter_async_context(_background_task(engine.stores.run(listener.changes), "watch-stores"))
         await stack.enter_async_context(_background_task(_protect_active_reads(engine, options), "keep-what-is-read"))
-        await stack.enter_async_context(_background_task(_report_client_load(engine), "report-client-load"))
+        await stack.enter_async_context(_background_task(_report_activity(engine), "report-activity"))
         watches = open_watches(options, engine.metadata.pool)
         regions = RegionEndpoints(options.region)
         await regions.look()
@@ -374,9 +375,12 @@ async def _background_task(work: Coroutine[Any, Any, None], name: str) -> AsyncI
             await task
 
 
-async def _report_client_load(engine: Engine) -> None:
+async def _report_activity(engine: Engine) -> None:
+    """Periodically report the client load and the uses of the server key, until cancelled."""
     reporter = ClientLoadReporter(ClientLoadRows(engine.metadata.pool), engine.is_transferring)
-    await run_periodically(reporter.periodic_job(), asyncio.Event())
+    async with asyncio.TaskGroup() as group:
+        for job in (reporter.periodic_job(), KeyUseReporter().periodic_job()):
+            group.create_task(run_periodically(job, asyncio.Event()))
 
 
 async def _protect_active_reads(engine: Engine, options: Options) -> None:

@@ -126,6 +126,7 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "replication_status": CommandInfo("admin replication status", target="--bucket"),
     "search": CommandInfo("search", database=False),
     "server": CommandInfo("server", database=False),
+    "server_key_status": CommandInfo("admin server-key status", read_only=True),
     "server_key_wrap": CommandInfo("admin server-key wrap", database=False),
     "smoke": CommandInfo("smoke"),
     "statistics_show": CommandInfo("admin statistics show", read_only=True),

@@ -7,7 +7,6 @@ them would be 5 PB.
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Awaitable, Callable
 from typing import Any, Protocol
 
@@ -16,13 +15,8 @@ from dataplane.tasks.leased import LeaseManager
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 
-logger = logging.getLogger(__name__)
-
 NAME = "server-key"
 INTERVAL_SECONDS = 3600.0
-MAX_USES = 1 << 32
-WARNING_THRESHOLD = MAX_USES // 4
-"""The use count at which warnings begin. At a thousand writes per second, five weeks remain."""
 
 
 class CursorRows(Protocol):
@@ -32,9 +26,19 @@ class CursorRows(Protocol):
 
 
 class KeyUsageJob:
-    """A job that reports the server key's use count. `changes` returns the latest journal sequence number."""
+    """A job that estimates the server key's use count and passes it to `enforce_limit`.
 
-    def __init__(self, key_id: str, changes: Callable[[], Awaitable[int]], rows: CursorRows) -> None:
+    `changes` returns the latest journal sequence number.
+    """
+
+    def __init__(
+        self,
+        key_id: str,
+        changes: Callable[[], Awaitable[int]],
+        rows: CursorRows,
+        enforce_limit: Callable[[int], Awaitable[None]],
+    ) -> None:
+        self._enforce_limit = enforce_limit
         self._key_id = key_id
         self._changes = changes
         self._rows = rows
@@ -51,8 +55,4 @@ class KeyUsageJob:
             await self._rows.save_cursor(NAME, lease.holder, lease.token, first_changes)
         uses = changes - first_changes[self._key_id]
         metrics.SERVER_KEY_USES.set(uses)
-        if uses >= WARNING_THRESHOLD:
-            logger.warning(
-                "Server key is close to its usage limit: rotate it (docs/deploy/configure.md, Encryption key)",
-                extra={"key_id": self._key_id, "uses": uses, "bound": MAX_USES},
-            )
+        await self._enforce_limit(uses)

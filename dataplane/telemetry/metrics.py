@@ -198,7 +198,7 @@ REPLICA_READS_BY_REPLICA = REPLICA_READS.labels("replica")
 REPLICA_READS_BY_PRIMARY = REPLICA_READS.labels("primary")
 SERVER_KEY_USES = _gauge(
     "anvil_server_key_uses",
-    "Writes encrypted under the current server key in this region; rotate the key before 4294967296.",
+    "Writes encrypted under the current server key in this region.",
     mode="livemax",
 )
 VAULT_UNWRAPS = _counter(

@@ -25,6 +25,7 @@ EXEMPT_JOBS: Final[Mapping[str, ExemptWork]] = {
     "lease backup": ExemptWork.BACKUP,
     "lease metadata-snapshot": ExemptWork.BACKUP,
     "lease restore": ExemptWork.RESTORE,
+    "lease restore/N": ExemptWork.RESTORE,
 }
 """Jobs that reach objects without a principal, with their rows in the table of exemptions."""
 
@@ -41,6 +42,7 @@ NO_WAYS: Final[Mapping[str, tuple[str, ...]]] = {
         f"LeaseService.{name}" for name in ("AcquireLease", "RenewLease", "ReleaseLease", "ListLeases")
     ),
     "It stores the id of the deployment, and no job holds it.": ("lease deployment",),
+    "It replaces wrapped keys, and neither shows nor changes an object.": ("lease server-key-rewrap",),
     "They work on shards, and neither show nor change an object.": (
         "task DeleteObject",
         "task RepairBlob",

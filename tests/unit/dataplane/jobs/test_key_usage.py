@@ -1,12 +1,8 @@
-"""How much a server key has sealed, and when an operator is told."""
+"""The estimate of a server key's uses follows the journal."""
 
 from __future__ import annotations
 
-import logging
-
-import pytest
-
-from dataplane.jobs.key_usage import WARNING_THRESHOLD, KeyUsageJob
+from dataplane.jobs.key_usage import KeyUsageJob
 from dataplane.tasks.leased import LeaseManager
 from dataplane.telemetry import metrics
 from tests.support.doubles.memory_tasks import MemoryPassRows
@@ -23,9 +19,15 @@ class Region:
         async def changes() -> int:
             return self.changes
 
-        await KeyUsageJob(key_id, changes, self._rows).periodic_job(LeaseManager(self._rows, "test")).run()
+        async def enforce_limit(uses: int) -> None:
+            reported.append(uses)
+
+        reported: list[int] = []
+        job = KeyUsageJob(key_id, changes, self._rows, enforce_limit)
+        await job.periodic_job(LeaseManager(self._rows, "test")).run()
         [metric] = metrics.SERVER_KEY_USES.collect()
-        return int(metric.samples[0].value)
+        assert reported == [metric.samples[0].value]
+        return reported[0]
 
 
 async def test_uses_are_counted_since_the_key_is_the_current_one() -> None:
@@ -37,14 +39,3 @@ async def test_uses_are_counted_since_the_key_is_the_current_one() -> None:
     region.changes = 1700
     assert await region.uses("2027") == 200
     assert await region.uses("primary") == 1700
-
-
-async def test_a_warning_comes_long_before_the_bound(caplog: pytest.LogCaptureFixture) -> None:
-    region = Region()
-    region.changes = WARNING_THRESHOLD - 1
-    await region.uses("primary")
-    assert not caplog.records
-    region.changes = WARNING_THRESHOLD
-    with caplog.at_level(logging.WARNING):
-        await region.uses("primary")
-    assert "rotate it" in caplog.text

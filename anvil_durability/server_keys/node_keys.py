@@ -1,0 +1,90 @@
+"""Records the server keys with which each node has started, so that rewrapping can wait until the nodes agree.
+
+The records are rows of the global lease table that no process holds. They contain fingerprints, never keys.
+"""
+
+from __future__ import annotations
+
+import hmac
+import secrets
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass, field
+from typing import Any, Final
+
+from django.utils import timezone
+
+from control.models import Lease, Node
+from control.models.node import NodeState
+from control.services.topology.node_versions import is_old_version
+
+_NODE_PREFIX: Final = "server-keys/"
+_EPOCH: Final = "server-key-epoch"
+
+
+@dataclass(frozen=True, slots=True)
+class NodeKeys:
+    """The server keys of a node. The default value stands for a node whose keys are unknown."""
+
+    current_id: str = ""
+    fingerprints: dict[str, str] = field(default_factory=dict)
+
+    @classmethod
+    def of(cls, current_id: str, keys: Mapping[str, bytes]) -> NodeKeys:
+        return cls(current_id, {key_id: _fingerprint(key) for key_id, key in keys.items()})
+
+    @property
+    def current(self) -> str:
+        """The ID and fingerprint of the current key, which distinguishes two keys that were given the same ID."""
+        return f"{self.current_id} ({self.fingerprints[self.current_id]})" if self.current_id else ""
+
+
+@dataclass(frozen=True, slots=True)
+class DeploymentKeys:
+    nodes: dict[str, NodeKeys]
+    """The keys of the nodes of all regions by node ID, including stopped nodes."""
+    epoch: str
+    """A value that changes whenever a node may have encrypted with another key than the agreed one."""
+
+    @property
+    def agreed(self) -> NodeKeys | None:
+        """The keys of any one node if all nodes have the same current key, and otherwise None."""
+        current = {keys.current for keys in self.nodes.values()}
+        return next(iter(self.nodes.values())) if len(current) == 1 and all(current) else None
+
+    @property
+    def previous_ids(self) -> list[str]:
+        return sorted({name for keys in self.nodes.values() for name in keys.fingerprints if name != keys.current_id})
+
+
+def record_node_keys(node_id: str, current_id: str, keys: Mapping[str, bytes]) -> None:
+    """Record the keys of a starting node. Call this before it registers or encrypts anything."""
+    own = NodeKeys.of(current_id, keys)
+    was_old = any(map(is_old_version, Node.objects.filter(node_id=node_id).values_list("version", flat=True)))
+    if was_old or not Lease.objects.filter(name=_EPOCH, cursor__key=own.current).exists():
+        _store(_EPOCH, {"key": own.current, "epoch": secrets.token_hex(8)})
+    _store(_NODE_PREFIX + node_id, asdict(own))
+
+
+def read_deployment_keys() -> DeploymentKeys:
+    stored = dict(Lease.objects.filter(name__startswith="server-key").values_list("name", "cursor"))
+    nodes, removed = {}, []
+    for node_id, version, state in Node.objects.values_list("node_id", "version", "state"):
+        # A node that was rolled back to version 0.1 leaves an outdated record behind.
+        keys = NodeKeys() if is_old_version(version) else NodeKeys(**stored.get(_NODE_PREFIX + node_id) or {})
+        if state == NodeState.REMOVED:
+            removed.append(keys.current)
+        else:
+            nodes[node_id] = keys
+    # Removing a node that used another key ends a disagreement without any restart.
+    in_use = {keys.current for keys in nodes.values()}
+    removed_with_other_key = sum(current not in in_use for current in removed)
+    return DeploymentKeys(nodes, f"{(stored.get(_EPOCH) or {}).get('epoch')}/{removed_with_other_key}")
+
+
+def _fingerprint(key: bytes) -> str:
+    return hmac.digest(key, b"anvil/v1/key-fingerprint", "sha256")[:8].hex()
+
+
+def _store(name: str, value: Mapping[str, Any]) -> None:
+    row = Lease(name=name, holder="", token=0, expires=timezone.now(), cursor=value)
+    Lease.objects.bulk_create([row], update_conflicts=True, unique_fields=["name"], update_fields=["cursor"])
