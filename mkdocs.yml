@@ -114,6 +114,7 @@ nav:
       - security/single-sign-on.md
       - security/ldap.md
       - security/encryption.md
+      - security/server-key.md
       - security/vault.md
       - security/audit-trail.md
       - security/threat-model.md
@@ -141,6 +142,7 @@ nav:
           - decisions/minio-events.md
           - decisions/text-passages.md
           - decisions/vault-keys.md
+          - decisions/server-key-rotation.md
           - decisions/minio-admin.md
           - decisions/http-server.md
           - decisions/tls.md

@@ -77,7 +77,7 @@ THINGS: Final = (
         "Relationships", "use the command or the native API", ("relation",), "use the SpiceDB-compatible gRPC API"
     ),
     ManagedResource("Encryption keys", ("encryptionkey",), ("encryption-keys",), ("encryption-keys",)),
-    ManagedResource("The server key in Vault", _LOCAL, ("server-key",), _LOCAL),
+    ManagedResource("The server key", _LOCAL, ("server-key",), _LOCAL),
     ManagedResource("Webhooks", ("webhook",), ("webhooks",), ("webhooks",)),
     ManagedResource("Replication", ("remote",), ("remotes", "replication"), ("remotes",)),
     ManagedResource("Console users", ("adminuser",), ("users",), ("users", "token")),

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from anvil_durability.backup.tables import DEPLOYMENT_LEASE, RESTORE_LEASE
+from anvil_durability.server_keys.rewrap_state import LEASE_NAME as KEY_REWRAP
 from anvil_durability.snapshots.catalog import LEASE_NAME as METADATA_SNAPSHOT
 from control.services.repair.repair_rate import NAME as REPAIR_RATE
 from control.services.repair.repair_totals import NAME as HEALING_TALLY
@@ -86,7 +87,12 @@ LEASES: Final = (
         (CLIENT_LOAD,),
         "is renewed while clients are active, and [slows repairs down](../operate/repair.md#repair-speed)",
     ),
-    ((SERVER_KEY,), "warns well before the server key reaches its usage limit"),
+    ((SERVER_KEY,), "keeps the server key below its [usage limit](../security/server-key.md#usage-limit)"),
+    (
+        (KEY_REWRAP,),
+        "[rewraps](../security/server-key.md#rewrapping) keys and secrets after the server key is replaced",
+    ),
+    (("restore/N",), "is held while a single bucket is restored"),
     (
         (HELD_SHARDS, REPAIR_RATE, HEALING_TALLY, CLOCK_OFFSETS),
         "store figures for the [cluster status](../operate/nodes.md#status); no process holds these leases",
