@@ -99,8 +99,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
             _membership(options, node, engine, membership, gossip_fd=arguments.cluster_fd, stop=stop)
         )
         rows = await stack.enter_async_context(_leases(options))
-        pool = engine.metadata.pool
-        holder = f"{node.node_id}/{os.getpid()}"
+        pool, holder = engine.metadata.pool, f"{node.node_id}/{os.getpid()}"
         keeper = LeaseManager(rows, holder)
         passes = await stack.enter_async_context(open_store_passes(options, node, engine, rows, keeper))
         reload_callbacks.append(lambda fresh: passes.set_scrub_rate(fresh.scrub_bytes_per_second))
