@@ -38,7 +38,7 @@ PACK_COPIES: Final = "backup_pack_copy"
 
 _SKIP_EXISTING_KEYS: Final = f"""
     DELETE FROM {VERSIONS} v
-    WHERE EXISTS (SELECT FROM {OBJECT_VERSION} o WHERE o.bucket_id = %(bucket_id)s AND o.key = v.key)
+    WHERE EXISTS (SELECT FROM {OBJECT_VERSION} o WHERE o.bucket_id = %(bucket_id)s AND o.key = v.key AND o.is_current)
     """
 
 # Another bucket has other replication rules, so nothing counts as copied to their destinations.

@@ -16,10 +16,14 @@ from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.database.tables import OBJECT_VERSION, VERSION_PART, statement
 from dataplane.metadata.versions.key_lock import LockedKey, LockedRow
 
-_NEWER = f"""
+_NEWER_AMONG = f"""
     SELECT id FROM {OBJECT_VERSION}
-    WHERE bucket_id = %(bucket_id)s::bigint AND key = %(key)s::text AND id < %(row_id)s::bigint
-        AND (created, version_id) > (%(created)s::timestamptz, %(version_id)s::text)
+    WHERE bucket_id = %(bucket_id)s::bigint AND key = %(key)s::text
+        AND (created, version_id) > (%(created)s::timestamptz, %(version_id)s::text) AND id <> %(row_id)s::bigint
+    """
+# Current and noncurrent versions are in separate indexes. OFFSET 0 keeps the planner from walking the primary key.
+_NEWER = f"""
+    SELECT id FROM ({_NEWER_AMONG} AND is_current UNION ALL {_NEWER_AMONG} AND NOT is_current OFFSET 0) of_key
     ORDER BY id
     """
 

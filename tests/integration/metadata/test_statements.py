@@ -98,6 +98,19 @@ def test_statement_fits_the_schema(name: str, connection: psycopg.Connection) ->
     assert ("Seq Scan" in plan) == (name in READS_A_WHOLE_TABLE), plan
 
 
+def test_no_statement_walks_an_index_of_all_versions(connection: psycopg.Connection) -> None:
+    """The indexes on keys are partial. A condition that matches none of them reads the primary key from end to end."""
+    scans = re.compile(r"Scan (?:Backward )?(?:using|on) object_version_\w+.*\n?(.*)")
+    walking = {
+        name
+        for name, text in STATEMENTS.items()
+        if b"object_version" in text
+        for detail in scans.findall(plan_of(name, connection))
+        if not re.search(r"Index Cond: .*id = ", detail)
+    }
+    assert walking == {"staging.BACKFILL"}
+
+
 @pytest.mark.parametrize("name", ["multipart.PRUNE_COMPLETED", "upload_cleanup.OLD_UPLOADS"])
 def test_what_is_old_is_found_without_reading_what_is_young(name: str, connection: psycopg.Connection) -> None:
     aged = [line for line in plan_of(name, connection).splitlines() if "make_interval" in line]
