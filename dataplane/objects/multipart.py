@@ -22,6 +22,7 @@ from dataplane.contracts.objects import (
 )
 from dataplane.contracts.seals import ObjectSeal
 from dataplane.contracts.storage import BlobRecord
+from dataplane.crypto.object_keys import ObjectKeyRing
 from dataplane.errors import (
     ChecksumMismatch,
     EntityTooLarge,
@@ -56,7 +57,10 @@ class MultipartService:
         committer: Committer,
         reread: StoredDataReader,
         settings: ObjectSettings,
+        *,
+        object_keys: ObjectKeyRing,
     ) -> None:
+        self._object_keys = object_keys
         self._metadata = metadata
         self._ingest = ingest
         self._committer = committer
@@ -183,7 +187,7 @@ class MultipartService:
             key=key,
             size=sum(part.size for part in parts),
             etag=multipart_etag([part.etag for part in parts]),
-            attributes=upload.attributes,
+            attributes=self._under_current_key(upload.attributes),
             checksum=whole,
             parts=tuple(parts),
         )
@@ -242,6 +246,11 @@ class MultipartService:
     def _check_number(self, number: int) -> None:
         if not 1 <= number <= self._settings.max_parts:
             raise InvalidArgument("partNumber", number, f"it must be between 1 and {self._settings.max_parts}.")
+
+    def _under_current_key(self, attributes: ObjectAttributes) -> ObjectAttributes:
+        """Rewrap an upload's seal, because a completion can outlast the background pass that rewraps its row."""
+        seal = attributes.seal
+        return attributes if seal is None else replace(attributes, seal=self._object_keys.rewrap(seal))
 
     def _check_sizes(self, parts: Sequence[PartRecord], object_size: int | None, *, is_import: bool) -> None:
         """Check the part and object sizes. Imports may have parts of any size, because the ETag depends on them."""

@@ -73,7 +73,9 @@ class ObjectStore(ObjectReader):
         reread = StoredDataReader(self._reading, self._digest_pool)
         ingest = Ingest(writer, envelope, self._digest_pool, settings)
         self._put_service = PutService(metadata, ingest, self._committer, reread, settings)
-        self._multipart = MultipartService(metadata, ingest, self._committer, reread, settings)
+        self._multipart = MultipartService(
+            metadata, ingest, self._committer, reread, settings, object_keys=envelope.object_keys
+        )
 
     async def close(self) -> None:
         """Wait for commits and shard writes in progress. No new calls may be made from now on."""

@@ -9,9 +9,12 @@ from pathlib import Path
 import pytest
 
 from dataplane.contracts.buckets import BucketRecord
-from dataplane.contracts.objects import ObjectAttributes, ObjectVersion
+from dataplane.contracts.objects import CompletedPart, ObjectAttributes, ObjectVersion
 from dataplane.contracts.seals import CustomerKey, NamedKey
+from dataplane.crypto.envelope import Envelope
+from dataplane.crypto.keys import KeyRing
 from dataplane.errors import CustomerKeyNeeded, NamedKeyMissing, ObjectDamaged, WrongCustomerKey
+from dataplane.objects.store import ObjectStore
 from tests.support.doubles.memory_metadata import MemoryMetadata
 from tests.support.engine import Engine, MemoryBody, running_engine
 
@@ -90,3 +93,16 @@ async def test_copies_between_sealed_objects_share_their_bytes(tmp_path: Path, m
         assert len(engine.stores.shard_files()) == 18
         assert await engine.read_all(await engine.objects.open(bucket, "plain")) == data_of(size)
         assert await engine.read_all(seals.unlock(await engine.objects.open(bucket, "own"), MINE)) == data_of(size)
+
+
+async def test_an_upload_is_completed_under_the_current_server_key(tmp_path: Path, metadata: MemoryMetadata) -> None:
+    bucket, customer = metadata.bucket(), CustomerKey(b"c" * 32, "")
+    async with running_engine(tmp_path, metadata) as engine:
+        seal = engine.objects.seals.make(customer, bucket, "key")
+        upload = await engine.objects.create_upload(bucket, "key", ObjectAttributes(seal=seal))
+        part = await engine.objects.upload_part(bucket, "key", upload.upload_id, 1, MemoryBody(b"data"), seal)
+        ring = KeyRing("new", {"test": b"k" * 32, "new": b"n" * 32})
+        rotated = ObjectStore(metadata, engine.writer, engine.reader, Envelope(ring))
+        await rotated.complete_upload(bucket, "key", upload.upload_id, [CompletedPart(1, part.etag)], seal=seal)
+        version = rotated.seals.unlock(await rotated.open(bucket, "key"), customer)
+        assert (version.seal.server_key_id, await engine.read_all(version)) == ("new", b"data")
