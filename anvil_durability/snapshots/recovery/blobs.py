@@ -13,7 +13,7 @@ from anvil_durability.backup.snapshot import Connection
 from anvil_durability.snapshots.recovery.placement import ReportedShard, ShardEncoding, recover_placement
 from anvil_durability.snapshots.recovery.staging import SUFFIX_CHARACTERS
 from dataplane.contracts.storage import StoreRecord
-from dataplane.metadata.database.tables import BLOB, OBJECT_VERSION, UPLOAD, UPLOAD_PART, VERSION_PART
+from dataplane.metadata.database.tables import BLOB, OBJECT_VERSION, RETIRED_BLOBS, UPLOAD, UPLOAD_PART, VERSION_PART
 
 _PAGE_SIZE: Final = 2000
 
@@ -37,6 +37,13 @@ _BLOBS_OUT_OF_PLACE: Final = f"""
     """
 
 _MOVE: Final = f"UPDATE {BLOB} SET coded_as = nullif(%s, id), k = %s, m = %s, stores = %s::smallint[] WHERE id = %s"
+
+# No object needs them, but they would count as unreadable until newer snapshots release them.
+_EXPIRE_DELETED_RETIRED: Final = f"""
+    UPDATE {RETIRED_BLOBS} SET retired = 'epoch' WHERE id IN (
+        SELECT r.id FROM {RETIRED_BLOBS} r, unnest(r.blob_ids) AS blob_id JOIN recovery_lost l ON l.id = blob_id
+    )
+    """
 
 _UNKNOWN_SHARDS: Final = f"""
     SELECT count(*), count(DISTINCT shards_id) FILTER (WHERE written > %s) FROM recovery_shard s
@@ -122,6 +129,7 @@ def adopt_shards(
             writer.executemany(_MOVE, moves)
             writer.executemany("INSERT INTO recovery_lost VALUES (%s, %s)", losses)
             counts.moved += len(moves)
+    connection.execute(_EXPIRE_DELETED_RETIRED)
     [(counts.unknown_files, counts.later)] = connection.execute(_UNKNOWN_SHARDS, [instant_seconds])
     return counts
 

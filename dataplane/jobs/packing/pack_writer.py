@@ -149,9 +149,9 @@ class PackWriter:
     async def _store(self, pieces: Sequence[bytes], wanted: ErasureProfile | None) -> BlobRecord:
         settings = self._settings()
         blob = BlobRecord(new_blob_id(), sum(map(len, pieces)), ErasureProfile(1, 0), settings.segment_bytes, (), None)
-        segments = _segments(pieces, settings.segment_bytes)
+        blob, segments = replace(blob, wanted_profile=wanted), _segments(pieces, settings.segment_bytes)
         try:
-            blob = await write_content(self._transport, replace(blob, wanted_profile=wanted), segments, settings)
+            blob = await write_content(self._transport, blob, segments, settings, is_new=True)
         except ShardFailure as failure:
             raise Unavailable(f"A pack could not be written: {failure}") from failure
         checks = (inspect_shard(self._transport, blob, index, full=True) for index in range(blob.profile.shards))

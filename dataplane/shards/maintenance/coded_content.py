@@ -22,18 +22,23 @@ def content_bytes(blob: BlobRecord) -> int:
 
 
 async def write_content(
-    transport: ShardTransport, blob: BlobRecord, segments: AsyncIterable[bytes], settings: WriteSettings
+    transport: ShardTransport,
+    blob: BlobRecord,
+    segments: AsyncIterable[bytes],
+    settings: WriteSettings,
+    *,
+    is_new: bool = False,
 ) -> BlobRecord:
     """Write the segments with a profile that suits the available stores, and return the updated blob record.
 
-    Either all shards become durable, or none remain. Raises `ShardFailure`, `StorageFull`, `QuorumNotReached` or any
-    error from `segments`.
+    Raises `ShardFailure`, `StorageFull`, `QuorumNotReached` or any error from `segments` unless all shards become
+    durable. Those that did are then removed if `is_new` says that no row can refer to them.
     """
     topology, stripe = await choose_stores(transport, blob.size, settings, blob.wanted_profile)
     profile, chosen = stripe.profile, stripe.place(blob.id.bytes, topology)
     new = replace(blob, profile=profile, stores=tuple(store.number for store in chosen))
     codec = codec_for(profile)
-    writer = ShardSetWriter(transport, new, dict(enumerate(new.stores)), replacing=True)
+    writer = ShardSetWriter(transport, new, dict(enumerate(new.stores)), replacing=not is_new)
     try:
         segment = 0
         async for coded in segments:

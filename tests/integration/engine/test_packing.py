@@ -345,9 +345,10 @@ async def test_a_read_needs_only_the_shards_with_its_bytes(site: Site, is_cached
     assert await site.read("01") == site.contents["01"]
 
 
-async def test_a_pack_that_cannot_be_read_back_is_not_used(site: Site) -> None:
+@pytest.mark.parametrize("point", ["shards.renamed", "shards.read"])
+async def test_a_pack_with_one_failed_shard_is_removed(site: Site, point: str) -> None:
     await site.fill(2)
-    with failpoints.armed("shards.read", failpoints.failing(5)), pytest.raises(Unavailable, match="read back"):
+    with failpoints.armed(point, failpoints.on_hit(3, failpoints.failing(5))), pytest.raises(Unavailable):
         await site.pack()
     assert (await site.unpacked(), site.bench.files()) == ({"00", "01"}, 0)
 
