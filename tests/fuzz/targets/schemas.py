@@ -39,7 +39,7 @@ def run_table(data: bytes) -> None:
     schema = _schema(data)
     definitions(schema.statements[0][2])
     try:
-        database = create_database(schema)
+        database = create_database(read_migration(schema.document()).schema)
     except NotShareable:
         return
     with closing(database):

@@ -64,13 +64,13 @@ def read_migration(payload: bytes) -> Migration:
     try:
         found = fields["migration"]
         lineage = {
-            _text(name): TableSource(
-                _text(one["from"]), {_text(new): _text(old) for new, old in one["columns"].items()}
+            _name(name): TableSource(
+                _name(one["from"]), {_name(new): _name(old) for new, old in one["columns"].items()}
             )
             for name, one in found["tables"].items()
         }
         fills = {
-            (_text(table), _text(column)): FillValue(_value(value), bool(is_certain))
+            (_name(table), _name(column)): FillValue(_value(value), bool(is_certain))
             for table, column, value, is_certain in found["fills"]
         }
         return Migration(schema, lineage, fills, base64.b64decode(found["changes"], validate=True))
@@ -81,6 +81,12 @@ def read_migration(payload: bytes) -> Migration:
 def _text(value: Any) -> str:
     """Raise `TypeError` or `ValueError` unless the value is a string that SQLite can store."""
     return str.encode(value).decode()
+
+
+def _name(value: Any) -> str:
+    if "\0" in (name := _text(value)):
+        raise ValueError("SQL cannot express a name with a NUL character")
+    return name
 
 
 def _value(value: Any) -> int | float | str | bytes:

@@ -106,6 +106,8 @@ def parse_schema_document(data: bytes) -> SqliteSchema:
         sequences = tuple((str(name), int(number)) for name, number in fields.get("sequences", ()))
         versions = int(fields["user_version"]), int(fields["application_id"])
         schema = SqliteSchema(statements, *versions, declared, formers, sequences)
+        if any("\0" in text for names in (*statements, *declared, *formers) for text in names):
+            raise NotShareable("the schema contains a NUL character, which SQL cannot express")
         schema.document()  # This fails for a lone surrogate, which JSON can express but SQLite cannot store.
         return schema
     except (KeyError, TypeError, ValueError, OverflowError, RecursionError) as error:
