@@ -17,3 +17,5 @@ MAX_GARBAGE_DAYS: Final = 30
 MAX_STAGED_BYTES: Final = 4 << 30
 MAX_STAGED_BODIES: Final = 250_000
 """The limits of the bodies that wait in the database. Beyond either, clients get `SlowDown`."""
+MAX_HEADROOM_BYTES: Final = 8 << 30
+"""The most space on a store that new data leaves free for compaction."""

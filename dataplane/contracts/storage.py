@@ -131,6 +131,7 @@ class StoreCondition:
     """Whether the store has been unavailable beyond the grace period, so that its shards are rebuilt elsewhere."""
     free_bytes: int = -1
     """The free space for shards at the node's last report, or -1 if there is none or the drive has a fault."""
+    total_bytes: int = 0
 
     @property
     def accepts_shards(self) -> bool:

@@ -15,7 +15,8 @@ from dataclasses import dataclass
 from typing import Protocol
 from uuid import UUID
 
-from dataplane.contracts.storage import StoreRecord
+from dataplane.contracts.packs import MAX_HEADROOM_BYTES
+from dataplane.contracts.storage import StoreCondition, StoreRecord
 from dataplane.placement.policy import StripePolicy
 
 Buffer = bytes | bytearray | memoryview
@@ -59,6 +60,14 @@ class StoreSpace:
     """The additional free space that is reserved and unavailable for shards."""
     device: int = 0
     """The local device number of the file system, or 0 if unknown. Stores on one device share this space."""
+
+
+def usable_bytes(space: StoreSpace | StoreCondition, *, keep_headroom: bool) -> int:
+    """Return the free space for a write.
+
+    New data keeps a headroom, because compaction and metadata snapshots must write before they can free any space.
+    """
+    return space.free_bytes - (min(space.total_bytes // 100, MAX_HEADROOM_BYTES) if keep_headroom else 0)
 
 
 class StoreReadOnly(StoreFailed):
@@ -246,10 +255,12 @@ class ShardTransport(Protocol):
         """Whether several nodes have active stores, whether or not they are available now."""
         ...
 
-    async def writable(self, needed_bytes: int, *, fresh: bool = False) -> list[StoreRecord]:
+    async def writable(
+        self, needed_bytes: int, *, fresh: bool = False, keep_headroom: bool = False
+    ) -> list[StoreRecord]:
         """Return the available stores that have space for a shard of `needed_bytes`.
 
-        The result may be briefly cached unless `fresh` is set.
+        The result may be briefly cached unless `fresh` is set. For `keep_headroom`, see `usable_bytes`.
         """
         ...
 

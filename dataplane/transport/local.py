@@ -38,6 +38,7 @@ from dataplane.transport.base import (
     StoreFiles,
     StoreSpace,
     WriteGroup,
+    usable_bytes,
     write_refusal,
 )
 from dataplane.transport.drive_executor import DriveExecutor
@@ -134,7 +135,9 @@ class LocalTransport:
     def spans_nodes(self) -> bool:
         return False
 
-    async def writable(self, needed_bytes: int, *, fresh: bool = False) -> list[StoreRecord]:
+    async def writable(
+        self, needed_bytes: int, *, fresh: bool = False, keep_headroom: bool = False
+    ) -> list[StoreRecord]:
         if fresh:
             self._probes.invalidate()
         spaces = await self.spaces()
@@ -143,7 +146,7 @@ class LocalTransport:
             for number, record in self._records.items()
             if isinstance(space := spaces.get(number), StoreSpace)
             and not record.read_only
-            and space.free_bytes >= needed_bytes
+            and usable_bytes(space, keep_headroom=keep_headroom) >= needed_bytes
         ]
         # If all drives stall together, waiting for them is better than rejecting the write.
         return [record for record in working if not self._executors[record.number].writes_hang] or working

@@ -29,6 +29,7 @@ from dataplane.transport.base import (
     ShardReadResult,
     StoreFailed,
     WriteGroup,
+    usable_bytes,
 )
 from dataplane.transport.cooldowns import Cooldowns
 from dataplane.transport.local import LocalTransport
@@ -149,15 +150,21 @@ class RegionTransport:
         link = self._links.get(node_id)
         return link is None or link.peer.suspect or self._is_cooling(node_id)
 
-    async def writable(self, needed_bytes: int, *, fresh: bool = False) -> list[StoreRecord]:
+    async def writable(
+        self, needed_bytes: int, *, fresh: bool = False, keep_headroom: bool = False
+    ) -> list[StoreRecord]:
         """Return the local and remote stores that can accept a shard.
 
         Remote free space is as last reported, and each peer checks it again when it receives a write.
         """
         if self._writable_remote:
             await self.wait_for_membership()
-        own = await self._local.writable(needed_bytes, fresh=fresh)
-        with_space = [condition.record for condition in self._writable_remote if condition.free_bytes >= needed_bytes]
+        own = await self._local.writable(needed_bytes, fresh=fresh, keep_headroom=keep_headroom)
+        with_space = [
+            condition.record
+            for condition in self._writable_remote
+            if usable_bytes(condition, keep_headroom=keep_headroom) >= needed_bytes
+        ]
         found = own + [
             record for record in with_space if not (self._is_cooling(record.number) or self._is_suspect(record.node_id))
         ]

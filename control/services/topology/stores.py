@@ -204,7 +204,7 @@ def conditions(region: str, *, grace_seconds: float) -> dict[int, StoreCondition
         record = record_of(row)
         away = row.unseen is not None and row.unseen.total_seconds() > grace_seconds
         free_bytes = row.free_bytes if row.last_seen_at is not None and recorded_loss(row) is None else -1
-        found[row.number] = StoreCondition(record, StoreState(row.state), away, free_bytes)
+        found[row.number] = StoreCondition(record, StoreState(row.state), away, free_bytes, row.capacity_bytes)
     return found
 
 

@@ -27,7 +27,7 @@ class Compactor:
         self, garbage: GarbageRows, writer: PackWriter, snapshot_period: SnapshotPeriod, settings: PackSettings
     ) -> None:
         self._garbage = garbage
-        self._writer = writer
+        self._writer = writer.using_headroom()
         self._snapshot_period = snapshot_period
         self._settings = settings
 

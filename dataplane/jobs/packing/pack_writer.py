@@ -78,6 +78,12 @@ class PackWriter:
         self._settings = settings
         self._wanted_profile = wanted_profile
 
+    def using_headroom(self) -> PackWriter:
+        """Return a writer that may use the space that other writes leave free."""
+        return PackWriter(
+            self._moves, self._reader, lambda: replace(self._settings(), keep_headroom=False), self._wanted_profile
+        )
+
     async def has_room(self, bucket_id: int, storage_class: str, spare_bytes: int = 0) -> bool:
         """Return whether a pack would get as much parity as while all stores work, and leave `spare_bytes` free."""
         policy, wanted = self._transport.policy, await self._wanted_profile(bucket_id, storage_class)

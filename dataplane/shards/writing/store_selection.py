@@ -28,6 +28,8 @@ class WriteSettings:
     """The additional limit for segments that are held back to be sent with a later one. Nobody waits for it."""
     straggler_grace_seconds: float = 1.0
     """The time to wait for the remaining shards once the quorum is reached, for each segment of a batch."""
+    keep_headroom: bool = True
+    """Whether to leave the space that compaction needs on each store."""
 
 
 async def choose_stores(
@@ -57,7 +59,9 @@ async def choose_stores(
         avoided = ()
     available, is_full = Topology([store for store in live if store.number not in avoided]), False
     for stripe in transport.policy.stripes(available, floor=floor, wanted=wanted or settings.wanted_profile):
-        found = await transport.writable(shard_bytes(size, stripe.profile, settings))
+        found = await transport.writable(
+            shard_bytes(size, stripe.profile, settings), keep_headroom=settings.keep_headroom
+        )
         with_space = available if found == live else Topology(each for each in found if each.number not in avoided)
         if stripe.fits(with_space):
             return with_space, stripe

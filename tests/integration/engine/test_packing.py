@@ -18,7 +18,7 @@ from dataplane.contracts.objects import DeleteItem, ObjectAttributes, ObjectVers
 from dataplane.contracts.seals import CustomerKey
 from dataplane.contracts.storage import ErasureProfile, StoreCondition
 from dataplane.crypto.envelope import Envelope
-from dataplane.errors import NoSuchKey, ObjectDamaged, Overloaded, Unavailable
+from dataplane.errors import NoSuchKey, ObjectDamaged, Overloaded, StorageFull, Unavailable
 from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler
 from dataplane.jobs.packing.compaction import Compactor
 from dataplane.jobs.packing.pack_writer import PackWriter
@@ -34,7 +34,9 @@ from dataplane.objects import staging_gate
 from dataplane.objects.settings import ObjectSettings
 from dataplane.placement.policy import StripePolicy
 from dataplane.runtime import failpoints
+from dataplane.shards.store.files import StoreDirectory
 from dataplane.tasks.leased import LeaseManager
+from dataplane.transport.base import StoreSpace
 from tests.support.crashes.damage import flip, shard_file
 from tests.support.engine import RING, MemoryBody
 from tests.support.metadata import assert_consistent, make_bucket, rows
@@ -254,6 +256,26 @@ async def test_the_space_of_deleted_objects_returns(site: Site) -> None:
     await site.delete(site.contents)
     await site.compact()
     assert site.bench.files() == 0
+
+
+async def test_compaction_frees_space_on_drives_that_are_full_for_clients(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await site.fill(10)
+    await site.pack()
+    [file, *_] = await site.pack_files("00")
+    monkeypatch.setattr(StoreDirectory, "space", lambda _: StoreSpace(10_000 * MIB, 100 * MIB))
+    await site.bench.engine.stores.transport.writable(0, fresh=True)
+    with pytest.raises(StorageFull):
+        await site.put("large", 100_000)
+    await site.put("small")
+    await site.pack()
+    assert await site.unpacked() == {"small"}
+
+    await site.delete(list(site.contents)[::2])
+    await site.compact()
+    assert not file.exists()
+    await site.check()
 
 
 async def test_a_little_garbage_is_removed_after_a_month(site: Site) -> None:

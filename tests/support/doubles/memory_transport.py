@@ -61,7 +61,9 @@ class MemoryTransport:
     def spans_nodes(self) -> bool:
         return len({store.record.node_id for store in self.stores.values()}) > 1
 
-    async def writable(self, needed_bytes: int, *, fresh: bool = False) -> list[StoreRecord]:
+    async def writable(
+        self, needed_bytes: int, *, fresh: bool = False, keep_headroom: bool = False
+    ) -> list[StoreRecord]:
         return [s.record for s in self.stores.values() if s.live and s.free_bytes >= needed_bytes]
 
     def write_groups(

@@ -145,7 +145,9 @@ async def test_full_stores_do_not_cause_a_write_without_redundancy() -> None:
 
 async def test_stores_that_time_out_during_their_selection_are_not_reported_as_full() -> None:
     class TimingOut(MemoryTransport):
-        async def writable(self, needed_bytes: int, *, fresh: bool = False) -> list[StoreRecord]:
+        async def writable(
+            self, needed_bytes: int, *, fresh: bool = False, keep_headroom: bool = False
+        ) -> list[StoreRecord]:
             found = await super().writable(needed_bytes, fresh=fresh)
             self.stores[1].live = False
             return found
