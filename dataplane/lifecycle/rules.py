@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from operator import itemgetter
@@ -260,8 +261,8 @@ def upload_expiry(
     )
 
 
-def _earliest(candidates: Iterable[tuple[datetime | None, str]]) -> tuple[datetime, str] | None:
-    moments = [(moment, name) for moment, name in candidates if moment is not None]
+def _earliest(choices: Iterable[tuple[datetime | None, str]]) -> tuple[datetime, str] | None:
+    moments = [(moment, name) for moment, name in choices if moment is not None]
     return min(moments, key=itemgetter(0), default=None)
 
 
@@ -280,6 +281,38 @@ def prefixes_of_versions(rules: Iterable[LifecycleRule]) -> tuple[str, ...]:
                 or rule.delete_marker_days
             )
         ]
+    )
+
+
+@dataclass(frozen=True, slots=True)
+class Candidates:
+    """The kinds of versions for which an action can be due. A scan may skip the keys that have none of them."""
+
+    created_until: datetime | None
+    """The latest creation time of such a current version, or None if no action depends on its age."""
+    current_markers: bool
+    noncurrent: bool
+
+
+def candidates(
+    rules: Iterable[LifecycleRule], prefix: str, now: datetime, calendar: Calendar = REAL_DAYS
+) -> Candidates:
+    """Return the candidates under one of the `prefixes_of_versions`."""
+    rules = [rule for rule in rules if rule.enabled and _prefix(rule).startswith(prefix)]
+    times = []
+    for action in (action for rule in rules for action in (rule.expiration, *rule.transitions) if action):
+        if action.days is not None:
+            with suppress(OverflowError):  # No version is that old.
+                times.append(now - timedelta(seconds=action.days * calendar.day_seconds))
+        elif action.date is not None and action.date <= now:
+            times.append(NEVER)
+    return Candidates(
+        max(times, default=None),
+        any(
+            rule.delete_marker_days is not None or (rule.expiration and rule.expiration.expired_marker)
+            for rule in rules
+        ),
+        any(rule.noncurrent_expiration or rule.noncurrent_transitions for rule in rules),
     )
 
 

@@ -18,7 +18,10 @@ from dataplane.lifecycle.rules import (
     NoncurrentExpiration,
     RuleFilter,
     Transition,
+    candidates,
     due_action,
+    is_purge_due,
+    prefixes_of_versions,
     storage_class_due,
 )
 
@@ -157,6 +160,22 @@ def test_the_coldest_class_of_all_that_rules_say(
     said = [storage_class for rule in some for storage_class in naive_class(rule, subject, now, archived)]
     coldest = next((storage_class for storage_class in reversed(CLASSES) if storage_class in said), None)
     assert storage_class_due(some, subject, now, archives_small_objects=archived) == coldest
+
+
+@given(some=st.lists(rules, min_size=1, max_size=4), subject=subjects(), now=moments | midnights)
+def test_every_due_version_is_a_candidate(some: list[LifecycleRule], subject: LifecycleVersion, now: datetime) -> None:
+    is_current = subject.noncurrent_since is None
+    if (
+        due_action(some, subject, now)
+        or storage_class_due(some, subject, now, archives_small_objects=True)
+        or (is_current and is_purge_due(some, subject, now))
+    ):
+        [prefix] = filter(subject.key.startswith, prefixes_of_versions(some))
+        wanted = candidates(some, prefix, now)
+        if not is_current:
+            assert wanted.noncurrent
+        elif not (subject.delete_marker and wanted.current_markers):
+            assert subject.created <= wanted.created_until
 
 
 @given(some=st.lists(rules, min_size=1, max_size=4))

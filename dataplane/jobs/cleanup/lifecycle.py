@@ -22,6 +22,7 @@ from dataplane.lifecycle.rules import (
     Calendar,
     ExpiryAction,
     LifecycleVersion,
+    candidates,
     due_action,
     is_colder,
     is_purge_due,
@@ -170,8 +171,10 @@ class LifecycleScan:
 
     async def _versions(self, prefix: str, key: str, now: datetime) -> bool:
         cursor = InventoryCursor(key, MAX_ROW_ID) if key.startswith(prefix) and key else None
-        history = KeyHistory()
-        while page := await self._deps.versions.versions(self._bucket.id, prefix=prefix, place=cursor, limit=PAGE_SIZE):
+        history, wanted = KeyHistory(), candidates(self._rules, prefix, now, self._deps.calendar)
+        while page := await self._deps.versions.versions(
+            self._bucket.id, prefix=prefix, place=cursor, limit=PAGE_SIZE, wanted=wanted
+        ):
             if not await self._rules_unchanged():
                 return False
             changes = [change for version in page for change in self._changes(history, version, now)]

@@ -10,10 +10,12 @@ import enum
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from typing import Any
 
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.objects import DeleteItem
 from dataplane.errors import ObjectLocked
+from dataplane.lifecycle.rules import Candidates
 from dataplane.metadata.database.arrays import Int8Array, TextArray
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import OBJECT_VERSION, TASK, columns, statement
@@ -26,6 +28,9 @@ from dataplane.metadata.versions.put_batch_versioned import LOCK_KEYS
 from dataplane.metadata.versions.removal import delete_locked
 from dataplane.metadata.versions.updates.row_updates import update_statement
 from dataplane.telemetry.metrics import DATABASE_LIST
+
+MAX_SKIPPED_KEYS = 50_000
+"""The most current versions that one statement examines for a candidate."""
 
 _SCANNED_FIELDS = (
     "id",
@@ -65,6 +70,24 @@ SCAN_VERSIONS = statement(
         {_UNREPLICATED}
     FROM {PAGE_OF_VERSIONS}
     ORDER BY page.key, page.id DESC
+    """
+)
+
+_IN_RANGE = "bucket_id = %(bucket_id)s::bigint AND key >= %(start)s::text AND key < %(stop)s::text"
+
+FIRST_NONCURRENT_KEY = statement(
+    f"SELECT key FROM {OBJECT_VERSION} WHERE {_IN_RANGE} AND NOT is_current ORDER BY key LIMIT 1"
+)
+
+FIRST_CURRENT_CANDIDATE = statement(
+    f"""
+    SELECT key FROM (
+        SELECT key, created, delete_marker, row_number() OVER (ORDER BY key ROWS CURRENT ROW) AS place
+        FROM {OBJECT_VERSION} WHERE {_IN_RANGE} AND is_current
+    ) v
+    WHERE created <= %(created_until)s::timestamptz OR (delete_marker AND %(markers)s::bool)
+        OR place > %(max_skipped)s::bigint
+    ORDER BY key LIMIT 1
     """
 )
 
@@ -129,13 +152,33 @@ class ExpiryRows:
         return await self._pool.now()
 
     async def versions(
-        self, bucket_id: int, *, prefix: str, place: InventoryCursor | None, limit: int
+        self, bucket_id: int, *, prefix: str, place: InventoryCursor | None, limit: int, wanted: Candidates
     ) -> list[ScannedVersion]:
-        """Return the versions after `place`, by key and then newest first, or an empty list at the end."""
+        """Return the versions after `place`, by key and then newest first, or an empty list at the end.
+
+        Keys without a `wanted` version may be left out, but only with all their versions.
+        """
         parameters = page_parameters(bucket_id, prefix, place, limit)
+        parameters["start"] = await self._skip(parameters, wanted)
         return [
             ScannedVersion(*row) for row in await self._pool.read(SCAN_VERSIONS, parameters, timed_as=DATABASE_LIST)
         ]
+
+    async def _skip(self, page: Mapping[str, Any], wanted: Candidates) -> str:
+        """Return a key before which the page's range has no candidate."""
+        stop: str = page["stop"]
+        if wanted.noncurrent:
+            [(stop,)] = await self._pool.read(FIRST_NONCURRENT_KEY, page) or [(stop,)]
+        if wanted.created_until or wanted.current_markers:
+            parameters = {
+                **page,
+                "stop": stop,
+                "created_until": wanted.created_until,
+                "markers": wanted.current_markers,
+                "max_skipped": MAX_SKIPPED_KEYS,
+            }
+            [(stop,)] = await self._pool.read(FIRST_CURRENT_CANDIDATE, parameters) or [(stop,)]
+        return stop
 
     async def change(
         self, lease: Lease, bucket: BucketRecord, changes: Sequence[LifecycleChange]

@@ -11,11 +11,14 @@ import pytest
 
 from dataplane.contracts.buckets import BucketRecord, Versioning
 from dataplane.contracts.objects import DeleteItem, DeleteResult, ObjectAttributes
+from dataplane.jobs.cleanup import lifecycle
 from dataplane.jobs.cleanup.lifecycle import NAME, LifecycleDependencies, LifecycleJob
 from dataplane.jobs.scans.passes import PassRunner, request_pass
 from dataplane.lifecycle.document import write_configuration
 from dataplane.lifecycle.rules import (
+    NEVER,
     Calendar,
+    Candidates,
     Expiration,
     LifecycleConfig,
     LifecycleRule,
@@ -29,6 +32,7 @@ from dataplane.metadata.tasks.kinds import JournalKind
 from dataplane.metadata.tasks.lease_rows import LeaseRows
 from dataplane.metadata.tasks.task_rows import TaskRows
 from dataplane.metadata.uploads.upload_cleanup import UploadCleanup
+from dataplane.metadata.versions import expiry
 from dataplane.metadata.versions.expiry import ExpiryRows, LifecycleChange
 from dataplane.replication.job import key_task
 from dataplane.replication.rules import ReplicationConfig, ReplicationRule
@@ -140,6 +144,30 @@ async def test_objects_expire_and_their_space_comes_back(bench: Bench) -> None:
     assert rows(bench.url, "SELECT count(*) FROM task WHERE kind = 'DeleteObject'") == [(before + 1,)]
     assert journal_kinds(bench, bucket)[-2:] == [JournalKind.EXPIRED] * 2
     assert_consistent(bench.url)
+
+
+@pytest.mark.parametrize(
+    ("rule", "counts"),
+    [
+        (PAST_ONES, {"version": 3}),
+        (LifecycleRule("old", True, ALL, expiration=Expiration(days=5)), {"object": 3}),
+        (LifecycleRule("alone", True, ALL, expiration=Expiration(expired_marker=True)), {"marker": 1}),
+        (LifecycleRule("never", True, ALL, expiration=Expiration(days=2**31 - 1)), {}),
+    ],
+)
+async def test_skipping_young_keys_misses_nothing_that_is_due(
+    bench: Bench, monkeypatch: pytest.MonkeyPatch, rule: LifecycleRule, counts: dict[str, int]
+) -> None:
+    monkeypatch.setattr(lifecycle, "PAGE_SIZE", 2)
+    monkeypatch.setattr(expiry, "MAX_SKIPPED_KEYS", 3)
+    bucket = make_bucket(bench.url, Versioning.ENABLED)
+    for key in ("b", "b", "b", "d", "h", "h"):
+        await bench.put(bucket, key)
+    bench.age(bucket)
+    await bench.store.delete(bucket, [DeleteItem("f")])
+    for key in (f"{letter}{number}" for letter in "aceg" for number in range(7)):
+        await bench.put(bucket, key)
+    assert await bench.carry_out(bucket, rule) == counts
 
 
 async def test_what_does_not_match_by_tag_or_size_survives(bench: Bench) -> None:
@@ -370,7 +398,7 @@ async def test_without_the_lease_nothing_is_deleted(bench: Bench) -> None:
     bucket = make_bucket(bench.url)
     await bench.put(bucket, "k")
     versions = ExpiryRows(bench.store.pool)
-    [seen] = await versions.versions(bucket.id, prefix="", place=None, limit=10)
+    [seen] = await versions.versions(bucket.id, prefix="", place=None, limit=10, wanted=Candidates(NEVER, True, True))
     lost = take_lease(bench.url, "lost")
     take_lease(bench.url, "lost")
     with pytest.raises(LeaseLostError):
