@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Awaitable, Callable
 
 from dataplane.contracts.objects import NewVersion
 from dataplane.contracts.packs import MAX_UNPACKED_BYTES
 from dataplane.errors import Overloaded
-from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 
 REFRESH_SECONDS = 1.0
 
@@ -15,9 +15,8 @@ REFRESH_SECONDS = 1.0
 class StagingGate:
     """Each process has one instance. At most one write per `REFRESH_SECONDS` asks the database."""
 
-    def __init__(self, slowed_buckets: Callable[[], Awaitable[frozenset[int]]], clock: Clock = SYSTEM_CLOCK) -> None:
+    def __init__(self, slowed_buckets: Callable[[], Awaitable[frozenset[int]]]) -> None:
         self._slowed_buckets = slowed_buckets
-        self._clock = clock
         self._slowed: frozenset[int] = frozenset()
         self._refresh_at = 0.0
 
@@ -25,7 +24,7 @@ class StagingGate:
         """Raise `Overloaded` if the version would add to its bucket's backlog."""
         if new.inline is None or new.size <= MAX_UNPACKED_BYTES:
             return
-        if (now := self._clock.monotonic()) >= self._refresh_at:
+        if (now := time.monotonic()) >= self._refresh_at:
             self._refresh_at = now + REFRESH_SECONDS
             self._slowed = await self._slowed_buckets()
         if new.bucket_id in self._slowed:

@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import os
 import socket
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
 from typing import Final, TypeVar
 
 from anvil_durability.backup.targets.base import BackupFailed
@@ -29,33 +30,34 @@ async def run_exclusively(
     Wait long enough for the lease of a killed process to expire. Raise `BackupFailed` if another process still holds
     the lease, and `LeaseLostError` if it is lost. Exceptions from `work` propagate.
     """
-    leases = LeaseRows(REGIONAL_ALIAS, LeaseLockMode(options.lease_lock_mode))
-    keeper = LeaseManager(leases, f"{socket.gethostname()}/{os.getpid()}", ttl_seconds=_LEASE_SECONDS)
     deadline = asyncio.get_running_loop().time() + _LEASE_SECONDS + 2 * _PAUSE_SECONDS
     results: list[Result] = []
 
     async def run(lease: HeldLease) -> None:
         results.append(await work(leases, lease))
 
-    try:
+    async with _open_leases(options) as (leases, keeper):
         while not await keeper.run(name, run):
             if asyncio.get_running_loop().time() > deadline:
                 raise BackupFailed(
                     f"another {name} of the region is under way: `anvil admin leases list` says in which process"
                 )
             await asyncio.sleep(_PAUSE_SECONDS)
-    finally:
-        await leases.close()
     return results[0]
 
 
 async def run_shared(options: DurabilityOptions, name: str, work: Callable[[], Awaitable[None]]) -> None:
     """Run `work` under the first free lease of `name/1`, `name/2` and so on. Raise `LeaseLostError` if it is lost."""
-    leases = LeaseRows(REGIONAL_ALIAS, LeaseLockMode(options.lease_lock_mode))
-    keeper = LeaseManager(leases, f"{socket.gethostname()}/{os.getpid()}", ttl_seconds=_LEASE_SECONDS)
-    try:
+    async with _open_leases(options) as (_, keeper):
         number = 1
         while not await keeper.run(f"{name}/{number}", lambda _: work()):
             number += 1
+
+
+@asynccontextmanager
+async def _open_leases(options: DurabilityOptions) -> AsyncIterator[tuple[LeaseRows, LeaseManager]]:
+    leases = LeaseRows(REGIONAL_ALIAS, LeaseLockMode(options.lease_lock_mode))
+    try:
+        yield leases, LeaseManager(leases, f"{socket.gethostname()}/{os.getpid()}", ttl_seconds=_LEASE_SECONDS)
     finally:
         await leases.close()

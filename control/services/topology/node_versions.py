@@ -24,10 +24,12 @@ def exclude_old_nodes(region: str) -> list[str]:
 
     Call this before writing a format that it cannot read. A database trigger refuses its registration.
     """
+    if Region.objects.filter(name=region, refuses_old_nodes=True).exists():
+        return old_nodes(region)
     with transaction.atomic():
         row = Region.objects.select_for_update(no_key=True).get(name=region)
         nodes = old_nodes(region)
-        if not nodes and not row.refuses_old_nodes:
+        if not nodes:
             row.refuses_old_nodes = True
             row.save(update_fields=["refuses_old_nodes"])
     return nodes

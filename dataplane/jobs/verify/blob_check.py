@@ -41,7 +41,7 @@ SHARD_CONCURRENCY = 12
 """The number of shards inspected concurrently. Each uses about 1 MiB of memory."""
 
 VERIFIED_CACHE_SIZE = 65_536
-"""The size of the cache of verified blobs, which avoids rereading blobs shared by copies."""
+"""The size of the cache of verified blobs, which avoids rereading packs and the blobs that copies share."""
 
 
 class BlobChangedError(Exception):
@@ -79,9 +79,8 @@ class BlobVerifier:
         self._depth = depth
         self._pace = pace
         self._slots = asyncio.Semaphore(SHARD_CONCURRENCY)
-        self._verified: OrderedDict[UUID, tuple[UUID, tuple[int, ...]]] = OrderedDict()
+        self._verified: OrderedDict[tuple[UUID, tuple[int, ...]], VerifyResult] = OrderedDict()
         self._reader = ShardReader(transport, envelope)
-        self._packs: OrderedDict[tuple[UUID, tuple[int, ...]], VerifyResult] = OrderedDict()
         self._pack_lock = asyncio.Lock()
 
     async def prove_packed(self, body: PackedBody) -> tuple[VerifyResult, InlineBody | None]:
@@ -90,11 +89,8 @@ class BlobVerifier:
         The body itself is returned at depth READ, and if the pack is partly lost but the body is still readable.
         """
         async with self._pack_lock:
-            if (verdict := self._packs.pop(body.pack.places, None)) is None:
-                verdict = await self.prove(body.pack)
-            self._packs[body.pack.places] = verdict
-            if len(self._packs) > VERIFIED_CACHE_SIZE:
-                self._packs.popitem(last=False)
+            verdict = self._verified.get(body.pack.places) or await self.prove(body.pack)
+            self._remember(body.pack, verdict)
         if self._depth is not VerifyDepth.READ and verdict.state is not Redundancy.LOST:
             return verdict, None
         if self._pace is not None:
@@ -110,7 +106,7 @@ class BlobVerifier:
 
         At depth READ, the plaintext is also fed to `digests`. Raises `BlobChangedError`.
         """
-        if not digests and self._verified.get(blob.id) == blob.places:
+        if not digests and self._verified.get(blob.places) is HEALTHY:
             return HEALTHY
         for _ in range(MAX_ATTEMPTS):
             bad = await self._inspect_shards(blob)
@@ -136,7 +132,7 @@ class BlobVerifier:
                     raise BlobChangedError(str(blob.id))
         verdict = _verdict(blob, bad, detail)
         if verdict.state is Redundancy.FULL:
-            self._cache_verified(blob)
+            self._remember(blob, verdict)
         return verdict
 
     async def _inspect_shards(self, blob: BlobRecord) -> dict[int, ShardFinding]:
@@ -153,8 +149,9 @@ class BlobVerifier:
             self._totals.bytes_read += finding.bytes_read
         return {index: found for index, found in enumerate(findings) if found.state is not ShardState.GOOD}
 
-    def _cache_verified(self, blob: BlobRecord) -> None:
-        self._verified[blob.id] = blob.places
+    def _remember(self, blob: BlobRecord, verdict: VerifyResult) -> None:
+        self._verified[blob.places] = verdict
+        self._verified.move_to_end(blob.places)
         if len(self._verified) > VERIFIED_CACHE_SIZE:
             self._verified.popitem(last=False)
 
