@@ -16,7 +16,7 @@ from dataplane.contracts.objects import NULL_VERSION
 from dataplane.contracts.pages import ListedVersion, VersionPage
 from dataplane.errors import InvalidArgument
 from dataplane.metadata.database.replica import DatabaseReader
-from dataplane.metadata.database.tables import OBJECT_VERSION, columns, statement
+from dataplane.metadata.database.tables import INDEXED_BY_ID, OBJECT_VERSION, columns, statement
 from dataplane.metadata.listings.keyspace import common_prefix, truncate_at_nul
 from dataplane.metadata.listings.skip_scan import skip_scan_parameters, skip_scan_query
 from dataplane.metadata.models import ObjectVersionRow
@@ -100,7 +100,8 @@ MARKER_ROW = statement(
         WHERE {_CURRENT} AND key = %(key)s::text AND version_id = %(version_id)s::text)
     UNION ALL
     (SELECT id FROM {OBJECT_VERSION}
-        WHERE {_NONCURRENT} AND key = %(key)s::text AND version_id = %(version_id)s::text)
+        WHERE bucket_id = %(bucket_id)s::bigint AND {INDEXED_BY_ID}
+            AND key = %(key)s::text AND version_id = %(version_id)s::text)
     """
 )
 

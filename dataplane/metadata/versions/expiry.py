@@ -164,7 +164,7 @@ class ExpiryRows:
             ScannedVersion(*row) for row in await self._pool.read(SCAN_VERSIONS, parameters, timed_as=DATABASE_LIST)
         ]
 
-    async def _skip(self, page: Mapping[str, Any], wanted: Candidates) -> str:
+    async def _skip(self, page: dict[str, Any], wanted: Candidates) -> str:
         """Return a key before which the page's range has no candidate."""
         stop: str = page["stop"]
         if wanted.noncurrent:

@@ -118,7 +118,9 @@ def test_what_is_old_is_found_without_reading_what_is_young(name: str, connectio
     assert all("Index Cond" in line for line in aged), aged
 
 
-@pytest.mark.parametrize("name", ["key_lock.LOCK_ROWS", "lookup.NULL_VERSION_OF_KEY", "lookup.VERSION_BY_ID"])
+@pytest.mark.parametrize(
+    "name", ["key_lock.LOCK_ROWS", "lookup.NULL_VERSION_OF_KEY", "lookup.VERSION_BY_ID", "version_listing.MARKER_ROW"]
+)
 def test_one_version_is_found_without_reading_the_others(name: str, connection: psycopg.Connection) -> None:
     plan = plan_of(name, connection)
     assert "object_version_by_id" in plan
