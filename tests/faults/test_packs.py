@@ -13,6 +13,7 @@ from tests.support.crashes.crash_load import content
 from tests.support.crashes.drive_node import DriveNode, destroy, drive_node
 from tests.support.metadata import assert_consistent, rows
 from tests.support.packs import PACK_AT_ONCE, Churn, wait_until_packed
+from tests.support.requests import replication
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.timeout(900)
@@ -52,6 +53,29 @@ def test_packed_objects_are_searched_and_restored_after_their_packs_are_lost(tmp
             s3.delete_object(Bucket="data", Key=key)
         node.command("backup_restore", place, "--bucket", "data")
         assert read_all(s3) == BODIES
+
+
+@pytest.mark.long
+def test_replicas_of_packed_objects_outlive_the_expiry_of_their_source(tmp_path: Path) -> None:
+    options = OPTIONS | {"LIFECYCLE_DAY_SECONDS": "1", "METADATA_SNAPSHOT_INTERVAL_SECONDS": "0"}
+    with drive_node(tmp_path, 3, options) as node:
+        node.start()
+        s3, url = fill(node), node.databases.regional_url
+        s3.create_bucket(Bucket="copy")
+        for bucket in ("data", "copy"):
+            s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
+        wait_until_packed(url)
+        packs = [pack_id for (pack_id,) in rows(url, "SELECT id FROM pack")]
+        replication.replicate(s3, "data", replication.rule("copy", ExistingObjectReplication={"Status": "Enabled"}))
+        replication.wait_for(s3, "data", "COMPLETED", *BODIES)
+
+        expire = {"Expiration": {"Days": 1}, "NoncurrentVersionExpiration": {"NoncurrentDays": 1}}
+        rules = {"Rules": [{"Status": "Enabled", "Filter": {}, **expire}]}
+        s3.put_bucket_lifecycle_configuration(Bucket="data", LifecycleConfiguration=rules)
+        wait_until(lambda: not rows(url, "SELECT FROM blob WHERE id = ANY (%s)", [packs]), "the packs are deleted")
+        wait_until_packed(url)
+        assert (read_all(s3), read_all(s3, "copy")) == ({}, BODIES)
+        assert_consistent(url)
 
 
 @pytest.mark.long
