@@ -97,19 +97,24 @@ class SqlTranslator:
         """Translate an expression. Raises `SelectError` for anything that S3 Select does not support."""
         self._terms += 1
         kind = type(node)
-        if kind in _ARITHMETIC:
-            left, right = (self._number(each) for each in self._operands(node))
-            return SqlTerm(f"({left} {_ARITHMETIC[kind]} {right})", ValueKind.NUMBER)
-        if kind in _COMPARISONS:
-            left, right = _comparable(*(self.term(each) for each in self._operands(node)))
-            return SqlTerm(f"({left} {_COMPARISONS[kind]} {right})", ValueKind.BOOLEAN)
-        if kind in (exp.And, exp.Or):
-            left, right = (self._as_boolean(each) for each in self._operands(node))
-            return SqlTerm(f"({left} {'AND' if kind is exp.And else 'OR'} {right})", ValueKind.BOOLEAN)
-        handler = _HANDLERS.get(kind)
-        if handler is None:
-            raise SelectError("UnsupportedSyntax", f"Not supported: {kind.__name__.upper()}.")
-        return handler(self, node)
+        try:
+            if kind in _ARITHMETIC:
+                left, right = (self._number(each) for each in self._operands(node))
+                return SqlTerm(f"({left} {_ARITHMETIC[kind]} {right})", ValueKind.NUMBER)
+            if kind in _COMPARISONS:
+                left, right = _comparable(*(self.term(each) for each in self._operands(node)))
+                return SqlTerm(f"({left} {_COMPARISONS[kind]} {right})", ValueKind.BOOLEAN)
+            if kind in (exp.And, exp.Or):
+                left, right = (self._as_boolean(each) for each in self._operands(node))
+                return SqlTerm(f"({left} {'AND' if kind is exp.And else 'OR'} {right})", ValueKind.BOOLEAN)
+            handler = _HANDLERS.get(kind)
+            if handler is None:
+                raise SelectError("UnsupportedSyntax", f"Not supported: {kind.__name__.upper()}.")
+            return handler(self, node)
+        except RecursionError:  # The parser reads a chain of operators in a loop, but its tree is deep.
+            raise SelectError(
+                "UnsupportedSyntax", "It chains too many operators. Use IN instead of many ORs."
+            ) from None
 
     def path_of(self, node: Node) -> tuple[PathStep, ...] | None:
         """Return the path of a reference to a column or nested value, or None for any other expression."""
