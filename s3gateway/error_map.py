@@ -251,7 +251,9 @@ TRANSLATIONS: dict[type[errors.DomainError], Callable[[Any], S3Error]] = {
         (b"x-anvil-damaged", b"true"),
     ),
     errors.MetadataUnavailable: _unavailable("The metadata database is unavailable. Please try again."),
-    errors.EncryptionKeyMissing: _with_default_message("ServiceUnavailable"),
+    errors.EncryptionKeyMissing: _unavailable(
+        "A server key is missing. The operator must run `anvil admin server-key status`."
+    ),
     errors.VaultUnavailable: _with_message("ServiceUnavailable"),
     errors.IssuerUnreachable: _with_default_message("ServiceUnavailable"),
     errors.IndexNotReady: _with_message("ServiceUnavailable"),

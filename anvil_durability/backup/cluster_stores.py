@@ -32,6 +32,8 @@ class BackupSource:
     version: str
     """The version of Anvil, which the manifest records."""
     open_stores: OpenStores
+    missing_server_keys: Callable[[], list[str]]
+    """Returns the IDs of the keys that rows are known to need and that no node has."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -40,6 +40,7 @@ from anvil_durability.backup.targets.lock import run_exclusively
 from anvil_durability.backup.vault_keys import find_vault_dependencies
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
+from anvil_durability.databases.in_thread import in_thread
 from dataplane.metadata.redundancy.backup_rows import LEASE_NAME
 from dataplane.metadata.tasks.lease_rows import LeaseRows
 from dataplane.tasks.lease_state import HeldLease
@@ -90,18 +91,26 @@ async def create(
         await asyncio.to_thread(write_manifest, target, manifest, deployment.id, backup.vault_keys)
         await release_content(leases, lease)
         repair, pruned = await backup.check(manifest, everything=verify), PruneResult([])
-        if keep is not None and not repair.problems:
+        problems = [*repair.problems, *map(_describe_missing_key, await in_thread(source.missing_server_keys))]
+        if keep is not None and not problems:
             holdings = await asyncio.to_thread(claim, target, deployment)
             # The new backup counts as the newest even if the clock has been set back.
             own = sorted(holdings.own, key=lambda backup_id: backup_id == manifest.id)
             pruned = await asyncio.to_thread(prune_backups, target, own, keep)
-        problems = [*repair.problems, *filter(None, [pruned.problem])]
+        problems += filter(None, [pruned.problem])
         repaired = backup.replaced + repair.repaired
         lost = [*manifest.unreadable, *repair.lost_blobs]
         affected = await asyncio.to_thread(describe_affected_objects, source.options, target, manifest, lost)
         return BackupResult(manifest, deployment.id, repaired, pruned.removed, holdings.foreign, problems, affected)
 
     return await run_exclusively(source.options, LEASE_NAME, work)
+
+
+def _describe_missing_key(key_id: str) -> str:
+    return (
+        f"This backup also needs the server key {key_id!r}, which no node has. Add it to "
+        "ANVIL_SECRET_ENCRYPTION_PREVIOUS_KEYS on every node, and make another backup."
+    )
 
 
 class _Backup:

@@ -6,6 +6,7 @@ The records are rows of the global lease table that no process holds. They conta
 from __future__ import annotations
 
 import hmac
+import logging
 import secrets
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
@@ -17,6 +18,9 @@ from control.models import Lease, Node
 from control.models.node import NodeState
 from control.services.topology.node_versions import is_old_version
 
+logger = logging.getLogger(__name__)
+
+_USED_PREFIX: Final = "server-key-used/"
 _NODE_PREFIX: Final = "server-keys/"
 _EPOCH: Final = "server-key-epoch"
 
@@ -44,6 +48,16 @@ class DeploymentKeys:
     """The keys of the nodes of all regions by node ID, including stopped nodes."""
     epoch: str
     """A value that changes whenever a node may have encrypted with another key than the agreed one."""
+    used_ids: frozenset[str]
+    """The IDs of all keys that any node has ever had."""
+
+    @property
+    def configured_ids(self) -> set[str]:
+        return {name for keys in self.nodes.values() for name in keys.fingerprints}
+
+    @property
+    def removed_ids(self) -> list[str]:
+        return sorted(self.used_ids - self.configured_ids)
 
     @property
     def agreed(self) -> NodeKeys | None:
@@ -63,6 +77,14 @@ def record_node_keys(node_id: str, current_id: str, keys: Mapping[str, bytes]) -
     if was_old or not Lease.objects.filter(name=_EPOCH, cursor__key=own.current).exists():
         _store(_EPOCH, {"key": own.current, "epoch": secrets.token_hex(8)})
     _store(_NODE_PREFIX + node_id, asdict(own))
+    for key_id, fingerprint in own.fingerprints.items():
+        if Lease.objects.filter(name=_USED_PREFIX + key_id).exclude(cursor__fingerprint=fingerprint).exists():
+            logger.warning(
+                "A server key differs from the one last used under its ID. Data needs the key that it was written "
+                "with, so a new key must have a new ID",
+                extra={"key_id": key_id},
+            )
+        _store(_USED_PREFIX + key_id, {"fingerprint": fingerprint})
 
 
 def read_deployment_keys() -> DeploymentKeys:
@@ -78,7 +100,8 @@ def read_deployment_keys() -> DeploymentKeys:
     # Removing a node that used another key ends a disagreement without any restart.
     in_use = {keys.current for keys in nodes.values()}
     removed_with_other_key = sum(current not in in_use for current in removed)
-    return DeploymentKeys(nodes, f"{(stored.get(_EPOCH) or {}).get('epoch')}/{removed_with_other_key}")
+    used = frozenset(name.removeprefix(_USED_PREFIX) for name in stored if name.startswith(_USED_PREFIX))
+    return DeploymentKeys(nodes, f"{(stored.get(_EPOCH) or {}).get('epoch')}/{removed_with_other_key}", used)
 
 
 def _fingerprint(key: bytes) -> str:

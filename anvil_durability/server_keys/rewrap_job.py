@@ -55,12 +55,18 @@ class RewrapJob:
         self._own_keys = NodeKeys.of(current_id, keys)
         self._rows = rows
         self._pacing = pacing
+        self._is_only_key = False
+        """Whether no other key was ever used. Only a node's start changes that, and that node then does the work."""
 
     def periodic_job(self, keeper: LeaseManager) -> PeriodicJob:
         return keeper.periodic(LEASE_NAME, self._run, _INTERVAL_SECONDS, is_due=self._is_due)
 
     async def _is_due(self) -> bool:
-        return self._has_work(await in_thread(read_rewrap_state))
+        if self._is_only_key:
+            return False
+        state = await in_thread(read_rewrap_state)
+        self._is_only_key = len(state.keys.used_ids) == 1
+        return self._has_work(state)
 
     def _has_work(self, state: RewrapState) -> bool:
         agreed = state.keys.agreed

@@ -73,16 +73,21 @@ class RewrapState:
         return hashlib.sha256(repr(sorted(rings)).encode()).hexdigest()[:16]
 
     @property
+    def missing_ids(self) -> list[str]:
+        """The keys that no node has, although the pass has found rows that need them."""
+        return sorted(self.progress.unreadable.keys() - self.keys.configured_ids)
+
+    @property
     def phase(self) -> RewrapPhase:
         progress = self.progress
         if self.keys.agreed is None:
             return RewrapPhase.WAITING_FOR_NODES
-        if not self.keys.previous_ids:
+        if not self.keys.previous_ids and not self.keys.removed_ids:
             return RewrapPhase.IDLE
         if self.is_restoring:
             return RewrapPhase.WAITING_FOR_RESTORE
         if progress.is_verified and not progress.unreadable:
-            return RewrapPhase.COMPLETE
+            return RewrapPhase.COMPLETE if self.keys.previous_ids else RewrapPhase.IDLE
         if self.now >= progress.not_before or (progress.unreadable and progress.rings_digest != self.rings_digest):
             return RewrapPhase.REWRAPPING
         return RewrapPhase.BLOCKED if progress.unreadable else RewrapPhase.WAITING_TO_VERIFY

@@ -48,8 +48,11 @@ def advice(state: RewrapState) -> list[str]:
     lines, progress = [_ADVICE[state.phase]], state.progress
     if state.phase is RewrapPhase.WAITING_FOR_NODES:
         lines += [f"Node {node_id}: {keys.current or 'unknown key'}" for node_id, keys in state.keys.nodes.items()]
-    if state.phase is RewrapPhase.IDLE and progress.pass_number and not progress.is_verified:
-        lines.append("The previous keys were removed before rewrapping was complete. Add them again on every node.")
+    if state.keys.removed_ids and not state.keys.previous_ids and state.phase is not RewrapPhase.IDLE:
+        lines.append(
+            f"No pass has confirmed that nothing needs the removed keys ({', '.join(state.keys.removed_ids)}). If they "
+            "were removed before rewrapping was complete, add them again on every node."
+        )
     if progress.unreadable:
         key_ids = ", ".join(sorted(progress.unreadable))
         lines.append(f"The unreadable values need these keys: {key_ids}. One is in the row {progress.unreadable_row}.")

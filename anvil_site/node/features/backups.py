@@ -9,6 +9,7 @@ from functools import partial
 from typing import Final
 
 from anvil_durability.backup.cluster_stores import BackupSource, ClusterStores, RestoreDestination
+from anvil_durability.server_keys.rewrap_state import read_rewrap_state
 from anvil_site import __version__
 from anvil_site.configuration.options import Options
 from anvil_site.node.cluster.membership import Membership
@@ -22,7 +23,9 @@ _MEMBERSHIP_TIMEOUT_SECONDS: Final = 10.0
 
 
 def backup_source(options: Options) -> BackupSource:
-    return BackupSource(options, __version__, partial(_open_for_reading, options))
+    return BackupSource(
+        options, __version__, partial(_open_for_reading, options), lambda: read_rewrap_state().missing_ids
+    )
 
 
 def restore_destination(options: Options, node: RunningNode) -> RestoreDestination:

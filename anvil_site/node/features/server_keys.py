@@ -15,10 +15,8 @@ from dataplane.tasks.registry import PeriodicJob
 
 
 def server_key_jobs(options: Options, journal: Journal, rows: CursorRows, keeper: LeaseManager) -> list[PeriodicJob]:
-    """Return the jobs for the usage limit and, if the node has previous keys, the job that rewraps."""
+    """Return the jobs for the usage limit and the job that rewraps."""
     current_id, keys = options.secret_keys
     usage = KeyUsageJob(current_id, journal.latest_number, rows, partial(in_thread, enforce_usage_limit))
-    jobs = [usage.periodic_job(keeper), KeyUseReporter().periodic_job()]
-    if len(keys) > 1:
-        jobs.append(RewrapJob(current_id, keys, rows, RewrapPacing()).periodic_job(keeper))
-    return jobs
+    rewrap = RewrapJob(current_id, keys, rows, RewrapPacing())
+    return [usage.periodic_job(keeper), KeyUseReporter().periodic_job(), rewrap.periodic_job(keeper)]

@@ -253,3 +253,23 @@ def test_a_missing_key_blocks_completion_until_it_is_added() -> None:
     start_node("a", keys=all_keys)
     assert [run_job(all_keys), run_job(all_keys)] == [RewrapPhase.REWRAPPING, RewrapPhase.COMPLETE]
     assert read_with_new_key("oldest") == b"data"
+
+
+def test_a_removed_key_is_reported_until_a_pass_finds_no_use_of_it() -> None:
+    only_new = {"k2": KEYS["k2"]}
+    put("old")
+    start_node("a", keys=only_new)
+    assert run_job(only_new, settle_seconds=3600) is RewrapPhase.BLOCKED
+    assert read_rewrap_state().missing_ids == ["k1"]
+    start_node("a")
+    assert read_rewrap_state().missing_ids == []
+    complete()
+    start_node("a", keys=only_new)
+    assert read_rewrap_state().phase is RewrapPhase.IDLE
+
+
+def test_another_key_under_a_known_id_is_logged(caplog: pytest.LogCaptureFixture) -> None:
+    start_node("a")
+    assert "differs" not in caplog.text
+    start_node("a", keys={**KEYS, "k2": b"x" * 32})
+    assert "A server key differs" in caplog.text
