@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 from typing import Any
 
@@ -10,7 +11,7 @@ import pytest
 from tests.faults.kill_cases import PACK_POINTS
 from tests.support import snapshots, text_search
 from tests.support.crashes.crash_load import content
-from tests.support.crashes.drive_node import DriveNode, destroy, drive_node
+from tests.support.crashes.drive_node import DriveNode, destroy, drive_node, flip_byte
 from tests.support.metadata import assert_consistent, rows
 from tests.support.packs import PACK_AT_ONCE, Churn, wait_until_packed
 from tests.support.requests import replication
@@ -49,6 +50,10 @@ def test_packed_objects_are_searched_and_restored_after_their_packs_are_lost(tmp
         for file in snapshots.object_files(node.paths):
             file.unlink(missing_ok=True)
         assert node.app.raw("GET", "/data/row").status == 503
+        node.command("backup_restore", place, "--bucket", "data", "--repair")
+        assert read_all(s3) == BODIES
+        for file in snapshots.object_files(node.paths):
+            file.unlink(missing_ok=True)
         for key in BODIES:
             s3.delete_object(Bucket="data", Key=key)
         node.command("backup_restore", place, "--bucket", "data")
@@ -76,6 +81,33 @@ def test_replicas_of_packed_objects_outlive_the_expiry_of_their_source(tmp_path:
         wait_until_packed(url)
         assert (read_all(s3), read_all(s3, "copy")) == ({}, BODIES)
         assert_consistent(url)
+
+
+@pytest.mark.long
+def test_a_backup_repairs_locked_versions_in_place(tmp_path: Path) -> None:
+    place, bodies = tmp_path / "backups", [content("packed", 5000), content("large", 2 << 20)]
+    with drive_node(tmp_path, 3, OPTIONS) as node:
+        node.start()
+        s3, target = node.app.s3(), {"Bucket": "locked", "Key": "key"}
+        s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
+        ids = [s3.put_object(**target, Body=body, ObjectLockLegalHoldStatus="ON")["VersionId"] for body in bodies]
+        wait_until_packed(node.databases.regional_url)
+        node.command("backup_create", str(place))
+        for file in snapshots.object_files(node.paths[:2]):
+            flip_byte(file, 200)
+
+        def repair() -> tuple[int, int]:
+            arguments = (str(place), "--bucket", "locked", "--repair", "--format", "json")
+            done = node.command("backup_restore", *arguments, check=False)
+            return done.returncode, json.loads(done.stdout)["repaired_blobs"]
+
+        largest = max(place.rglob("*"), key=lambda path: path.stat().st_size)
+        flip_byte(largest, 200)
+        assert repair() == (1, 1), "a damaged copy is reported and not used"
+        flip_byte(largest, 200)
+        assert [repair(), repair()] == [(0, 1), (0, 0)]
+        assert [s3.get_object(**target, VersionId=each)["Body"].read() for each in ids] == bodies
+        node.command("verify", "--read")
 
 
 @pytest.mark.long

@@ -100,6 +100,8 @@ class BucketRestoreReport:
     keys: int = 0
     left_out: int = 0
     changed: int = 0
+    repaired: int = 0
+    """The blobs and packs whose unreadable shards were replaced."""
     behind_marker: int = 0
     """Keys of the backup that are skipped because they have a delete marker now."""
 
@@ -138,6 +140,21 @@ def exclude_blob(
     in_parts = f"EXISTS (SELECT FROM {PARTS} p WHERE p.version_row_id = {VERSIONS}.id AND p.blob_id = %(blob_id)s)"
     condition = f"key = ANY (%(keys)s) AND (coalesce(blob_id, pack_id) = %(blob_id)s OR {in_parts})"
     exclude_versions(connection, condition, {"keys": list(keys), "blob_id": blob_id}, reason, report)
+
+
+def exclude_without_server_key(connection: Connection, key_ids: Sequence[str], report: BucketRestoreReport) -> None:
+    """Exclude the versions that none of the given server keys can decrypt."""
+    lacks_key = "encryption_key_id <> ALL (%(ids)s)"
+    condition = f"""
+        {lacks_key} OR seal ->> 'server_key' <> ALL (%(ids)s)
+        OR EXISTS (SELECT FROM {BLOBS} b WHERE b.id = blob_id AND b.{lacks_key})
+        OR EXISTS (
+            SELECT FROM {PARTS} p JOIN {BLOBS} b ON b.id = p.blob_id
+            WHERE p.version_row_id = {VERSIONS}.id AND b.{lacks_key}
+        )
+        """
+    reason = "its server key is missing from ANVIL_SECRET_ENCRYPTION_PREVIOUS_KEYS"
+    exclude_versions(connection, condition, {"ids": ["", *key_ids]}, reason, report)
 
 
 def totals(connection: Connection, keys: Sequence[str] | None = None) -> tuple[int, int, int]:

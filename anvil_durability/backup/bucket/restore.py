@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Final
 from uuid import UUID
 
@@ -17,6 +18,7 @@ from django.db import transaction
 from anvil_durability.backup.blob_files import read_blob
 from anvil_durability.backup.bucket import objects, packs
 from anvil_durability.backup.bucket.access_entries import access_entry_notices
+from anvil_durability.backup.bucket.content_repair import LIST_CONTENT, repair_content
 from anvil_durability.backup.bucket.grantees import stale_grant_warnings
 from anvil_durability.backup.bucket.objects import BLOBS, PARTS, PREPARE_TABLES, VERSIONS, BucketRestoreReport
 from anvil_durability.backup.bucket.rows import (
@@ -60,6 +62,7 @@ from dataplane.metadata.models import PersonalDbGroupRow, TextIndexRow
 from dataplane.metadata.packs.moves import PackMoves
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.maintenance.coded_content import write_content
+from dataplane.tasks.lease_state import HeldLease
 from dataplane.usage.quotas import QuotaEnforcer
 
 _ATTEMPTS: Final = 5
@@ -96,7 +99,7 @@ class BucketRestore:
         self._report = report
         self._settings = destination.write_settings
 
-    async def run(self, request: BucketRestoreRequest) -> None:
+    async def run(self, request: BucketRestoreRequest, lease: HeldLease) -> None:
         """Restore the keys that the destination lacks. May raise `BackupFailed`, `ShardFailure` or `DomainError`."""
         with open_connection(urls_by_alias(self._options)[REGIONAL_ALIAS]) as connection:
             await asyncio.to_thread(_require_session, connection)
@@ -112,6 +115,9 @@ class BucketRestore:
                     async with quotas.reserve_quota(bucket, objects=versions, size=size) as reservation:
                         reservation.release()
                     await in_thread(self._record, request, bucket, versions)
+                    if request.repair:
+                        write = partial(self._write, stores=stores)
+                        await repair_content(connection, stores, write, lease, self._report)
                     await self._restore_keys(connection, bucket, rules, stores, quotas)
                 except StorageQuotaExceeded as error:
                     raise BackupFailed(f"{error} Raise the quota and run the command again.") from error
@@ -143,9 +149,10 @@ class BucketRestore:
             connection.execute(f"CREATE TEMPORARY TABLE {name} (LIKE {table} INCLUDING DEFAULTS)")
             load(connection, name, self._tables.columns(table), (line + b"\n" for line in text))
         self._report.behind_marker = objects.count_behind_marker(connection, bucket_id)
-        for change in PREPARE_TABLES:
+        for change in (*LIST_CONTENT, *PREPARE_TABLES):
             connection.execute(change, {"bucket_id": bucket_id})
         connection.commit()
+        objects.exclude_without_server_key(connection, list(self._options.secret_keys[1]), self._report)
 
     def _record(self, request: BucketRestoreRequest, bucket: BucketRecord, versions: int) -> None:
         """Write the audit entry before the first object, so that an interrupted restore has one too."""

@@ -57,6 +57,7 @@ class BucketRestoreRequest:
     """An existing bucket of the same tenant to restore into instead of the original."""
     allow_recreated_tenant: bool = False
     ignore_new_defaults: bool = False
+    repair: bool = False
 
 
 @dataclass(frozen=True, slots=True)

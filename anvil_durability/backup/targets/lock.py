@@ -46,11 +46,11 @@ async def run_exclusively(
     return results[0]
 
 
-async def run_shared(options: DurabilityOptions, name: str, work: Callable[[], Awaitable[None]]) -> None:
+async def run_shared(options: DurabilityOptions, name: str, work: Callable[[HeldLease], Awaitable[None]]) -> None:
     """Run `work` under the first free lease of `name/1`, `name/2` and so on. Raise `LeaseLostError` if it is lost."""
     async with _open_leases(options) as (_, keeper):
         number = 1
-        while not await keeper.run(f"{name}/{number}", lambda _: work()):
+        while not await keeper.run(f"{name}/{number}", work):
             number += 1
 
 

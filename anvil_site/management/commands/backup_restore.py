@@ -23,7 +23,7 @@ from control.management.output import EXIT_FAILURE, EXIT_USAGE, printable
 if TYPE_CHECKING:
     from anvil_site.configuration.options import Options
 
-_BUCKET_OPTIONS: Final = ("into", "allow_recreated_tenant", "ignore_new_defaults")
+_BUCKET_OPTIONS: Final = ("into", "allow_recreated_tenant", "ignore_new_defaults", "repair")
 
 
 class Command(BackupCommand):
@@ -59,6 +59,11 @@ class Command(BackupCommand):
             "--ignore-new-defaults",
             action="store_true",
             help="with --bucket: keep encryption and retention as they were, despite the bucket's new defaults",
+        )
+        parser.add_argument(
+            "--repair",
+            action="store_true",
+            help="with --bucket: also read the existing objects, and replace unreadable content from the backup",
         )
         parser.add_argument(
             "--without-pgvector", action="store_true", help="restore vectors although the database cannot search them"
@@ -101,7 +106,7 @@ class Command(BackupCommand):
         destination = restore_destination(options, require_local_node())
         restore = BucketRestore(destination, target, manifest, progress, report=report)
         # The lease tells the rewrap job that rows under previous server keys may appear.
-        run_with_progress(run_shared(options, RESTORE_LEASE, lambda: restore.run(request)), progress)
+        run_with_progress(run_shared(options, RESTORE_LEASE, lambda lease: restore.run(request, lease)), progress)
         self.show(
             {
                 "restored": manifest.id,
@@ -110,6 +115,7 @@ class Command(BackupCommand):
                 "made_private": report.changed,
                 "left_out": report.left_out,
                 "behind_delete_marker": report.behind_marker,
+                "repaired_blobs": report.repaired,
             }
         )
         if report.behind_marker:
@@ -117,10 +123,11 @@ class Command(BackupCommand):
                 f"Keys that were skipped because they have a delete marker now: {report.behind_marker:,}. Delete the "
                 "markers to get their versions back, or restore into another bucket with --into."
             )
-        if not report.keys and not report.left_out:
+        if not (report.keys or report.left_out or report.repaired):
             self.stderr.write(
                 f"Nothing was restored: the backup {manifest.id} has no key that the bucket lacks. If the objects were "
                 "deleted before it was made, give an earlier TIME after the place; `anvil backup list` shows the times."
+                + ("" if request.repair else " To replace the content of unreadable objects, add --repair.")
             )
         return not report.left_out
 

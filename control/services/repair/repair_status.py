@@ -201,8 +201,8 @@ class RepairStatus:
     def unreadable_issue(self) -> HealthIssue:
         return HealthIssue(
             f"{format_blob_count(self.unreadable)} cannot be read: too few shards are left or reachable.",
-            "Bring back any unreachable stores, or restore the objects from a backup; nothing is deleted meanwhile. "
-            "`anvil verify` names the objects.",
+            "Bring back any unreachable stores, or restore the objects from a backup with `anvil backup restore "
+            "--bucket NAME --repair`; nothing is deleted meanwhile. `anvil verify` names the objects.",
         )
 
     @property

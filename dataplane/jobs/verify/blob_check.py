@@ -99,7 +99,11 @@ class BlobVerifier:
             content = await read_packed(self._reader, body)
         except ObjectDamaged:
             return VerifyResult(Redundancy.LOST, verdict.shards, detail="its bytes cannot be read from its pack"), None
-        return verdict if verdict.state is Redundancy.FULL else VerifyResult(Redundancy.SHORT, verdict.shards), content
+        if verdict.state is Redundancy.LOST:
+            verdict = VerifyResult(
+                Redundancy.SHORT, verdict.shards, detail="still readable, but its pack is partly lost"
+            )
+        return verdict, content
 
     async def prove(self, blob: BlobRecord, digests: Sequence[Digest] = ()) -> VerifyResult:
         """Verify a blob and return the verdict.

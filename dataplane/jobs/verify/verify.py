@@ -144,7 +144,7 @@ class BucketVerifier:
         try:
             data = self._envelope.open_inline(inline)
         except (DecryptionError, EncryptionKeyMissing) as error:
-            return VerifyResult(Redundancy.LOST, detail=f"decryption of its inline data failed: {error}")
+            return VerifyResult(Redundancy.LOST, detail=f"decryption failed: {error}")
         if len(data) != version.size:
             return VerifyResult(Redundancy.LOST, detail=f"its row holds {len(data)} bytes of {version.size}")
         check = ContentCheck(version.etag, version.checksum)

@@ -145,3 +145,19 @@ def test_the_saved_key_restores_a_backup_made_after_the_switch(start_node: Start
     other.command("backup", "restore", str(tmp_path / "backups"))
     (other.storage / "credentials.env").write_bytes((node.storage / "credentials.env").read_bytes())
     assert_readable(other.s3())
+
+
+@pytest.mark.long
+def test_the_status_backups_and_restores_report_a_key_that_was_removed_too_early(
+    start_node: StartNode, tmp_path: Path
+) -> None:
+    node, place = start(start_node), str(tmp_path / "backups")
+    fill(s3 := node.s3())
+    s3.create_bucket(Bucket="other")
+    node = restart(node, start_node, **NEW_KEY)
+    wait_for_log(node, "Some values cannot be rewrapped")
+    assert status(node)["state"] == "blocked"
+    backup = node.command("backup", "create", place, check=False)
+    assert (backup.returncode, "needs the server key 'primary'" in backup.stderr) == (1, True)
+    restore = node.command("backup", "restore", place, "--bucket", "files", "--into", "other", check=False)
+    assert (restore.returncode, restore.stderr.count("its server key is missing")) == (1, len(MODES) * len(BODIES))
