@@ -326,6 +326,10 @@ pause-proof: $(DEV_STAMP) test-tools ## Fail the primary's machine under real cl
 load-proof: $(DEV_STAMP) test-tools ## Show that an hour of full load causes no failover: MINUTES=10
 	@$(BIN)/pytest -q -s tests/cluster/proof_of_full_load.py
 
+.PHONY: pack-proof
+pack-proof: $(DEV_STAMP) system-packages ## Kill the primary's machine at each step of packing and compaction
+	@$(BIN)/pytest -q -s tests/cluster/proof_of_packs.py
+
 .PHONY: stripe-proof
 stripe-proof: $(DEV_STAMP) system-packages ## Upgrade three machines of four drives to 8+4, then take drives and machines away
 	@$(BIN)/pytest -q -s tests/cluster/proof_of_wide_stripes.py $(ARGS)

@@ -6,7 +6,7 @@ Arming a name that is not in `FAILPOINTS` is an error, so a rename cannot silent
     ANVIL_FAILPOINTS="objects.before_commit=kill@2;shards.synced=error:28"
 
 `kill` sends SIGKILL to the current process, and `error:<errno>` raises that OSError. `@n` triggers on the nth hit only,
-and `%n` on every nth hit.
+and `%n` on every nth hit. `stop:<path>` deletes that file and sends SIGSTOP, but does nothing if there is no such file.
 """
 
 from __future__ import annotations
@@ -14,7 +14,9 @@ from __future__ import annotations
 import os
 import signal
 from collections.abc import Callable, Collection, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
+from functools import partial
+from pathlib import Path
 
 ENVIRONMENT_NAME = "ANVIL_FAILPOINTS"
 
@@ -154,17 +156,25 @@ def _kill() -> None:
     os.kill(os.getpid(), signal.SIGKILL)
 
 
+def _stop_if_requested(request: Path) -> None:
+    with suppress(FileNotFoundError):
+        request.unlink()
+        os.kill(os.getpid(), signal.SIGSTOP)
+
+
 def _parse_action(text: str) -> Callable[[], None]:
     repeats = "%" in text
     what, _, nth = text.partition("%" if repeats else "@")
     kind, _, value = what.partition(":")
     if kind == "kill" and not value:
         action: Callable[[], None] = _kill
+    elif kind == "stop" and value:
+        action = partial(_stop_if_requested, Path(value))
     elif kind == "error" and value.isdigit():
         action = failing(int(value))
     else:
         raise ValueError(
-            f"{ENVIRONMENT_NAME}: {text!r} is not an action; use kill or error:<errno>, with @n or %n at will"
+            f"{ENVIRONMENT_NAME}: {text!r} is not an action; use kill or error:<errno> or stop:<path>, then @n or %n"
         )
     if not nth:
         return action

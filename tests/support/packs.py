@@ -28,10 +28,10 @@ class Churn(ClientThreads):
 
     BUCKET = "churn"
 
-    def __init__(self, app: App, bodies: dict[str, bytes | None], seed: str) -> None:
+    def __init__(self, app: App, bodies: dict[str, bytes | None], seed: str, *, write_attempts: int = 1) -> None:
         """`bodies` has the acknowledged content of each key, or None if it is deleted, and is kept up to date."""
         super().__init__(seed, 2)
-        self._app, self._bodies = app, bodies
+        self._app, self._bodies, self._write_attempts = app, bodies, write_attempts
 
     @contextmanager
     def running(self) -> Iterator[None]:
@@ -55,7 +55,10 @@ class Churn(ClientThreads):
                 self.check(key)
                 size = choices.choice((0, 500, 3000, 40_000, 150_000))
                 body = content(str(choices.random()), size)
-                reply = self._app.raw("PUT" if size else "DELETE", f"/{self.BUCKET}/{key}", body=body)
+                for _ in range(self._write_attempts):
+                    reply = self._app.raw("PUT" if size else "DELETE", f"/{self.BUCKET}/{key}", body=body)
+                    if reply.status != 503:
+                        break
                 assert reply.status in (200, 204), reply.body
                 self._bodies[key] = body or None
         except (AssertionError, OSError) as error:

@@ -10,7 +10,7 @@ import shutil
 import signal
 import subprocess
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
@@ -66,6 +66,10 @@ class ClusterMachine:
         command.parent.mkdir(exist_ok=True)
         command.write_text(f'#!/bin/sh\nexec {shlex.join(software.command())} "$@"\n')
         command.chmod(0o755)
+
+    def configure(self, options: Mapping[str, str]) -> None:
+        """Set options for all later commands."""
+        self._environment |= options
 
     def use_account(self, account: pwd.struct_passwd, hosts_file: Path) -> None:
         """Run all later commands under the account, in a mount namespace in which `hosts_file` is /etc/hosts."""
@@ -225,7 +229,11 @@ class ProductionCluster:
 
 @contextmanager
 def production_cluster(
-    directory: Path, *, crashable: bool = False, software: Software | None = None
+    directory: Path,
+    *,
+    crashable: bool = False,
+    software: Software | None = None,
+    options: Mapping[str, str] | None = None,
 ) -> Iterator[ProductionCluster]:
     """Yield a complete cluster, with the calling thread on its network.
 
@@ -243,6 +251,7 @@ def production_cluster(
             if drive is not None:
                 stack.callback(drive.remove)
             machines.append(ClusterMachine(network.host(name), directory / name, drive))
+            machines[-1].configure(options or {})
             if software is not None:
                 machines[-1].install(software)
             stack.callback(_keep_logs, machines[-1])
