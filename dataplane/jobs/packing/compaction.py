@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Awaitable, Callable, Sequence
 from itertools import groupby
 
@@ -13,6 +14,8 @@ from dataplane.tasks.lease_state import HeldLease
 from dataplane.tasks.leased import LeaseManager
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
+
+logger = logging.getLogger(__name__)
 
 NAME = "compaction"
 MAX_GRACE_SECONDS = 60.0
@@ -73,9 +76,12 @@ class Compactor:
 
     async def _merge(self, sources: Sequence[Pack], rows: Sequence[SizedRow]) -> int:
         bucket_id, storage_class, retry_seconds = sources[0].bucket_id, sources[0].storage_class, 0.0
-        if rows and await self._writer.has_room(bucket_id, storage_class, await self._garbage.retired_bytes()):
+        needed_bytes = sum(size for _, size in rows) + await self._garbage.retired_bytes()
+        if rows and await self._writer.has_room(bucket_id, storage_class, needed_bytes):
             outcome = await self._writer.write(bucket_id, storage_class, rows)
             retry_seconds = self._settings.retry_seconds if outcome.unreadable else 0.0
+        elif rows:
+            logger.warning("Compaction waits because too few stores have room", extra={"bytes": needed_bytes})
         in_use = [pack.id for pack in sources if not await self._garbage.release(pack.id)]
         hit("packs.released")
         await self._garbage.postpone(in_use, retry_seconds)

@@ -14,7 +14,7 @@ from contextlib import aclosing
 from dataclasses import dataclass, field, replace
 
 from dataplane.contracts.objects import InlineBody, ObjectVersion
-from dataplane.contracts.packs import MAX_PACKED_BYTES, MAX_UNPACKED_BYTES, PACK_BYTES
+from dataplane.contracts.packs import MAX_PACKED_BYTES, MAX_UNPACKED_BYTES
 from dataplane.contracts.storage import BlobRecord, ErasureProfile
 from dataplane.erasure.stripes import SEAL_BYTES
 from dataplane.errors import EncryptionKeyMissing, ObjectDamaged, QuorumNotReached, StorageFull, Unavailable
@@ -84,11 +84,11 @@ class PackWriter:
             self._moves, self._reader, lambda: replace(self._settings(), keep_headroom=False), self._wanted_profile
         )
 
-    async def has_room(self, bucket_id: int, storage_class: str, spare_bytes: int = 0) -> bool:
-        """Return whether a pack would get as much parity as while all stores work, and leave `spare_bytes` free."""
+    async def has_room(self, bucket_id: int, storage_class: str, size: int) -> bool:
+        """Return whether packs of this total size would fit, with as much parity as while all stores work."""
         policy, wanted = self._transport.policy, await self._wanted_profile(bucket_id, storage_class)
         try:
-            _, stripe = await choose_stores(self._transport, PACK_BYTES + spare_bytes, self._settings(), wanted)
+            _, stripe = await choose_stores(self._transport, size, self._settings(), wanted)
         except (QuorumNotReached, StorageFull):
             return False
         best = next(policy.stripes(policy.topology, floor=policy.floor, wanted=wanted), stripe)

@@ -134,7 +134,7 @@ class Packer:
         if not is_full and group.waited_seconds < self._settings.after_seconds:
             return False
         spare_bytes = 0 if group.is_inline else await self._garbage.retired_bytes()
-        return await self._writer.has_room(group.bucket_id, group.storage_class, spare_bytes)
+        return await self._writer.has_room(group.bucket_id, group.storage_class, PACK_BYTES + spare_bytes)
 
     async def _pack(self, group: StagedGroup, _lease: HeldLease) -> None:
         pack_bytes = self._settings.pack_bytes
