@@ -37,9 +37,16 @@ TRIGGERS = [
         ("delete", "DELETE", "OLD.size > 1024"),
     )
 ]
-# Every staged body passes through the TOAST table, so its vacuum has to keep up with the clients.
+# Every staged body passes through the TOAST table, so its vacuum has to keep up with the clients. Every move
+# also leaves a dead row, whose space new rows should reuse soon. By default, vacuum skips the index if few pages have
+# dead rows, and their remains at the end of the TOAST table then prevent it from shrinking.
 VACUUM = """
-ALTER TABLE object_version SET (toast.autovacuum_vacuum_scale_factor = 0.05, toast.autovacuum_vacuum_cost_limit = 2000)
+ALTER TABLE object_version SET (
+    autovacuum_vacuum_scale_factor = 0.05,
+    toast.autovacuum_vacuum_scale_factor = 0.05,
+    toast.autovacuum_vacuum_cost_limit = 2000,
+    toast.vacuum_index_cleanup = on
+)
 """
 
 

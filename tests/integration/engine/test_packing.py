@@ -42,6 +42,7 @@ from tests.support.engine import RING, MemoryBody
 from tests.support.metadata import assert_consistent, make_bucket, rows
 from tests.support.postgres import Databases
 from tests.support.store_passes import PLAIN, PassBench, pass_bench
+from tests.support.waiting import wait_until
 
 MIB = 1 << 20
 CUSTOMER = CustomerKey(b"c" * 32, "")
@@ -416,3 +417,21 @@ async def test_a_full_backlog_slows_only_its_cause(site: Site, monkeypatch: pyte
     await packer.run()
     await packer.limit_backlog()
     await site.put("accepted")
+
+
+def test_vacuum_shrinks_the_table_of_bodies_after_the_last_few_are_gone(databases: Databases) -> None:
+    size = "SELECT pg_relation_size(reltoastrelid) FROM pg_class WHERE relname = 'object_version'"
+    with psycopg.connect(databases.regional_url, autocommit=True) as connection:
+
+        def vacuum() -> int:
+            connection.execute("VACUUM object_version")
+            return connection.execute(size).fetchone()[0]
+
+        connection.execute(
+            "INSERT INTO object_version (bucket_id, key, change, body) "
+            "SELECT 1, n, n, repeat('x', 32768)::bytea FROM generate_series(1, 200) AS n"
+        )
+        connection.execute("UPDATE object_version SET body = NULL WHERE change < 200")
+        assert vacuum() > 6 * MIB
+        connection.execute("UPDATE object_version SET body = NULL")
+        wait_until(lambda: vacuum() == 0, "the table is empty")
