@@ -4,11 +4,13 @@
 
 SQL copies the row of one packed object. A fiftieth of the rows are delete markers under one prefix, each above a
 noncurrent version, and one key has a five-hundredth of them. Allow 700 bytes of disk for each version.
+With --directory, the database is kept, and a later run skips the filling.
 """
 
 from __future__ import annotations
 
 import argparse
+import hashlib
 import os
 import tempfile
 import time
@@ -17,6 +19,8 @@ from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from statistics import median
+from typing import Any
+from uuid import UUID
 
 import psycopg
 
@@ -33,6 +37,14 @@ PATIENCE_SECONDS = 4 * 3600
 KEY = "lpad((n / 10000)::text, 6, '0') || '/' || lpad(n::text, 38, '0')"
 REQUEST_RECOUNT = "INSERT INTO journal_cursor (name, position_xid, position_id) VALUES ('recount', '0', 0) RETURNING 1"
 VERSION_ID = "md5(n::text)::uuid::text"
+COMMANDS = {
+    "`anvil cluster status`": "cluster status",
+    "`anvil admin replication status`": "admin replication status --bucket aged",
+}
+LIFECYCLE_ACTIONS = {
+    "lifecycle pass for noncurrent versions": {"NoncurrentVersionExpiration": {"NoncurrentDays": 1000}},
+    "lifecycle pass for current versions": {"Expiration": {"Days": 1000}},
+}
 
 
 @contextmanager
@@ -87,12 +99,14 @@ def measure_requests(node: DriveNode) -> None:
         reply = node.app.raw(method, f"/aged/{key}", query, body=bytes(1024 if method == "PUT" else 0))
         assert reply.status < 300, reply.body
 
+    oldest, newer = (UUID(hashlib.md5(number, usedforsecurity=False).hexdigest()) for number in (b"0", b"2000"))
     for title, arguments in {
         "GET of 32 KiB": ("GET", f"live/000000/{0:038}"),
         "PUT of 1 KiB": ("PUT", "new"),
         "PUT of the key with many versions": ("PUT", "history"),
         "DELETE of that key": ("DELETE", "history"),
-        "a page of its versions": ("GET", "", "prefix=history&versions="),
+        "GET of its oldest version": ("GET", "history", f"versionId={oldest}"),
+        "a page of its versions": ("GET", "", f"key-marker=history&version-id-marker={newer}&versions="),
         "a page of keys": ("GET", "", "list-type=2&prefix=live"),
         "a page of keys behind the delete markers": ("GET", "", "list-type=2"),
     }.items():
@@ -111,19 +125,35 @@ def measure_console(directory: Path) -> None:
 
 
 def measure_background_work(node: DriveNode) -> None:
-    def wait_for(query: str) -> None:
-        wait_until(lambda: rows(node.databases.regional_url, query), query, PATIENCE_SECONDS, 0.5)
+    def query(text: str) -> list[Any]:
+        return rows(node.databases.regional_url, text)
 
-    rows(node.databases.regional_url, REQUEST_RECOUNT)
+    def wait_for(text: str) -> None:
+        wait_until(partial(query, text), text, PATIENCE_SECONDS, 0.2)
+
+    for title, command in COMMANDS.items():
+        with timed(title):
+            node.command(*command.split())
+    with timed("a scrub of the one pack"):
+        node.command("repair", "run")
+        wait_for(
+            "SELECT FROM lease WHERE name = 'scrub/1' AND coalesce(cursor ->> 'requested', cursor ->> 'began') IS NULL"
+        )
+    query(REQUEST_RECOUNT)
     with timed("usage, recounted as after a restore"):
         wait_for("SELECT WHERE NOT EXISTS (SELECT FROM journal_cursor WHERE name = 'recount')")
-    rule = {"Status": "Enabled", "Filter": {"Prefix": "live/0000"}, "Expiration": {"Days": 1000}}
-    node.app.s3().put_bucket_lifecycle_configuration(Bucket="aged", LifecycleConfiguration={"Rules": [rule]})
-    rows(node.databases.regional_url, "UPDATE lease SET cursor = NULL WHERE name = 'lifecycle' RETURNING 1")
-    node.stop()
-    node.start()
-    with timed("a lifecycle pass over up to a million keys"):
-        wait_for("SELECT FROM lease WHERE name = 'lifecycle' AND cursor ->> 'last' IS NOT NULL")
+
+    for title, action in LIFECYCLE_ACTIONS.items():
+        rules = {"Rules": [{"Status": "Enabled", "Filter": {}, **action}]}
+        node.app.s3().put_bucket_lifecycle_configuration(Bucket="aged", LifecycleConfiguration=rules)
+        query("UPDATE lease SET cursor = NULL WHERE name = 'lifecycle' RETURNING 1")
+        node.stop()
+        node.start()
+        with timed(title):
+            wait_for("SELECT FROM lease WHERE name = 'lifecycle' AND cursor ->> 'last' IS NOT NULL")
+    node.app.s3().delete_bucket_lifecycle(Bucket="aged")
+
+    query("UPDATE lease SET cursor = NULL WHERE name = 'metadata-snapshot' RETURNING 1")
     node.stop()
     node.start(METADATA_SNAPSHOT_INTERVAL_SECONDS="1")
     with timed("a metadata snapshot"):
@@ -133,17 +163,24 @@ def measure_background_work(node: DriveNode) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--versions", type=int, default=50_000_000)
-    versions = parser.parse_args().versions
-    print(f"| | {versions:,} versions |\n|---|--:|")
-    with tempfile.TemporaryDirectory(prefix="anvil-aged-") as name, drive_node(Path(name), 1, OPTIONS) as node:
-        node.start(PACK_AFTER_SECONDS="0.5")
-        fill(node, versions)
-        node.stop()
-        measure_console(Path(name))
+    parser.add_argument("--directory", type=Path)
+    arguments = parser.parse_args()
+    print(f"| | {arguments.versions:,} versions |\n|---|--:|")
+    with (
+        tempfile.TemporaryDirectory(prefix="anvil-aged-") as name,
+        drive_node(directory := arguments.directory or Path(name), 1, OPTIONS) as node,
+    ):
+        if not node.paths[0].exists():
+            directory.mkdir(parents=True, exist_ok=True)
+            node.start(PACK_AFTER_SECONDS="0.5")
+            fill(node, arguments.versions)
+            node.stop()
+        measure_console(directory)
         with timed("start"):
             node.start()
         measure_requests(node)
         measure_background_work(node)
+        node.stop()
 
 
 if __name__ == "__main__":

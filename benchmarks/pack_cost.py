@@ -24,6 +24,7 @@ from benchmarks.bench.loadgen import Driver, Outcome, Request, binary
 from benchmarks.bench.peers import Peer, running_peer, start_minio
 from benchmarks.bench.started import target_of
 from benchmarks.bench.target import Target
+from benchmarks.idle_cost import use_by_role
 from control.sizes import parse_size
 from dataplane.contracts.packs import PACK_BYTES
 from tests.support.node_process import RunningNode, running_node
@@ -90,10 +91,13 @@ def measure_anvil(node: RunningNode, load: Load, keys: Sequence[str]) -> None:
             wait_until(lambda: database.execute(query).fetchone()[0], query, 3600, 0.5)
 
         wait_for("SELECT count(*) = 2 FROM pg_stat_replication WHERE sync_state <> 'async'")
+        before = use_by_role(node.pid)
         seconds = load.run(target, "PUT", keys).seconds
         began = time.monotonic()
         wait_for(f"SELECT coalesce(sum(size), 0) < {PACK_BYTES} FROM staged_version")
         print(f"anvil PUT, sustained: {len(keys) / (seconds + time.monotonic() - began):,.0f}/s")
+        for role, use in use_by_role(node.pid).items():
+            print(f"  {role}: {1000 * (use.cpu_seconds - before[role].cpu_seconds) / len(keys):.2f} ms of CPU each")
         wait_for(IS_SETTLED)
         wait_for(f"SELECT pg_relation_size(reltoastrelid) < {PACK_BYTES} FROM pg_class WHERE relname = '{TABLES[0]}'")
         report_space(node, database, len(keys), load.size)

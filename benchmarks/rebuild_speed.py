@@ -25,8 +25,11 @@ from pathlib import Path
 
 from benchmarks.bench.peers import Peer, running_peer, start_minio
 from benchmarks.healing_speed import cpu_now, idle_share
+from benchmarks.pack_cost import IS_SETTLED
+from benchmarks.pack_cost import OPTIONS as PACKING
 from control.sizes import parse_size
-from tests.support.cluster.cluster import empty_cluster
+from tests.support.cluster.cluster import Cluster, empty_cluster
+from tests.support.metadata import rows
 from tests.support.snapshots import object_files
 from tests.support.waiting import wait_until
 
@@ -44,14 +47,17 @@ class Subject:
     """Lists the shard files on the drive."""
     contents: Callable[[], list[Path]]
     """Lists the directories whose removal empties the drive."""
+    settle: Callable[[], None] = lambda: None
+    """Waits until the uploaded objects have reached their final files."""
 
 
 @contextmanager
-def anvil(directory: Path) -> Iterator[Subject]:
+def anvil(directory: Path, *, packed: bool = False) -> Iterator[Subject]:
     with empty_cluster(directory, migrated=True) as cluster:
         for _ in range(3):
             member = cluster.add()
             member.options["STORAGE_PATH"] = f"{member.directory.parent}/d{{1...4}}"
+            member.options |= PACKING if packed else {}
             member.start()
             member.wait_ready()
         cluster.make_first_app()
@@ -61,7 +67,18 @@ def anvil(directory: Path) -> Iterator[Subject]:
             lambda method, key, body: app.raw(method, f"/bench/{key}", body=body).status,
             lambda: list(object_files([drive])),
             lambda: list((drive / "shards").iterdir()),
+            partial(finish_packing, cluster) if packed else lambda: None,
         )
+
+
+def finish_packing(cluster: Cluster) -> None:
+    """Wait for the packs, and then pack nothing more, so that the client's reads reach every drive."""
+    wait_until(lambda: rows(cluster.databases.regional_url, IS_SETTLED)[0][0], "the objects are packed", 3600, 1)
+    for member in cluster.members:
+        member.stop()
+        member.options["PACK_AFTER_SECONDS"] = "0"
+        member.start()
+        member.wait_ready()
 
 
 @contextmanager
@@ -75,7 +92,7 @@ def minio(directory: Path) -> Iterator[Subject]:
         )
 
 
-SERVERS = {"anvil": anvil, "minio": minio}
+SERVERS = {"anvil": anvil, "anvil-packed": partial(anvil, packed=True), "minio": minio}
 
 
 def main() -> None:
@@ -91,6 +108,7 @@ def main() -> None:
         ):
             print(name, flush=True)
             upload(subject, arguments.objects, os.urandom(arguments.size))
+            subject.settle()
             sizes = {path: path.stat().st_size for path in sorted(subject.shards())}
             for number in range(CLIENT_KEYS):
                 assert subject.request("PUT", f"client-{number}", CLIENT_BODY) == 200
