@@ -29,7 +29,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from benchmarks.bench import comparison, guarantees, listing, report
-from benchmarks.bench.cells import OPERATIONS, Bench, Body, Cell, Limits, Turn
+from benchmarks.bench.cells import MIXED_OPERATIONS, OPERATIONS, Bench, Body, Cell, Limits, Turn
 from benchmarks.bench.loadgen import Driver, binary
 from benchmarks.bench.peers import HELP as PEERS_HELP
 from benchmarks.bench.peers import parse_peers
@@ -63,8 +63,8 @@ def parse_counts(text: str) -> list[int]:
 
 def parse_operations(text: str) -> list[str]:
     asked = [] if text == "none" else text.split(",")
-    if set(asked) - set(OPERATIONS):
-        raise argparse.ArgumentTypeError(f"{text!r}: choose from {','.join(OPERATIONS)}, or none")
+    if set(asked) - set(known := OPERATIONS + MIXED_OPERATIONS):
+        raise argparse.ArgumentTypeError(f"{text!r}: choose from {','.join(known)}, or none")
     return asked
 
 
@@ -97,7 +97,12 @@ def arguments() -> argparse.ArgumentParser:
     )
     parser.add_argument("--workers", type=int, default=2, help="worker processes of the started node (default 2)")
     parser.add_argument("--directory", type=Path, help="where its data lives (default: a temporary directory)")
-    parser.add_argument("--operations", type=parse_operations, default=list(OPERATIONS), help="default: all four")
+    parser.add_argument(
+        "--operations",
+        type=parse_operations,
+        default=list(OPERATIONS),
+        help=f"default: {','.join(OPERATIONS)}; for large objects also {','.join(MIXED_OPERATIONS)}",
+    )
     parser.add_argument("--sizes", type=parse_sizes, default="1k,64k,1m,64m", help="default: 1k,64k,1m,64m")
     parser.add_argument("--clients", type=parse_counts, default="1,16", help="default: 1,16")
     parser.add_argument("--seconds", type=float, default=5, help="of one cell on one target in one round (default 5)")

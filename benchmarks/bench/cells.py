@@ -16,8 +16,10 @@ import time
 import zlib
 from collections import Counter
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, nullcontext
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 
 from benchmarks.bench.loadgen import Driver, Outcome, Request
@@ -25,6 +27,9 @@ from benchmarks.bench.process_cost import disk_read_bytes, measure, settle
 from benchmarks.bench.target import Target, TargetRefused
 
 OPERATIONS = ("put", "get", "list", "delete")
+MIXED_OPERATIONS = ("small-get-beside-put", "small-get-beside-get")
+"""One client reads 1 KiB while the cell's clients transfer objects of at least `LARGE_BYTES`."""
+RAMP_SECONDS = 0.5
 MAX_DIFFERENT_KEYS_READ = 1000
 MAX_DIFFERENT_BYTES_READ = 1 << 30
 MAX_BYTES_LEFT = 4 << 30
@@ -154,6 +159,7 @@ class Bench:
                 Cell(operation, size, count, {target.name: [] for target in self._targets})
                 for operation in operations
                 if operation != "list" or size == sizes[0]  # The cost of a listing does not depend on object size.
+                if operation not in MIXED_OPERATIONS or size >= LARGE_BYTES
             ]
             spent = {target.name: 0.0 for target in self._targets}
             for number in range(self._rounds if cells else 0):
@@ -178,6 +184,8 @@ class Bench:
         try:
             if operation != "put" and not turn.objects:
                 self._seed(turn, max(min(SEED_OBJECTS, self._limits.bytes // max(turn.size, 1)), 1))
+            if operation in MIXED_OPERATIONS:
+                return self._mixed(turn, uploads=operation.endswith("put"))
             return {"put": self._put, "get": self._get, "list": self._list, "delete": self._delete}[operation](turn)
         except TargetRefused as problem:
             return Sample(Outcome(0, 1, 0, 0.0, 0.0, 0.0, 0.0, 0, 0, str(problem)), 0.0, 0.0, 0.0)
@@ -268,6 +276,24 @@ class Bench:
         if turn.size >= LARGE_BYTES:
             self._untimed(turn, requests)  # Large writes may bypass the page cache.
         return self._timed(turn, requests, repeat_up_to=self._limits.requests_of(turn.size, turn.clients) * 4)
+
+    def _mixed(self, turn: Turn, *, uploads: bool) -> Sample:
+        """Return the outcome of the small reads. Their CPU time cannot be separated from that of the transfers."""
+        small, seconds = Turn(turn.target, 1 << 10, 1), self._limits.seconds
+        self._seed(small, 1)
+        puts = self._puts(turn, turn.clients if uploads else 0)
+        self._record(turn, puts, len(puts))
+        repeat = partial(self._driver.run, turn.target, most=self._limits.requests, wrap=True, body=self._body.path)
+        with ThreadPoolExecutor(1) as thread:
+            bulk = list(puts.values()) or self._gets(turn)
+            transfers = thread.submit(repeat, bulk, clients=turn.clients, seconds=seconds + 2 * RAMP_SECONDS)
+            repeat(self._gets(small), clients=1, seconds=RAMP_SECONDS)
+            outcome = repeat(self._gets(small), clients=1, seconds=seconds)
+        self._untimed(small, self._deletes(small))
+        if (background := transfers.result()).errors:
+            outcome = replace(background, requests=0)
+        cost = turn.target.cost(memory=True)
+        return Sample(outcome, 0.0, cost.rss_mib, cost.pss_mib)
 
     def _list(self, turn: Turn) -> Sample:
         query = {"list-type": "2", "prefix": f"{turn.size}/", "max-keys": str(LIST_KEYS)}

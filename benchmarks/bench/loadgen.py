@@ -7,6 +7,7 @@ import json
 import os
 import struct
 import subprocess
+import threading
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
@@ -78,7 +79,7 @@ class Driver:
 
     def __init__(self, program: Path, folder: Path) -> None:
         self._program = program
-        self._script = folder / "script"
+        self._folder = folder
         self._empty = folder / "empty"
         self._empty.touch()
 
@@ -93,12 +94,13 @@ class Driver:
         wrap: bool,
         body: Path | None = None,
     ) -> Outcome:
-        with self._script.open("wb") as script:
+        path = self._folder / f"script-{threading.get_ident()}"
+        with path.open("wb") as script:
             for request in requests:
                 sizes = request.body_bytes, request.body_offset, request.reply_bytes
                 script.write(RECORD.pack(len(request.head), request.no_reply_body, *sizes))
                 script.write(request.head)
-        command = [self._program, target.address, target.ports, clients, seconds, most, int(wrap), self._script]
+        command = [self._program, target.address, target.ports, clients, seconds, most, int(wrap), path]
         with target.network():
             finished = subprocess.run(
                 [*map(str, command), str(body or self._empty)], capture_output=True, text=True, check=False
