@@ -307,8 +307,8 @@ async def test_blobs_written_during_a_store_outage_are_re_encoded_later(
         transport, records = ground.bench.engine.stores.transport, ground.bench.engine.stores.records
         writable = transport.writable
 
-        async def four(needed_bytes: int, *, fresh: bool = False) -> list[object]:
-            return [store for store in await writable(needed_bytes, fresh=fresh) if store.number <= 4]
+        async def four(needed_bytes: int, **options: bool) -> list[object]:
+            return [store for store in await writable(needed_bytes, **options) if store.number <= 4]
 
         with monkeypatch.context() as patched:
             patched.setattr(transport, "writable", four)
