@@ -44,13 +44,13 @@ from anvil_site.node.connection_budget import limit_orm_pools, worker_pools
 from anvil_site.node.database_access import install_deployment
 from anvil_site.node.delegation import open_access_logs
 from anvil_site.node.engine import Engine, member_standby_url, open_engine, write_settings
-from anvil_site.node.features.accounts import build_accounts
-from anvil_site.node.features.console_store import store_access
-from anvil_site.node.features.embeddings import create_embedder
-from anvil_site.node.features.notifications import WebhookRegistry
-from anvil_site.node.features.search_backend import open_search_backend
-from anvil_site.node.features.statistics import TrafficWriter
-from anvil_site.node.features.watches import open_watches
+from anvil_site.node.features.access.accounts import build_accounts
+from anvil_site.node.features.access.console_store import store_access
+from anvil_site.node.features.buckets.notifications import WebhookRegistry
+from anvil_site.node.features.buckets.watches import open_watches
+from anvil_site.node.features.monitoring.statistics import TrafficWriter
+from anvil_site.node.features.queries.embeddings import create_embedder
+from anvil_site.node.features.queries.search_backend import open_search_backend
 from anvil_site.node.processes.http_servers import HttpServers
 from anvil_site.node.processes.idle_memory import HeapTrimmer
 from anvil_site.node.processes.load_table import LoadTable

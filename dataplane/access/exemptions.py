@@ -84,7 +84,7 @@ EXEMPTIONS: Final = (
         (*_PRINCIPAL, AccessRule.ACCESS_LOG),
         "As on AWS, the rules belong to the bucket and no policy stops them. Putting them needs `bucket:write` and is "
         "audited. Watches and notifications report what they delete.",
-        ("anvil_site.node.features.lifecycle", "dataplane.jobs.cleanup.lifecycle"),
+        ("anvil_site.node.features.buckets.lifecycle", "dataplane.jobs.cleanup.lifecycle"),
     ),
     Exemption(
         ExemptWork.ABANDONED_UPLOADS,

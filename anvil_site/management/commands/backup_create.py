@@ -36,7 +36,7 @@ class Command(BackupCommand):
         from anvil_durability.backup.create import create
         from anvil_durability.backup.progress import BackupProgress
         from anvil_site.configuration.option_sources import load_options
-        from anvil_site.node.features.backups import backup_source
+        from anvil_site.node.features.storage.backups import backup_source
 
         target, progress = target_from_argument(given["target"]), BackupProgress()
         chosen = {name: given[name] for name in ("keep", "verify", "adopt")}

@@ -97,7 +97,7 @@ class Command(BackupCommand):
         from anvil_durability.backup.tables import RESTORE_LEASE
         from anvil_durability.backup.targets.lock import run_shared
         from anvil_site.management.local_node import require_local_node
-        from anvil_site.node.features.backups import restore_destination
+        from anvil_site.node.features.storage.backups import restore_destination
 
         progress, report = BackupProgress(), BucketRestoreReport(self.stderr.write)
         request = BucketRestoreRequest(
@@ -136,7 +136,7 @@ class Command(BackupCommand):
         from anvil_durability.backup.paused_work import paused_work, resume_instructions
         from anvil_durability.backup.restore import BackupRestoreRequest, restore
         from anvil_site.management.local_node import require_local_node
-        from anvil_site.node.features.backups import restore_destination
+        from anvil_site.node.features.storage.backups import restore_destination
 
         progress, request = (
             BackupProgress(),

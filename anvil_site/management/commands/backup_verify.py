@@ -47,7 +47,7 @@ class Command(BackupCommand):
         if given["repair"]:
             from anvil_durability.backup.repair import repair
             from anvil_site.configuration.option_sources import load_options
-            from anvil_site.node.features.backups import backup_source
+            from anvil_site.node.features.storage.backups import backup_source
 
             source = backup_source(load_options(os.environ))
             outcome = run_with_progress(repair(source, target, manifest, progress), progress)

@@ -23,7 +23,7 @@ from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site import __version__
 from anvil_site.configuration.options import Options
 from anvil_site.configuration.provisioning_options import DefaultBucket
-from anvil_site.node.features.minio_targets import provision_targets
+from anvil_site.node.features.buckets.minio_targets import provision_targets
 from anvil_site.node.start.default_buckets import create_default_bucket
 from anvil_site.node.start.minio_directories import (
     BUCKET_DIRECTORIES_VARIABLE,

@@ -6,7 +6,7 @@ import asyncio
 
 from django.db import connections
 
-from anvil_site.node.features.tenant_vectors import tenant_vectors_job
+from anvil_site.node.features.queries.tenant_vectors import tenant_vectors_job
 from control.models import Tenant
 from control.services.accounts import tenants
 from control.services.origin import AuditOrigin

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import psycopg
 
-from anvil_site.node.features.usage_report import UsageReport
+from anvil_site.node.features.monitoring.usage_report import UsageReport
 from anvil_site.observability.usage_table import BucketUsageEntry, TenantUsageEntry, UsageTable, read_table
 from control.models import Bucket, BucketPhase, Region, Tenant
 from control.services.accounts import tenants

@@ -14,7 +14,7 @@ from django.core.management import CommandError, call_command
 from django.db import connection
 
 from anvil_site.configuration.minio_variables import SERVER_MODE_VARIABLE
-from anvil_site.node.features.minio_targets import provision_targets
+from anvil_site.node.features.buckets.minio_targets import provision_targets
 from control import deployment
 from control.deployment import Deployment, RegionalServices
 from control.directory.subscriptions import bucket_ids_with, open_webhook, subscribed_buckets

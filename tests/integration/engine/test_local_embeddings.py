@@ -14,7 +14,7 @@ from tokenizers import Tokenizer, models, pre_tokenizers
 
 from anvil_site.checks import check_model
 from anvil_site.configuration.option_sources import load_options
-from anvil_site.node.features.embeddings import create_embedder
+from anvil_site.node.features.queries.embeddings import create_embedder
 from dataplane.search.embeddings import EmbeddingsUnavailable, TextRejectedError
 from dataplane.search.local_embeddings import MAX_TOKENS, LocalEmbedder
 

@@ -10,7 +10,7 @@ from unittest.mock import DEFAULT, AsyncMock
 
 import pytest
 
-from anvil_site.node.features.log_delivery import BATCH_SIZE, NodeLogShipper
+from anvil_site.node.features.monitoring.log_delivery import BATCH_SIZE, NodeLogShipper
 from anvil_site.observability.log_files import LogFile
 from dataplane.errors import MetadataUnavailable
 from dataplane.metadata.statistics import log_rows

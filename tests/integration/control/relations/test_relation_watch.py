@@ -23,7 +23,7 @@ from authzed.api.v1 import (
 )
 from django.db import connection
 
-from anvil_site.node.features.relations import relation_writers_job
+from anvil_site.node.features.access.relations import relation_writers_job
 from control.models import RelationChange, Tenant
 from control.relations.adapter import DjangoRelations
 from control.services.accounts import tenants

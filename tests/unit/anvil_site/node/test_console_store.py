@@ -11,7 +11,7 @@ import pytest
 from starlette.types import Receive, Scope, Send
 
 from anvil_site.configuration.option_sources import load_options
-from anvil_site.node.features import console_store
+from anvil_site.node.features.access import console_store
 from control.store_access import StoreRequest, StoreTimeout
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from pathlib import Path
 
-from anvil_site.node.features.log_delivery import parse_log_line
+from anvil_site.node.features.monitoring.log_delivery import parse_log_line
 from anvil_site.observability import log_files
 from anvil_site.observability.log_files import LogFile, read_rotated_lines, rotate_files
 

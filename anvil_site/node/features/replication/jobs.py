@@ -7,7 +7,7 @@ from collections.abc import Collection, Sequence
 from anvil_durability.databases.in_thread import in_thread
 from anvil_site.configuration.options import Options
 from anvil_site.node.engine import Engine
-from anvil_site.node.features.remote_copies import RemoteDestinations
+from anvil_site.node.features.replication.remote_copies import RemoteDestinations
 from control.directory.lookups import bucket_records_with, load_bucket
 from control.directory.subscriptions import bucket_ids_with
 from dataplane.contracts.buckets import BucketRecord, DocumentKind

@@ -11,7 +11,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from anvil_durability.databases.in_thread import in_thread
-from anvil_site.node.features.trace import TraceCollector
+from anvil_site.node.features.monitoring.trace import TraceCollector
 from control.statistics import sources
 from control.statistics.sources import DriveUsage
 from dataplane.errors import DomainError

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from anvil.s3 import protocol
-from anvil_site.node.features.remote_uploads import put_object
+from anvil_site.node.features.replication.remote_uploads import put_object
 from dataplane.contracts.buckets import LockMode, Retention
 from dataplane.contracts.objects import LINK_METADATA
 from dataplane.metadata.records.version_ids import id_timestamp

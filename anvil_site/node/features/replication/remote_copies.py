@@ -8,7 +8,7 @@ from typing import Final
 
 from anvil.s3.request_signing import Credential
 from anvil_durability.databases.in_thread import in_thread
-from anvil_site.node.features.remote_bucket import RemoteS3Bucket
+from anvil_site.node.features.replication.remote_bucket import RemoteS3Bucket
 from control.deployment import get_deployment
 from control.directory.subscriptions import load_remote
 from dataplane.contracts.buckets import BucketRecord

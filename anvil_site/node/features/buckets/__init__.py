@@ -1,0 +1,1 @@
+"""Connects the features that are configured for a bucket: lifecycle, notifications, access logs and watches."""

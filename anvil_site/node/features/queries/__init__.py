@@ -1,0 +1,1 @@
+"""Connects the features that index or query data: search, vectors and PersonalDB."""

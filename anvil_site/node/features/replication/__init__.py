@@ -1,0 +1,1 @@
+"""Connects bucket replication to destinations in this cluster and on external S3 endpoints."""
