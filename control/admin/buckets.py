@@ -6,16 +6,18 @@ from typing import Any
 
 from django import forms
 from django.contrib import admin, messages
+from django.core.exceptions import PermissionDenied
 from django.db import transaction
 from django.db.models import QuerySet
-from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
-from django.urls import URLPattern, reverse
+from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
+from django.template.response import TemplateResponse
+from django.urls import URLPattern, path, reverse
 from django.utils.html import format_html
 from unfold.widgets import UnfoldAdminIntegerFieldWidget, UnfoldBooleanSwitchWidget
 
-from control.admin.base import ConsoleAdmin, ServiceForm, label_column
+from control.admin.base import ConsoleAdmin, ServiceForm, count_label, label_column
 from control.admin.bucket_settings import settings_urls
-from control.admin.charts import ChartedAdmin
+from control.admin.charts import charts_of
 from control.admin.confirmation import (
     Confirmation,
     require_confirmation,
@@ -23,6 +25,7 @@ from control.admin.confirmation import (
 from control.admin.members.urls import member_urls
 from control.admin.object_browser.bucket_tabs import tab_links
 from control.admin.object_browser.folders import object_urls
+from control.admin.object_browser.pages import versioning_of
 from control.admin.object_browser.views import FOLDER
 from control.admin.tenancy import tenant_of
 from control.admin.usage import SizeField, attach_usage, format_with_quota, usage_of
@@ -34,6 +37,7 @@ from control.services.accounts import limits
 from control.services.buckets import buckets, public_access
 from control.services.origin import AuditOrigin
 from control.sizes import in_units
+from control.statistics.bucket_usage import attach_object_counts
 from dataplane.contracts.buckets import Versioning
 from dataplane.metadata.models import BucketStateRow
 
@@ -80,7 +84,7 @@ class BucketAddForm(ServiceForm):
         enabled = BucketStateRow.objects.filter(pk=row.pk, versioning=Versioning.ENABLED)
         if given["enable_versioning"] and not enabled.exists():
             messages.warning(
-                self.request, "Another request created this bucket without versioning. Enable it on the Versioning tab."
+                self.request, "Another request created this bucket without versioning. Enable it under Settings."
             )
         return row
 
@@ -99,7 +103,7 @@ class BucketChangeForm(ServiceForm):
         if tenant_of(self.request) is not None:  # The profile affects the capacity that all tenants share.
             profile = self.fields["profile"]
             profile.disabled = True
-            profile.help_text = "The profile protects objects against drive failures. A SuperAdmin can change it."
+            profile.help_text = "The profile protects objects against drive failures. A super admin can change it."
 
     class Meta:
         model = Bucket
@@ -146,32 +150,56 @@ def _objects_url(row: Bucket) -> str:
 
 
 @admin.register(Bucket)
-class BucketAdmin(ChartedAdmin, ConsoleAdmin):
-    list_display = ("objects_link", "access", "size", "versions", "tenant", "region", "created_at", "settings_link")
+class BucketAdmin(ConsoleAdmin):
+    list_display = ("objects_link", "access", "size", "object_count", "tenant", "region", "created_at", "settings_link")
     list_display_links = None
     list_filter = ("state", "region", "tenant")
     list_select_related = ("tenant", "region")
     search_fields = ("name", "tenant__name")
-    readonly_fields = (
-        "name", "tenant", "region", "versions", "size", "access", "lock", "state", "created_at",
-    )  # fmt: skip
+    readonly_fields = ("name", "tenant", "region", "access", "lock", "state", "created_at")
     add_form_class = BucketAddForm
     change_form_class = BucketChangeForm
     removable = True
     deletion_warning = "The bucket must be empty. Its settings are deleted, and any tenant can then use its name."
     tenant_paths = ("tenant",)
-    change_form_outer_before_template = "control/admin/bucket_before.html"
+    change_form_outer_before_template = "control/admin/bucket_tabs.html"
 
     class Media:
         css = {"all": ["control/settings.css"]}
 
     def render_change_form(self, request: HttpRequest, context: dict[str, Any], *args: Any, **kwargs: Any) -> Any:
         row = kwargs.get("obj")
-        tabs = [] if row is None else tab_links(row, "")
+        tabs = [] if row is None else tab_links(row, "general")
         return super().render_change_form(request, context | {"tabs": tabs, "bucket": row}, *args, **kwargs)
 
     def get_urls(self) -> list[URLPattern]:
-        return [*member_urls(self), *object_urls(self), *settings_urls(self), *super().get_urls()]
+        overview = path("<int:pk>/overview/", self.admin_site.admin_view(self.overview), name="control_bucket_overview")
+        return [overview, *member_urls(self), *object_urls(self), *settings_urls(self), *super().get_urls()]
+
+    def overview(self, request: HttpRequest, pk: int) -> HttpResponse:
+        """Show what a bucket holds, followed by its properties and charts."""
+        if not self.has_view_permission(request):
+            raise PermissionDenied
+        if (row := self.get_object(request, str(pk))) is None:
+            raise Http404("There is no such bucket.")
+        attach_usage([row])
+        attach_object_counts([row])
+        facts = {
+            "Size": self.size(row),
+            "Objects": self.object_count(row),
+            "Versioning": usage_of(row) and versioning_of(row).capitalize(),
+            "Object lock": self.lock(row),
+            "Tenant": row.tenant.name,
+            "Region": row.region.name,
+        }
+        context = {
+            "title": f"Overview of {row.name}",
+            "bucket": row,
+            "facts": facts,
+            "tabs": tab_links(row, "overview"),
+        }
+        context = self.admin_site.each_context(request) | charts_of(request, row) | context
+        return TemplateResponse(request, "control/admin/bucket_overview.html", context)
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Bucket]:
         return public_access.with_access_documents(super().get_queryset(request))
@@ -201,13 +229,8 @@ class BucketAdmin(ChartedAdmin, ConsoleAdmin):
         listing = super().get_changelist_instance(request)
         listing.result_list = list(listing.result_list)
         attach_usage(listing.result_list)
+        attach_object_counts(listing.result_list)
         return listing
-
-    def get_object(self, request: HttpRequest, object_id: str, from_field: str | None = None) -> Bucket | None:
-        row: Bucket | None = super().get_object(request, object_id, from_field)
-        if row is not None:
-            attach_usage([row])
-        return row
 
     @label_column("Access", {"public": "warning"})
     def access(self, row: Bucket) -> str:
@@ -217,10 +240,14 @@ class BucketAdmin(ChartedAdmin, ConsoleAdmin):
     def lock(self, row: Bucket) -> str:
         return "Enabled" if row.object_lock else "Disabled"
 
-    @admin.display(description="Versions")
-    def versions(self, row: Bucket) -> str | None:
-        usage = usage_of(row)
-        return None if usage is None else format_with_quota(f"{usage.versions:,}", row.quota_objects, "{:,}".format)
+    @admin.display(description="Objects")
+    def object_count(self, row: Bucket) -> str | None:
+        if (usage := usage_of(row)) is None:
+            return None
+        current = getattr(row, "object_count", None)
+        held = f"{usage.versions:,}" if current == usage.versions else count_label(usage.versions, "version")
+        total = format_with_quota(held, row.quota_objects, "{:,}".format)
+        return total if current in (None, usage.versions) else f"{current:,} ({total})"
 
     @admin.display(description="Size")
     def size(self, row: Bucket) -> str | None:

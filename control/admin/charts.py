@@ -85,7 +85,7 @@ def _subject_of(row: Any) -> ChartSubject | None:
 
 
 class ChartedAdmin:
-    """An admin mixin that shows the charts of a bucket, tenant or node above its fields."""
+    """An admin mixin that shows the charts of a tenant or node above its fields."""
 
     change_form_outer_before_template = "control/admin/charts.html"
 

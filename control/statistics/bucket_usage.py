@@ -6,13 +6,17 @@ import logging
 from collections.abc import Iterable
 
 from django.db import DatabaseError, InterfaceError
+from django.db.models import Count
 
 from control.deployment import get_deployment
 from control.models import Bucket
-from dataplane.metadata.models import BucketUsageRow
+from dataplane.contracts.buckets import Versioning
+from dataplane.metadata.models import BucketStateRow, BucketUsageRow, ObjectVersionRow
 
 logger = logging.getLogger(__name__)
 
+MAX_COUNTED_VERSIONS = 5_000
+"""The largest versioned bucket whose current objects are counted when a list of buckets is shown."""
 USAGE_UNAVAILABLE = "Bucket usage is not available: the regional database is unreachable"
 
 
@@ -26,6 +30,22 @@ def attach_usage(rows: Iterable[Bucket]) -> None:
         return
     for bucket_id, row in local.items():
         row.usage = usage.get(bucket_id) or BucketUsageRow(bucket_id=bucket_id, versions=0, bytes=0)  # type: ignore[attr-defined]
+
+
+def attach_object_counts(rows: Iterable[Bucket]) -> None:
+    """Set `object_count` to the number of current objects, except for large versioned buckets. Attach usage first."""
+    totals = {row: usage.versions for row in rows if (usage := usage_of(row)) is not None}
+    states = BucketStateRow.objects.filter(pk__in=[row.pk for row in totals])
+    try:
+        versioned = set(states.exclude(versioning=Versioning.UNVERSIONED).values_list("pk", flat=True))
+        small = [row.pk for row, total in totals.items() if row.pk in versioned and total <= MAX_COUNTED_VERSIONS]
+        current = ObjectVersionRow.objects.filter(bucket_id__in=small, is_current=True, delete_marker=False)
+        counts = dict.fromkeys(small, 0) | dict(current.values_list("bucket_id").annotate(Count("id")))
+    except (DatabaseError, InterfaceError):
+        logger.warning(USAGE_UNAVAILABLE, exc_info=True)
+        return
+    for row, total in totals.items():
+        row.object_count = counts.get(row.pk) if row.pk in versioned else total  # type: ignore[attr-defined]
 
 
 def usage_of(row: Bucket) -> BucketUsageRow | None:

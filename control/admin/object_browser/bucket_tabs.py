@@ -1,8 +1,8 @@
-"""The row of tabs that all pages of a bucket share."""
+"""The tabs that all pages of a bucket share. A tab with several pages lists them in a second row."""
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from django.urls import reverse
 
@@ -10,11 +10,14 @@ from control.admin.object_browser.views import FOLDER
 from control.bucket_settings.tabs import TABS
 from control.models import Bucket
 
+_ACCESS_SETTINGS: Final = ("policy", "cors")
+
 
 class TabLink(NamedTuple):
     title: str
     url: str
     current: bool
+    pages: tuple[TabLink, ...] = ()
 
 
 def url_name(tab: str) -> str:
@@ -22,15 +25,20 @@ def url_name(tab: str) -> str:
 
 
 def tab_links(bucket: Bucket, current: str, query: str = "") -> list[TabLink]:
-    """Return the links to a bucket's tabs. `query` is the query string that selects the acting identity."""
-    overview = TabLink("Overview", reverse("admin:control_bucket_change", args=[bucket.pk]), current == "")
-    objects = TabLink("Objects", reverse(f"admin:{FOLDER}", args=[bucket.name]) + query, False)
+    """Return a bucket's tabs. `current` names the open page, and `query` selects the acting identity."""
+
+    def link(name: str, title: str, view: str, argument: str | int, suffix: str = "") -> TabLink:
+        return TabLink(title, reverse(f"admin:{view}", args=[argument]) + suffix, name == current)
+
+    settings = {name: link(name, tab.title, url_name(name), bucket.name, query) for name, tab in TABS.items()}
+    access = [settings.pop(name) for name in _ACCESS_SETTINGS]
     return [
-        overview,
-        objects,
-        TabLink("Access", reverse("admin:control_give_access", args=[bucket.name]), current == "access"),
-        *(
-            TabLink(tab.title, reverse(f"admin:{url_name(tab.name)}", args=[bucket.name]) + query, tab.name == current)
-            for tab in TABS.values()
-        ),
+        link("objects", "Objects", FOLDER, bucket.name, query),
+        link("overview", "Overview", "control_bucket_overview", bucket.pk),
+        _group("Access", link("access", "People and apps", "control_give_access", bucket.name), *access),
+        _group("Settings", link("general", "General", "control_bucket_change", bucket.pk), *settings.values()),
     ]
+
+
+def _group(title: str, *pages: TabLink) -> TabLink:
+    return TabLink(title, pages[0].url, any(page.current for page in pages), pages)

@@ -48,7 +48,7 @@ class BrowserPage(BucketView):
     ) -> TemplateResponse:
         own_url, at = self.address(FOLDER), request.GET.get("at", "")
         _, mark, query = own_url.partition("?")
-        tabs = [link._replace(current=link.url == own_url) for link in tab_links(self.bucket, "", mark + query)]
+        tabs = tab_links(self.bucket, "objects", mark + query)
         shared = {
             "title": f"Objects in {self.bucket.name}",
             "subtitle": None,

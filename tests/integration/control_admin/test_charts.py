@@ -34,7 +34,7 @@ def test_each_page_shows_its_own_requests(client: Client, viewer_client: Client,
     node = Node.objects.create(node_id="n1", region=bucket.region)
     pages = {
         "/admin/": "region",
-        f"/admin/control/bucket/{bucket.pk}/change/": f"bucket/{bucket.pk}",
+        f"/admin/control/bucket/{bucket.pk}/overview/": f"bucket/{bucket.pk}",
         f"/admin/control/tenant/{bucket.tenant_id}/change/": f"tenant/{bucket.tenant_id}",
         f"/admin/control/node/{node.pk}/change/": "node/n1",
     }
@@ -66,7 +66,7 @@ def test_charts_open_on_the_last_hour_until_there_are_earlier_requests(client: C
 
 
 def test_new_store_says_what_will_be_there(client: Client, bucket: Bucket) -> None:
-    for page in ("/admin/", f"/admin/control/bucket/{bucket.pk}/change/"):
+    for page in ("/admin/", f"/admin/control/bucket/{bucket.pk}/overview/"):
         shown = client.get(page).content.decode()
         assert "within a minute of the first request" in shown
         assert "Nothing is stored yet." in shown
@@ -79,5 +79,5 @@ def test_pages_open_while_the_regional_database_is_unreachable(
         raise OperationalError("connection refused")
 
     monkeypatch.setattr("control.admin.charts.history_of", unreachable)
-    for page in ("/admin/", f"/admin/control/bucket/{bucket.pk}/change/"):
+    for page in ("/admin/", f"/admin/control/bucket/{bucket.pk}/overview/"):
         assert "the regional database is unreachable" in client.get(page).content.decode()

@@ -230,16 +230,16 @@ def test_buckets_show_what_they_hold_asked_for_once(
     for number in range(10):
         made(f"more-{number}", versions=1, bytes=1)
 
-    with django_assert_num_queries(1, using="regional"):
+    with django_assert_num_queries(2, using="regional"):
         shown = cells(client.get(page("bucket_changelist")).content.decode())
     assert shown[shown.index("full") :][:4] == ["full", "private", "3.0 MiB", "4,321"]
     assert {"0", "0 bytes", "1 byte"} <= set(shown)
     assert not {"8,765", "5.0 MiB"} & set(shown)
 
-    with django_assert_num_queries(2, using="regional"):  # the other is for its charts
-        shown = cells(client.get(page("bucket_change", full.pk)).content.decode())
+    with django_assert_num_queries(4, using="regional"):  # Versioning and the charts take one more each.
+        shown = cells(client.get(page("bucket_overview", full.pk)).content.decode())
     assert {"4,321", "3.0 MiB"} <= set(shown)
-    assert not {"8,765", "5.0 MiB"} & set(cells(client.get(page("bucket_change", abroad.pk)).content.decode()))
+    assert not {"8,765", "5.0 MiB"} & set(cells(client.get(page("bucket_overview", abroad.pk)).content.decode()))
 
 
 def test_quotas_are_typed_as_sizes_and_stand_beside_what_is_held(client: Client, issued: IssuedCredential) -> None:
@@ -251,7 +251,8 @@ def test_quotas_are_typed_as_sizes_and_stand_beside_what_is_held(client: Client,
     url, quota = page("bucket_change", bucket.pk), page("bucket_quota", bucket.name)
     seen = {"what": "form", "seen": client.get(quota).context["seen"]}
     client.post(quota, {**seen, "bytes": "10 MiB", "objects": "5000"})
-    assert {"3.0 MiB of 10.0 MiB allowed", "4,321 of 5,000 allowed"} <= set(cells(client.get(url).content.decode()))
+    overview = client.get(page("bucket_overview", bucket.pk)).content.decode()
+    assert {"3.0 MiB of 10.0 MiB allowed", "4,321 of 5,000 allowed"} <= set(cells(overview))
     shown = client.get(quota)
     assert 'value="10MiB"' in shown.content.decode()
     seen["seen"] = shown.context["seen"]

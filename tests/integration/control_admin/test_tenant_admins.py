@@ -218,7 +218,7 @@ def test_a_tenant_admin_can_create_apps_but_not_raise_limits(tenant_client: Clie
     assert raised.status_code == 403
     assert "ask a SuperAdmin" in raised.content.decode()
     bucket = tenant_client.get(reverse("admin:control_bucket_change", args=[tenant.buckets.get().pk]))
-    assert "A SuperAdmin can change it" in bucket.content.decode()
+    assert "A super admin can change it" in bucket.content.decode()
 
 
 def test_the_events_tab_offers_a_new_webhook_only_to_super_admins(
