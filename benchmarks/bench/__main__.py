@@ -8,7 +8,7 @@ Examples:
     make bench ARGS="--target other=http://127.0.0.1:9000,access_key=K,secret_key=S"
     make bench ARGS="--operations none --listing 1000000"
     make bench PEERS=minio,minio-encrypted,garage,seaweedfs ARGS="--quick"
-    make bench PEERS=minio-encrypted ARGS="--quick --no-node --nodes 6 --before ../previous"
+    make bench PEERS=minio-encrypted ARGS="--quick --no-node --production --before ../previous"
 
 Standalone servers and each size of cluster run one after another, so that idle clusters do not slow the others.
 A turn writes at least one object per client, so 256 MiB with 16 clients needs 6.5 GB of disk with 4+2 and 13 GB with
@@ -28,7 +28,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from benchmarks.bench import comparison, guarantees, listing, report
+from benchmarks.bench import comparison, guarantees, listing, production, report
 from benchmarks.bench.cells import MIXED_OPERATIONS, OPERATIONS, Bench, Body, Cell, Limits, Turn
 from benchmarks.bench.loadgen import Driver, binary
 from benchmarks.bench.peers import HELP as PEERS_HELP
@@ -92,7 +92,11 @@ def arguments() -> argparse.ArgumentParser:
         default="1",
         help="stores of the started node (default 1; 6 makes 4+2); 1,6 starts one of each",
     )
-    parser.add_argument(
+    clusters = parser.add_mutually_exclusive_group()
+    clusters.add_argument(
+        "--production", action="store_true", help="also a self-managed cluster: three nodes of four drives, with TLS"
+    )
+    clusters.add_argument(
         "--nodes", type=parse_counts, default=[], help="also clusters of Anvil and the peers, of these sizes: 3,6"
     )
     parser.add_argument("--workers", type=int, default=2, help="worker processes of the started node (default 2)")
@@ -229,6 +233,8 @@ def measure_groups(options: argparse.Namespace, wanted: NodeSpec) -> bool:
 def main() -> int:
     parser, options = parsed(sys.argv[1:])
     stores = [] if options.no_node else options.stores
+    if options.production:
+        options.nodes = [production.NODES]
     if options.no_node and not (options.target or options.nodes or options.peers):
         parser.error("--no-node needs at least one --target, --peers or --nodes")
     names = [*node_names(stores), *(peer.name for peer in options.peers), *(target.name for target in options.target)]
@@ -241,7 +247,7 @@ def main() -> int:
             parser.error(f"--{name.replace('_', '-')} must be greater than 0, but is {value:g}")
     if options.output and not options.output.parent.is_dir():
         parser.error(f"--output: the directory {options.output.parent} does not exist; create it first")
-    wanted = NodeSpec(stores, options.workers, options.nodes, options.peers, options.before)
+    wanted = NodeSpec(stores, options.workers, options.nodes, options.peers, options.before, options.production)
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # Stop the servers and delete their data, as for Ctrl-C.
     try:
         return 0 if measure_groups(options, wanted) else 1

@@ -4,21 +4,24 @@
  * It sends headers and small bodies with one sendmsg(2), and large bodies with sendfile(2). The kernel discards
  * response bodies (MSG_TRUNC). All S3-specific logic is in the Python modules of this folder.
  *
- * usage: loadgen ADDRESS PORT[+PORT...] CLIENTS SECONDS REQUESTS WRAP SCRIPT BODY
+ * usage: loadgen ADDRESS PORT[+PORT...] CLIENTS SECONDS REQUESTS WRAP SCRIPT BODY [tls]
  *   stops after SECONDS, or after REQUESTS requests, or (WRAP = 0) at the end of SCRIPT; WRAP = 1 starts it over
  *   After SECONDS it rounds the number of requests up to a multiple of CLIENTS and waits for all responses, so that
  *   a run of long requests does not end with a few clients on an otherwise idle server.
  *   SCRIPT  records of { u32 head_bytes, u32 no_reply_body, u64 body_bytes, u64 body_offset, i64 reply_bytes (-1: any) } + head
  *   BODY    a file of data; each request body is a range of it
+ *   tls     use HTTPS without verifying the certificate. Bodies are then copied, encrypted and decrypted.
  * prints one JSON object. Latency is from the first byte sent to the last byte received.
  */
 #define _GNU_SOURCE
 #include <arpa/inet.h>
 #include <ctype.h>
+#include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <signal.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -51,6 +54,7 @@ enum phase { RESTING, AWAITING_HEAD, IN_BODY, IN_CHUNK_LINE, IN_CHUNK, AFTER_CHU
 
 struct client {
     int fd;
+    void *tls;
     bool watching_output, sent_all, closes, until_end, connected_once;
     enum phase phase;
     const struct request *request;
@@ -94,6 +98,49 @@ static void fail(const char *what) {
     exit(2);
 }
 
+/* libssl is loaded at run time, so that building needs no OpenSSL headers. */
+static struct {
+    void *context, *(*new)(void *);
+    int (*set_fd)(void *, int), (*connect)(void *), (*get_error)(void *, int);
+    int (*read)(void *, void *, int), (*write)(void *, const void *, int);
+    void (*free)(void *);
+} ssl;
+
+static void *libssl(const char *name) {
+    void *library = dlopen("libssl.so.3", RTLD_NOW), *function = library ? dlsym(library, name) : NULL;
+    if (!function) errno = ENOENT, fail(dlerror());
+    return function;
+}
+
+static void load_tls(void) {
+    void *(*method)(void) = libssl("TLS_client_method"), *(*new_context)(void *) = libssl("SSL_CTX_new");
+    long (*control)(void *, int, long, void *) = libssl("SSL_CTX_ctrl");
+    void (*set_read_buffer)(void *, size_t) = libssl("SSL_CTX_set_default_read_buffer_len");
+    ssl.new = libssl("SSL_new"), ssl.set_fd = libssl("SSL_set_fd"), ssl.connect = libssl("SSL_connect");
+    ssl.read = libssl("SSL_read"), ssl.write = libssl("SSL_write");
+    ssl.get_error = libssl("SSL_get_error"), ssl.free = libssl("SSL_free");
+    if (!(ssl.context = new_context(method()))) fail("SSL_CTX_new");
+    control(ssl.context, 41 /* SSL_CTRL_SET_READ_AHEAD */, 1, NULL);
+    set_read_buffer(ssl.context, 256 << 10);
+    signal(SIGPIPE, SIG_IGN);
+}
+
+/* Converts the result of SSL_read or SSL_write to that of recv(2) or send(2). */
+static ssize_t tls_result(struct client *c, int result) {
+    enum { WANT_READ = 2, WANT_WRITE = 3, ZERO_RETURN = 6 };
+    if (result > 0) return result;
+    int error = ssl.get_error(c->tls, result);
+    errno = error == WANT_READ || error == WANT_WRITE ? EAGAIN : ECONNRESET;
+    return error == ZERO_RETURN && c->sent_all ? 0 : -1;
+}
+
+static ssize_t send_tls(struct client *c) {
+    const struct record *r = &c->request->record;
+    if (c->sent < r->head_bytes) return tls_result(c, ssl.write(c->tls, c->request->head, (int)r->head_bytes));
+    uint64_t from = c->sent - r->head_bytes, size = r->body_bytes - from < SCRAP ? r->body_bytes - from : SCRAP;
+    return tls_result(c, ssl.write(c->tls, run.body + r->body_offset + from, (int)size));
+}
+
 static void note_error(int status, const char *text, size_t size) {
     run.errors++;
     run.last_bad_status = status;
@@ -117,6 +164,8 @@ static void connect_client(struct client *c) {
     run.address.sin_port = htons(c->port);
     if (connect(c->fd, (struct sockaddr *)&run.address, sizeof run.address)) fail("connect");
     setsockopt(c->fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+    if (ssl.context && (!(c->tls = ssl.new(ssl.context)) || !ssl.set_fd(c->tls, c->fd) || ssl.connect(c->tls) != 1))
+        fail("TLS handshake");
     if (fcntl(c->fd, F_SETFL, fcntl(c->fd, F_GETFL) | O_NONBLOCK)) fail("fcntl");
     struct epoll_event event = {.events = EPOLLIN, .data.ptr = c};
     if (epoll_ctl(run.epoll, EPOLL_CTL_ADD, c->fd, &event)) fail("epoll_ctl");
@@ -132,7 +181,9 @@ static bool send_some(struct client *c) {
     const uint64_t total = r->head_bytes + r->body_bytes;
     while (c->sent < total) {
         ssize_t n;
-        if (c->sent < r->head_bytes || r->body_bytes <= GATHER_LIMIT) {
+        if (c->tls) {
+            n = send_tls(c);
+        } else if (c->sent < r->head_bytes || r->body_bytes <= GATHER_LIMIT) {
             struct iovec parts[2];
             int used = 0;
             uint64_t body_from = c->sent > r->head_bytes ? c->sent - r->head_bytes : 0;
@@ -308,7 +359,8 @@ static bool receive_some(struct client *c) {
     for (;;) {
         bool drop = c->phase == IN_BODY && c->status <= 299;
         size_t room = drop && c->left < SCRAP ? (size_t)c->left : SCRAP;
-        ssize_t n = recv(c->fd, scrap, room, drop ? MSG_TRUNC : 0);
+        ssize_t n = c->tls ? tls_result(c, ssl.read(c->tls, scrap, (int)room))
+                           : recv(c->fd, scrap, room, drop ? MSG_TRUNC : 0);
         if (n < 0) {
             if (errno == EAGAIN) return true;
             if (errno == EINTR) continue;
@@ -324,6 +376,7 @@ static bool receive_some(struct client *c) {
 }
 
 static void reopen(struct client *c) {
+    if (c->tls) ssl.free(c->tls);
     close(c->fd);
     connect_client(c);
 }
@@ -411,8 +464,10 @@ static void report(double seconds) {
 }
 
 int main(int argc, char **argv) {
-    if (argc != 9) {
-        fprintf(stderr, "usage: loadgen ADDRESS PORT CLIENTS SECONDS REQUESTS WRAP SCRIPT BODY\n");
+    if (argc == 10 && !strcmp(argv[9], "tls")) {
+        load_tls();
+    } else if (argc != 9) {
+        fprintf(stderr, "usage: loadgen ADDRESS PORT CLIENTS SECONDS REQUESTS WRAP SCRIPT BODY [tls]\n");
         return 2;
     }
     run.address = (struct sockaddr_in){.sin_family = AF_INET};

@@ -53,7 +53,7 @@ def binary(folder: Path) -> Path:
         fresh = built.with_suffix(f".{os.getpid()}")
         compiler = os.environ.get("CC", "cc")
         try:
-            subprocess.run([compiler, "-O2", "-Wall", "-Wextra", "-Werror", "-o", fresh, SOURCE], check=True)
+            subprocess.run([compiler, "-O2", "-Wall", "-Wextra", "-Werror", "-o", fresh, SOURCE, "-ldl"], check=True)
         except FileNotFoundError:
             raise SystemExit(
                 f"Benchmarks need a C compiler for their load generator, and there is no {compiler!r}: install one "
@@ -101,10 +101,9 @@ class Driver:
                 script.write(RECORD.pack(len(request.head), request.no_reply_body, *sizes))
                 script.write(request.head)
         command = [self._program, target.address, target.ports, clients, seconds, most, int(wrap), path]
+        command += [body or self._empty, *(["tls"] if target.tls else [])]
         with target.network():
-            finished = subprocess.run(
-                [*map(str, command), str(body or self._empty)], capture_output=True, text=True, check=False
-            )
+            finished = subprocess.run(list(map(str, command)), capture_output=True, text=True, check=False)
         if finished.returncode:
             return Outcome(0, 1, 0, 0.0, 0.0, 0.0, 0.0, 0, 0, finished.stderr.strip())
         return Outcome(**json.loads(finished.stdout))

@@ -11,6 +11,7 @@ import json
 import os
 import secrets
 import shutil
+import ssl
 import subprocess
 import time
 from collections.abc import Callable, Iterator
@@ -61,6 +62,7 @@ class Start:
     configure: Callable[[], None] | None = None
     """A function to call after the processes have started."""
     address: str = LOOPBACK
+    tls: ssl.SSLContext | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -230,6 +232,7 @@ def running_peer(peer: Peer, program: str, folder: Path, nodes: int = 1) -> Iter
         signer = Signer(ACCESS_KEY, SECRET_KEY, "us-east-1")
         target = Target(peer.name, start.address, start.ports[0], signer, "bench", disposable=True)
         target.more_ports, target.storage = tuple(start.ports[1:]), start.storage
+        target.tls = start.tls
         if start.address != LOOPBACK:
             target.network = _private_network(start.address, stack).entered
         log = folder / "log"

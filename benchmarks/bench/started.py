@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from benchmarks.bench import production
 from benchmarks.bench.peers import Peer, PeerMissing, running_peer
 from benchmarks.bench.process_cost import settle
 from benchmarks.bench.signing import Signer
@@ -32,6 +33,8 @@ class NodeSpec:
     peers: Mapping[Peer, str]
     before: Software | None = None
     """Another version of Anvil, which is started in the same configurations."""
+    production: bool = False
+    """Whether the cluster is the one of `benchmarks.bench.production`."""
 
     @property
     def node_counts(self) -> list[int]:
@@ -94,14 +97,18 @@ def started(wanted: NodeSpec, nodes: int, directory: Path, *, disposable: bool) 
     with contextlib.ExitStack() as running:
         for (name, stores), (suffix, software) in itertools.product(layouts.items(), versions.items()):
             folder = directory / ((f"cluster-{nodes}" if nodes else name) + suffix).replace(" ", "-")
-            target = running.enter_context(_anvil(folder, software, nodes, stores, wanted.workers))
+            if nodes and wanted.production:
+                target = running.enter_context(production.running_cluster(folder, software))
+            else:
+                target = running.enter_context(_anvil(folder, software, nodes, stores, wanted.workers))
             target.name, target.disposable = name + suffix, disposable
             (group.others if suffix else group.own).append(target)
         for peer, program in wanted.peers.items():
             name = f"{peer.name} x{nodes}" if nodes else peer.name
             try:
                 folder = directory / name.replace(" ", "-")
-                target = running.enter_context(running_peer(peer, program, folder, nodes or 1))
+                shaped = production.in_same_shape(peer) if nodes and wanted.production else peer
+                target = running.enter_context(running_peer(shaped, program, folder, nodes or 1))
             except PeerMissing as problem:
                 group.missing.append(f"{name} was not measured: {problem}")
             else:

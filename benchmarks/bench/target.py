@@ -10,6 +10,7 @@ import hashlib
 import http.client
 import os
 import re
+import ssl
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field
@@ -44,6 +45,8 @@ class Target:
     """Enters the network namespace in which the server is reachable."""
     storage: Storage | None = None
     """The server's files, if the benchmark started it."""
+    tls: ssl.SSLContext | None = None
+    """The client's settings, if the server speaks HTTPS."""
 
     @property
     def ports(self) -> str:
@@ -91,6 +94,8 @@ class Target:
         try:
             with self.network():
                 connection.connect()
+            if self.tls:
+                connection.sock = self.tls.wrap_socket(connection.sock, server_hostname=self.address)
             connection.putrequest(method, first.split(" ")[1], skip_host=True, skip_accept_encoding=True)
             for line in headers:
                 connection.putheader(*line.split(": ", 1))
