@@ -330,6 +330,10 @@ load-proof: $(DEV_STAMP) test-tools ## Show that an hour of full load causes no 
 pack-proof: $(DEV_STAMP) system-packages ## Kill the primary's machine at each step of packing and compaction
 	@$(BIN)/pytest -q -s tests/cluster/proof_of_packs.py
 
+.PHONY: slow-drive-proof
+slow-drive-proof: $(DEV_STAMP) ## Delay one drive by 200 ms, then let it hang, and measure requests (needs root and FUSE)
+	@$(BIN)/pytest -q -s tests/faults/proof_of_slow_drive.py
+
 .PHONY: stripe-proof
 stripe-proof: $(DEV_STAMP) system-packages ## Upgrade three machines of four drives to 8+4, then take drives and machines away
 	@$(BIN)/pytest -q -s tests/cluster/proof_of_wide_stripes.py $(ARGS)

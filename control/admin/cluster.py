@@ -157,7 +157,8 @@ def _status_context(status: ClusterStatus) -> dict[str, Any]:
         "cluster_database": status.cluster_database,
         "redundancy": redundancy_row(status.redundancy),
         "to_repair": healing["missing"] + healing["corrupt"] + healing["unreachable"],
-        "left": format_duration(status.healing.left_seconds) if left.shards or status.healing.left_seconds else "Idle",
+        "left": format_duration(status.healing.left_seconds) if left.shards or status.healing.left_seconds else "",
+        "rebuilding": [store.number for store in status.repair.stores if store.label == "rebuilding"],
         "nodes": [_node_row(node, status) for node in status.nodes],
         "room_note": count_label(status.room.drives, "drive"),
     }

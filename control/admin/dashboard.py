@@ -19,6 +19,8 @@ from control.deployment import get_deployment
 from control.models import App, AuditEntry, Bucket, Credential, Store, Tenant
 from control.services.buckets.public_access import public_ids
 from control.services.topology.capacity import total_capacity
+from control.services.topology.drive_performance import slow_notices
+from control.services.topology.failure_tolerance import current_policy
 from control.sizes import in_units
 from dataplane.contracts.storage import StoreState
 from dataplane.metadata.models import BucketUsageRow
@@ -40,6 +42,9 @@ def fill(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
     context |= setup_context(request)
     context["setup_is_open"] = usage is not None and usage["versions"] < SETUP_COLLAPSE_VERSIONS
     context["redundancy"] = repair_card()
+    region = get_deployment().regional.region
+    context["stripe"] = current_policy(region).target
+    context["notices"] = slow_notices(region)
     context["database"] = get_deployment().database()
     context["cluster_database"] = get_deployment().cluster_database()
     context |= region_charts(request)

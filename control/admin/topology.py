@@ -6,6 +6,7 @@ from typing import Any
 
 from django import forms
 from django.contrib import admin
+from django.http import HttpRequest
 from django.urls import URLPattern
 from unfold.widgets import UnfoldAdminSelectWidget
 
@@ -19,11 +20,12 @@ from control.admin.confirmation import (
 from control.admin.monitoring.log_lines import log_urls
 from control.admin.monitoring.trace import trace_urls
 from control.admin.repair import repair_urls
+from control.management.store_rows import StoreHealth, performance_cells
 from control.models import Cell, Node, Region, Store
 from control.services.origin import AuditOrigin
 from control.services.topology import regions, stores
+from control.services.topology.drive_performance import slow_message
 from control.services.topology.lost_stores import down_nodes, loss_of
-from control.services.topology.store_labels import store_label
 from control.sizes import in_units
 
 
@@ -111,22 +113,32 @@ class StoreChangeForm(ServiceForm):
 
 @admin.register(Store)
 class StoreAdmin(ConsoleAdmin):
-    list_display = ("number", "condition", "storage_path", "free", "capacity", "host", "region", "last_seen_at")
+    list_display = (
+        "number", "condition", "storage_path", "free", "capacity", "latency", "busy", "errors", "host", "region",
+    )  # fmt: skip
     list_filter = ("region", "state", "read_only")
     list_select_related = ("region", "node")
     readonly_fields = (
         "number", "store_id", "region", "node", "storage_path", "condition", "problem", "weight", "free", "capacity",
-        "last_seen_at", "created_at",
+        "latency", "busy", "errors", "last_seen_at", "created_at",
     )  # fmt: skip
     change_form_class = StoreChangeForm
 
     def get_urls(self) -> list[URLPattern]:
         return [*repair_urls(self), *super().get_urls()]
 
+    def get_changelist_instance(self, request: HttpRequest) -> Any:
+        listing, health = super().get_changelist_instance(request), StoreHealth()
+        for store in listing.result_list:
+            store.label = health.label(store)
+        return listing
+
     @label_column(
         "State",
         {
             "healthy": "success",
+            "rebuilding": "warning",
+            "slow": "warning",
             "full": "warning",
             "read-only": "info",
             "lost": "danger",
@@ -135,7 +147,19 @@ class StoreAdmin(ConsoleAdmin):
         },
     )
     def condition(self, store: Store) -> str:
-        return store_label(store, is_lost=loss_of(store, down_nodes()) is not None)
+        return getattr(store, "label", "") or StoreHealth().label(store)
+
+    @admin.display(description="Read latency", ordering="read_latency_seconds")
+    def latency(self, store: Store) -> str:
+        return performance_cells(store)["latency"] or "-"
+
+    @admin.display(description="Busy", ordering="utilization")
+    def busy(self, store: Store) -> str:
+        return performance_cells(store)["busy"] or "-"
+
+    @admin.display(description="Errors", ordering="io_errors")
+    def errors(self, store: Store) -> str:
+        return performance_cells(store)["errors"] or "-"
 
     @admin.display(description="Path", ordering="path")
     def storage_path(self, store: Store) -> str:
@@ -144,7 +168,9 @@ class StoreAdmin(ConsoleAdmin):
     @admin.display(description="Problem")
     def problem(self, store: Store) -> str:
         lost = loss_of(store, down_nodes())
-        return "none" if lost is None else lost.message
+        if lost is not None:
+            return lost.message
+        return slow_message(store) if store.is_slow else "none"
 
     @admin.display(description="Node", ordering="node__hostname")
     def host(self, store: Store) -> str:

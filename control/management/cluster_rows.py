@@ -114,6 +114,7 @@ def cluster_document(status: ClusterStatus) -> dict[str, Any]:
     return {
         "well": not status.troubles,
         "troubles": status.troubles,
+        "notices": list(status.notices),
         "protection": protection_row(status.protection),
         "striping": striping_row(status.striping),
         "room": {"capacity_bytes": status.room.capacity_bytes, "free_bytes": status.room.free_bytes},

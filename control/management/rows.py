@@ -36,6 +36,9 @@ STORE_COLUMNS = (
     "fault",
     "path",
     "database",
+    "latency",
+    "busy",
+    "errors",
 )
 TENANT_COLUMNS = ("name", "enabled", "apps", "buckets", "bucket_limit", "created_at")
 APP_COLUMNS = ("tenant", "name", "enabled", "client_ids", "created_at")

@@ -2,19 +2,24 @@
 
 from __future__ import annotations
 
-from functools import cached_property
+from functools import cache, cached_property
 from typing import Any
 
 from control.deployment import get_deployment_or_none
 from control.embedded_database import EmbeddedDatabase
 from control.models import Store
 from control.services.topology.lost_stores import HEALTHY, LostStore, down_nodes, loss_of
+from control.services.topology.store_labels import rebuilding_stores, store_label
+from control.statistics.number_format import seconds_text
 from dataplane.contracts.storage import StoreState
 from dataplane.shards.store.store_health import FaultReason
 
 
 class StoreHealth:
     """A source of store health that reads cluster membership and the embedded database's status only once."""
+
+    def __init__(self) -> None:
+        self._rebuilding = cache(rebuilding_stores)
 
     @cached_property
     def _down(self) -> frozenset[str]:
@@ -31,6 +36,10 @@ class StoreHealth:
             return None
         lost = loss_of(store, self._down)
         return HEALTHY if lost is None else lost.reason
+
+    def label(self, store: Store) -> str:
+        is_lost = loss_of(store, self._down) is not None
+        return store_label(store, is_lost=is_lost, rebuilding=self._rebuilding(store.region.name))
 
     def problem(self, store: Store) -> str | None:
         lost = loss_of(store, self._down)
@@ -50,7 +59,21 @@ class StoreHealth:
             "health": self.state(store),
             "problem": self.problem(store),
             "database": self.database_role(store),
+            "read_latency_seconds": store.read_latency_seconds,
+            "utilization": store.utilization,
+            "io_errors": store.io_errors,
+            "is_slow": store.is_slow,
         }
+
+
+def performance_cells(store: Store) -> dict[str, str | None]:
+    """Format a drive's measurements for a table. A lost drive has no current latency or utilization."""
+    latency, utilization = (None, None) if store.fault else (store.read_latency_seconds, store.utilization)
+    return {
+        "latency": None if latency is None else seconds_text(latency),
+        "busy": None if utilization is None else f"{utilization:.0%}",
+        "errors": None if store.io_errors is None else f"{store.io_errors:,}",
+    }
 
 
 def lost_store_row(lost: LostStore) -> dict[str, Any]:

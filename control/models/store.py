@@ -49,6 +49,14 @@ class Store(models.Model):
     """The `FaultReason` that its node reports; empty while the drive works."""
     fault_detail = models.TextField(default="", db_default="", editable=False)
     fault_reported_at = models.DateTimeField(null=True, editable=False)
+    read_latency_seconds = models.FloatField(null=True, editable=False)
+    """The typical duration of a read from the drive at the last report."""
+    utilization = models.FloatField(null=True, editable=False)
+    """The share of time in which the drive was busy at the last report, or null if it is not a block device."""
+    io_errors = models.BigIntegerField(null=True, editable=False)
+    """The number of operations that have failed or timed out since the node started."""
+    is_slow = models.BooleanField(default=False, db_default=False, editable=False)
+    """Whether the drive is much slower than the others."""
     created_at = models.DateTimeField(db_default=Now(), editable=False)
 
     class Meta:

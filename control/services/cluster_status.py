@@ -18,7 +18,7 @@ from control.services.repair.redundancy import Redundancy
 from control.services.repair.repair_pause import RepairPauseInfo
 from control.services.repair.repair_status import RepairStatus, StoreStatus
 from control.services.repair.repair_totals import RepairTotals
-from control.services.topology import clock_skew, secret_rotation, shard_counts, striping
+from control.services.topology import clock_skew, drive_performance, secret_rotation, shard_counts, striping
 from control.services.topology.capacity import Capacity, total_capacity
 from control.services.topology.shard_counts import ShardCount
 from control.services.topology.striping import Striping
@@ -108,6 +108,8 @@ class ClusterStatus:
     clock_offsets: Mapping[str, float]
     """The seconds by which each node's clock is ahead of the database's, by node ID."""
     secret_rotation_problem: str
+    notices: Sequence[str]
+    """The messages about slow drives, which do not endanger data."""
 
     @property
     def stores(self) -> Mapping[str, Sequence[int]]:
@@ -209,6 +211,7 @@ def status() -> ClusterStatus:
         protection(stripes.policy, lost, count),
         clock_skew.offsets(),
         secret_rotation.problem(),
+        drive_performance.slow_notices(region),
     )
 
 

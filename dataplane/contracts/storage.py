@@ -132,6 +132,10 @@ class StoreCondition:
     free_bytes: int = -1
     """The free space for shards at the node's last report, or -1 if there is none or the drive has a fault."""
     total_bytes: int = 0
+    is_slow: bool = False
+    """Whether the drive hangs or is much slower than the others, so that reads use it last."""
+    hangs: bool = False
+    """Whether the drive did not answer its node's last probe."""
 
     @property
     def accepts_shards(self) -> bool:

@@ -235,6 +235,35 @@ STORE_FREE_BYTES = _gauge(
     "anvil_store_free_bytes", "Free space for shards, without the store's reserve.", ("store",), mode="livemostrecent"
 )
 STORE_UP = _gauge("anvil_store_up", "1 if the store is healthy, else 0.", ("store",), mode="livemostrecent")
+STORE_LATENCY_SECONDS = _gauge(
+    "anvil_store_read_latency_seconds",
+    "Typical duration of a read from the store's drive in the last 20 seconds. It is also measured without requests.",
+    ("store",),
+    mode="livemostrecent",
+)
+STORE_UTILIZATION = _gauge(
+    "anvil_store_utilization_ratio",
+    "Share of the last 20 seconds in which the store's block device was busy. Absent without one, as on ZFS or NFS.",
+    ("store",),
+    mode="livemostrecent",
+)
+STORE_SLOW = _gauge(
+    "anvil_store_slow",
+    "1 while reads avoid the store because its drive is much slower than the others, else 0.",
+    ("store", "path"),
+    mode="livemostrecent",
+)
+STORE_OPERATION_SECONDS = _histogram(
+    "anvil_store_operation_seconds",
+    "Duration of the jobs in a drive's threads: read, write. Stores that share a drive count as the first of them.",
+    ("store", "operation"),
+    buckets=(0.001, 0.005, 0.025, 0.1, 0.5, 2.5, 10.0),
+)
+STORE_ERRORS = _counter(
+    "anvil_store_errors_total",
+    "Failed operations on the store: io (an error other than a full drive or a missing file), timeout.",
+    ("store", "kind"),
+)
 STORE_LOST = _gauge(
     "anvil_store_lost",
     "1 while the store's drive is lost, 0 once it is back. `reason`: missing, empty, foreign, damaged, read_only, "

@@ -14,6 +14,8 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from typing import TypeVar
 
+from dataplane.telemetry import metrics
+from dataplane.telemetry.metric_values import fast_observe
 from dataplane.transport.base import StoreFailed
 from dataplane.transport.latency import LatencyEstimator
 
@@ -27,9 +29,15 @@ class DriveExecutor:
     """The worker threads of one drive. Reads have their own pool, so that they do not queue behind fsyncs."""
 
     def __init__(
-        self, name: str, *, read_threads: int, write_threads: int, max_waiting_jobs: int, timeout_seconds: float
+        self, store: int, *, read_threads: int, write_threads: int, max_waiting_jobs: int, timeout_seconds: float
     ) -> None:
-        self.name = name
+        """`store` is the number of the drive's first store, which names the drive in messages and metrics."""
+        name = self.name = f"store-{store}"
+        self.is_slow = False
+        """Whether the node has reported the drive as much slower than the others."""
+        self._observe_read = fast_observe(metrics.STORE_OPERATION_SECONDS.labels(store, "read"))
+        self._observe_write = fast_observe(metrics.STORE_OPERATION_SECONDS.labels(store, "write"))
+        self._timeouts = metrics.STORE_ERRORS.labels(store, "timeout")
         self._read = ThreadPoolExecutor(read_threads, thread_name_prefix=f"{name}-read")
         self._write = ThreadPoolExecutor(write_threads, thread_name_prefix=f"{name}-write")
         self._helpers = ThreadPoolExecutor(write_threads, thread_name_prefix=f"{name}-sync")
@@ -51,6 +59,11 @@ class DriveExecutor:
         return any(began < late for began in list(self._reading.values()))
 
     @property
+    def is_avoided(self) -> bool:
+        """Whether reads should prefer other drives. Even a non-blocking read starts I/O if it misses the cache."""
+        return self.is_slow or self.hangs
+
+    @property
     def writes_hang(self) -> bool:
         """Whether writes have been running for a long time without any finishing. The drive may still serve reads."""
         late = time.monotonic() - WRITES_HANG_AFTER_SECONDS
@@ -64,23 +77,23 @@ class DriveExecutor:
     async def read(self, job: Callable[[], Result]) -> Result:
         """Run `job` in a read thread. Raises `StoreFailed` if the queue is full or the job times out."""
         with self.reads.waiting():
-            return await self._run(self._read, lambda: self._timed(job, self._reading))
+            return await self._run(self._read, lambda: self._timed(job, self._reading, self._observe_read))
 
     @staticmethod
-    def _timed(job: Callable[[], Result], began_at: dict[int, float]) -> Result:
+    def _timed(job: Callable[[], Result], began_at: dict[int, float], observe: Callable[[float], None]) -> Result:
         thread = threading.get_ident()
         began_at[thread] = time.monotonic()
         try:
             return job()
         finally:
-            del began_at[thread]
+            observe(time.monotonic() - began_at.pop(thread))
 
     async def write(self, job: Callable[[], Result]) -> Result:
         return await self._run(self._write, lambda: self._timed_write(job))
 
     def _timed_write(self, job: Callable[[], Result]) -> Result:
         try:
-            return self._timed(job, self._writing)
+            return self._timed(job, self._writing, self._observe_write)
         finally:
             self._written_at = time.monotonic()
 
@@ -124,6 +137,7 @@ class DriveExecutor:
             async with asyncio.timeout(self._timeout_seconds):
                 return await asyncio.wrap_future(future)
         except TimeoutError:
+            self._timeouts.inc()
             raise StoreFailed(f"the drive of {self.name} did not answer in {self._timeout_seconds} s") from None
 
     def _on_job_done(self, _future: Future[Result]) -> None:

@@ -95,6 +95,7 @@ class LocalTransport:
         self._records = {record.number: record for record, _ in stores}
         self._files = {record.number: files for record, files in stores}
         self._removed: set[int] = set()
+        self._hanging: set[int] = set()
         self._executors: dict[int, DriveExecutor] = {}
         executor_of_device: dict[int, DriveExecutor] = {}
         for number, device in _devices(self._files, self._limits.probe_wait_seconds).items():
@@ -115,7 +116,7 @@ class LocalTransport:
 
     def _new_executor(self, number: int) -> DriveExecutor:
         return DriveExecutor(
-            f"store-{number}",
+            number,
             read_threads=self._limits.read_threads,
             write_threads=self._limits.write_threads,
             max_waiting_jobs=self._limits.max_waiting_jobs,
@@ -149,7 +150,11 @@ class LocalTransport:
             and usable_bytes(space, keep_headroom=keep_headroom) >= needed_bytes
         ]
         # If all drives stall together, waiting for them is better than rejecting the write.
-        return [record for record in working if not self._executors[record.number].writes_hang] or working
+        return [
+            record
+            for record in working
+            if record.number not in self._hanging and not self._executors[record.number].writes_hang
+        ] or working
 
     def apply_store_states(self, conditions: Mapping[int, StoreCondition]) -> None:
         """Apply the store states from the control plane. Failed deletes on removed stores are then ignored."""
@@ -165,6 +170,10 @@ class LocalTransport:
             for number, record in self._records.items()
         }
         self._removed = {number for number, condition in conditions.items() if condition.state is StoreState.REMOVED}
+        self._hanging = {number for number, condition in conditions.items() if condition.hangs}
+        slow = {self._executors.get(number) for number, condition in conditions.items() if condition.is_slow}
+        for executor in self._executors.values():
+            executor.is_slow = executor in slow
 
     async def spaces(self) -> Mapping[int, StoreSpace | ShardFailure]:
         """Return each store's space or failure, cached for at most `probe_seconds`."""
@@ -202,7 +211,7 @@ class LocalTransport:
         if any(number not in self._files for number in stores):
             return None
         executors = {self._executors[number] for number in stores}
-        if any(executor.hangs for executor in executors):
+        if any(executor.is_avoided for executor in executors):
             return None
         paths = tuple([os.fsencode(self._files[number].path_of(blob_id, index)) for index, number in enumerate(stores)])
         return LocalShards(paths, self._executors[stores[0]], len(executors) == 1)
@@ -217,7 +226,9 @@ class LocalTransport:
         found: dict[int, bytes] = {}
         for index, number in stores.items():
             files = self._files.get(number)
-            data = None if files is None or self._executors[number].hangs else files.cached(blob_id, index, extents)
+            data = (
+                None if files is None or self._executors[number].is_avoided else files.cached(blob_id, index, extents)
+            )
             if data is None:
                 return None
             found[index] = data
@@ -495,7 +506,7 @@ class _LocalReadGroup:
 
     @property
     def suspect(self) -> bool:
-        return self._executor.hangs
+        return self._executor.is_avoided
 
     @property
     def latency_seconds(self) -> float:

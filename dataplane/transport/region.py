@@ -187,13 +187,21 @@ class RegionTransport:
     def read_groups(self, blob_id: UUID, stores: Mapping[int, int]) -> list[ReadGroup]:
         split = self._split(stores)
         groups: list[ReadGroup] = [
-            PeerReadGroup(link, blob_id, shards, suspect=self._is_suspect(link.peer.node_id))
+            PeerReadGroup(link, blob_id, group, suspect=is_slow or self._is_suspect(link.peer.node_id))
             for link, shards in split.at_peers
+            for is_slow, group in self._by_slowness(shards).items()
         ]
         groups.sort(key=lambda group: group.suspect)
         if split.away and not self._membership_known.is_set():
             groups.append(_EarlyReadGroup(self, blob_id, {index: stores[index] for index in split.away}))
         return [*self._local.read_groups(blob_id, split.own), *groups]
+
+    def _by_slowness(self, shards: Mapping[int, int]) -> dict[bool, dict[int, int]]:
+        """Separate the shards on a peer's slow drives, so that they do not delay the response with its other shards."""
+        groups: dict[bool, dict[int, int]] = {}
+        for index, number in shards.items():
+            groups.setdefault(self._conditions[number].is_slow, {})[index] = number
+        return groups
 
     async def lengths(self, names: Sequence[ShardName]) -> list[int | ShardFailure]:
         return await self._on_nodes(names, names, self._local.lengths, peer_lengths)

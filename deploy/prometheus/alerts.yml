@@ -9,6 +9,17 @@ groups:
         annotations:
           summary: "Store {{ $labels.store }} at {{ $labels.path }} on {{ $labels.node }} is lost ({{ $labels.reason }}): anvil cluster status says what to do."
           runbook: docs/operate/drives.md#lost-stores
+      - alert: AnvilStoreSlow
+        expr: anvil_store_slow > 0
+        for: 2m
+        annotations:
+          summary: "Store {{ $labels.store }} at {{ $labels.path }} on {{ $labels.instance }} is much slower than the other drives."
+          runbook: docs/operate/drives.md#slow-and-hanging-drives
+      - alert: AnvilStoreErrors
+        expr: increase(anvil_store_errors_total[15m]) > 0
+        annotations:
+          summary: "Operations on store {{ $labels.store }} of {{ $labels.instance }} fail ({{ $labels.kind }}). Check the kernel log."
+          runbook: docs/operate/drives.md#slow-and-hanging-drives
       - alert: AnvilScrubFoundDamage
         expr: max by (store) (anvil_scrub_damaged_shards) > 0
         annotations:

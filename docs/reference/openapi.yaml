@@ -6198,6 +6198,11 @@ components:
           type: array
           items:
             type: string
+        notices:
+          type: array
+          items:
+            type: string
+          description: Slow drives. They do not affect `well`.
         protection:
           $ref: '#/components/schemas/Protection'
         striping:
@@ -6234,6 +6239,7 @@ components:
       - healing
       - lost_stores
       - nodes
+      - notices
       - protection
       - redundancy
       - room
@@ -6244,6 +6250,8 @@ components:
       example:
         well: true
         troubles: []
+        notices:
+        - ''
         protection:
           machines: 0
           more_drives: 0
@@ -9837,20 +9845,41 @@ components:
           readOnly: true
           description: 'What it holds of the embedded database: primary, current mirror,
             building mirror or behind mirror.'
+        read_latency_seconds:
+          type: number
+          format: double
+          readOnly: true
+          nullable: true
+        utilization:
+          type: number
+          format: double
+          readOnly: true
+          nullable: true
+        io_errors:
+          type: integer
+          readOnly: true
+          nullable: true
+        is_slow:
+          type: boolean
+          readOnly: true
       required:
       - capacity_bytes
       - created_at
       - database
       - health
       - id
+      - io_errors
+      - is_slow
       - last_seen_at
       - node
       - number
       - path
       - problem
+      - read_latency_seconds
       - region
       - state
       - store_id
+      - utilization
       - weight
       example:
         id: 7
@@ -9869,6 +9898,10 @@ components:
         health: ok
         problem: null
         database: primary
+        read_latency_seconds: null
+        utilization: null
+        io_errors: null
+        is_slow: false
     StoreRepair:
       type: object
       properties:

@@ -24,6 +24,8 @@ _SERIES = re.compile(r"(\w+)\{(.*)\}")
 FIRING = {
     "AnvilClockSkew": ["anvil_clock_offset_seconds{} -6"],
     "AnvilStoreLost": ['anvil_store_lost{store="3",node="anvil1",path="/data/d3",reason="missing"} 1'],
+    "AnvilStoreSlow": ['anvil_store_slow{store="3",path="/data/d3"} 1'],
+    "AnvilStoreErrors": ['anvil_store_errors_total{store="3",kind="io"} 0+1'],
     "AnvilDatabaseMirrorsMissing": ['anvil_database_mirrors{state="current"} 1', "anvil_database_mirrors_wanted{} 2"],
     "AnvilDatabaseProblem": ["anvil_database_problems{} 1"],
     "AnvilDatabaseNoPrimary": ["anvil_cluster_database_has_primary{} 0"],

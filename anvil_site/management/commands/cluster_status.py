@@ -105,7 +105,7 @@ class Command(ControlCommand):
             )
             notices = [
                 document["protection"]["summary"],
-                *(f"Notice: {text}" for text in document["striping"]["notices"]),
+                *(f"Notice: {text}" for text in (*document["notices"], *document["striping"]["notices"])),
             ]
         if (database := document["database"]) is not None:
             self.stdout.write("")

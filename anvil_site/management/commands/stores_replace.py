@@ -31,6 +31,7 @@ class Command(ControlCommand):
         from control.management.rows import store_row
         from control.models import Store
         from control.services.topology import stores
+        from control.services.topology.lost_stores import HEALTHY
 
         layout = find_layout(load_options(os.environ).storage_paths)
         path = options["path"].absolute()
@@ -46,5 +47,6 @@ class Command(ControlCommand):
             raise CommandError(str(error), returncode=EXIT_FAILURE) from error
         stores.record_replacement(store_id, origin=self.origin(options), path=str(path))
         for store in Store.objects.select_related("region", "node").filter(store_id=store_id):
-            self.show(store_row(store))
-        self.stderr.write("The drive was replaced. The store may appear lost until the node next checks its drives.")
+            # The row still has the old drive's fault until the node's next probe.
+            self.show(store_row(store) | {"health": HEALTHY, "problem": None})
+        self.stderr.write("The drive was replaced. `anvil repair status` shows the progress of its rebuild.")

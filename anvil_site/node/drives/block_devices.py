@@ -1,9 +1,27 @@
-"""Finds the physical disk below a file system, through partitions, LVM and encryption."""
+"""Finds the physical disk below a file system, through partitions, LVM and encryption, and reads I/O counters."""
 
 from __future__ import annotations
 
 import os
 from pathlib import Path
+from typing import NamedTuple
+
+
+class IoCounters(NamedTuple):
+    """The kernel's totals for a block device, from which `iostat` derives its figures."""
+
+    reads: int
+    read_seconds: float
+    busy_seconds: float
+
+
+def io_counters(device: int, sysfs: Path = Path("/sys")) -> IoCounters | None:
+    """Return the device's counters, or None if it is not a block device."""
+    try:
+        fields = (_device_link(device, sysfs) / "stat").read_bytes().split()
+    except OSError:
+        return None
+    return IoCounters(int(fields[0]), int(fields[3]) / 1000, int(fields[9]) / 1000)
 
 
 def disk_of(device: int, sysfs: Path = Path("/sys")) -> str:
@@ -12,9 +30,13 @@ def disk_of(device: int, sysfs: Path = Path("/sys")) -> str:
     A device that spans several disks, such as a RAID array, counts as one disk of its own.
     """
     try:
-        return _underlying(sysfs / "dev" / "block" / f"{os.major(device)}:{os.minor(device)}")
+        return _underlying(_device_link(device, sysfs))
     except OSError:
         return ""
+
+
+def _device_link(device: int, sysfs: Path) -> Path:
+    return sysfs / f"dev/block/{os.major(device)}:{os.minor(device)}"
 
 
 def _underlying(link: Path) -> str:

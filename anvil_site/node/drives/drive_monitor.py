@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Protocol
 
@@ -30,6 +31,12 @@ _WITHOUT_SHARDS = frozenset({FaultReason.MISSING, FaultReason.EMPTY, FaultReason
 
 class DriveEvents(Protocol):
     """The receiver of drive events. A call that raises is retried after the next probe."""
+
+    def observe_read(self, store: StoreRecord, seconds: float) -> None:
+        """Handle the duration of a probe's read. This is called in the probe's thread."""
+
+    async def probed(self) -> None:
+        """Handle the end of a round of probes."""
 
     async def faults_changed(self, faults: Mapping[int, StoreFault]) -> None:
         """Handle a change in the current faults, given by store number. This is also called after the first probe."""
@@ -82,6 +89,7 @@ class DriveMonitor:
             await self._events.returned(sorted(returned & self._possibly_empty))
             self._returned -= returned
             self._possibly_empty -= returned
+        await self._events.probed()
         working = [Path(store.path) for number, store in self._stores.items() if number not in faults]
         await asyncio.to_thread(record_mounts, working, self._layout)
 
@@ -100,7 +108,7 @@ class DriveMonitor:
 
     def _probe(self, store: StoreRecord) -> StoreFault | None:
         """Probe the store, and make it usable again if that needs no operator. This runs in the store's thread."""
-        fault, path = probe_store(store), Path(store.path)
+        fault, path = probe_store(store, on_read=partial(self._events.observe_read, store)), Path(store.path)
         if fault is None:
             return None
         try:

@@ -6,6 +6,7 @@ import socket
 from collections.abc import Mapping, Sequence
 
 from anvil_durability.databases.in_thread import in_thread
+from anvil_site.node.drives.drive_meter import DriveMeter
 from anvil_site.node.drives.store_states import StoreHeartbeat, StoreStateCache
 from anvil_site.node.processes.running_node import RunningNode
 from control.services.origin import AuditOrigin
@@ -25,7 +26,7 @@ _Labels = tuple[str, str, str, str]
 
 
 class DriveReporter:
-    """Reports lost, replaced and recovered drives.
+    """Reports slow, lost, replaced and recovered drives.
 
     The metrics for this node's stores do not depend on the database, which may be on the lost drive.
     """
@@ -37,7 +38,10 @@ class DriveReporter:
         heartbeat: StoreHeartbeat,
         scans: StoreScanScheduler,
         passes: PassRows,
+        *,
+        meter: DriveMeter,
     ) -> None:
+        self._meter = meter
         self._passes = passes
         self._node = node
         self._watch = watch
@@ -60,6 +64,13 @@ class DriveReporter:
             if lost.number not in probed
         }
         self._update_metrics()
+
+    def observe_read(self, store: StoreRecord, seconds: float) -> None:
+        self._meter.observe(store, seconds)
+
+    async def probed(self) -> None:
+        if self._meter.has_changed:
+            await in_thread(self._meter.record)
 
     async def faults_changed(self, faults: Mapping[int, StoreFault]) -> None:
         self._faults = faults

@@ -16,6 +16,7 @@ from django.db import Error
 from anvil_durability.databases.in_thread import in_thread
 from anvil_durability.node_state.stores import boot_id
 from anvil_site.node.drives.block_devices import disk_of
+from anvil_site.node.drives.drive_meter import DriveMeter
 from control.services.topology import stores
 from control.services.topology.failure_tolerance import stripe_policy
 from dataplane.contracts.storage import ErasureProfile, StoreCondition
@@ -119,7 +120,10 @@ class StoreStateCache:
 class StoreHeartbeat:
     """Periodically reports this node's working stores to the control plane."""
 
-    def __init__(self, region: str, transport: LocalTransport, *, grace_seconds: float) -> None:
+    def __init__(
+        self, region: str, transport: LocalTransport, *, grace_seconds: float, meter: DriveMeter | None = None
+    ) -> None:
+        self._meter = meter
         self._region = region
         self._transport = transport
         self._interval_seconds = max(1.0, min(HEARTBEAT_INTERVAL_SECONDS, grace_seconds / 4))
@@ -133,3 +137,5 @@ class StoreHeartbeat:
         await in_thread(
             lambda: stores.record_heartbeat(spaces, region=self._region, machine=self._machine, disk_of=disk_of)
         )
+        if self._meter is not None:
+            await in_thread(self._meter.record)

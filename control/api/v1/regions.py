@@ -128,7 +128,8 @@ class StoreSerializer(StrictFieldsMixin, serializers.ModelSerializer[Store]):
         model = Store
         fields = [
             "id", "store_id", "number", "region", "node", "weight", "fixed_weight", "capacity_bytes", "read_only",
-            "state", "last_seen_at", "created_at", "path", "health", "problem", "database",
+            "state", "last_seen_at", "created_at", "path", "health", "problem", "database", "read_latency_seconds",
+            "utilization", "io_errors", "is_slow",
         ]  # fmt: skip
         read_only_fields = [
             "store_id", "number", "weight", "capacity_bytes", "state", "last_seen_at", "created_at",

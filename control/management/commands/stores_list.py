@@ -10,8 +10,8 @@ from control.management.output import ControlCommand, printable
 
 class Command(ControlCommand):
     help = (
-        "List the stores with their path, state and fault (why the store is lost), and whether they hold the "
-        "embedded database or one of its mirrors."
+        "List the stores with their path, state, fault (why the store is lost), latency, utilization and errors, "
+        "and whether they hold the embedded database or one of its mirrors."
     )
 
     def arguments(self, parser: ArgumentParser) -> None:
@@ -19,10 +19,9 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.management.rows import STORE_COLUMNS, store_row
-        from control.management.store_rows import StoreHealth
+        from control.management.store_rows import StoreHealth, performance_cells
         from control.models import Store
         from control.services.lookup import get_region
-        from control.services.topology.store_labels import store_label
 
         stores = Store.objects.select_related("region", "node").order_by("region__name", "number")
         if options["region"] is not None:
@@ -33,7 +32,7 @@ class Command(ControlCommand):
             self.list(rows, columns=STORE_COLUMNS)
             return
         for store, row in zip(stores, rows, strict=True):
-            row["state"] = store_label(store, is_lost=bool(row["problem"]))
+            row.update(performance_cells(store), state=health.label(store))
             row["fault"] = row["health"] if row["problem"] else None
         self.list(rows, columns=STORE_COLUMNS)
         for row in rows:

@@ -19,7 +19,7 @@ from control.services.repair.repair_pause import RepairPauseInfo
 from control.services.topology import shard_counts
 from control.services.topology.lost_stores import LostStore, find_lost
 from control.services.topology.shard_counts import ShardCount
-from control.services.topology.store_labels import store_label
+from control.services.topology.store_labels import rebuilding_stores, store_label
 from dataplane.contracts.storage import StoreState
 from dataplane.jobs.redundancy.repair_plan import RepairFailureReason
 from dataplane.jobs.scans.pass_names import LOSSES, REBALANCE, orphans_name, scrub_name
@@ -278,7 +278,7 @@ def status(region: str) -> RepairStatus:
     unreachable = [number for number, each in lost.items() if not each.is_readable]
     queue, count = _queue(), shard_counts.current(unreachable)
     passes = _scan_statuses(names, now, blobs=sum(each.blobs for each in count.layouts) if count else 0)
-    losses = passes[LOSSES]
+    losses, rebuilding = passes[LOSSES], rebuilding_stores(region)
     return RepairStatus(
         stores=[
             _store_status(
@@ -287,6 +287,7 @@ def status(region: str) -> RepairStatus:
                 passes[scrub_name(store.number)],
                 passes[orphans_name(store.number)],
                 lost=lost.get(store.number),
+                rebuilding=rebuilding,
             )
             for store in stores
             if store.state != StoreState.REMOVED
@@ -373,7 +374,13 @@ def _progress(counts: Mapping[str, int], before: Mapping[str, int]) -> float | N
 
 
 def _store_status(
-    store: Store, losses: ScanStatus, scrub: ScanStatus, orphans: ScanStatus, *, lost: LostStore | None
+    store: Store,
+    losses: ScanStatus,
+    scrub: ScanStatus,
+    orphans: ScanStatus,
+    *,
+    lost: LostStore | None,
+    rebuilding: frozenset[int],
 ) -> StoreStatus:
     seen, away = store.last_seen_at, lost is not None and not lost.is_readable
     return StoreStatus(
@@ -382,7 +389,7 @@ def _store_status(
         state="away" if away else store.state,
         read_only=store.read_only,
         last_seen=seen,
-        label=store_label(store, is_lost=lost is not None),
+        label=store_label(store, is_lost=lost is not None, rebuilding=rebuilding),
         capacity_bytes=store.capacity_bytes,
         free_bytes=store.free_bytes if seen and not away else None,
         found_missing=max(losses.count(f"{store.number}/missing"), scrub.count("missing")),

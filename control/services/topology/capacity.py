@@ -34,8 +34,8 @@ class Capacity:
         return self.capacity_bytes - self.free_bytes
 
     @property
-    def free_percent(self) -> int:
-        return round(100 * self.free_bytes / self.capacity_bytes) if self.capacity_bytes else 0
+    def used_percent(self) -> int:
+        return round(100 * self.used_bytes / self.capacity_bytes) if self.capacity_bytes else 0
 
 
 def total_capacity(stores: Iterable[DriveReport]) -> Capacity:

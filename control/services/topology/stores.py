@@ -21,6 +21,7 @@ from dataplane.contracts.storage import StoreCondition, StoreRecord, StoreState
 from dataplane.errors import InvalidArgument, NoSuchResource
 from dataplane.placement.domains import SMALLEST_CLUSTER, node_count
 from dataplane.placement.tolerance import Tolerance
+from dataplane.shards.store.store_health import FaultReason
 from dataplane.transport.base import StoreSpace
 
 MAX_WEIGHT = 1e6
@@ -204,7 +205,16 @@ def conditions(region: str, *, grace_seconds: float) -> dict[int, StoreCondition
         record = record_of(row)
         away = row.unseen is not None and row.unseen.total_seconds() > grace_seconds
         free_bytes = row.free_bytes if row.last_seen_at is not None and recorded_loss(row) is None else -1
-        found[row.number] = StoreCondition(record, StoreState(row.state), away, free_bytes, row.capacity_bytes)
+        hangs = row.fault == FaultReason.HANGING
+        found[row.number] = StoreCondition(
+            record,
+            StoreState(row.state),
+            away,
+            free_bytes,
+            row.capacity_bytes,
+            is_slow=row.is_slow or hangs,
+            hangs=hangs,
+        )
     return found
 
 

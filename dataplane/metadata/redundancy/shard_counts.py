@@ -79,6 +79,13 @@ _NAMED_SHARDS = f"""
 """
 """The SQL for the shards named in repair tasks. Shards on lost stores are excluded and counted separately."""
 
+STORES_AWAITING_REPAIR = statement(
+    f"""
+    SELECT DISTINCT b.stores[shard.index::int + 1]
+    FROM {_NAMED_SHARDS} AND shard.reason IN ('{RepairReason.MISSING}', '{RepairReason.CORRUPT}')
+    """
+)
+
 COUNT_QUEUED_SHARDS = statement(
     f"""
     SELECT shard.reason, count(*), sum({_SHARD_BYTES})::bigint
@@ -210,6 +217,13 @@ def shards_awaiting_repair(lost: Collection[int] = (), alias: str = "regional") 
             for reason, count, size in cursor.fetchall()
             if reason in known
         }
+
+
+def stores_awaiting_repair(alias: str = "regional") -> frozenset[int]:
+    """Return the numbers of the stores whose missing or corrupt shards are queued. Raises `django.db.Error`."""
+    with connections[alias].cursor() as cursor:
+        cursor.execute(STORES_AWAITING_REPAIR.decode(), {"lost": []})
+        return frozenset(number for (number,) in cursor.fetchall())
 
 
 def degraded_awaiting_repair(lost: Collection[int] = (), alias: str = "regional") -> DegradedCounts:

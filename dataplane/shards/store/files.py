@@ -28,6 +28,7 @@ from dataplane.shards.native_read import cached_read
 from dataplane.shards.store.directory_sync import DirectoryChange, DirectorySync
 from dataplane.shards.store.identity import NotAStore, read_identity
 from dataplane.shards.store.layout import TEMPORARY_DIRECTORY, shard_path, temporary_path
+from dataplane.telemetry import metrics
 from dataplane.transport.base import (
     BatchPublisher,
     Buffer,
@@ -288,6 +289,8 @@ class StoreDirectory:
             return StoreFull(message)
         if error.errno == errno.ENOENT and action == "open":
             return ShardMissing(message)
+        if error.errno != errno.ENOENT:
+            metrics.STORE_ERRORS.labels(self._number, "io").inc()
         if error.errno in _UNREADABLE and action in {"open", "read"}:
             return ShardUnreadable(message)
         return StoreFailed(message)

@@ -11,6 +11,7 @@ import enum
 import errno
 import mmap
 import os
+import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass
@@ -53,17 +54,20 @@ class StoreFault:
 Probe = Callable[[StoreRecord], StoreFault | None]
 
 
-def probe_store(store: StoreRecord, *, detect_frozen: bool = True) -> StoreFault | None:
+def probe_store(
+    store: StoreRecord, *, detect_frozen: bool = True, on_read: Callable[[float], None] = lambda _: None
+) -> StoreFault | None:
     """Return the store's fault, or None if it works. This blocks for as long as the drive hangs.
 
     `detect_frozen` also blocks on a file system that serves reads but holds back writes. Commands switch it off,
-    because a process cannot exit while one of its threads waits there.
+    because a process cannot exit while one of its threads waits there. `on_read` receives the duration of the probe's
+    read from the device, in seconds.
     """
     path = Path(store.path)
     try:
         fault = _identity_fault(path, store.id) or _layout_fault(path)
         if fault is None:
-            _read_from_device(path / IDENTITY_FILE)
+            on_read(_read_from_device(path / IDENTITY_FILE))
             _require_writable(path, detect_frozen=detect_frozen)
     except OSError as error:
         return _fault_of(error)
@@ -93,8 +97,9 @@ def _layout_fault(path: Path) -> StoreFault | None:
     return None
 
 
-def _read_from_device(file: Path) -> None:
-    """Read a file with direct I/O, because the page cache would still serve it from a dead device."""
+def _read_from_device(file: Path) -> float:
+    """Time a read with direct I/O, because the page cache would still serve the file from a dead device."""
+    began = time.monotonic()
     try:
         descriptor = os.open(file, os.O_RDONLY | os.O_DIRECT)
         try:
@@ -105,6 +110,7 @@ def _read_from_device(file: Path) -> None:
     except OSError as error:
         if error.errno != errno.EINVAL:  # The file system has no direct I/O.
             raise
+    return time.monotonic() - began
 
 
 def _require_writable(path: Path, *, detect_frozen: bool) -> None:

@@ -27,6 +27,7 @@ from dataplane.transport.latency import LatencyEstimator
 from dataplane.transport.peers.auth import NONCE_BYTES, PeerKeys, SignedFields
 from dataplane.transport.peers.client_streams import PeerStream, PeerStreamPool, RejectedByPeerError
 from dataplane.transport.peers.messages import (
+    CALL,
     DELETE,
     HEAD,
     LENGTHS,
@@ -63,7 +64,7 @@ MAX_REASON_BYTES = 1000
 _UPGRADE_HEADERS = {"Connection": "Upgrade", "Upgrade": PROTOCOL}
 _SECONDS = {
     path: metrics.PEER_SECONDS.labels(path.rpartition("/")[2])
-    for path in (WRITE, READ, LENGTHS, DELETE, READ_FILES, WRITE_FILES)
+    for path in (WRITE, READ, LENGTHS, DELETE, READ_FILES, WRITE_FILES, CALL)
 }
 
 

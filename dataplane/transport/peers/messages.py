@@ -37,6 +37,8 @@ WRITE, READ, LENGTHS, DELETE = "/shards/write", "/shards/read", "/shards/lengths
 """The paths of the peer operations, which `server` describes."""
 READ_FILES, WRITE_FILES = "/shards/read-files", "/shards/write-files"
 """The operations on whole files of many blobs. Version 0.1 does not serve them."""
+CALL = "/node/call"
+"""The operation that runs a named diagnostic function on a peer. Version 0.1 does not serve it."""
 
 ACCEPT_UNSIGNED: Final = "accept_unsigned"
 """The field of a read request that permits unsigned data. Earlier releases ignore it and sign the data."""

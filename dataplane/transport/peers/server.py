@@ -5,6 +5,7 @@
     POST /shards/lengths    returns the sizes of any shards
     POST /shards/delete     deletes shards of one blob
     POST /shards/read-files, /shards/write-files    read or replace whole shards of many blobs
+    POST /node/call         runs a diagnostic function, if `serve_calls` has enabled that
 
 Each request is one exchange of messages, except for a write, which stays open between its steps. If its connection ends
 before the last step, the unpublished shards are discarded. Unauthenticated requests receive an empty 403 before any of
@@ -16,7 +17,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
 from typing import Any
 from uuid import UUID
@@ -42,6 +43,7 @@ from dataplane.transport.peers.auth import AuthenticatedRequest, PeerAuthError, 
 from dataplane.transport.peers.exchange import Exchange, HttpExchange, PeerDisconnected, StartedExchange
 from dataplane.transport.peers.messages import (
     ACCEPT_UNSIGNED,
+    CALL,
     COALESCE_BYTES,
     DELETE,
     LENGTHS,
@@ -62,7 +64,7 @@ from dataplane.transport.peers.wire import PROTOCOL
 
 logger = logging.getLogger(__name__)
 
-_MUTATING_PATHS = frozenset({WRITE, WRITE_FILES, DELETE})
+_MUTATING_PATHS = frozenset({WRITE, WRITE_FILES, DELETE, CALL})
 """The paths that need replay protection. Replaying the others reveals only what an eavesdropper already saw."""
 
 _MALFORMED_ERRORS = (AttributeError, KeyError, OverflowError, TypeError, ValueError)
@@ -103,6 +105,14 @@ class PeerServer:
             READ_FILES: self._read_files,
             WRITE_FILES: self._write_files,
         }
+
+    def serve_calls(self, run: Callable[[Mapping[str, Any]], Awaitable[Mapping[str, Any]]]) -> None:
+        """Answer diagnostic calls with `run`, which maps the description of a request to that of its response."""
+
+        async def serve(exchange: Exchange) -> None:
+            await exchange.respond(await run((await exchange.receive_message()).description))
+
+        self._serve[CALL] = serve
 
     async def __call__(self, scope: Mapping[str, Any], receive: Receive, send: Send) -> None:
         try:

@@ -16,9 +16,10 @@ from anvil_durability.node_state.stores import LocalStore
 from anvil_site.node.start import provisioning
 from control.models import AuditEntry, Node, Region, Store
 from control.services import cluster_status
-from control.services.topology import shard_counts, stores
+from control.services.topology import drive_performance, shard_counts, stores
+from control.services.topology.drive_performance import DrivePerformance
 from control.services.topology.nodes import register_node, register_store
-from dataplane.metadata.models import BlobRow
+from dataplane.metadata.models import BlobRow, TaskRow
 from dataplane.transport.base import StoreSpace
 from tests.support.console import ORIGIN
 
@@ -99,11 +100,35 @@ def test_degraded_objects_and_full_stores_are_shown(client: Client, url: str) ->
     assert "1 store is full. 1 store is lost." in client.get(reverse("admin:index")).content.decode()
 
 
+def test_only_a_drive_that_is_slower_than_the_others_is_named(client: Client, url: str) -> None:
+    fast, slow = DrivePerformance(0.002, 0.1, 0), DrivePerformance(0.2, 0.97, 3)
+    drive_performance.record("us-east-1", dict.fromkeys(range(1, 6), fast))
+    assert not drive_performance.record("us-east-1", {2: slow}), "the stores share one drive"
+    Store.objects.update(drive=F("store_id"), path="/data")
+    assert drive_performance.record("us-east-1", {2: slow}) == {2}
+    assert stores.conditions("us-east-1", grace_seconds=60)[2].is_slow
+    for page in (url, "/admin/"):
+        assert "Store 2 at /data on the node anvil2 is slow: a read takes 200 ms" in client.get(page).content.decode()
+    listed = client.get("/admin/control/store/").content.decode()
+    assert "200 ms" in listed and "97%" in listed
+    assert not drive_performance.record("us-east-1", dict.fromkeys(range(1, 6), slow)), "all drives are busy"
+    assert "is slow" not in client.get(url).content.decode()
+
+
+def test_a_rebuild_is_announced(client: Client, url: str) -> None:
+    idle = client.get(url).content.decode()
+    assert "Time left" not in idle and "0 missing" not in idle
+    blob = BlobRow.objects.create(id=uuid4(), size=1 << 20, segment_bytes=1 << 20, k=2, m=1, stores=[1, 4, 3])
+    TaskRow.objects.create(kind="RepairBlob", payload={"blob_id": str(blob.pk), "shards": {"1": "missing"}})
+    assert "Anvil is rebuilding store 4." in client.get(url).content.decode()
+    assert "rebuilding" in client.get("/admin/control/store/").content.decode()
+
+
 def test_a_shared_drive_counts_once(client: Client, url: str) -> None:
     for page in (reverse("admin:index"), url):
         shown = client.get(page).content.decode().replace("\xa0", " ")
         assert "20.0 GiB" in shown and "of 80.0 GiB" in shown
-        assert "width: 25%" in shown and "25% free" in shown
+        assert "width: 75%" in shown and "75% used" in shown
         assert "100.0 GiB" not in shown and "400.0 GiB" not in shown
 
 

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from anvil_durability.databases.in_thread import in_thread
 from anvil_durability.node_state.primary_store import find_layout
 from anvil_site.configuration.options import Options
+from anvil_site.node.drives.drive_meter import DriveMeter
 from anvil_site.node.drives.drive_monitor import DriveMonitor
 from anvil_site.node.drives.drive_reports import DriveReporter
 from anvil_site.node.drives.repair_pause import RepairPause
@@ -87,9 +88,6 @@ async def open_repairs(
     )
     rebalance = _rebalance(options, engine, throttle, PassRunner(leases, keeper))
     scans = _store_scans(engine, reports, PassRunner(leases, keeper, settle=reports.flush))
-    heartbeat = StoreHeartbeat(options.region, engine.own_stores, grace_seconds=options.repair_grace_seconds)
-    drive_reports = DriveReporter(node, watch, heartbeat, scans, leases)
-    drives = DriveMonitor(node.stores, find_layout(options.storage_paths), drive_reports)
     blobs = RepairHandler(
         rows,
         engine.transport,
@@ -104,18 +102,28 @@ async def open_repairs(
     jobs = [
         switch.periodic_job(),
         watch.periodic_job(),
-        heartbeat.periodic_job(),
         moves.periodic_job(),
         rebalance.periodic_job(),
         RepairMetricsJob(rows).periodic_job(),
-        drives.periodic_job(),
-        drive_reports.periodic_job(),
+        *_drive_jobs(options, node, engine, scans, leases),
     ]
     try:
         yield RepairJobs(blobs, jobs, throttle, switch)
     finally:
         await scans.close()
         await reports.close()
+
+
+def _drive_jobs(
+    options: Options, node: RunningNode, engine: Engine, scans: StoreScanScheduler, leases: LeaseRows
+) -> list[PeriodicJob]:
+    layout = find_layout(options.storage_paths)
+    meter = DriveMeter(options.region, node.stores, layout.metrics)
+    heartbeat = StoreHeartbeat(
+        options.region, engine.own_stores, grace_seconds=options.repair_grace_seconds, meter=meter
+    )
+    reports = DriveReporter(node, engine.stores, heartbeat, scans, leases, meter=meter)
+    return [heartbeat.periodic_job(), DriveMonitor(node.stores, layout, reports).periodic_job(), reports.periodic_job()]
 
 
 def _throttle(options: Options, node: RunningNode, engine: Engine) -> RepairThrottle:

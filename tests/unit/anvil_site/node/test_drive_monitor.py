@@ -33,6 +33,12 @@ class Watched:
         self.database_is_down = False
         self.watch = DriveMonitor(self.records, self.layout, self)
 
+    def observe_read(self, store: StoreRecord, seconds: float) -> None:
+        pass
+
+    async def probed(self) -> None:
+        pass
+
     async def faults_changed(self, faults: Mapping[int, StoreFault]) -> None:
         if self.database_is_down:
             raise ConnectionError("the database is down")

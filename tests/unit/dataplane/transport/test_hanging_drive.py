@@ -12,7 +12,7 @@ from dataplane.transport.drive_executor import DriveExecutor
 
 
 async def test_a_lane_knows_that_its_drive_hangs(monkeypatch: pytest.MonkeyPatch) -> None:
-    lane = DriveExecutor("store-1", read_threads=2, write_threads=1, max_waiting_jobs=8, timeout_seconds=30)
+    lane = DriveExecutor(1, read_threads=2, write_threads=1, max_waiting_jobs=8, timeout_seconds=30)
     began, answer = threading.Event(), threading.Event()
 
     def stuck() -> str:

@@ -300,7 +300,7 @@ async def test_a_late_shard_from_a_hanging_drive_is_kept_only_if_its_blob_is_com
 
 
 async def test_a_drive_executor_has_a_bounded_queue() -> None:
-    lane = DriveExecutor("lane", read_threads=1, write_threads=1, max_waiting_jobs=2, timeout_seconds=5.0)
+    lane = DriveExecutor(1, read_threads=1, write_threads=1, max_waiting_jobs=2, timeout_seconds=5.0)
     go_on = threading.Event()
     waiting = [asyncio.create_task(lane.read(go_on.wait)) for _ in range(2)]
     await asyncio.sleep(0)
