@@ -18,7 +18,7 @@ RUN .venv/bin/python -m pip install --no-cache-dir --no-deps --require-hashes --
     -r requirements/relations.txt -r requirements/select.txt -r requirements/extract.txt \
     -r requirements/personaldb.txt -r requirements/tracing.txt -r requirements/redis.txt -r requirements/vault.txt \
     -r requirements/kafka.txt -r requirements/amqp.txt -r requirements/nats.txt -r requirements/mqtt.txt \
-    -r requirements/cluster.txt -r requirements/ldap.txt
+    -r requirements/iceberg.txt -r requirements/cluster.txt -r requirements/ldap.txt
 WORKDIR /src
 COPY requirements requirements
 COPY pyproject.toml README.md LICENSE setup.py ./

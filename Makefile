@@ -28,7 +28,8 @@ PIP_INSTALL := -m pip install --quiet --disable-pip-version-check --require-hash
 PIP_PROGRESS = awk -v all="$$(cat $(SERVE_FILES) | grep -c ==)" '/^Collecting / && ++n % 10 == 0 \
 	{print "  " n " of about " all " packages"; fflush()} /^Installing / {print "  unpacking them"; fflush()}'
 SERVE_FILES := requirements/build.txt requirements/base.txt requirements/embedded.txt \
-	requirements/relations.txt requirements/select.txt requirements/extract.txt requirements/personaldb.txt
+	requirements/relations.txt requirements/select.txt requirements/extract.txt requirements/personaldb.txt \
+	requirements/iceberg.txt
 # Two distributions with a command `anvil` would take it from each other.
 PIP_INSTALL_SELF = $(BIN)/python -m pip uninstall --yes -qqq anvil; \
 	$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation --editable .
@@ -486,10 +487,11 @@ requirements: $(DEV_STAMP) ## Compile requirements/*.in and npm's lock file; ARG
 	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -o requirements/redis.txt requirements/redis.in
 	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -o requirements/ldap.txt requirements/ldap.in
 	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -o requirements/vault.txt requirements/vault.in
+	$(UV_COMPILE) $(ARGS) $(patsubst %,-c requirements/%.txt,base relations select vault) -o requirements/iceberg.txt requirements/iceberg.in
 	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -o requirements/cluster.txt requirements/cluster.in
 	for name in kafka amqp nats mqtt; do $(UV_COMPILE) $(ARGS) -c requirements/base.txt -o requirements/$$name.txt requirements/$$name.in; done
 	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -c requirements/relations.txt -o requirements/tracing.txt requirements/tracing.in
-	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -c requirements/embedded.txt -c requirements/relations.txt -c requirements/select.txt -c requirements/extract.txt -c requirements/embeddings.txt -c requirements/redis.txt -c requirements/personaldb.txt -c requirements/tracing.txt -c requirements/vault.txt -c requirements/cluster.txt $(patsubst %,-c requirements/%.txt,kafka amqp nats mqtt) -o requirements/dev.txt requirements/dev.in
+	$(UV_COMPILE) $(ARGS) -c requirements/base.txt -c requirements/embedded.txt -c requirements/relations.txt -c requirements/select.txt -c requirements/extract.txt -c requirements/embeddings.txt -c requirements/redis.txt -c requirements/personaldb.txt -c requirements/tracing.txt -c requirements/vault.txt -c requirements/iceberg.txt -c requirements/cluster.txt $(patsubst %,-c requirements/%.txt,kafka amqp nats mqtt) -o requirements/dev.txt requirements/dev.in
 	$(UV_COMPILE) $(ARGS) -o requirements/interop.txt requirements/interop.in
 	$(UV_COMPILE) $(ARGS) -o requirements/fuzz.txt requirements/fuzz.in
 	$(UV_COMPILE) $(ARGS) -o requirements/rest-fuzz.txt requirements/rest-fuzz.in

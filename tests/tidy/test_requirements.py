@@ -62,7 +62,7 @@ def test_every_pin_carries_a_hash(source: Path) -> None:
     assert not bare
 
 
-@pytest.mark.parametrize("name", ["base", "embedded", "embeddings", "relations", "select"])
+@pytest.mark.parametrize("name", ["base", "embedded", "embeddings", "iceberg", "relations", "select"])
 def test_tests_run_on_the_versions_that_a_node_runs_on(name: str) -> None:
     tested = pinned(FOLDER / "dev.txt")
     for package, versions in pinned(FOLDER / f"{name}.txt").items():
