@@ -50,6 +50,8 @@ from s3gateway.routing.spec import Operation, ResourceScope, SupportLevel
 from s3gateway.routing.table import OPERATIONS
 from s3gateway.s3_control import control_request_bucket, is_control_request
 from s3gateway.services import GatewayServices
+from s3gateway.tables.adapter import CatalogAdapter
+from s3gateway.tables.routes import CATALOG_PREFIX
 from s3gateway.vectors.adapter import VectorAdapter, vector_operation
 from s3gateway.website.site import read_website, serve_website
 
@@ -60,6 +62,7 @@ _WRITE_OPERATIONS: Final = frozenset(
     for row in OPERATIONS
     if row.action in (OBJECT_WRITE, OBJECT_DELETE, OBJECT_ACL) and row.method not in ("GET", "HEAD")
 )
+_CATALOG_LENGTH: Final = len(CATALOG_PREFIX)
 _WEBSITE_OPERATIONS = {row.method: row for row in OPERATIONS if row.name in ("GetObject", "HeadObject")}
 
 
@@ -90,6 +93,7 @@ class Pipeline:
         self._admin = (
             None if accounts is None else MinioAdminAdapter(accounts, services.directory, self._authenticator, settings)
         )
+        self._tables = CatalogAdapter(services, self._authenticator)
         vectors = services.vectors
         self._vectors = (
             None if vectors is None else VectorAdapter(vectors, self._authenticator, settings, services.objects)
@@ -115,6 +119,8 @@ class Pipeline:
                 return await self._vectors.handle(name, context, stream, now_seconds, flight)
             if context.request.raw_path.startswith(MINIO_PREFIX) and (admin := await self._admin_for(context.request)):
                 return await admin.handle(context, stream, now_seconds, flight)
+            if context.request.raw_path[:_CATALOG_LENGTH] == CATALOG_PREFIX and self._is_path_style(context.request):
+                return await self._tables.handle(call, now_seconds)
             operation = self._route(context)
             request = context.request
             headers = request.headers
@@ -144,6 +150,9 @@ class Pipeline:
         except S3Error as failure:
             call.authorization.mask_not_found(failure)
             raise
+
+    def _is_path_style(self, request: S3Request) -> bool:
+        return not self._addressing.has_bucket_host(request)
 
     def _service(self, request: S3Request) -> str:
         """Return "iam" or "sts" if the request is for that service, or "". A bucket's virtual host serves only S3."""

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from dataplane.search.semantic import SemanticSearchService
     from dataplane.search.service import SearchService
     from dataplane.search.vectors.store import VectorStore
+    from dataplane.tables.catalog import TableCatalog
     from dataplane.telemetry.traffic import TrafficCounter
     from dataplane.watch.watches import WatchManager
     from s3gateway.access_logs.recorder import AccessLogRecorder
@@ -47,6 +48,8 @@ class GatewayServices:
     """The source of relationship-based permissions. Without it, enabling relationships on a bucket has no effect."""
     vectors: VectorStore | None = None
     """The store behind S3 Vectors."""
+    tables: TableCatalog | None = None
+    """The Iceberg catalog."""
     personal_dbs: PersonalDbStore | None = None
     """The shared SQLite databases that are stored in buckets."""
     relay: RegionRelay | None = None

@@ -73,6 +73,7 @@ from dataplane.metadata.tasks.task_rows import TaskRows
 from dataplane.metadata.uploads.upload_cleanup import UploadCleanup
 from dataplane.objects.delegation import DelegateFactory
 from dataplane.search.indexer.index_documents import DocumentIndexer
+from dataplane.tables.purge import TablePurger
 from dataplane.tasks.changes import CommitWatcher
 from dataplane.tasks.leased import LeaseManager
 from dataplane.tasks.registry import IDLE_INTERVAL_SECONDS, PeriodicJob, TaskDefinition, TaskRegistry
@@ -161,7 +162,7 @@ def _event_jobs(
     words = stack.enter_context(open_search_backend(options, pool))
     indexing = DocumentIndexer(pool, engine.objects, words, embeds=bool(embedding_tasks))
     jobs = [*notifications, replicating, projecting, indexing.periodic_job(keeper), *embedding_jobs]
-    return jobs, [*deliveries, *replicate, *embedding_tasks]
+    return jobs, [*deliveries, *replicate, *embedding_tasks, TablePurger(pool, engine.objects, delegates).task_kind()]
 
 
 def _admin_jobs(

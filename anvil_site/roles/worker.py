@@ -51,6 +51,7 @@ from anvil_site.node.features.buckets.watches import open_watches
 from anvil_site.node.features.monitoring.statistics import TrafficWriter
 from anvil_site.node.features.queries.embeddings import create_embedder
 from anvil_site.node.features.queries.search_backend import open_search_backend
+from anvil_site.node.features.queries.tables import open_table_catalog
 from anvil_site.node.processes.http_servers import HttpServers
 from anvil_site.node.processes.idle_memory import HeapTrimmer
 from anvil_site.node.processes.load_table import LoadTable
@@ -265,6 +266,7 @@ async def _open_gateway(
             semantic=semantic,
             permissions=permissions,
             vectors=VectorStore(engine.metadata.pool),
+            tables=stack.enter_context(open_table_catalog(engine.metadata.pool, options.jwt_secret)),
             personal_dbs=personal_dbs,
             relay=relay,
             relay_keys=relay_keys,

@@ -22,12 +22,13 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from dataplane.access.acl import Acl, AclGroup, AclMatch, AclPermission, bucket_permission, match_acl, object_permission
-from dataplane.access.actions import OBJECT_READ, WILDCARD
+from dataplane.access.actions import BUCKET_LIST, OBJECT_LIST, OBJECT_READ, WILDCARD
 from dataplane.access.grants import covers_action, matches, overlaps_prefix
 from dataplane.access.policy.conditions import Effect
 from dataplane.access.policy.document import Policy, PolicyRequest
 from dataplane.access.policy.patterns import ConditionLookup
 from dataplane.access.rules import BucketRules
+from dataplane.access.table_rights import TableRight
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.identity import IdentityPolicyResult, PrincipalKind
 from dataplane.contracts.principals import Principal
@@ -244,6 +245,17 @@ def decide_relation(principal: Principal, action: str, object_type: str, values:
     """
     request = PolicyRequest(principal, True, (action,), relations_arn(principal), values)
     return _decide_identity(request, has_grant=_has_grant(principal, action, object_type))
+
+
+def decide_table(principal: Principal, right: TableRight, arn: str, resource: str, values: ConditionLookup) -> Decision:
+    """Decide whether the caller's own grants and policies allow a call to the Iceberg catalog.
+
+    Policies name the namespace or table by `arn`, and grants name its files by `resource`, which is `bucket/key`.
+    """
+    has_grant = _has_grant(principal, right.grant_action, resource) or (
+        right.grant_action == OBJECT_LIST and _has_grant(principal, BUCKET_LIST, resource.partition("/")[0])
+    )
+    return _decide_identity(PolicyRequest(principal, True, right.policy_actions, arn, values), has_grant=has_grant)
 
 
 def relations_arn(principal: Principal) -> str:

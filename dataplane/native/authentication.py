@@ -18,7 +18,7 @@ from typing import Any, Final, NamedTuple
 from dataplane.access.decide import decide_relation
 from dataplane.access.policy.patterns import ConditionLookup, UnresolvedCondition
 from dataplane.access.token_scopes import restrict_to_scopes
-from dataplane.access.tokens import intersect_grants, verify_token
+from dataplane.access.tokens import AccessToken, intersect_grants, verify_token
 from dataplane.contracts.principals import Credential, Principal
 from dataplane.errors import AccessDenied, ExpiredToken, InvalidCredential, InvalidToken
 from dataplane.native import client_metadata as client
@@ -119,6 +119,11 @@ class CallAuthenticator:
         if ":" in bearer:
             client_id, client_secret = bearer.split(":", 1)
             return (await self.credential(client_id, client_secret, parsed.session_token)).principal
+        token, principal = await self.token_holder(bearer)
+        return restrict_to_scopes(principal, intersect_grants(token.scopes, principal.grants))
+
+    async def token_holder(self, bearer: str) -> tuple[AccessToken, Principal]:
+        """Verify a token, and return it with its holder, whose rights are not yet restricted to the token's scopes."""
         token = verify_token(self._jwt_secret, bearer, now=self._clock.now())
         if not token.access_key:
             raise InvalidToken("it is of an older version; get a new one")
@@ -131,7 +136,7 @@ class CallAuthenticator:
             raise InvalidToken("the credential that it was made with is gone or disabled")
         if token.secret_version not in (0, credential.principal.secret_version):
             raise InvalidToken("the secret of its credential was reset; get a new one")
-        return restrict_to_scopes(credential.principal, intersect_grants(token.scopes, credential.principal.grants))
+        return token, credential.principal
 
     async def credential(self, client_id: str, client_secret: str, session_token: str = "") -> Credential:
         """Verify a client id and secret and return the credential.

@@ -57,6 +57,10 @@ class Delegate(Protocol):
         """Store `data` as PutObject does."""
         ...
 
+    async def delete(self, bucket: BucketRecord, key: str) -> None:
+        """Delete `key` as DeleteObject does without a version ID."""
+        ...
+
     async def put_replica(
         self,
         source_bucket: BucketRecord,

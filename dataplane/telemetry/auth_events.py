@@ -27,6 +27,7 @@ class AuthKind(enum.StrEnum):
     SIGN_IN = "sign_in"
     REST_TOKEN = "rest_token"  # noqa: S105 - not a secret
     NATIVE_TOKEN = "native_token"  # noqa: S105 - not a secret
+    ICEBERG_TOKEN = "iceberg_token"  # noqa: S105 - not a secret
     STS = "sts"
 
 

@@ -54,6 +54,10 @@ TASKS: Final[Mapping[TaskKind, tuple[str, str]]] = {
         "`anvil admin replication start`, PutBucketReplication",
         "enqueues the tasks for existing objects that are pending or have failed",
     ),
+    TaskKind.PURGE_TABLE: (
+        "dropping an [Iceberg table](../use/iceberg.md) with a purge",
+        "deletes the objects in the table's folder, with the permissions of the caller who dropped it",
+    ),
     TaskKind.EMBED_DOCUMENTS: (
         "a [text index](../extensions/search.md#words), with `EMBEDDINGS_URL` or `EMBEDDINGS_FOLDER`",
         "obtains embeddings for up to 256 documents",

@@ -13,9 +13,9 @@ from typing import Protocol
 from dataplane.access.mandates import Mandate, MandateKind, acting_principal, owner_mandate, owner_principal
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.identity import SessionSource
-from dataplane.contracts.objects import ObjectVersion
+from dataplane.contracts.objects import DeleteItem, ObjectVersion
 from dataplane.contracts.principals import Principal
-from dataplane.errors import AccessDenied, CustomerKeyNeeded
+from dataplane.errors import AccessDenied, CustomerKeyNeeded, DomainError
 from dataplane.objects.bytes_body import BytesBody
 from dataplane.objects.delegation import IsReplicated
 from s3gateway.admission.inflight import InflightLimits, InflightRequests
@@ -150,6 +150,13 @@ class GatewayDelegate:
         async with self._calls.logged_call("PutObject", bucket, key, headers, size=len(data)) as call:
             await call.authorization.before_lookup()
             await _store(call, data)
+
+    async def delete(self, bucket: BucketRecord, key: str) -> None:
+        async with self._calls.logged_call("DeleteObject", bucket, key) as call:
+            await call.authorization.before_lookup()
+            (outcome,) = await call.objects.delete(bucket, [DeleteItem(key)])
+            if isinstance(outcome, DomainError):
+                raise outcome
 
     async def put_replica(
         self,

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, KeysView, Mapping
 from typing import Any, NamedTuple
+from urllib.parse import quote
 
 from dataplane.contracts.connection import TLS_CIPHER, TLS_VERSION
 from s3gateway.http.errors import S3Error
@@ -153,6 +154,10 @@ class S3Request:
             http_version=scope.get("http_version", "1.1"),
             query_limit=query_limit,
         )
+
+    def with_encoded_path(self) -> S3Request:
+        """Return the request with its path encoded a second time, which is how services other than S3 sign it."""
+        return S3Request(self.method, quote(self.raw_path, safe="/~").encode(), self.raw_query, self.headers)
 
     def without_query(self) -> S3Request:
         return S3Request(

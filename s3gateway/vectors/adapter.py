@@ -14,7 +14,7 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from functools import partial
 from typing import Any, Final
-from urllib.parse import quote, unquote
+from urllib.parse import unquote
 
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.principals import Principal
@@ -108,7 +108,7 @@ class VectorAdapter:
             weight=MEMORY_FACTOR,
         )
         digest = hashlib.sha256(body).hexdigest().encode()
-        signed = _as_signed(request)
+        signed = request.with_encoded_path()
         principal = await self._authenticator.authenticate_call(signed, now_seconds, SERVICE, digest)
         if principal is None:
             raise InvalidCredential("")
@@ -129,12 +129,6 @@ class VectorAdapter:
         return self._objects.reserve_quota(
             BucketRecord(0, "", *tenant, region, datetime.now(UTC), quotas=quotas), size=size
         )
-
-
-def _as_signed(request: S3Request) -> S3Request:
-    """Return the request with its path encoded a second time, which is how services other than S3 sign it."""
-    path = quote(request.raw_path, safe="/~").encode()
-    return S3Request(request.method, path, request.raw_query, request.headers)
 
 
 def _url_parameters(request: S3Request) -> dict[str, Any]:

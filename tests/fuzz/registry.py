@@ -25,6 +25,7 @@ from tests.fuzz.targets import (
     settings,
     shards,
     signatures,
+    tables,
     tokens,
     uploads,
 )
@@ -54,6 +55,7 @@ TARGETS: dict[str, Target] = {
         membership,
         minio_admin,
         peers,
+        tables,
     )
     for target in module.TARGETS
 }

@@ -52,13 +52,14 @@ from dataplane.errors import StorageQuotaExceeded
 from dataplane.metadata.database.tables import (
     BLOB,
     BUCKET_STATE,
+    ICEBERG_TABLE,
     OBJECT_VERSION,
     PERSONALDB_GROUP,
     TEXT_INDEX,
     VERSION_PART,
 )
 from dataplane.metadata.journal.usage_rows import UsageRows
-from dataplane.metadata.models import PersonalDbGroupRow, TextIndexRow
+from dataplane.metadata.models import IcebergTableRow, PersonalDbGroupRow, TextIndexRow
 from dataplane.metadata.packs.moves import PackMoves
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.maintenance.coded_content import write_content
@@ -76,6 +77,7 @@ _REQUIRED_TABLES: Final = (
     BLOB,
     PERSONALDB_GROUP,
     TEXT_INDEX,
+    ICEBERG_TABLE,
 )
 
 
@@ -226,11 +228,16 @@ class BucketRestore:
         return written
 
     def _report_other_rows(self, saved: SavedBucket, bucket: BucketRecord) -> None:
-        """Report the PersonalDB groups and the text index that the bucket had in the backup and now lacks."""
+        """Report the PersonalDB groups, tables and text index that the bucket had in the backup and now lacks."""
         groups = PersonalDbGroupRow.objects.filter(bucket_id=bucket.id)
         for group in self._tables.rows(PERSONALDB_GROUP, bucket_id=str(saved.id)):
             if not groups.filter(name=group["name"]).exists():
                 self._report.omit(f"The PersonalDB group {group['name']!r}", "only a full restore brings groups back")
+        tables = IcebergTableRow.objects.filter(bucket_id=bucket.id)
+        for table in self._tables.rows(ICEBERG_TABLE, bucket_id=str(saved.id)) if ICEBERG_TABLE in self._tables else ():
+            if not tables.filter(prefix=table["prefix"]).exists():
+                advice = f"register its file s3://{saved.row['name']}/{table['metadata_key']} with the catalog"
+                self._report.omit(f"The Iceberg table '{table['namespace']}.{table['name']}'", advice)
         had_index = bool(list(self._tables.lines(TEXT_INDEX, bucket_id=str(saved.id))))
         if had_index and not TextIndexRow.objects.filter(bucket_id=bucket.id).exists():
             self._report.notify("The bucket had a text index. Create it again with `anvil index create`.")

@@ -1240,7 +1240,15 @@ INSERT INTO public.auth_permission VALUES
 	(305, 'Can add staged version row', 81, 'add_stagedversionrow'),
 	(306, 'Can change staged version row', 81, 'change_stagedversionrow'),
 	(307, 'Can delete staged version row', 81, 'delete_stagedversionrow'),
-	(308, 'Can view staged version row', 81, 'view_stagedversionrow');
+	(308, 'Can view staged version row', 81, 'view_stagedversionrow'),
+	(309, 'Can add iceberg namespace row', 82, 'add_icebergnamespacerow'),
+	(310, 'Can change iceberg namespace row', 82, 'change_icebergnamespacerow'),
+	(311, 'Can delete iceberg namespace row', 82, 'delete_icebergnamespacerow'),
+	(312, 'Can view iceberg namespace row', 82, 'view_icebergnamespacerow'),
+	(313, 'Can add iceberg table row', 83, 'add_icebergtablerow'),
+	(314, 'Can change iceberg table row', 83, 'change_icebergtablerow'),
+	(315, 'Can delete iceberg table row', 83, 'delete_icebergtablerow'),
+	(316, 'Can view iceberg table row', 83, 'view_icebergtablerow');
 INSERT INTO public.django_content_type VALUES
 	(1, 'admin', 'logentry'),
 	(2, 'auth', 'permission'),
@@ -1322,7 +1330,9 @@ INSERT INTO public.django_content_type VALUES
 	(78, 'metadata', 'packstaterow'),
 	(79, 'metadata', 'packrow'),
 	(80, 'metadata', 'retiredblobsrow'),
-	(81, 'metadata', 'stagedversionrow');
+	(81, 'metadata', 'stagedversionrow'),
+	(82, 'metadata', 'icebergnamespacerow'),
+	(83, 'metadata', 'icebergtablerow');
 INSERT INTO public.django_migrations VALUES
 	(1, 'contenttypes', '0001_initial', now()),
 	(2, 'contenttypes', '0002_remove_content_type_name', now()),
@@ -1425,10 +1435,11 @@ INSERT INTO public.django_migrations VALUES
 	(99, 'metadata', '0040_journal_details', now()),
 	(100, 'metadata', '0041_packs', now()),
 	(101, 'metadata', '0042_version_by_pack', now()),
-	(102, 'sessions', '0001_initial', now());
+	(102, 'metadata', '0043_iceberg', now()),
+	(103, 'sessions', '0001_initial', now());
 SELECT pg_catalog.setval('public.auth_group_id_seq', 1, false);
 SELECT pg_catalog.setval('public.auth_group_permissions_id_seq', 1, false);
-SELECT pg_catalog.setval('public.auth_permission_id_seq', 308, true);
+SELECT pg_catalog.setval('public.auth_permission_id_seq', 316, true);
 SELECT pg_catalog.setval('public.control_adminuser_groups_id_seq', 1, false);
 SELECT pg_catalog.setval('public.control_adminuser_id_seq', 1, false);
 SELECT pg_catalog.setval('public.control_adminuser_user_permissions_id_seq', 1, false);
@@ -1464,8 +1475,8 @@ SELECT pg_catalog.setval('public.control_task_id_seq', 1, false);
 SELECT pg_catalog.setval('public.control_tenant_id_seq', 1, false);
 SELECT pg_catalog.setval('public.control_webhook_id_seq', 1, false);
 SELECT pg_catalog.setval('public.django_admin_log_id_seq', 1, false);
-SELECT pg_catalog.setval('public.django_content_type_id_seq', 81, true);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 102, true);
+SELECT pg_catalog.setval('public.django_content_type_id_seq', 83, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 103, true);
 ALTER TABLE ONLY public.control_app
     ADD CONSTRAINT app_tenant_name_unique UNIQUE (tenant_id, name);
 ALTER TABLE ONLY public.auth_group

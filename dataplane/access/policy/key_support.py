@@ -16,7 +16,7 @@ from dataplane.access.policy.conditions import Effect, PolicyCondition
 from dataplane.access.policy.document import PolicyStatement
 from dataplane.errors import MalformedPolicy
 
-_SUPPORTED_SERVICES: Final = ("s3", "s3vectors", "iam", "sts", "relation")
+_SUPPORTED_SERVICES: Final = ("s3", "s3tables", "s3vectors", "iam", "sts", "relation")
 """The services whose actions have an effect here."""
 CLAIMS: Final = ("amr", "app_id", "aud", "azp", "email", "groups", "oaud", "sub")
 """The claims of a web identity token that a trust policy can use as `PROVIDER:CLAIM`."""
@@ -86,7 +86,7 @@ def _advice(condition: PolicyCondition, statement: PolicyStatement, *, trust: bo
     key = condition.key
     name = key.partition("/")[0]
     if actions_for_key(key) is not None:
-        on_storage = not trust and (_covers(statement, "s3") or _covers(statement, "s3vectors"))
+        on_storage = not trust and any(_covers(statement, service) for service in ("s3", "s3tables", "s3vectors"))
         return _TAG_KEYS.get(name, "") if on_storage else ""
     if name in _ADVICE:
         return _ADVICE[name]

@@ -9,7 +9,14 @@ from django.db import OperationalError, connections, transaction
 
 from dataplane.contracts.buckets import Versioning
 from dataplane.errors import MetadataUnavailable, OperationAborted
-from dataplane.metadata.database.tables import BUCKET_STATE, OBJECT_VERSION, PERSONALDB_GROUP, statement
+from dataplane.metadata.database.tables import (
+    BUCKET_STATE,
+    ICEBERG_NAMESPACE,
+    ICEBERG_TABLE,
+    OBJECT_VERSION,
+    PERSONALDB_GROUP,
+    statement,
+)
 from dataplane.metadata.tasks.kinds import TaskKind
 from dataplane.metadata.tasks.task_enqueue import insert_tasks
 
@@ -40,6 +47,14 @@ RETIRE = statement(
     f"""
     INSERT INTO {BUCKET_STATE} AS s (bucket_id, deleted) VALUES (%(bucket_id)s, true)
     ON CONFLICT (bucket_id) DO UPDATE SET deleted = true, epoch = s.epoch + 1
+    """
+)
+
+# The bucket is empty, so its Iceberg tables have already lost their files.
+DELETE_CATALOG = statement(
+    f"""
+    WITH tables AS (DELETE FROM {ICEBERG_TABLE} WHERE bucket_id = %(bucket_id)s)
+    DELETE FROM {ICEBERG_NAMESPACE} WHERE bucket_id = %(bucket_id)s
     """
 )
 
@@ -94,6 +109,7 @@ class RegionalBucketStates:
                 if row is None or not row[0]:
                     return False
                 cursor.execute(RETIRE.decode(), parameters)
+                cursor.execute(DELETE_CATALOG.decode(), parameters)
                 cursor.execute(ADD_TASK.decode(), parameters)
                 return True
         except OperationalError as error:

@@ -13,6 +13,8 @@ from dataplane.metadata.models import (
     BlobRow,
     BucketStateRow,
     BucketUsageRow,
+    IcebergNamespaceRow,
+    IcebergTableRow,
     IndexDocumentRow,
     IndexPassageRow,
     JournalCursorRow,
@@ -74,6 +76,8 @@ ACCESS_LOG = AccessLogRow._meta.db_table
 BLOB = BlobRow._meta.db_table
 BUCKET_STATE = BucketStateRow._meta.db_table
 BUCKET_USAGE = BucketUsageRow._meta.db_table
+ICEBERG_NAMESPACE = IcebergNamespaceRow._meta.db_table
+ICEBERG_TABLE = IcebergTableRow._meta.db_table
 INDEX_DOCUMENT = IndexDocumentRow._meta.db_table
 INDEX_ENTRY = IndexEntryRow._meta.db_table
 INDEX_PASSAGE = IndexPassageRow._meta.db_table

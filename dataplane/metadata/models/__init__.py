@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataplane.metadata.models.access_log import AccessLogRow
 from dataplane.metadata.models.blob import BlobRow
 from dataplane.metadata.models.bucket_state import BucketStateRow, BucketUsageRow
+from dataplane.metadata.models.iceberg import IcebergNamespaceRow, IcebergTableRow
 from dataplane.metadata.models.journal import JournalCursorRow, JournalRow
 from dataplane.metadata.models.object_version import ObjectVersionRow, VersionPartRow
 from dataplane.metadata.models.pack import PackGarbageRow, PackRow, PackStateRow, RetiredBlobsRow, StagedVersionRow
@@ -24,6 +25,8 @@ __all__ = [
     "BlobRow",
     "BucketStateRow",
     "BucketUsageRow",
+    "IcebergNamespaceRow",
+    "IcebergTableRow",
     "IndexDocumentRow",
     "IndexPassageRow",
     "JournalCursorRow",

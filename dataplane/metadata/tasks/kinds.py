@@ -90,6 +90,8 @@ class TaskKind(enum.StrEnum):
 
     Payload: `{"bucket": <id>, "after": "...", "keys": <count>}`.
     """
+    PURGE_TABLE = "PurgeTable"
+    """Delete the files of a dropped Iceberg table. Payload: `{"bucket": <id>, "prefix": "...", "mandate": {...}}`."""
     EMBED_DOCUMENTS = "EmbedDocuments"
     """Compute embeddings of the text of documents.
 

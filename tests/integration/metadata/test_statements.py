@@ -18,7 +18,15 @@ from tests.support.postgres import Databases
 PLACEHOLDER = re.compile(r"%\((\w+)\)s")
 
 
-PACKAGES_WITH_SQL = ("metadata", "notifications", "personaldb", "replication", "search.postgres", "search.vectors")
+PACKAGES_WITH_SQL = (
+    "metadata",
+    "notifications",
+    "personaldb",
+    "replication",
+    "search.postgres",
+    "search.vectors",
+    "tables",
+)
 
 
 def all_statements() -> Iterator[tuple[str, Statement]]:

@@ -113,7 +113,7 @@ def minio_server(
 
 
 @contextmanager
-def seaweedfs_server(directory: Path) -> Iterator[OtherStore]:
+def seaweedfs_server(directory: Path, iceberg_port: int = 0) -> Iterator[OtherStore]:
     """Run SeaweedFS's master, volume server, filer and S3 gateway in one process."""
     names = [f"-{part}.port{kind}" for part in ("s3", "master", "volume", "filer") for kind in ("", ".grpc")]
     ports = free_ports(len(names))
@@ -124,7 +124,12 @@ def seaweedfs_server(directory: Path) -> Iterator[OtherStore]:
     command = [
         *(program("weed"), "server", "-s3", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", f"-dir={directory}"),
         *(f"{name}={port}" for name, port in zip(names, ports, strict=True)),
-        *(f"-s3.config={directory / 's3.json'}", "-s3.port.iceberg=0", "-master.telemetry=false", "-master.peers=none"),
+        *(
+            f"-s3.config={directory / 's3.json'}",
+            f"-s3.port.iceberg={iceberg_port}",
+            "-master.telemetry=false",
+            "-master.peers=none",
+        ),
         *("-master.volumeSizeLimitMB=256", "-volume.max=1000", "-volume.preStopSeconds=0"),
     ]
     with running(command, {"HOME": str(directory)}, directory / "weed.log", lambda: accepts(ports[0])) as server:

@@ -9,8 +9,9 @@ from dataplane.access.exemptions import ExemptWork
 from tests.support.ways.background import BACKGROUND_WAYS
 from tests.support.ways.native import NATIVE_WAYS
 from tests.support.ways.s3 import S3_WAYS
+from tests.support.ways.tables import TABLE_WAYS
 
-WAYS: Final = (*BACKGROUND_WAYS, *S3_WAYS, *NATIVE_WAYS)
+WAYS: Final = (*BACKGROUND_WAYS, *S3_WAYS, *NATIVE_WAYS, *TABLE_WAYS)
 
 EXEMPT_JOBS: Final[Mapping[str, ExemptWork]] = {
     "lease abandoned-uploads": ExemptWork.ABANDONED_UPLOADS,

@@ -22,6 +22,7 @@ from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
 from dataplane.native.v1 import auth_pb2, auth_pb2_grpc, buckets_pb2, buckets_pb2_grpc
+from tests.support.iceberg import Catalog, path_of
 from tests.support.identities import allow, document, trust
 from tests.support.minio_admin import add_service_account
 from tests.support.programs import oidc_provider
@@ -162,7 +163,10 @@ class Holder:
         }
         self.probes |= {name: _reader(signer, self.name) for name, signer in signers.items()}
         url = key.s3().generate_presigned_url("get_object", {"Bucket": self.name, "Key": "file"})
+        catalog = Catalog(key, self.name).with_token()
         self.probes |= {
+            "catalog token": lambda: catalog.send("GET", "namespaces").status == 200,
+            "table credentials": _table_reader(catalog),
             "presigned URL": lambda: requests.get(url).ok,
             "access token": self._access_token(),
             "role session of a session": _reader(self._sts(session, "AssumeRole", **self.role), self.host.tenant),
@@ -176,6 +180,7 @@ class Holder:
         self.probes |= {
             "role session": _reader(session, self.host.tenant),
             "chained session": _reader(chained, self.host.tenant),
+            "role table credentials": _table_reader(Catalog(chained, self.host.tenant)),
             "renewal": lambda: _call_sts(chained, "AssumeRole", self.role).ok,
             "role job": self._job(chained, self.host),
             "role watch": self._watch(chained, self.host),
@@ -243,6 +248,11 @@ def _find(pattern: str, page: str) -> str:
 
 def _reader(signer: App, bucket: str) -> Probe:
     return lambda: signer.raw("GET", f"/{bucket}/file").status == 200
+
+
+def _table_reader(catalog: Catalog) -> Probe:
+    table = catalog.create()
+    return lambda: catalog.vended(table).raw("GET", path_of(table["metadata-location"])).status == 200
 
 
 def _new_rule(owner: Identity) -> bytes:

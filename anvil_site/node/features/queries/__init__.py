@@ -1,1 +1,1 @@
-"""Connects the features that index or query data: search, vectors and PersonalDB."""
+"""Connects the features that index or query data: search, vectors, Iceberg tables and PersonalDB."""

@@ -45,7 +45,7 @@ def trust(key: str) -> str:
         ("aws:ResourceTag/team", {"Action": "iam:*"}),
         ("redshift:DbName", {"Action": ["redshift:*", "s3:GetObject"]}),
         ("anything:at-all", {"Action": "redshift:*"}),
-        ("anything:at-all", {"NotAction": ["s3:*", "s3vectors:*", "iam:*", "sts:*", "relation:*"]}),
+        ("anything:at-all", {"NotAction": ["s3:*", "s3tables:*", "s3vectors:*", "iam:*", "sts:*", "relation:*"]}),
     ],
 )
 def test_keys_that_work_or_are_correctly_absent_are_accepted(key: str, actions: dict[str, Any]) -> None:

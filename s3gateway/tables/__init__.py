@@ -1,0 +1,1 @@
+"""The Iceberg REST protocol, served at `/_iceberg` on the API port."""
