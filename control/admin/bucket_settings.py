@@ -47,6 +47,7 @@ from control.object_access import audit_trail
 from control.object_access.client import GatewayError
 from control.services.accounts.limits import QUOTA_FIELDS
 from control.services.buckets import buckets
+from control.services.buckets.table_lifecycle import lifecycle_warnings
 from dataplane.access.policy.parse import parse_policy
 from dataplane.access.policy.version_gaps import version_gap_warnings
 from dataplane.contracts.buckets import DocumentKind
@@ -89,6 +90,9 @@ class SettingsView(BucketView):
 
     def get(self, request: HttpRequest) -> HttpResponse:
         stored = self.stored()
+        if stored and self.tab.name == "lifecycle":
+            for warning in lifecycle_warnings(self.bucket):
+                messages.warning(request, warning)
         if stored and self.tab is POLICY:
             parse = partial(parse_policy, bucket=self.bucket.name, accountless=True)
             for warning in version_gap_warnings("bucket policy", stored, parse):

@@ -27,6 +27,7 @@ from control.admin.object_browser.bucket_tabs import tab_links
 from control.admin.object_browser.folders import object_urls
 from control.admin.object_browser.pages import versioning_of
 from control.admin.object_browser.views import FOLDER
+from control.admin.tables.views import table_urls
 from control.admin.tenancy import tenant_of
 from control.admin.usage import SizeField, attach_usage, format_with_quota, usage_of
 from control.deployment import get_deployment
@@ -174,7 +175,14 @@ class BucketAdmin(ConsoleAdmin):
 
     def get_urls(self) -> list[URLPattern]:
         overview = path("<int:pk>/overview/", self.admin_site.admin_view(self.overview), name="control_bucket_overview")
-        return [overview, *member_urls(self), *object_urls(self), *settings_urls(self), *super().get_urls()]
+        return [
+            overview,
+            *member_urls(self),
+            *object_urls(self),
+            *settings_urls(self),
+            *table_urls(self),
+            *super().get_urls(),
+        ]
 
     def overview(self, request: HttpRequest, pk: int) -> HttpResponse:
         """Show what a bucket holds, followed by its properties and charts."""

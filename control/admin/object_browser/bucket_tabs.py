@@ -34,6 +34,7 @@ def tab_links(bucket: Bucket, current: str, query: str = "") -> list[TabLink]:
     access = [settings.pop(name) for name in _ACCESS_SETTINGS]
     return [
         link("objects", "Objects", FOLDER, bucket.name, query),
+        link("tables", "Tables", url_name("tables"), bucket.name, query),
         link("overview", "Overview", "control_bucket_overview", bucket.pk),
         _group("Access", link("access", "People and apps", "control_give_access", bucket.name), *access),
         _group("Settings", link("general", "General", "control_bucket_change", bucket.pk), *settings.values()),

@@ -1,0 +1,1 @@
+"""The console pages for the Iceberg tables of a bucket."""

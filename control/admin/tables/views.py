@@ -1,0 +1,75 @@
+"""The list of a bucket's tables, and the page of one table."""
+
+from __future__ import annotations
+
+from http import HTTPStatus
+from typing import Any, Final
+
+from django.contrib.admin import ModelAdmin
+from django.core.paginator import Paginator
+from django.http import Http404, HttpRequest, HttpResponse
+from django.template.response import TemplateResponse
+from django.urls import URLPattern, path
+
+from control.admin.object_browser.bucket_tabs import tab_links, url_name
+from control.admin.object_browser.views import FOLDER, BucketView, require_store, store_endpoint
+from control.admin.tables.summary import columns_of, load_metadata, snapshots_of
+from control.object_access.table_snippets import connection_snippets
+from control.services.buckets.table_lifecycle import lifecycle_warnings
+from dataplane.metadata.models import IcebergTableRow
+from dataplane.tables.catalog import is_installed
+from dataplane.tables.names import table_prefix
+
+TABLES: Final = url_name("tables")
+PAGE_LENGTH: Final = 50
+
+
+def table_urls(admin: ModelAdmin[Any]) -> list[URLPattern]:
+    return [path("tables/<str:bucket>/", admin.admin_site.admin_view(TablesView.as_view(admin=admin)), name=TABLES)]
+
+
+class TablesView(BucketView):
+    def get(self, request: HttpRequest) -> HttpResponse:
+        if (region := self.bucket.region.name) != require_store().region:
+            return self.refuse(request, HTTPStatus.BAD_REQUEST, f"Open the console of {region} to see these tables.")
+        return self._show_table(request) if "table" in request.GET else self._list_tables(request)
+
+    def _list_tables(self, request: HttpRequest) -> HttpResponse:
+        tables = IcebergTableRow.objects.filter(bucket_id=self.bucket.pk).order_by("namespace", "name")
+        context = {
+            "page": Paginator(tables, PAGE_LENGTH).get_page(request.GET.get("page")),
+            "warnings": lifecycle_warnings(self.bucket),
+            "is_installed": is_installed(),
+            "snippets": connection_snippets(store_endpoint(request, require_store()), self.bucket.name),
+        }
+        return self.render(request, "control/admin/tables/list.html", context)
+
+    def _show_table(self, request: HttpRequest) -> HttpResponse:
+        namespace, name = request.GET.get("namespace", ""), request.GET["table"]
+        if not namespace or not name:
+            raise Http404("The address names no table.")
+        metadata = load_metadata(self.objects, namespace, name)
+        snapshots, prefix = snapshots_of(metadata), table_prefix(self.bucket.name, metadata["location"])
+        context = {
+            "table_name": f"{namespace}.{name}",
+            "location": metadata["location"],
+            "folder_url": self.address(FOLDER, prefix=prefix),
+            "format_version": metadata["format-version"],
+            "current": next((each for each in snapshots if each.id == str(metadata.get("current-snapshot-id"))), None),
+            "columns": columns_of(metadata),
+            "page": Paginator(snapshots, PAGE_LENGTH).get_page(request.GET.get("page")),
+            "warnings": lifecycle_warnings(self.bucket, prefix=prefix),
+        }
+        return self.render(request, "control/admin/tables/table.html", context)
+
+    def render(
+        self, request: HttpRequest, template: str, context: dict[str, Any], *, status: int = 200
+    ) -> TemplateResponse:
+        _, mark, query = self.address(TABLES).partition("?")
+        frame = {
+            "title": f"Tables in {self.bucket.name}",
+            "subtitle": None,
+            "tabs": tab_links(self.bucket, "tables", mark + query),
+            "lifecycle_url": self.address(url_name("lifecycle")),
+        }
+        return super().render(request, template, frame | context, status=status)
