@@ -59,6 +59,7 @@ nav:
       - use/websites.md
       - use/storage-classes.md
       - use/select.md
+      - use/iceberg.md
       - use/rename.md
   - Extensions:
       - extensions/search.md
@@ -154,6 +155,7 @@ nav:
           - decisions/large-writes.md
           - decisions/wide-stripes.md
           - decisions/packs.md
+          - decisions/iceberg.md
           - decisions/cli-transport.md
           - decisions/launcher.md
           - decisions/fast-start.md
