@@ -335,6 +335,14 @@ pack-proof: $(DEV_STAMP) system-packages ## Kill the primary's machine at each s
 slow-drive-proof: $(DEV_STAMP) ## Delay one drive by 200 ms, then let it hang, and measure requests (needs root and FUSE)
 	@$(BIN)/pytest -q -s tests/faults/proof_of_slow_drive.py
 
+.PHONY: iceberg-proof
+iceberg-proof: $(DEV_STAMP) test-tools ## Kill the primary's machine while eight writers append to an Iceberg table
+	@$(BIN)/pytest -q -s tests/cluster/proof_of_iceberg.py
+
+.PHONY: spark-proof
+spark-proof: $(DEV_STAMP) $(INTEROP_STAMP) ## Run Spark against the Iceberg catalog: make spark-proof SPARK_HOME=/opt/spark
+	@$(BIN)/pytest -q tests/interop/proof_of_spark.py
+
 .PHONY: stripe-proof
 stripe-proof: $(DEV_STAMP) system-packages ## Upgrade three machines of four drives to 8+4, then take drives and machines away
 	@$(BIN)/pytest -q -s tests/cluster/proof_of_wide_stripes.py $(ARGS)
