@@ -71,3 +71,13 @@ class UploadPage:
 class PartPage:
     parts: tuple[PartRecord, ...]
     next_number: int | None
+
+
+@dataclass(frozen=True, slots=True)
+class UsagePage:
+    """Sums over a range of keys. Each key counts for its innermost folder within the requested depth."""
+
+    fields: tuple[str, ...]
+    folders: dict[str, tuple[int, ...]]
+    """The values of `fields` by folder."""
+    next_key: str | None

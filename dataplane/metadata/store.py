@@ -33,7 +33,7 @@ from dataplane.contracts.objects import (
     UploadRecord,
     WriteConditions,
 )
-from dataplane.contracts.pages import ObjectPage, PartPage, UploadPage, VersionPage
+from dataplane.contracts.pages import ObjectPage, PartPage, UploadPage, UsagePage, VersionPage
 from dataplane.contracts.storage import BlobRecord
 from dataplane.errors import DomainError, InvalidKey, OperationAborted, Overloaded
 from dataplane.metadata.buckets import bucket_rows
@@ -43,6 +43,7 @@ from dataplane.metadata.database.replica import DatabaseReader, ReplicaReader
 from dataplane.metadata.database.standby_reads import StandbyReader
 from dataplane.metadata.journal.restored_journal import RestoredJournal
 from dataplane.metadata.listings import listing, version_listing
+from dataplane.metadata.listings.folder_usage import folder_usage
 from dataplane.metadata.listings.inventory import Inventory
 from dataplane.metadata.packs.staging import StagingRows
 from dataplane.metadata.records import lookup, range_lookup
@@ -191,6 +192,11 @@ class MetadataStore:
         return await listing.list_objects(
             self.reads, bucket, prefix=prefix, delimiter=delimiter, after=after, limit=limit
         )
+
+    async def folder_usage(
+        self, bucket: BucketRecord, *, prefix: str, depth: int, after: str, uploads: bool
+    ) -> UsagePage:
+        return await folder_usage(self.reads, bucket, prefix=prefix, depth=depth, after=after, uploads=uploads)
 
     async def list_versions(
         self,

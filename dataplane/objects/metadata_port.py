@@ -27,7 +27,7 @@ from dataplane.contracts.objects import (
     UploadRecord,
     WriteConditions,
 )
-from dataplane.contracts.pages import ObjectPage, PartPage, UploadPage, VersionPage
+from dataplane.contracts.pages import ObjectPage, PartPage, UploadPage, UsagePage, VersionPage
 from dataplane.contracts.storage import BlobRecord
 from dataplane.errors import DomainError
 from dataplane.ports import Portion
@@ -59,6 +59,10 @@ class MetadataPort(Protocol):
     async def list_objects(
         self, bucket: BucketRecord, *, prefix: str = "", delimiter: str = "", after: str = "", limit: int = 1000
     ) -> ObjectPage: ...
+
+    async def folder_usage(
+        self, bucket: BucketRecord, *, prefix: str, depth: int, after: str, uploads: bool
+    ) -> UsagePage: ...
 
     async def list_versions(
         self,

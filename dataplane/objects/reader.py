@@ -6,7 +6,7 @@ from collections.abc import AsyncGenerator
 
 from dataplane.contracts.buckets import BucketRecord, BucketState
 from dataplane.contracts.objects import ObjectVersion
-from dataplane.contracts.pages import ObjectPage, VersionPage
+from dataplane.contracts.pages import ObjectPage, UsagePage, VersionPage
 from dataplane.errors import NoSuchBucket
 from dataplane.objects.get import GetService
 from dataplane.objects.metadata_port import MetadataPort
@@ -59,6 +59,11 @@ class ObjectReader:
         self, bucket: BucketRecord, *, prefix: str = "", delimiter: str = "", after: str = "", limit: int = 1000
     ) -> ObjectPage:
         return await self._metadata.list_objects(bucket, prefix=prefix, delimiter=delimiter, after=after, limit=limit)
+
+    async def folder_usage(
+        self, bucket: BucketRecord, *, prefix: str, depth: int, after: str, uploads: bool
+    ) -> UsagePage:
+        return await self._metadata.folder_usage(bucket, prefix=prefix, depth=depth, after=after, uploads=uploads)
 
     async def list_versions(
         self,

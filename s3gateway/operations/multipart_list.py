@@ -11,6 +11,7 @@ from s3gateway.http.errors import invalid_argument
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.bucket_lifecycle import abort_headers
 from s3gateway.operations.call import Call
+from s3gateway.operations.extensions.folder_usage import USAGE_PARAMETER, folder_usage
 from s3gateway.operations.object_list import parse_encoding, parse_limit
 from s3gateway.operations.sse import unseal_upload
 from s3gateway.shapes.listing import ListingRequest
@@ -48,6 +49,8 @@ def _part_number_marker(value: str) -> int:
 
 async def list_multipart_uploads(call: Call) -> Response:
     """List the open uploads by key and then by upload ID. `upload-id-marker` is ignored without `key-marker`."""
+    if USAGE_PARAMETER in call.request.query:
+        return await folder_usage(call, uploads=True)
     query = call.request.query
     request = ListingRequest(
         bucket=call.bucket.name,

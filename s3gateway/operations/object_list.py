@@ -14,6 +14,7 @@ from s3gateway.http.minio_clients import is_minio_client
 from s3gateway.http.request import QueryParams
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.call import Call
+from s3gateway.operations.extensions.folder_usage import USAGE_PARAMETER, folder_usage
 from s3gateway.operations.extensions.listed_metadata import listed_metadata
 from s3gateway.operations.visible_objects import visible_page
 from s3gateway.shapes.listing import (
@@ -104,6 +105,8 @@ async def list_objects_v2(call: Call) -> Response:
 
 async def list_object_versions(call: Call) -> Response:
     """List object versions, continuing after the entry that `key-marker` and `version-id-marker` name."""
+    if USAGE_PARAMETER in call.request.query:
+        return await folder_usage(call, uploads=False)
     request = _listing_request(call)
     query = call.request.query
     key_marker, version_marker = query.get("key-marker"), query.find("version-id-marker")

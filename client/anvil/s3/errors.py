@@ -39,6 +39,7 @@ class S3ResponseError(CommandFailed):
         super().__init__(f"{code}: {message}" if message else code)
         self.http_status = status
         self.code = code
+        self.message = message
         self.region = region
         """The bucket's region, if the store named it."""
 

@@ -10,11 +10,12 @@ import base64
 import hashlib
 import json
 import re
+from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Final, NamedTuple
-from urllib.parse import unquote_plus
+from urllib.parse import quote, unquote_plus
 from xml.etree.ElementTree import Element, ParseError
 
 from defusedxml import EntitiesForbidden
@@ -27,6 +28,25 @@ UNKNOWN_TIME: Final = datetime.fromtimestamp(0, UTC)
 """The timestamp of a listing entry for which the store sent none."""
 ACCEPT_LATE_ERRORS: Final = {"x-anvil-accept-late-errors": "true"}
 """The header with which a copy request promises to check its response with `is_error_document`."""
+LINK_HEADER: Final = "x-amz-meta-anvil-link"
+"""The header that Anvil adds when it responds to a GET or HEAD of a link with the link's target."""
+MAX_COPY_BYTES: Final = 5 << 30
+"""The maximum object size that S3 copies in one request."""
+CONTENT_HEADERS: Final = frozenset(
+    (
+        *("cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires"),
+        "x-amz-website-redirect-location",
+    )
+)
+USAGE_FIELDS: Final = (
+    "objects",
+    "size",
+    "old_versions",
+    "old_versions_size",
+    "deleted_objects",
+    "uploads",
+    "uploads_size",
+)
 _ERROR_DOCUMENT: Final = re.compile(rb"(?:\xef\xbb\xbf)?\s*(?:<[?!][^>]*>\s*){0,8}<(?:\w+:)?Error[\s/>]")
 _STATUS_OF_LATE_ERROR: Final = {"InternalError": 500, "ServiceUnavailable": 503, "SlowDown": 503, "NoSuchUpload": 404}
 _ESCAPES: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;", "\t": "&#9;", "\n": "&#10;", "\r": "&#13;"})
@@ -142,6 +162,11 @@ def build_request(
 def content_md5(body: bytes) -> dict[str, str]:
     """Return the Content-MD5 header. AWS requires it for most documents, and for objects that get a retention."""
     return {"content-md5": base64.b64encode(hashlib.md5(body, usedforsecurity=False).digest()).decode()}
+
+
+def copy_source_headers(bucket: str, key: str, version: str = "") -> dict[str, str]:
+    source = quote(f"/{bucket}/{key}") + (f"?versionId={quote(version, safe='')}" if version else "")
+    return {"x-amz-copy-source": source, **ACCEPT_LATE_ERRORS}
 
 
 def objects_query(
@@ -288,6 +313,31 @@ def read_versions(body: bytes) -> VersionPage:
     )
     next_key, next_version = decode(root.findtext("NextKeyMarker", "")), root.findtext("NextVersionIdMarker", "")
     return VersionPage(versions, _folders(root), _is_truncated(root), next_key, next_version, root.tag)
+
+
+def read_uploads(body: bytes) -> tuple[list[tuple[str, str]], tuple[str, str] | None]:
+    """Return the key and ID of each upload in a page, and the markers of the next page if there is one."""
+    root = read_document(body)
+    decode = _key_decoder(root)
+    uploads = [(decode(item.findtext("Key", "")), item.findtext("UploadId", "")) for item in root.iter("Upload")]
+    markers = decode(root.findtext("NextKeyMarker", "")), root.findtext("NextUploadIdMarker", "")
+    return uploads, markers if _is_truncated(root) else None
+
+
+def read_usage(body: bytes) -> tuple[list[tuple[str, Counter[str]]], tuple[str, str] | None] | None:
+    """Return the sums by folder and the markers of the next page, or None if the body is an ordinary listing."""
+    if b"<FolderUsageResult" not in body:
+        return None
+    root = read_document(body)
+    decode = _key_decoder(root)
+    folders = [
+        (
+            decode(item.findtext("Prefix", "")),
+            Counter({name: _number(item, name.title().replace("_", "")) for name in USAGE_FIELDS}),
+        )
+        for item in root.iter("Folder")
+    ]
+    return folders, (decode(root.findtext("NextKeyMarker", "")), "") if _is_truncated(root) else None
 
 
 def read_parts(body: bytes) -> tuple[list[StoredPart], str]:
