@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import re
 from collections.abc import Mapping, Sequence
+from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
 from anvil_cli import COMMANDS
@@ -64,6 +65,7 @@ def parser() -> argparse.ArgumentParser:
     for name in ("mb", "rb"):
         subparsers[name].add_argument("places", nargs="+", metavar="bucket", help="s3://BUCKET or ALIAS:BUCKET")
     _add_lookup_options(subparsers)
+    _add_history_options(subparsers)
     _add_common_options(subparsers)
     _add_personaldb(subparsers["personaldb"])
     _add_alias(subparsers["alias"])
@@ -81,7 +83,9 @@ def add_endpoint_url(command: argparse.ArgumentParser) -> None:
 
 
 def _add_lookup_options(subparsers: dict[str, argparse.ArgumentParser]) -> None:
-    subparsers["ls"].add_argument("--versions", action="store_true", help="list all versions and delete markers")
+    subparsers["du"].add_argument(
+        "-d", "--depth", type=_depth, default=0, metavar="N", help="also show the folders down to N levels"
+    )
     subparsers["stat"].add_argument("places", nargs="+", metavar="place", help=f"{_LOCATION_HELP}, or a bucket")
     subparsers["stat"].add_argument("--version-id", default="", metavar="ID", help="default: the current version")
     subparsers["find"].add_argument(
@@ -92,11 +96,23 @@ def _add_lookup_options(subparsers: dict[str, argparse.ArgumentParser]) -> None:
     )
 
 
+def _add_history_options(subparsers: dict[str, argparse.ArgumentParser]) -> None:
+    when = "an age such as 2h, or a time such as 2026-01-31T12:00, which is local unless it ends in Z or an offset"
+    listing = subparsers["ls"].add_mutually_exclusive_group()
+    listing.add_argument("--versions", action="store_true", help="list all versions and delete markers")
+    for options in (listing, subparsers["cp"], subparsers["cat"]):
+        options.add_argument("--at", type=past_time, metavar="TIME", help=f"read the versions of that time: {when}")
+    for name, option in (("undelete", "--since"), ("rewind", "--to")):
+        subparsers[name].add_argument("place", help=f"a bucket, folder or object: {_LOCATION_HELP}")
+        subparsers[name].add_argument(option, dest="moment", required=True, type=past_time, metavar="TIME", help=when)
+        subparsers[name].add_argument("-y", "--yes", action="store_true", help="apply the plan without asking")
+
+
 def _add_common_options(subparsers: dict[str, argparse.ArgumentParser]) -> None:
     for name in COMMANDS.keys() - {"alias", "completion", "personaldb"}:
         subparsers[name].add_argument("--profile", default="", metavar="NAME", help="of ~/.aws/config, for s3://")
         add_endpoint_url(subparsers[name])
-    for name in ("cp", "mv", "sync", "rm", "find", "diff"):
+    for name in ("cp", "mv", "sync", "rm", "find", "diff", "undelete", "rewind"):
         for option in ("include", "exclude"):
             subparsers[name].add_argument(
                 f"--{option}",
@@ -105,7 +121,7 @@ def _add_common_options(subparsers: dict[str, argparse.ArgumentParser]) -> None:
                 metavar="PATTERN",
                 help="files or folders below the source, such as '*.jpg' or 'site/uploads'; the last match decides",
             )
-    for name in ("cp", "mv", "sync", "rm"):
+    for name in ("cp", "mv", "sync", "rm", "undelete", "rewind"):
         subparsers[name].add_argument("--dry-run", action="store_true", help="print what would be done")
         subparsers[name].add_argument("-q", "--quiet", action="store_true", help="print only errors")
         subparsers[name].add_argument(
@@ -226,6 +242,29 @@ def duration(text: str) -> int:
     if not (found := re.fullmatch(r"(\d{1,9})([smhdw]?)", text)):
         raise argparse.ArgumentTypeError(f"{text!r} is no time: write 30m, 12h or 7d")
     return int(found[1]) * _SECONDS[found[2] or "s"]
+
+
+def past_time(text: str) -> datetime:
+    """Parse an age or an ISO 8601 time into a whole second. The default zone is the local one, in which `ls` prints."""
+    now = datetime.now(UTC)
+    try:
+        is_age = re.fullmatch(r"\d{1,9}[smhdw]", text)
+        moment = now - timedelta(seconds=duration(text)) if is_age else datetime.fromisoformat(text).astimezone(UTC)
+    except (ValueError, OverflowError, OSError):
+        raise argparse.ArgumentTypeError(
+            f"{text!r} is not a time: write 30m, 2h, 7d, 2026-01-31T12:00 or 2026-01-31T11:00Z"
+        ) from None
+    if moment > now:
+        raise argparse.ArgumentTypeError(
+            f"{text!r} is in the future: it is now {now.astimezone().isoformat(timespec='seconds')}"
+        )
+    return moment.replace(microsecond=0)
+
+
+def _depth(text: str) -> int:
+    if not text.isdecimal() or len(text) > 3:
+        raise argparse.ArgumentTypeError(f"{text!r} must be 0 to 999")
+    return int(text)
 
 
 def _not_empty(text: str) -> str:

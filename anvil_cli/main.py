@@ -48,6 +48,8 @@ def main(argv: Sequence[str], others: Completions | None = None) -> int:
     except KeyboardInterrupt:  # Exit without waiting for threads. Completed parts are kept for resuming.
         is_resumable = arguments.command in ("cp", "mv", "sync")
         hint = "; the same command goes on with the parts that are there" if is_resumable else ""
+        if hasattr(arguments, "moment"):
+            hint = f"; to resume, run the command again with the time {arguments.moment.isoformat()}"
         sys.stderr.write(f"\nanvil: interrupted{hint}\n")
         sys.stdout.flush()
         os._exit(INTERRUPTED)
@@ -101,6 +103,7 @@ def _run(arguments: Namespace, others: Completions) -> int:
     try:
         if arguments.command == "personaldb":
             return _with_gc_enabled(_personaldb())(session, arguments) or 0
+        session.at = getattr(arguments, "at", None)
         name_filter = NameFilter(getattr(arguments, "rules", None) or ())
         status = _with_gc_enabled(_command(arguments.command))(session, arguments, name_filter)
     except CommandFailed:  # An interrupt skips this, because it must not wait for the network.
@@ -133,10 +136,18 @@ def _personaldb() -> Callable[[CommandSession, Namespace], int | None]:
 
 
 def _command(name: str) -> Callable[[CommandSession, Namespace, NameFilter], int | None]:
-    if name in ("ls", "cat", "du", "find", "diff", "share"):
+    if name in ("ls", "cat", "find", "diff", "share"):
         from anvil_cli.commands import read  # noqa: PLC0415
 
         return getattr(read, name)  # type: ignore[no-any-return]
+    if name == "du":
+        from anvil_cli.commands.usage import du  # noqa: PLC0415
+
+        return du
+    if name in ("undelete", "rewind"):
+        from anvil_cli.commands.undo import undo  # noqa: PLC0415
+
+        return undo
     if name == "stat":
         from anvil_cli.commands.stat import stat  # noqa: PLC0415
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from datetime import datetime
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -22,6 +23,7 @@ from anvil_cli.s3.locations import (
     parse_location,
     parse_remote,
 )
+from anvil_cli.s3.past import require_history, versions_at
 from anvil_cli.transfers.local_files import SkipReason, SkipReporter, walk_files
 from anvil_cli.tree_diff import TreeEntry
 
@@ -42,6 +44,8 @@ class CommandSession:
     ) -> None:
         """Create a session. `profile` and `endpoint_url` apply to `s3://` locations."""
         self.output = output
+        self.at: datetime | None = None
+        """The past time at which `find` and `entries` read, or None for the present."""
         self._environment = environment
         self._jobs = jobs
         self._profile = profile
@@ -106,14 +110,22 @@ class CommandSession:
         self, requested: RemoteLocation, *, has_recursive_flag: bool = False
     ) -> tuple[RemoteLocation, StoredObject]:
         """Look up an object, also trying other Unicode normalizations of its key. Raises `CommandFailed` if missing."""
+        store = self.store(requested)
+        if self.at:
+            require_history(store, requested.place.bucket)
         for key in (requested.place.key, *unicode_variants(requested.place.key)):
             named = requested.at(key)
-            if (found := self.store(requested).find(named.place)) is not None:
+            if self.at:
+                if (version := next(versions_at(store.versions_of_key(named.place), self.at), None)) is None:
+                    continue
+                named = requested.at(key, version.id)
+            if (found := store.find(named.place)) is not None:
                 return named, found
         hint = "patterns go with -r --include" if "*" in requested.place.key else "what is below a folder needs -r"
         if not has_recursive_flag:
             hint = "this command needs the full name of one object, as `anvil find` prints it"
-        raise CommandFailed(f"there is no object {escape_unprintable(str(requested))}; {hint}")
+        when = f" as of {self.at.astimezone().isoformat()}" if self.at else ""
+        raise CommandFailed(f"there is no object {escape_unprintable(str(requested))}{when}; {hint}")
 
     def run(self, tasks: Iterable[Callable[[], None]]) -> None:
         """Run the tasks concurrently and wait for them to finish."""
@@ -136,6 +148,13 @@ class CommandSession:
             return
         folder = source.folder()
         start = len(folder.place.key)
+        if self.at:
+            require_history(self.store(source), folder.place.bucket)
+            for old in versions_at(self.store(source).versions_below(folder.place), self.at):
+                if name := old.key[start:]:
+                    may_be_link = not old.size and not name.endswith("/")
+                    yield TreeEntry(name, old.size, old.modified.timestamp(), old.etag, may_be_link, old.id)
+            return
         for one in self.store(source).objects(folder.place):
             if name := one.key[start:]:
                 yield TreeEntry(name, one.size, one.modified, one.etag, not one.size and not name.endswith("/"))

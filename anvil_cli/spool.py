@@ -20,8 +20,8 @@ class ListingSpool:
         self._database = sqlite3.connect("")  # An empty name creates a temporary database, which spills to disk.
         self._database.execute("PRAGMA journal_mode = OFF")
         self._database.execute(
-            "CREATE TABLE entries (name, origin, size, modified, etag, may_be_link, PRIMARY KEY (name, origin))"
-            " WITHOUT ROWID"
+            "CREATE TABLE entries (name, origin, size, modified, etag, may_be_link, version,"
+            " PRIMARY KEY (name, origin)) WITHOUT ROWID"
         )
         self.is_empty = True
 
@@ -33,9 +33,12 @@ class ListingSpool:
 
     def extend(self, entries: Iterable[TreeEntry], origin: int = 0) -> None:
         """Add entries. `origin` distinguishes entries with the same name from different sources."""
-        rows = ((_encoded(one.name), origin, one.size, one.modified, one.etag, one.may_be_link) for one in entries)
+        rows = (
+            (_encoded(one.name), origin, one.size, one.modified, one.etag, one.may_be_link, one.version)
+            for one in entries
+        )
         try:
-            added = self._database.executemany("INSERT OR REPLACE INTO entries VALUES (?, ?, ?, ?, ?, ?)", rows)
+            added = self._database.executemany("INSERT OR REPLACE INTO entries VALUES (?, ?, ?, ?, ?, ?, ?)", rows)
         except sqlite3.OperationalError as error:
             raise CommandFailed(f"a listing cannot be stored ({error}): set TMPDIR to a folder with room") from error
         self.is_empty = self.is_empty and added.rowcount < 1
@@ -44,10 +47,13 @@ class ListingSpool:
         return (entry for _, entry in self.with_origins())
 
     def with_origins(self) -> Iterator[tuple[int, TreeEntry]]:
-        for name, origin, size, modified, etag, may_be_link in self._database.execute(
+        for name, origin, size, modified, etag, may_be_link, version in self._database.execute(
             "SELECT * FROM entries ORDER BY name, origin"
         ):
-            yield origin, TreeEntry(name.decode(errors="surrogatepass"), size, modified, etag, bool(may_be_link))
+            yield (
+                origin,
+                TreeEntry(name.decode(errors="surrogatepass"), size, modified, etag, bool(may_be_link), version),
+            )
 
     def __contains__(self, name: str) -> bool:
         return self._has(_encoded(name), _encoded(name) + b"\0")

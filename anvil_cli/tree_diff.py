@@ -19,6 +19,8 @@ class TreeEntry:
     """The object's ETag or, for a file, a string that changes when the file does."""
     may_be_link: bool = False
     """True for a symbolic link, and for an empty object, which is how Anvil lists a link."""
+    version: str = ""
+    """The version ID, if the entry comes from a listing of a past time."""
 
     @property
     def is_folder_marker(self) -> bool:

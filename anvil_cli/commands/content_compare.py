@@ -9,8 +9,9 @@ from urllib.parse import unquote
 
 from anvil.s3.connection import BufferedResponse
 from anvil.s3.errors import FatalError, S3ResponseError
+from anvil.s3.protocol import LINK_HEADER
 from anvil_cli.s3 import checksums
-from anvil_cli.s3.client import LINK_HEADER, object_from_headers
+from anvil_cli.s3.client import object_from_headers
 from anvil_cli.s3.locations import LocalLocation, Location
 from anvil_cli.s3.part_plan import PartRange, plan_parts
 from anvil_cli.session import CommandSession

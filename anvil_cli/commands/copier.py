@@ -15,10 +15,11 @@ from typing import Final
 
 from anvil.s3.connection import BufferedResponse
 from anvil.s3.errors import CommandFailed, FatalError, NotFoundError, S3ResponseError, UsageError
+from anvil.s3.protocol import LINK_HEADER
 from anvil_cli.commands.batch_delete import remove_object
 from anvil_cli.names import as_path, escape_unprintable, validate_key
 from anvil_cli.overlap import refuse_overlap, refuse_same_object, version_headers
-from anvil_cli.s3.client import LINK_HEADER, StoredObject
+from anvil_cli.s3.client import StoredObject
 from anvil_cli.s3.locations import LocalLocation, Location, RemoteLocation
 from anvil_cli.session import CommandSession
 from anvil_cli.transfers.local_files import DownloadFolder, sync_to_disk
@@ -75,7 +76,8 @@ class Copier:
         if self.dry_run:
             return task
         self.session.output.expect(entry.size)
-        if to_disk and isinstance(source, RemoteLocation) and not self.moves and 0 < entry.size <= _PREFETCH_BYTES:
+        may_prefetch = to_disk and not self.moves and not self.session.at
+        if may_prefetch and isinstance(source, RemoteLocation) and 0 < entry.size <= _PREFETCH_BYTES:
             found = StoredObject(source.place.key, entry.size, entry.modified, entry.etag)
             return PrefetchedTask(partial(self.session.downloader(source).prefetch_small, source.place, found), task)
         return task
@@ -223,10 +225,10 @@ class Copier:
         remove_object(store, source.place, "" if source.place.key.endswith("/") and not found.size else found.etag)
 
 
-def join_location(folder: Location, name: str) -> Location:
+def join_location(folder: Location, name: str, version: str = "") -> Location:
     if isinstance(folder, LocalLocation):
         return LocalLocation(os.path.join(folder.path, name))  # noqa: PTH118 - pathlib would normalize the name
-    return folder.at(folder.folder().place.key + name)
+    return folder.at(folder.folder().place.key + name, version)
 
 
 def content_type_of(name: str) -> str:

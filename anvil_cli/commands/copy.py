@@ -41,7 +41,7 @@ class _Source:
         self.entries = (entry for entry in entries if name_filter(entry.name))
 
     def location_of(self, entry: TreeEntry) -> Location:
-        return join_location(self.location, entry.name) if self.is_folder else self.location
+        return join_location(self.location, entry.name, entry.version) if self.is_folder else self.location
 
     def _single(self, session: CommandSession) -> TreeEntry:
         if isinstance(self.location, RemoteLocation):

@@ -1,4 +1,4 @@
-"""The read-only commands: `ls`, `cat`, `du`, `find`, `diff` and `share`."""
+"""The read-only commands: `ls`, `cat`, `find`, `diff` and `share`."""
 
 from __future__ import annotations
 
@@ -6,6 +6,8 @@ import sys
 import time
 from argparse import Namespace
 from collections.abc import Iterator
+from datetime import datetime
+from itertools import chain
 
 from anvil.s3.errors import CommandFailed, UsageError
 from anvil.s3.protocol import Version
@@ -15,6 +17,7 @@ from anvil_cli.output import iso_time, readable_size
 from anvil_cli.patterns import NameFilter, matches_file_name
 from anvil_cli.s3.client import ListedPrefix, StoredObject
 from anvil_cli.s3.locations import RemoteLocation
+from anvil_cli.s3.past import folder_at, require_history, versions_at
 from anvil_cli.session import CommandSession
 from anvil_cli.tree_diff import pair_entries
 
@@ -22,7 +25,9 @@ DIFFERENT = 1
 
 
 def ls(session: CommandSession, arguments: Namespace, name_filter: NameFilter) -> None:
-    requested = session.parse_bucket(arguments.place) if arguments.versions else session.remote(arguments.place)
+    requested = (
+        session.parse_bucket(arguments.place) if arguments.versions or session.at else session.remote(arguments.place)
+    )
     if not requested.place.bucket:
         for name, created in session.store(requested).buckets():
             found = RemoteLocation(requested.alias, requested.place._replace(bucket=name))
@@ -36,6 +41,8 @@ def ls(session: CommandSession, arguments: Namespace, name_filter: NameFilter) -
     entries: Iterator[StoredObject | Version | ListedPrefix]
     if arguments.versions:
         entries = _list_versions(session, requested, recursive=arguments.recursive)
+    elif session.at:
+        entries = _list_past(session, requested, session.at, recursive=arguments.recursive)
     else:
         entries = _list_entries(session, requested, recursive=arguments.recursive)
     for entry in entries:
@@ -66,6 +73,21 @@ def _list_entries(
     yield from store.entries(requested.folder().place, delimiter=delimiter)
 
 
+def _list_past(
+    session: CommandSession, requested: RemoteLocation, moment: datetime, *, recursive: bool
+) -> Iterator[StoredObject | ListedPrefix]:
+    store, folder = session.store(requested), requested.folder().place
+    require_history(store, folder.bucket)
+    named = versions_at(store.versions_of_key(requested.place) if requested.place != folder else (), moment)
+    below = versions_at(store.versions_below(folder), moment) if recursive else folder_at(store, folder, moment)
+    for each in chain(named, below):
+        yield (
+            StoredObject(each.key, each.size, each.modified.timestamp(), each.etag)
+            if isinstance(each, Version)
+            else each
+        )
+
+
 def _list_versions(
     session: CommandSession, requested: RemoteLocation, *, recursive: bool
 ) -> Iterator[Version | ListedPrefix]:
@@ -82,17 +104,6 @@ def cat(session: CommandSession, arguments: Namespace, name_filter: NameFilter) 
         named, found = session.find(session.parse_object(text))
         session.downloader(named).print(named.place, found, sys.stdout.buffer)
     sys.stdout.buffer.flush()
-
-
-def du(session: CommandSession, arguments: Namespace, name_filter: NameFilter) -> None:
-    for text in arguments.places:
-        requested = session.parse_bucket(text)
-        count = size = 0
-        for entry in _list_entries(session, requested, recursive=True):
-            if isinstance(entry, StoredObject):
-                count, size = count + 1, size + entry.size
-        line = f"{readable_size(size):>10}  {count:>9} objects  {escape_unprintable(str(requested))}"
-        session.output.result(line, name=str(requested), size=size, objects=count)
 
 
 def find(session: CommandSession, arguments: Namespace, name_filter: NameFilter) -> None:

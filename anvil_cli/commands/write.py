@@ -22,6 +22,8 @@ from anvil_cli.session import CommandSession
 
 def cp(session: CommandSession, arguments: Namespace, name_filter: NameFilter) -> None:
     copier = _copier(session, arguments)
+    if session.at and not all(isinstance(session.location(text), RemoteLocation) for text in arguments.sources):
+        raise UsageError("--at reads old versions, so every source must be s3://BUCKET/KEY or ALIAS:BUCKET/KEY")
     if STREAM in (*arguments.sources, arguments.target):
         if arguments.recursive or name_filter.rules:
             raise UsageError("-r, --include and --exclude cannot be used with `-`")

@@ -9,10 +9,11 @@ from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
+from itertools import takewhile
 from typing import Final, NamedTuple
-from urllib.parse import quote
 
 from anvil.s3 import protocol
+from anvil.s3.bucket_requests import BucketResponse
 from anvil.s3.connection import Body, BufferedResponse, S3Connection
 from anvil.s3.endpoints import DEFAULT_REGION
 from anvil.s3.errors import CommandFailed, NotFoundError, S3ResponseError
@@ -21,8 +22,6 @@ from anvil_cli.names import as_path
 from anvil_cli.s3.part_plan import PartRange
 
 DELETE_BATCH_SIZE: Final = 1000
-LINK_HEADER: Final = "x-amz-meta-anvil-link"
-"""The header that Anvil adds when it responds to a GET or HEAD of a link with the link's target."""
 _NOT_IN_XML: Final = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]")
 """The characters that are valid in keys but cannot appear in XML, even as character references."""
 _UNPRINTABLE: Final = re.compile("[\x00-\x1f\ufffe\uffff]")
@@ -34,6 +33,12 @@ class ObjectPath(NamedTuple):
 
     bucket: str
     key: str = ""
+    version: str = ""
+    """The version to read, or an empty string for the current one."""
+
+    @property
+    def query(self) -> dict[str, str]:
+        return {"versionId": self.version} if self.version else {}
 
     def __str__(self) -> str:
         return f"{self.bucket}/{self.key}"
@@ -113,12 +118,14 @@ class S3Client:
                     )
                 yield entry
 
-    def versions(self, place: ObjectPath, *, delimiter: str = "") -> Iterator[Version | ListedPrefix]:
+    def versions(
+        self, place: ObjectPath, *, delimiter: str = "", page_size: int = 0
+    ) -> Iterator[Version | ListedPrefix]:
         """List versions and delete markers. A store without versioning gives each object as its null version.
 
         Raise `CommandFailed` if the listing is incomplete.
         """
-        query = protocol.versions_query(place.key, delimiter=delimiter)
+        query = protocol.versions_query(place.key, delimiter=delimiter, limit=page_size)
         while True:
             try:
                 page = protocol.read_versions(self.connection.request("GET", f"/{place.bucket}", query).body)
@@ -141,6 +148,18 @@ class S3Client:
                     f"the listing of {place.bucket} is truncated, and the store does not say where it resumes"
                 )
             query |= page.markers
+
+    def versioning(self, bucket: str) -> str:
+        """Return `Enabled` or `Suspended`, or an empty string if the bucket never had versioning."""
+        return protocol.read_document(self._request("GET", f"/{bucket}", {"versioning": ""}).body).findtext(
+            "Status", ""
+        )
+
+    def versions_below(self, place: ObjectPath, *, page_size: int = 0) -> Iterator[Version]:
+        return (each for each in self.versions(place, page_size=page_size) if isinstance(each, Version))
+
+    def versions_of_key(self, place: ObjectPath) -> Iterator[Version]:
+        return takewhile(lambda each: each.key == place.key, self.versions_below(place, page_size=100))
 
     def preserves_key(self, place: ObjectPath) -> bool:
         """Return whether an object written to this key would have exactly this key.
@@ -167,14 +186,14 @@ class S3Client:
         return first if isinstance(first, StoredObject) and first.key == place.key else None
 
     def tags(self, place: ObjectPath) -> dict[str, str]:
-        return protocol.read_tags(self._request("GET", f"/{place}", {"tagging": ""}).body)
+        return protocol.read_tags(self._request("GET", f"/{place}", {"tagging": "", **place.query}).body)
 
     def head(self, place: ObjectPath, version_id: str = "") -> tuple[StoredObject, BufferedResponse]:
         """Send a HEAD request and return the object's description and the response.
 
         Raises `NotFoundError` if missing.
         """
-        query = {"versionId": version_id} if version_id else None
+        query = {"versionId": version_id} if version_id else place.query
         reply = self._request("HEAD", f"/{place}", query, headers={"x-amz-checksum-mode": "ENABLED"})
         return object_from_headers(place.key, reply), reply
 
@@ -187,7 +206,7 @@ class S3Client:
     def get(
         self, place: ObjectPath, receive: Callable[[http.client.HTTPResponse], None], headers: Mapping[str, str]
     ) -> BufferedResponse:
-        return self._request("GET", f"/{place}", headers=headers, receive=receive)
+        return self._request("GET", f"/{place}", place.query, headers=headers, receive=receive)
 
     def read(self, place: ObjectPath, headers: Mapping[str, str]) -> tuple[BufferedResponse, bytes]:
         """Send a GET request and return the response and its body, which must fit in memory."""
@@ -281,6 +300,34 @@ class S3Client:
         self._request("DELETE", f"/{upload.place}", {"uploadId": upload.identifier})
 
 
+@dataclass(frozen=True, slots=True)
+class BucketConnection:
+    """The `BucketRequests` of the commands."""
+
+    connection: S3Connection
+    bucket: str
+
+    def send(
+        self,
+        method: str,
+        key: str,
+        query: Mapping[str, str],
+        headers: Mapping[str, str] | None = None,
+        body: bytes = b"",
+    ) -> BucketResponse:
+        path = f"/{self.bucket}/{key}" if key else f"/{self.bucket}"
+        reply = self.connection.request(method, path, query, headers=headers, body=body)
+        return BucketResponse({name.lower(): decode_header(value) for name, value in reply.headers.items()}, reply.body)
+
+
+def decode_header(value: str) -> str:
+    """Decode a UTF-8 header value for forwarding. Headers are read as Latin-1 but written as UTF-8."""
+    try:
+        return value.encode("latin-1").decode()
+    except UnicodeError:
+        return value
+
+
 def object_from_headers(key: str, reply: BufferedResponse) -> StoredObject:
     """Build a `StoredObject` from the headers of a HEAD or GET response."""
     modified = reply.header("last-modified")
@@ -295,7 +342,7 @@ def _irregularities(key: str) -> tuple[bool, ...]:
 
 def _copy_source(place: ObjectPath, etag: str) -> dict[str, str]:
     condition = {"x-amz-copy-source-if-match": f'"{etag}"'} if etag else {}
-    return {"x-amz-copy-source": quote(f"/{place}", safe="/-._~"), **condition, **protocol.ACCEPT_LATE_ERRORS}
+    return protocol.copy_source_headers(*place) | condition
 
 
 def _null_version(entry: StoredObject) -> Version:

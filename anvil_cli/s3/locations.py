@@ -24,8 +24,8 @@ class RemoteLocation:
         start = _SCHEME if self.alias == ENVIRONMENT_ALIAS else f"{self.alias}:"
         return start + (str(self.place) if self.place.key else self.place.bucket)
 
-    def at(self, key: str) -> RemoteLocation:
-        return RemoteLocation(self.alias, ObjectPath(self.place.bucket, key))
+    def at(self, key: str, version: str = "") -> RemoteLocation:
+        return RemoteLocation(self.alias, ObjectPath(self.place.bucket, key, version))
 
     def folder(self) -> RemoteLocation:
         """Return this location as a folder, adding a trailing slash to a non-empty key if necessary."""

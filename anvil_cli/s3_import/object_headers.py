@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from anvil.s3.connection import BufferedResponse
-from anvil_cli.s3.client import LINK_HEADER
+from anvil.s3.protocol import LINK_HEADER
 from dataplane.contracts.checksums import ChecksumAlgorithm
 from dataplane.contracts.objects import STORAGE_CLASSES
 

@@ -57,7 +57,7 @@ class Downloader:
             return
         target = Path(name)
         prefix = PARTIAL_PREFIX + _digest(target.name)
-        content = _digest(self.store.connection.endpoint.url, *place, found.etag, str(found.size))
+        content = _digest(self.store.connection.endpoint.url, place.bucket, place.key, found.etag, str(found.size))
         temporary_path = target.parent / f"{prefix}-{content}"
         with locked_file(temporary_path, f"another process downloads {target}", 0o666) as file:
             self._download_large(place, found, file.fileno(), advance, is_only_copy)

@@ -10,20 +10,12 @@ from urllib.parse import quote, urlencode
 
 from anvil.s3.connection import BufferedResponse
 from anvil.s3.errors import CommandFailed, FatalError, S3ResponseError
-from anvil.s3.protocol import StoredPart
-from anvil_cli.s3.client import LINK_HEADER, ObjectPath, S3Client, StoredObject, UploadHandle
+from anvil.s3.protocol import CONTENT_HEADERS, LINK_HEADER, MAX_COPY_BYTES, StoredPart
+from anvil_cli.s3.client import ObjectPath, S3Client, StoredObject, UploadHandle, decode_header
 from anvil_cli.s3.part_plan import SMALL_BYTES, PartRange, plan_parts
 from anvil_cli.transfers.download import Downloader, read_span
 from anvil_cli.transfers.upload import MULTIPART_HEADERS, ProgressCallback, Uploader, UploadResult
 
-MAX_COPY_BYTES: Final = 5 << 30
-"""The maximum object size that S3 copies in one request."""
-_COPIED_HEADERS: Final = frozenset(
-    (
-        *("cache-control", "content-disposition", "content-encoding", "content-language", "content-type", "expires"),
-        "x-amz-website-redirect-location",
-    )
-)
 _KMS_HEADERS: Final = ("x-amz-server-side-encryption", "x-amz-server-side-encryption-aws-kms-key-id")
 _EXTRACT_PREFIXES: Final = ("x-amz-meta-snowball-auto-extract", "x-amz-meta-minio-snowball-")
 """Prefixes of metadata that Anvil and MinIO take as a command when it comes with an upload."""
@@ -146,8 +138,8 @@ class ObjectCopier:
                 self.notice(f"copied as an ordinary object, without the metadata anvil-link = {value!r}")
             elif name.startswith(_EXTRACT_PREFIXES):
                 self.notice(f"copied without the metadata {name.removeprefix('x-amz-meta-')}, which would unpack it")
-            elif name in _COPIED_HEADERS or name.startswith("x-amz-meta-"):
-                headers[name] = _decode_header(value)
+            elif name in CONTENT_HEADERS or name.startswith("x-amz-meta-"):
+                headers[name] = decode_header(value)
         if self.content_type:
             headers["content-type"] = self.content_type
         return headers
@@ -174,11 +166,3 @@ class ObjectCopier:
             if error.http_status == 403:
                 return
         raise CommandFailed(f"the content was copied, but the target did not keep the tags: {_WITHOUT_TAGS}")
-
-
-def _decode_header(value: str) -> str:
-    """Decode a UTF-8 header value for forwarding. Headers are read as Latin-1 but written as UTF-8."""
-    try:
-        return value.encode("latin-1").decode()
-    except UnicodeError:
-        return value

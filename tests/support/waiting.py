@@ -6,6 +6,7 @@ import asyncio
 import inspect
 import time
 from collections.abc import Awaitable, Callable
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 PAUSE_SECONDS = 0.01
@@ -45,3 +46,11 @@ async def until(
             return answer
         assert time.monotonic() < deadline, f"not in {seconds:g} s: {what}"
         await asyncio.sleep(PAUSE_SECONDS / 10)
+
+
+def next_second() -> tuple[datetime, datetime]:
+    """Wait for the next second, the precision of S3 timestamps. Return the second that ended and the new one."""
+    ended = datetime.now(UTC).replace(microsecond=0)
+    started = ended + timedelta(seconds=1)
+    wait_until(lambda: datetime.now(UTC) > started, "the next second begins")
+    return ended, started
