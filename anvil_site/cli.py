@@ -84,7 +84,7 @@ usage: anvil COMMAND ...
   cluster status     show the nodes of the cluster and their health
   repair status      show degraded objects, scrubs, and what needs attention
   repair run         scan for damage now, and repair it
-  policy explain     explain why an app is allowed or denied an action
+  policy explain     explain why a request, an app or a person is denied or allowed
   policy check       list stored policies that do not work as written
   relation check     check a permission; also schema, validate, add, remove, list, objects, subjects
   debug bundle       collect what a report of a fault needs, without secrets

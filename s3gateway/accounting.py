@@ -13,8 +13,9 @@ from dataplane.telemetry import metrics, tracing
 from dataplane.telemetry.metric_values import fast_inc, fast_observe
 from dataplane.telemetry.traffic import TrafficCounter
 from s3gateway.authorization.context import RequestContext
+from s3gateway.authorization.denial_log import DenialLog
 from s3gateway.error_map import to_s3_error
-from s3gateway.http.client_address import Network, origin_of
+from s3gateway.http.client_address import Network, audited_address, origin_of
 from s3gateway.http.errors import S3Error
 from s3gateway.http.request import Header, header_text
 
@@ -67,6 +68,7 @@ class RequestAccounting:
         self._seconds: dict[str, MetricUpdate] = {}
         self._first_byte_seconds = fast_observe(metrics.S3_TTFB_SECONDS)
         self._received_bytes = fast_inc(metrics.S3_RECEIVED_BYTES)
+        self._denials = DenialLog()
         self._sent_bytes = fast_inc(metrics.S3_SENT_BYTES)
 
     def record(self, context: RequestContext, outcome: RequestOutcome, received_bytes: int) -> None:
@@ -102,6 +104,8 @@ class RequestAccounting:
                 self._traffic.watcher({"time": datetime.now(UTC).isoformat(), "bucket": context.bucket_name, **line})
         if outcome.error_code == "UnauthorizedReservedNamespace":
             metrics.S3_RESERVED_REFUSALS.inc()
+        if outcome.code == "403":
+            self._denials.add(context, outcome.error_code, audited_address(context.request, self._proxies))
         if tracing.tracer.is_traced():
             _describe_span(context, outcome, operation)
         if access_log.isEnabledFor(logging.INFO):

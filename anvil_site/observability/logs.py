@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Any, TextIO
 
 from anvil_site.observability.log_files import LogFile
+from dataplane.contracts.log_lines import DENIAL_LOGGER
 
 if "rich" not in sys.modules:
     # If rich is installed, structlog imports it for tracebacks that a node never uses, which costs 5% of startup time.
@@ -120,16 +121,22 @@ def configure(
     handler = BoundedQueueHandler(stream)
     as_text = form == "text" or (form == "auto" and stream.isatty())
     handler.setFormatter(_formatter(process, _TEXT if as_text else _JSON))
-    root = logging.getLogger()
-    for old in root.handlers[:]:
-        root.removeHandler(old)
-        old.close()
+    root, denials = logging.getLogger(), logging.getLogger(DENIAL_LOGGER)
+    for logger in (root, denials):
+        for old in logger.handlers[:]:
+            logger.removeHandler(old)
+            old.close()
+    denials.propagate = False  # These lines only go to the database, whatever the log level.
+    denials.setLevel(logging.INFO)
     root.addHandler(handler)
     if folder is not None:
         copy = BoundedQueueHandler(LogFile(folder / f"{process}.jsonl"))
         copy.setFormatter(_formatter(process, _JSON))
         copy.addFilter(lambda record: record.name != ACCESS_LOGGER)
         root.addHandler(copy)
+        spool = BoundedQueueHandler(LogFile(folder / f"{process}-denials.jsonl"))
+        spool.setFormatter(copy.formatter)
+        denials.addHandler(spool)
     set_level(level, access_log=access_log)
     logging.captureWarnings(capture=True)
     # Silence verbose libraries. Anvil logs the relevant events itself.

@@ -99,3 +99,19 @@ def get_remote(name: str, *, tenant_name: str | None) -> Remote:
     if remote is None:
         raise NoSuchResource("remote", f"{tenant.name}/{name}")
     return remote
+
+
+def get_member_app(username: str, tenant_id: int | None = None) -> App:
+    """Return the app that holds a member's permissions. `tenant_id` limits the lookup to one tenant."""
+    user = AdminUser.objects.filter(username=username).first()
+    if user is None or tenant_id not in (None, user.tenant_id):
+        raise NoSuchResource("user", username[:128])
+    if not user.is_member or user.app is None:
+        raise InvalidArgument(
+            "user", username, "only members have S3 permissions; name the app that this user acts as."
+        )
+    if user.credential_id:
+        raise InvalidArgument("user", username, "this account belongs to an access key; name the key or its app.")
+    if not user.can_sign_in:
+        raise InvalidArgument("user", username, "the account, its app or its tenant is disabled, so all is denied.")
+    return user.app

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import NamedTuple
+from typing import Final, NamedTuple
+
+DENIAL_LOGGER: Final = "anvil.denials"
+"""The logger for denied requests. Its lines are stored under this name instead of a node's, with their own limit."""
 
 
 class LogDestination(NamedTuple):

@@ -26,6 +26,14 @@ class CopiedObject(NamedTuple):
     size: int
 
 
+class DeniedAccess(NamedTuple):
+    """An access that authorization refused, recorded for `anvil policy explain`."""
+
+    actions: tuple[str, ...]
+    resource: str
+    reason: str
+
+
 @dataclass(slots=True)
 class RequestContext:
     request_id: str
@@ -47,6 +55,8 @@ class RequestContext:
     """The keys and versions that the request removed, other than the one in the URL, for the access log."""
     copied: CopiedObject | None = None
     """The source of a copy, if its bucket has access logging enabled."""
+    denied: DeniedAccess | None = None
+    """The most recently checked access, if it was refused. It can be other than the URL's, such as a copy's source."""
     by_acl: bool = False
     """Whether the request was allowed only by an ACL."""
     logged_entries: bool = False

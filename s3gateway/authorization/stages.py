@@ -38,6 +38,7 @@ from dataplane.contracts.principals import Grant, Principal
 from dataplane.errors import MarkerNotAllowed, NotFound
 from dataplane.metadata.listings.key_ranges import NO_KEYS, KeyRange, KeyRanges, difference
 from s3gateway.authorization.condition_values import NO_EXTRA_VALUES, ExtraValues
+from s3gateway.authorization.context import DeniedAccess
 from s3gateway.authorization.policies import PolicyEvaluator, has_rules, ownership_of
 from s3gateway.authorization.policy_actions import lock_actions, operation_actions, required_actions, versioned_action
 from s3gateway.authorization.relationships import PERMISSIONS, RelationshipRights, Right, relationships_apply
@@ -193,7 +194,10 @@ class Authorization:
         """Return whether grants, policies, ACLs or already queried relationships allow the access."""
         bucket, resource = access.bucket, access.resource
         ruling = self._evaluate(access.policy_actions, resource, bucket, known=access.known)
-        return self._allows(decide(self._caller(access.action, resource), access.action, resource, bucket, ruling))
+        allowed = self._allows(decide(self._caller(access.action, resource), access.action, resource, bucket, ruling))
+        if not allowed:
+            self._note_denial(access.policy_actions, resource)
+        return allowed
 
     def denies(self, access: ResourceAccess) -> bool:
         """Return whether a policy explicitly denies the access, as opposed to nothing allowing it."""
@@ -253,6 +257,7 @@ class Authorization:
             if not self._allows(
                 decide_object(caller, ObjectAccess(access.action, name, resource, owner, acl), bucket, ruling)
             ):
+                self._note_denial((name,), resource)
                 return False
         return bool(access.policy_actions)
 
@@ -370,10 +375,14 @@ class Authorization:
         return replace(principal, grants=(*principal.grants, Grant(action, resource)))
 
     def _allows(self, decision: Decision) -> bool:
-        self.decision = decision
+        self.decision, self._context.denied = decision, None
         if decision.reason in _ACL_REASONS:
             self._context.by_acl = True
         return decision.allowed
+
+    def _note_denial(self, policy_actions: tuple[str, ...], resource: str) -> None:
+        reason = self.decision.reason.value if self.decision and not self.decision.allowed else ""
+        self._context.denied = DeniedAccess(policy_actions, resource, reason)
 
     def _decide_by_url(self, operation: Operation) -> PolicyResult | None:
         """Return None if the request may proceed, or the policy ruling so that other ways to allow it can be tried."""
@@ -446,6 +455,9 @@ class Authorization:
         context = self._context
         if await self._relationships_allow(operation, ruling):
             return
+        path = context.key or context.request.query.get("prefix")
+        resource = f"{context.bucket_name}/{path}" if path else context.bucket_name or actions.WILDCARD
+        self._note_denial(required_actions(operation, context.request), resource)
         if (
             operation.scope is not ResourceScope.OBJECT
             or operation.support is not SupportLevel.SERVED

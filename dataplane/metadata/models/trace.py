@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from django.db import models
 
+from dataplane.contracts.log_lines import DENIAL_LOGGER
 from dataplane.metadata.models.fields import ClockTimestamp
 
 
@@ -35,6 +36,11 @@ class TracedRow(models.Model):
         indexes = [models.Index(fields=["watcher_id", "id"], name="traced_watcher")]
 
 
+class NodeLogManager(models.Manager["LogLineRow"]):
+    def get_queryset(self) -> models.QuerySet[LogLineRow]:
+        return super().get_queryset().exclude(node=DENIAL_LOGGER)
+
+
 class LogLineRow(models.Model):
     """A log line from a node's process. The newest lines of each node are retained for several days."""
 
@@ -46,6 +52,9 @@ class LogLineRow(models.Model):
     """The Python logging level: 20 is info, 30 is warning and 40 is error."""
     message = models.TextField()
     fields = models.JSONField()
+
+    with_denials = models.Manager["LogLineRow"]()
+    objects = NodeLogManager()
 
     class Meta:
         db_table = "log_line"

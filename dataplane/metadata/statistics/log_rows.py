@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any, Final, NamedTuple
 
+from dataplane.contracts.log_lines import DENIAL_LOGGER
 from dataplane.metadata.database.arrays import Int8Array, TextArray, TimeArray
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import statement
@@ -20,7 +21,8 @@ _TABLE: Final = LogLineRow._meta.db_table
 ADD = statement(
     f"""
     INSERT INTO {_TABLE} (at, node, process, level, message, fields)
-    SELECT at, %(node)s::text, process, level::smallint, message, fields::jsonb
+    SELECT at, CASE fields::jsonb ->> 'logger' WHEN '{DENIAL_LOGGER}' THEN '{DENIAL_LOGGER}' ELSE %(node)s::text END,
+        process, level::smallint, message, fields::jsonb
     FROM unnest(
         %(at)s::timestamptz[], %(process)s::text[], %(level)s::bigint[], %(message)s::text[], %(fields)s::text[]
     ) AS given (at, process, level, message, fields)
@@ -64,5 +66,6 @@ class LogRows:
         )
 
     async def clean(self, node: str) -> None:
-        """Delete the expired lines of all nodes, and this node's lines in excess of `RETAINED_LINES`."""
-        await self._pool.execute(PRUNE, {"node": node})
+        """Delete the expired lines of all nodes, and this node's lines and the denials beyond `RETAINED_LINES`."""
+        for source in (node, DENIAL_LOGGER):
+            await self._pool.execute(PRUNE, {"node": source})
