@@ -415,6 +415,10 @@ failover-proof: $(DEV_STAMP) ## Kill the primary PostgreSQL twice while Patroni 
 upload-proof: $(DEV_STAMP) system-packages ## Upload 2 GiB from Chromium with the network cut once, and compare the bytes
 	@$(BIN)/pytest -q -s tests/browser/proof_of_upload.py $(ARGS)
 
+.PHONY: undelete-proof
+undelete-proof: $(DEV_STAMP) system-packages ## Delete and restore a folder of 100,000 objects in Chromium
+	@$(BIN)/pytest -q -s tests/browser/proof_of_undelete.py $(ARGS)
+
 .PHONY: native-proofs
 native-proofs: $(DEV_STAMP) system-packages ## Crashes, lost stores, upgrades, S3 and limits with native code, without it, and while it fails
 	@$(BIN)/python -m tests.native_proofs $(ARGS)

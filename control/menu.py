@@ -38,9 +38,9 @@ ADMIN_MENU: Final = (
         MenuPage("Buckets", "control_bucket_changelist"),
         MenuPage("Search indexes", "control_indexes"),
         MenuPage(
-            "Shared SQLite files",
+            "PersonalDB",
             "metadata_personaldbgrouprow_changelist",
-            "PersonalDB synchronizes these files between devices.",
+            "PersonalDB synchronizes shared SQLite files between devices.",
         ),
     ),
     _entry(
@@ -48,7 +48,7 @@ ADMIN_MENU: Final = (
         "group",
         MenuPage("Users", "control_adminuser_changelist", "Users are people who sign in to this console."),
         MenuPage("Apps", "control_app_changelist", "An app is the identity of an S3 client. IAM calls it a user."),
-        MenuPage("Credentials", "control_credential_changelist", "A credential is an app's access key and secret key."),
+        MenuPage("Access keys", "control_credential_changelist", "A credential is an app's access key and secret key."),
         MenuPage("Groups", "control_iamgroup_changelist", "A group's policies apply to all of its members."),
     ),
     _entry(
@@ -91,7 +91,9 @@ ADMIN_MENU: Final = (
         MenuPage("Nodes", "control_node_changelist"),
         MenuPage("Regions", "control_region_changelist"),
         MenuPage("Tasks", "metadata_taskrow_changelist", "Tasks are queued background work, such as repairs."),
-        MenuPage("Leases", "metadata_leaserow_changelist", "A lease lets one node at a time run a background job."),
+        MenuPage(
+            "Job assignments", "metadata_leaserow_changelist", "A lease lets one node at a time run a background job."
+        ),
     ),
     _entry(
         "Monitoring",

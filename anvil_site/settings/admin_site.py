@@ -14,6 +14,7 @@ UNFOLD = {
         {"rel": "icon", "type": "image/svg+xml", "href": lambda request: static("control/anvil.svg")},
     ],
     "STYLES": [lambda request: static("control/console.css"), lambda request: static("control/charts.css")],
+    "SCRIPTS": [lambda request: static("control/time_zone.js")],
     "SHOW_HISTORY": False,  # The audit trail has the history, including changes by commands, apps and the REST API.
     "SHOW_VIEW_ON_SITE": False,
     "DASHBOARD_CALLBACK": "control.admin.dashboard.fill",

@@ -44,6 +44,7 @@ MIDDLEWARE = [
     "django.middleware.csrf.CsrfViewMiddleware",
     "django.contrib.auth.middleware.AuthenticationMiddleware",
     "django.contrib.messages.middleware.MessageMiddleware",
+    "control.time_zones.TimeZoneMiddleware",
     "control.sign_in.member_gate.MemberGate",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
 ]
@@ -57,6 +58,7 @@ TEMPLATES = [
             "builtins": ["control.template_filters"],
             "context_processors": [
                 "django.template.context_processors.request",
+                "django.template.context_processors.tz",
                 "django.contrib.auth.context_processors.auth",
                 "django.contrib.messages.context_processors.messages",
                 "control.sign_in.oidc.template_context",

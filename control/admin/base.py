@@ -30,7 +30,7 @@ from control.admin.tenancy import TenantScopedAdmin
 from control.models import AdminUser
 from control.request_ids import request_id_of
 from control.services.origin import AuditOrigin
-from dataplane.errors import DomainError
+from dataplane.errors import DomainError, InvalidArgument
 
 DisplayMethod = TypeVar("DisplayMethod", bound=Callable[..., str])
 
@@ -49,6 +49,14 @@ def label_column(
     return cast(
         Callable[[DisplayMethod], DisplayMethod], display(description=description, label=colors, ordering=ordering)
     )
+
+
+def error_text(error: DomainError) -> str:
+    """Word an error for a page, without the `field = value` notation that suits commands and the REST API."""
+    if not isinstance(error, InvalidArgument):
+        return str(error)
+    value = "" if error.value in ("", None, "(hidden)") else f" “{error.value}”"
+    return f"{capfirst(error.name.replace('_', ' '))}{value}: {error.reason}"
 
 
 def count_label(number: int, what: str) -> str:
@@ -94,7 +102,7 @@ class _NonAtomicAdmin(StockModelAdmin):  # type: ignore[type-arg]
         try:
             return self._delete_view(request, object_id, extra_context)  # type: ignore[attr-defined,no-any-return]
         except DomainError as error:
-            messages.error(request, str(error))
+            messages.error(request, error_text(error))
             name = f"admin:{self.opts.app_label}_{self.opts.model_name}_change"
             return HttpResponseRedirect(reverse(name, args=[object_id]))
 
@@ -131,7 +139,7 @@ class ServiceForm(forms.ModelForm):  # type: ignore[type-arg]
             else:
                 self.instance = self.change(self.instance, self.cleaned_data, origin_of(self.request))
         except DomainError as error:
-            self.add_error(None, str(error))
+            self.add_error(None, error_text(error))
 
     def save(self, commit: bool = True) -> Any:
         return self.instance

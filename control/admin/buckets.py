@@ -193,7 +193,7 @@ class BucketAdmin(ConsoleAdmin):
         attach_usage([row])
         attach_object_counts([row])
         facts = {
-            "Size": self.size(row),
+            "Size of all versions": self.size(row),
             "Objects": self.object_count(row),
             "Versioning": usage_of(row) and versioning_of(row).capitalize(),
             "Object lock": self.lock(row),

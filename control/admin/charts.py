@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 from django.db import DatabaseError, InterfaceError
 from django.db.models import Sum
 from django.http import HttpRequest, HttpResponse
+from django.utils import timezone
 
 from control.admin.usage import usage_of
 from control.deployment import get_deployment
@@ -111,9 +112,13 @@ def _panel(request: HttpRequest, find: Any) -> dict[str, Any]:
     span = history.span
     _add_current_usage(history, subject, now)
     charts = _charts(history, subject, now)
+    zone = UTC if span.name == "year" else timezone.get_current_timezone()  # Daily totals are for days in UTC.
+    for point in history.points:
+        point.starts = point.starts.astimezone(zone)
     starts = [point.starts for point in history.points]
     return {
         "charts": charts,
+        "chart_zone": str(zone),
         "charts_without_requests": not history.total.requests,
         "chart_spans": [{"name": name, "current": name == span.name} for name in SPANS],
         "chart_ticks": ticks(starts, span),

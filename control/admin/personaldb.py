@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from datetime import UTC, datetime
+from datetime import datetime
 
 from django.contrib import admin
 from django.db.models import CharField, Func, QuerySet
 from django.http import HttpRequest
+from django.utils import timezone
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
@@ -100,4 +101,4 @@ def _verify_chain(group: PersonalDbGroupRow, first: int) -> None:
 
 
 def _format_time(statement: EntryStatement) -> str:
-    return f"{datetime.fromtimestamp(statement.time / 1e6, UTC):%Y-%m-%d %H:%M}"
+    return f"{datetime.fromtimestamp(statement.time / 1e6, timezone.get_current_timezone()):%Y-%m-%d %H:%M %Z}"

@@ -64,6 +64,8 @@ class AdminUser(SecondFactorUser):
     """The access key with which this account signs in, or null for a person's account."""
     suspended = models.BooleanField(default=False, db_default=False, editable=False)
     """Whether the account is inactive only because the provider no longer admits the person."""
+    must_change_password = models.BooleanField(default=False, db_default=False, editable=False)
+    """Whether the member still has the generated password that an administrator saw and sent."""
     generation = models.BigIntegerField(default=0, db_default=0, editable=False)
     """Incrementing it revokes the user's console sessions, share links and temporary credentials."""
 
@@ -102,6 +104,10 @@ class AdminUser(SecondFactorUser):
         if fields is not None and "role" in fields:
             kwargs["update_fields"] = {*fields, "is_superuser", "is_staff"}
         has_new_password = getattr(self, "_password", None) is not None and not self._state.adding
+        if has_new_password:
+            self.must_change_password = False
+            if fields is not None:
+                kwargs["update_fields"] = {*kwargs["update_fields"], "must_change_password"}
         with transaction.atomic():
             super().save(*args, **kwargs)
             if has_new_password:  # Django ends the sessions itself, because they are bound to the password hash.

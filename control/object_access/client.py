@@ -10,6 +10,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from anvil.s3 import protocol
+from anvil.s3.backoff import backoff_seconds
+from anvil.s3.bucket_requests import BucketResponse
+from anvil.s3.errors import S3ResponseError
 from anvil.s3.protocol import ObjectPage, VersionPage
 from control.object_access.signing import SigningKey, object_path, presign
 from control.store_access import StoreAccess, StoreRequest, StoreResponse
@@ -17,6 +20,7 @@ from control.store_access import StoreAccess, StoreRequest, StoreResponse
 SIGNED_ORIGIN = "x-anvil-origin"
 """The presigned URL parameter naming the origin that may read the response. See `s3gateway/cors.py`."""
 DELIMITER = "/"
+_THROTTLED_RETRIES = 8
 _INTERNAL_HOST = "127.0.0.1"
 _INTERNAL_EXPIRES_SECONDS = 60
 
@@ -92,6 +96,26 @@ class BucketClient:
             error_type = DamagedObjectError if "x-anvil-damaged" in reply.headers else GatewayError
             raise error_type(error.status, error.code, error.message)
         return reply
+
+    def send(
+        self,
+        method: str,
+        key: str,
+        query: Mapping[str, str],
+        headers: Mapping[str, str] | None = None,
+        body: bytes = b"",
+    ) -> BucketResponse:
+        """Implement `BucketRequests`. Bulk work uses it, so a request that the tenant's limits reject is retried."""
+        retries = 0
+        while True:
+            try:
+                reply = self.request(method, key, query=list(query.items()), headers=headers, body=body)
+                return BucketResponse(reply.headers, reply.body)
+            except GatewayError as error:
+                if error.status != 503 or error.code not in ("SlowDown", "") or retries == _THROTTLED_RETRIES:
+                    raise S3ResponseError(error.status, error.code, str(error)) from None
+            time.sleep(backoff_seconds(retries, 0.05, 2))
+            retries += 1
 
     def url(
         self,

@@ -10,10 +10,11 @@ from datetime import datetime
 from email.utils import parsedate_to_datetime
 from http import HTTPStatus
 from typing import Final
-from urllib.parse import quote, unquote, urlencode
+from urllib.parse import unquote
 
 from anvil.s3 import protocol
-from anvil.s3.protocol import DeleteTarget, Version
+from anvil.s3.protocol import LINK_HEADER, DeleteTarget, Version
+from anvil.s3.version_restore import acl_headers, restore_version, storage_headers
 from control.object_access.client import BucketClient, GatewayError
 from control.object_access.signing import object_path
 
@@ -26,15 +27,6 @@ EDITABLE_HEADERS: Final = (
     "content-language",
 )
 """The standard headers that are returned with downloads and that users can edit along with the metadata."""
-_PRESERVED_HEADERS: Final = (
-    "expires",
-    "x-amz-storage-class",
-    "x-amz-website-redirect-location",
-    "x-amz-server-side-encryption",
-    "x-amz-server-side-encryption-aws-kms-key-id",
-)
-"""The headers that must be sent explicitly for a copy to preserve them."""
-_LINK: Final = f"{METADATA_PREFIX}anvil-link"
 _ENCODED: Final = re.compile(r"=\?UTF-8\?B\?([A-Za-z0-9+/=]*)\?=")
 _CONTROL: Final = re.compile(r"[\x00-\x1f\x7f]")
 MAX_VERSIONS: Final = 100
@@ -106,12 +98,12 @@ def link_target(objects: BucketClient, found: ObjectDetails) -> str | None:
 
     HEAD describes the target, so only a listing can distinguish a link from a plain object with the same metadata.
     """
-    if _LINK not in found.headers:
+    if LINK_HEADER not in found.headers:
         return None
     version_id = found.headers.get("x-amz-version-id", "null")
     if any(each.id == version_id and each.size for each in versions_if_allowed(objects, found.key)):
         return None
-    return unquote(_decode_header(found.headers[_LINK]).partition("?")[0])
+    return unquote(_decode_header(found.headers[LINK_HEADER]).partition("?")[0])
 
 
 def set_metadata(objects: BucketClient, key: str, headers: Mapping[str, str]) -> ObjectDetails:
@@ -128,39 +120,15 @@ def set_metadata(objects: BucketClient, key: str, headers: Mapping[str, str]) ->
         "x-amz-metadata-directive": "REPLACE",
     }
     objects.request(
-        "PUT", key, headers={**headers, **_preserved_headers(found), **_acl_headers(objects, key), **source}
+        "PUT", key, headers={**headers, **storage_headers(found.headers), **acl_headers(objects, key), **source}
     )
     return found
 
 
 def restore(objects: BucketClient, key: str, version: str) -> None:
     """Restore a version by copying it, with its ACL, to a new current version. A link is restored as a link."""
-    found, acl = describe(objects, key, version), _acl_headers(objects, key, version)
-    if link_target(objects, found) is None:
-        source = {"x-amz-copy-source": f"{object_path(objects.bucket, key)}?versionId={quote(version)}"}
-        objects.request("PUT", key, headers={**_preserved_headers(found), **acl, **source})
-    else:
-        tags = tags_of(objects, key, version)
-        tagging = {"x-amz-tagging": urlencode(tags)} if tags else {}
-        objects.request("PUT", key, headers={_LINK: found.headers[_LINK], **acl, **tagging})
-
-
-def _preserved_headers(found: ObjectDetails) -> dict[str, str]:
-    return {name: found.headers[name] for name in _PRESERVED_HEADERS if name in found.headers}
-
-
-def _acl_headers(objects: BucketClient, key: str, version: str = "") -> dict[str, str]:
-    """Return the headers that give a copy the object's ACL. Without them a copy is private."""
-    try:
-        reply = objects.request(
-            "GET", key, query=[("acl", ""), *_version_query(version)], headers={"x-anvil-stored-acl": "1"}
-        )
-    except GatewayError as refusal:
-        if refusal.status != HTTPStatus.FORBIDDEN:
-            raise
-        reason = "Nothing was changed: to keep the object's ACL, this identity needs s3:GetObjectAcl."
-        raise GatewayError(refusal.status, refusal.code, reason) from None
-    return protocol.read_acl_headers(reply.body)
+    is_link = link_target(objects, describe(objects, key, version)) is not None
+    restore_version(objects, key, version, is_empty=is_link, conditions={})
 
 
 def delete(objects: BucketClient, items: Sequence[tuple[str, str]]) -> list[str]:

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from typing import Final
+
+from django.utils import timezone
 
 from anvil.s3.protocol import legal_hold_body, retention_body
 from control.object_access.client import BucketClient, GatewayError
 from control.object_access.details import send_document
+from control.time_zones import parse_form_time
 
 MODES: Final = {
     "GOVERNANCE": "Governance: who may bypass it can shorten it",
@@ -27,14 +30,14 @@ class ObjectLockStatus:
 
     @property
     def field_value(self) -> str:
-        """The retain-until time in UTC, formatted for an HTML date field.
+        """The retain-until time in the browser's zone, formatted for an HTML date field.
 
         It is rounded up to a whole second so that submitting it does not shorten the retention.
         """
         if self.until is None:
             return ""
         whole = self.until + timedelta(seconds=1) if self.until.microsecond else self.until
-        return whole.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%S")
+        return timezone.localtime(whole).strftime("%Y-%m-%dT%H:%M:%S")
 
 
 def parse_lock_headers(headers: Mapping[str, str]) -> ObjectLockStatus:
@@ -47,7 +50,9 @@ def parse_lock_headers(headers: Mapping[str, str]) -> ObjectLockStatus:
     )
 
 
-def set_retention(objects: BucketClient, key: str, version: str, mode: str, until: str, *, bypass: bool) -> None:
+def set_retention(
+    objects: BucketClient, key: str, version: str, mode: str, until: str, *, zone: str, bypass: bool
+) -> None:
     """Set a version's retention, or remove it if `mode` is empty.
 
     With `bypass`, a governance retention can be shortened if the identity has permission.
@@ -55,7 +60,7 @@ def set_retention(objects: BucketClient, key: str, version: str, mode: str, unti
     end = ""
     if mode:
         try:
-            end = datetime.fromisoformat(until).strftime("%Y-%m-%dT%H:%M:%SZ")
+            end = parse_form_time(until, zone).strftime("%Y-%m-%dT%H:%M:%SZ")
         except ValueError:
             raise GatewayError(400, "", f"A retention needs a date and a time; {until!r} is none.") from None
     headers = {"x-amz-bypass-governance-retention": "true"} if bypass else {}

@@ -27,7 +27,9 @@ MEMBER_PAGES: Final = frozenset(
         "control_object",
         "control_search",
         "control_temporary_credentials",
+        "control_undo",
         "control_upload",
+        "control_usage",
         "logout",
         "password_change",
         "password_change_done",
@@ -51,6 +53,9 @@ class MemberGate(MiddlewareMixin):
         if not user.is_member:
             return None
         name = request.resolver_match.view_name if request.resolver_match else ""
+        change_page = reverse("admin:password_change")
+        if user.must_change_password and name != "admin:logout" and request.path != change_page:
+            return HttpResponseRedirect(change_page)
         if name in _REPLACED_PAGES or request.path_info == "/":
             return HttpResponseRedirect(reverse("admin:control_my_buckets") + _REPLACED_PAGES.get(name, "?start=1"))
         if name not in MEMBER_PAGES and not view.__module__.startswith("control.sign_in."):

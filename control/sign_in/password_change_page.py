@@ -7,14 +7,21 @@ from http import HTTPStatus
 
 from django.contrib import admin, messages
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.shortcuts import redirect
 
 from control.sign_in.attempts import TooManyAttempts, sign_in_attempt
 from dataplane.errors import AccessDenied
 
 
 def password_change_page(request: HttpRequest) -> HttpResponse:
+    is_required = getattr(request.user, "must_change_password", False)
     if request.method != "POST":
+        if is_required:
+            messages.info(request, "Replace the password that you were sent with one that only you know.")
         return admin.site.password_change(request)
+    if is_required and request.POST.get("new_password1") == request.POST.get("old_password"):
+        messages.error(request, "The new password must differ from the old one.")
+        return HttpResponseRedirect(request.path)
     try:
         with suppress(AccessDenied), sign_in_attempt(request, request.user.get_username()):
             response = admin.site.password_change(request)
@@ -23,4 +30,4 @@ def password_change_page(request: HttpRequest) -> HttpResponse:
     except TooManyAttempts as error:
         messages.error(request, str(error))
         return HttpResponseRedirect(request.path)
-    return response
+    return redirect("admin:index") if is_required and response.status_code == HTTPStatus.FOUND else response

@@ -144,10 +144,11 @@ def ticks(starts: Sequence[datetime], span: HistorySpan) -> list[Tick]:
         percent = 100 * step / len(starts)
         if not 3 <= percent <= 93:
             continue
-        is_quarter_day = start.minute == 0 and start.hour % 6 == 0
+        previous = starts[step - 1]  # In a local time zone, no step may start exactly on the hour or at midnight.
+        is_quarter_day = start.hour // 6 != previous.hour // 6
         if (span.name == "hour" and start.minute % 15 == 0) or (span.name == "day" and is_quarter_day):
             found.append(Tick(percent, f"{start:%H:%M}"))
-        elif span.name == "month" and start.hour == 0 and start.weekday() == 0:
+        elif span.name == "month" and start.day != previous.day and start.weekday() == 0:
             found.append(Tick(percent, f"{start:%b} {start.day}"))
         elif span.name == "year" and start.day == 1 and start.month % 3 == 1:
             found.append(Tick(percent, f"{start:%b}"))

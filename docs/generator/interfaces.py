@@ -53,10 +53,12 @@ THINGS: Final = (
             "search",
             "archive",
             "archive_check",
+            "usage",
         ),
         ("ls", "cp", "mv", "sync", "rm", "cat", "stat", "du", "find", "diff", "share", "mb", "rb", "import"),
         "use `buckets/NAME/objects/` and `presign/`; object data is transferred only through S3",
     ),
+    ManagedResource("Undelete, rewind", ("undo",), ("undelete", "rewind"), _BY_S3),
     ManagedResource("Search", "use the object browser", ("search",), ("search",)),
     ManagedResource("Text indexes", ("indexes",), ("index",), _BY_S3),
     ManagedResource(

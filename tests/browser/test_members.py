@@ -41,9 +41,10 @@ def value(page: str, element: str) -> str:
     return html.unescape(re.findall(f'id="{element}"[^>]*>([^<]*)<', page)[0])
 
 
-def new_member(admin: ConsolePerson, bucket: str, folder: str) -> tuple[str, str]:
+def new_member(node: RunningNode, admin: ConsolePerson, bucket: str, folder: str) -> tuple[str, str]:
     fields = {"recipient_type": "new-user", "recipient": name("bea"), "folder": folder, "access": "read"}
-    return fields["recipient"], value(admin.post(f"{OBJECTS}{bucket}/access/", **fields)[1], "new-password")
+    password = value(admin.post(f"{OBJECTS}{bucket}/access/", **fields)[1], "new-password")
+    return fields["recipient"], ConsolePerson(node, fields["recipient"], password).replace_password(password)
 
 
 def folders_of(member: ConsolePerson, prefix: str) -> list[str]:
@@ -79,7 +80,7 @@ def test_a_colleague_is_given_a_folder(console: WebDriver, s3: Any, bucket: str,
     upload.write_text("notes")
     console.get(admin_url(console, f"{OBJECTS}{bucket}/?prefix=teams/blue/"))
     console.find_element(By.LINK_TEXT, "Give access").click()
-    check_page(console, "Give someone access")
+    check_page(console, f"Give someone access to {bucket}/teams/blue/")
     console.find_element(By.CSS_SELECTOR, "[value=read-write]").click()
     console.find_element(By.ID, "recipient").send_keys(f"{username}\n")
     check_page(console, "Send these details")
@@ -89,6 +90,13 @@ def test_a_colleague_is_given_a_folder(console: WebDriver, s3: Any, bucket: str,
     console.get(admin_url(console, ""))
     console.find_element(By.NAME, "username").send_keys(username)
     console.find_element(By.NAME, "password").send_keys(f"{password}\n")
+    await_text(console, "Replace the password that you were sent")
+    for field, text in (
+        ("old_password", password),
+        ("new_password1", f"{password}2"),
+        ("new_password2", f"{password}2\n"),
+    ):
+        console.find_element(By.NAME, field).send_keys(text)
     check_page(console, "plan.txt")
     console.find_element(By.ID, "files").send_keys(str(upload))
     wait_until(lambda: s3.list_objects_v2(Bucket=bucket, Prefix="teams/blue/notes")["KeyCount"], "the upload arrives")
@@ -101,7 +109,7 @@ def test_a_colleague_is_given_a_folder(console: WebDriver, s3: Any, bucket: str,
 
 def test_a_reader_learns_no_other_name(node: RunningNode, admin: ConsolePerson, s3: Any, bucket: str) -> None:
     s3.create_bucket(Bucket=f"{bucket}-payroll")
-    bea, pages = ConsolePerson(node, *new_member(admin, bucket, "teams/blue")), f"{OBJECTS}{bucket}/"
+    bea, pages = ConsolePerson(node, *new_member(node, admin, bucket, "teams/blue")), f"{OBJECTS}{bucket}/"
     assert folders_of(bea, bucket) == [f"{bucket}/teams/blue/"]
     for path in ("", "?prefix=teams/", "?prefix=teams/blue", "?as=app:root", "search/?q=plan"):
         status, target = bea.get(pages + path)
@@ -154,7 +162,7 @@ def test_policies_decide_what_a_key_sees(node: RunningNode, admin: ConsolePerson
 def test_access_ends_with_the_password_and_the_bucket(node: RunningNode, admin: ConsolePerson, s3: Any) -> None:
     bucket = name("reused")
     s3.create_bucket(Bucket=bucket)
-    username, password = new_member(admin, bucket, "")
+    username, password = new_member(node, admin, bucket, "")
     bea = ConsolePerson(node, username, password)
     before = temporary_client(node, bea)
     assert can_list(before, bucket)
@@ -175,7 +183,7 @@ def test_the_policy_tab_warns_until_a_deny_covers_versions(admin: ConsolePerson,
 
 
 def test_an_assumed_role_ends_with_the_members_access(node: RunningNode, admin: ConsolePerson, bucket: str) -> None:
-    username, password = new_member(admin, bucket, "teams/")
+    username, password = new_member(node, admin, bucket, "teams/")
     root, role = App(node.url, node.region, node.access_key, node.secret_key), name("role")
     iam = root.client("iam")
     trusted = trust({"AWS": iam.get_user(UserName=username)["User"]["Arn"]}, "sts:*")

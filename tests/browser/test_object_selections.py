@@ -105,6 +105,7 @@ def test_member_reads_one_folder_and_nothing_else(node: RunningNode, s3: Any, bu
         s3.put_object(Bucket=bucket, Key=key, Body=b"text")
     given = node.manage("access_give", "--bucket", f"{bucket}/tree/", "--new-user", "zoe", "--format", "json")
     member = ConsolePerson(node, "zoe", json.loads(given)["password"])
+    member.replace_password(json.loads(given)["password"])
     for view in ("?", "?sort=-size&", "?at=2999-01-01&", "search/?"):
         status, page = member.get(f"{pages}{view}prefix=tree/&q=cat")
         assert (status, "Download bobcat.txt" in page) == (200, True), view
@@ -118,3 +119,17 @@ def test_member_reads_one_folder_and_nothing_else(node: RunningNode, s3: Any, bu
         assert member.post(f"{pages}zip/", items=json.dumps(items))[0] == 403
         assert member.request(f"{pages}zip/check/", items=items)[0] == 403
         assert member.request(f"{pages}delete/count/", items=items)[0] == 403
+        assert member.request(f"{pages}usage/", folders=[items[0]["folder"]])[0] == 403
+        assert member.request(f"{pages}undo/", items=items, mode="rewind", time="2020-01-01")[0] == 403
+    own, foreign = member.request(f"{pages}usage/", folders=["tree/", "other/"])[1]["totals"]
+    assert (own["size"], foreign) == (4, {})
+    _, step = member.request(f"{pages}undo/", items=TREE, mode="rewind", time="2020-01-01", newest=1e12)
+    assert step["counts"] == {"failed": 1}
+
+    s3.put_object(Bucket=bucket, Key="tree/shortcut", Metadata={"anvil-link": "other/wildcat.txt"})
+    assert ">Link</td>" in member.get(f"{pages}?prefix=tree/")[1]
+    page = member.get(f"{pages}object/?key=tree/shortcut")[1]
+    assert ("This is a link to another object" in page, "wildcat" in page) == (True, False)
+    share = f"{pages}object/?key=tree/deep/bobcat.txt"
+    assert "X-Amz-Expires=5400" in member.post(share, action="share", share="90", unit="minute")[1]
+    assert member.post(share, action="share", share="8", unit="day")[0] == 400

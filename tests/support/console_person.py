@@ -28,6 +28,12 @@ class ConsolePerson:
         status, _ = self.post("login/?next=/admin/", username=username, password=password, next="/admin/")
         assert status == 302, f"{username} could not sign in"
 
+    def replace_password(self, old: str) -> str:
+        """Replace a generated password, as a new member must, and return the new one."""
+        new = old[::-1]
+        assert self.post("password_change/", old_password=old, new_password1=new, new_password2=new)[0] == 302
+        return new
+
     def get(self, path: str) -> tuple[int, str]:
         return self._send(path, None, "")
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any, Final
 
 from django.contrib.admin import ModelAdmin
@@ -14,18 +15,21 @@ from django.utils.decorators import method_decorator
 from django.views.decorators.csrf import csrf_protect
 from django.views.generic import View
 
+from control.admin.base import error_text
 from control.admin.identity.fields import get_owner, owner_value
 from control.admin.tenancy import tenant_of
 from control.deployment import get_deployment
 from control.explanations import AccessQuery, Explanation
-from control.models import App, Bucket, IamGroup, IamRole
+from control.models import AdminUser, App, Bucket, IamGroup, IamRole, Role
+from control.services.lookup import get_member_app
+from control.statistics.denials import explain_denial
 from dataplane.access.actions import WILDCARD
 from dataplane.access.policy.catalog import ACTIONS
 from dataplane.errors import DomainError, InvalidArgument, NoSuchResource
 
 ACCESS_CHECK: Final = "control_access_check"
 MAX_SUGGESTED: Final = 500
-_FIELDS: Final = ("who", "action", "resource", "source_ip", "policy")
+_FIELDS: Final = ("who", "action", "resource", "source_ip", "policy", "request_id")
 
 
 def access_check_urls(admin: ModelAdmin[Any]) -> list[URLPattern]:
@@ -50,17 +54,21 @@ class AccessCheckView(View):
         assert self.admin is not None
         if not self.admin.has_view_permission(request):
             raise PermissionDenied
-        found, refusal = None, ""
-        if asked["who"] and asked["action"] and asked["resource"]:
-            try:
-                found = _explain(asked, tenant_of(request))
-            except DomainError as error:
-                refusal = str(error)
+        found, refusal, tenant_id = None, "", tenant_of(request)
+        recorded: dict[str, Any] = {}
+        try:
+            if asked["request_id"]:
+                recorded, found = explain_denial(asked["request_id"], partial(_explain, tenant_id), tenant_id=tenant_id)
+            elif asked["who"] and asked["action"] and asked["resource"]:
+                found = _explain(tenant_id, _query(asked, tenant_id))
+        except DomainError as error:
+            refusal = error_text(error)
         context = {
             **self.admin.admin_site.each_context(request),
             "title": "Access check",
             "asked": asked,
             "found": found,
+            "recorded": {name.replace("_", " "): value for name, value in recorded.items() if value},
             "refusal": refusal,
             "identities": _identities(tenant_of(request)),
             "actions": sorted(ACTIONS),
@@ -68,13 +76,18 @@ class AccessCheckView(View):
         return TemplateResponse(request, "control/admin/access_check.html", context)
 
 
-def _explain(asked: dict[str, str], tenant_id: int | None) -> Explanation:
-    """Evaluate the request in the form. `tenant_id`, if set, is the only tenant that the user may see."""
-    owner, explain = get_owner(asked["who"], tenant_id), get_deployment().explain
-    assert explain is not None, "every process of a node has it"
+def _query(asked: dict[str, str], tenant_id: int | None) -> AccessQuery:
+    who = asked["who"].strip()
+    owner = get_owner(who, tenant_id) if "/" in who else get_member_app(who, tenant_id)
     if isinstance(owner, IamGroup):
-        raise InvalidArgument("identity", asked["who"], "a group sends no requests; choose one of its apps.")
-    question = AccessQuery(owner, asked["action"], asked["resource"], asked["source_ip"], policy=asked["policy"])
+        raise InvalidArgument("identity", who, "a group sends no requests; choose one of its apps.")
+    return AccessQuery(owner, asked["action"], asked["resource"], asked["source_ip"], policy=asked["policy"])
+
+
+def _explain(tenant_id: int | None, question: AccessQuery) -> Explanation:
+    """Evaluate a request. `tenant_id`, if set, is the only tenant that the user may see."""
+    explain = get_deployment().explain
+    assert explain is not None, "every process of a node has it"
     if tenant_id is not None:
         _require_own_bucket(question.bucket, tenant_id)
     return explain(question)
@@ -87,8 +100,9 @@ def _require_own_bucket(bucket: str, tenant_id: int) -> None:
 
 
 def _identities(tenant_id: int | None) -> list[str]:
-    """Return the apps and roles to suggest in the form. The user can also enter others."""
+    """Return the apps, roles and members to suggest in the form. The user can also enter others."""
     visible = Q() if tenant_id is None else Q(tenant=tenant_id)
     apps = App.objects.filter(visible).select_related("tenant").order_by("tenant__name", "name")[:MAX_SUGGESTED]
     roles = IamRole.objects.filter(visible).select_related("tenant").order_by("tenant__name", "name")[:MAX_SUGGESTED]
-    return [*map(owner_value, apps), *map(owner_value, roles)]
+    members = AdminUser.objects.filter(visible, role=Role.MEMBER, credential=None).order_by("username")[:MAX_SUGGESTED]
+    return [*map(owner_value, apps), *map(owner_value, roles), *(member.username for member in members)]

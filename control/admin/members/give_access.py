@@ -18,7 +18,7 @@ from django.urls import reverse
 from django.utils import timezone
 from django.views.generic import View
 
-from control.admin.base import origin_of
+from control.admin.base import error_text, origin_of
 from control.admin.object_browser.bucket_tabs import tab_links
 from control.admin.object_browser.views import FolderLink
 from control.models import AccessLevel, Bucket, BucketPhase
@@ -76,7 +76,7 @@ class GiveAccessView(View):
         try:
             return self._remove(request.POST["remove"]) if "remove" in request.POST else self._give()
         except DomainError as error:
-            return self._refuse(str(error))
+            return self._refuse(error_text(error))
 
     def _give(self) -> HttpResponse:
         form = GiveAccessForm(self.request.POST)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
 from typing import Any
 
 from django.contrib import messages
@@ -10,6 +11,7 @@ from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.template.response import TemplateResponse
 from django.urls import URLPattern, path
+from django.utils import timezone
 from django.utils.decorators import method_decorator
 from django.views.decorators.csrf import csrf_protect
 from django.views.generic import View
@@ -17,17 +19,20 @@ from django.views.generic import View
 from control.admin.base import origin_of
 from control.admin.object_browser.archives import ArchiveCheckView, ArchiveView
 from control.admin.object_browser.deletions import DeletionCountView, DeletionView
+from control.admin.object_browser.folder_sizes import FolderSizesView
 from control.admin.object_browser.listing import ListingPage
 from control.admin.object_browser.object_detail import OBJECT, ObjectView
-from control.admin.object_browser.pages import ARCHIVE, ARCHIVE_CHECK, DELETION_COUNT
+from control.admin.object_browser.pages import ARCHIVE, ARCHIVE_CHECK, DELETION_COUNT, UNDO, USAGE
 from control.admin.object_browser.search import SearchView
+from control.admin.object_browser.undo import UndoView
 from control.admin.object_browser.uploads import UploadView
-from control.admin.object_browser.views import FOLDER, SEARCH, Breadcrumb, BucketView, may_write, store_endpoint
+from control.admin.object_browser.views import FOLDER, SEARCH, BucketView, may_write, store_endpoint
 from control.admin.search_indexes import index_urls
 from control.models import BucketPhase
 from control.object_access import audit_trail
 from control.object_access.client import DELIMITER, GatewayError
 from control.object_access.file_names import attachment
+from control.object_access.folder_sizes import with_deleted_objects
 from control.object_access.previews import download_name
 
 BUCKETS, DOWNLOAD, UPLOAD, DELETION = "control_objects", "control_download", "control_upload", "control_deletion"
@@ -53,6 +58,8 @@ def object_urls(admin: ModelAdmin[Any]) -> list[URLPattern]:
         page("<str:bucket>/upload/", UploadView, UPLOAD),
         page("<str:bucket>/delete/", DeletionView, DELETION),
         page("<str:bucket>/delete/count/", DeletionCountView, DELETION_COUNT),
+        page("<str:bucket>/undo/", UndoView, UNDO),
+        page("<str:bucket>/usage/", FolderSizesView, USAGE),
         page("<str:bucket>/zip/", ArchiveView, ARCHIVE),
         page("<str:bucket>/zip/check/", ArchiveCheckView, ARCHIVE_CHECK),
     ]
@@ -102,12 +109,17 @@ class FolderView(ListingPage):
             "prefix": prefix,
             "after": after,
             "crumbs": self.crumbs(prefix),
-            "folders": [
-                Breadcrumb(each[len(prefix) :], self.address(FOLDER, prefix=each, deleted="1")) for each in page.folders
-            ],
             "deleted": [
-                (each.key[len(prefix) :], self.address(OBJECT, key=each.key), each.modified) for each in page.versions
+                *(
+                    (each, each[len(prefix) :], self.address(FOLDER, prefix=each, deleted="1"), None)
+                    for each in with_deleted_objects(self.objects, prefix, page.folders)
+                ),
+                *(
+                    (each.key, each.key[len(prefix) :], self.address(OBJECT, key=each.key), each.modified)
+                    for each in page.versions
+                ),
             ],
+            "since": timezone.now() - timedelta(hours=1),
             "folder_url": self.address(FOLDER, prefix=prefix),
             "next_url": self.address(FOLDER, **next_params) if page.next_key else "",
         }

@@ -7,7 +7,7 @@ from typing import Any, Final, NamedTuple
 from django.http import HttpRequest
 
 from control.admin.object_browser.object_detail import OBJECT
-from control.admin.object_browser.pages import BrowserPage, past_time
+from control.admin.object_browser.pages import BrowserPage, links_among, past_time
 from control.admin.object_browser.views import FOLDER, SEARCH, Breadcrumb, may_write
 from control.object_access.file_icons import icon_of
 from control.object_access.listings import (
@@ -86,7 +86,9 @@ class ListingPage(BrowserPage):
         end = offset + ROWS_PER_PAGE if self.order else len(entries)
         next_batch_url = self._batch_url(batch.next, names.stage) if batch.next else ""
         is_continued = bool(self.start.key) or stage is not Stage.PREFIX
+        empty = [entry.key for entry in entries[offset:end] if not (entry.size or entry.is_folder or entry.version)]
         return {
+            "links": links_among(self.bucket, empty),
             "entries": [self._entry_row(entry) for entry in entries[offset:end]],
             "columns": [self._column(name) for name in SORT_COLUMNS],
             "batch": batch,
@@ -112,7 +114,8 @@ class ListingPage(BrowserPage):
 
     def _url(self, **changes: str) -> str:
         kept = {"prefix": self.prefix, "q": self.typed, "sort": self.order, "at": self.at}
-        return self.address(FOLDER, **(kept | changes))
+        kept |= changes
+        return self.address(FOLDER, **kept, zone=self.request.GET.get("zone", "") if kept["at"] else "")
 
     def _batch_url(self, start: Cursor, stage: Stage, offset: str = "") -> str:
         return self._url(start=start.key, start_version=start.version, stage=stage if self.typed else "", offset=offset)

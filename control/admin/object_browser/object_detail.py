@@ -7,12 +7,14 @@ from typing import Any, NamedTuple
 from django.contrib import messages
 from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.utils import timezone
 from django.utils.decorators import method_decorator
 from django.views.decorators.csrf import csrf_protect
 
+from anvil.s3.errors import S3ResponseError
 from anvil.s3.protocol import Version
-from control.admin.base import origin_of
-from control.admin.object_browser.pages import BrowserPage
+from control.admin.base import count_label, origin_of
+from control.admin.object_browser.pages import BrowserPage, links_among
 from control.admin.object_browser.views import FOLDER, may_write, page_origin, store_endpoint
 from control.object_access import audit_trail, details
 from control.object_access.client import DELIMITER, GatewayError
@@ -28,7 +30,12 @@ PREVIEW_SECONDS = 6 * 3600
 TEXT_PREVIEW_BYTES = 256 * 1024
 """The number of leading bytes shown in the preview of a text, table or document."""
 INLINE = (("response-content-disposition", "inline"),)
-SHARE_DURATIONS = {"3600": "1 hour", "86400": "1 day", "604800": "7 days"}
+SHARE_UNITS = {"minute": 60, "hour": 3600, "day": 86400}
+MAX_SHARE_SECONDS = 7 * 86400
+LINK_REFUSALS = {
+    403: "This is a link to another object, and you do not have access to both. Ask an administrator if you need it.",
+    404: "This is a link whose target does not exist, or is itself a link.",
+}
 LOCK_ACTIONS = ("retain", "hold", "release")
 """The Object Lock actions, which modify a version in place and redirect back to that version's page."""
 MAX_TAGS = 10
@@ -59,6 +66,8 @@ class ObjectView(BrowserPage):
                 raise
             is_hidden = versions[0].is_marker and not version
             refusal = "This object was deleted. Its versions are still there." if is_hidden else str(error)
+            if error.status in LINK_REFUSALS and not version and links_among(self.bucket, [key]):
+                refusal = LINK_REFUSALS[error.status]
             if not may_write(request):
                 refusal = "Read-only viewers see names, sizes and dates, not what is in an object."
         context = {
@@ -68,7 +77,7 @@ class ObjectView(BrowserPage):
             "download_url": self.address("control_download", key=key, version=version),
             "versions": [self._row(key, each) for each in versions],
             "shared_url": self._shared_url(request, key, version),
-            "shared_for": SHARE_DURATIONS.get(str(self.shared_seconds), ""),
+            **_share_context(self.shared_seconds or SHARE_UNITS["hour"]),
             **self._object_context(key, version, found),
         }
         if found is not None:
@@ -96,7 +105,6 @@ class ObjectView(BrowserPage):
             "metadata_fields": [*found.metadata.items(), *[("", "")] * BLANK_METADATA_FIELDS] if found else [],
             "properties": _properties(found) if found else [],
             "descriptive": [(name, found.headers.get(name, "")) for name in EDITABLE_HEADERS] if found else [],
-            "shares": SHARE_DURATIONS,
             "lock": parse_lock_headers(found.headers) if found and self.bucket.object_lock else None,
             "lock_modes": MODES,
         }
@@ -147,8 +155,8 @@ class ObjectView(BrowserPage):
         action = request.POST.get("action", "")
         if not may_write(request):
             raise PermissionDenied
-        if action == "share" and request.POST.get("share") in SHARE_DURATIONS:
-            self.shared_seconds = int(request.POST["share"])
+        if action == "share":
+            self.shared_seconds = _share_seconds(request.POST.get("share", ""), request.POST.get("unit", ""))
             audit_trail.record(
                 origin_of(request),
                 "object.share",
@@ -160,6 +168,8 @@ class ObjectView(BrowserPage):
             return self.get(request)
         try:
             message = self._apply_action(request, key, version, action)
+        except S3ResponseError as refusal:
+            messages.error(request, refusal.message)
         except GatewayError as refusal:
             messages.error(request, str(refusal))
         else:
@@ -198,12 +208,30 @@ class ObjectView(BrowserPage):
                     request.POST.get("until", ""),
                     "bypass" in request.POST,
                 )
-                set_retention(self.objects, key, version, mode, until, bypass=bypass)
+                set_retention(self.objects, key, version, mode, until, zone=request.POST.get("zone", ""), bypass=bypass)
                 return "The retention was saved." if mode else "The retention was removed."
             case "hold" | "release":
                 set_legal_hold(self.objects, key, version, on=action == "hold")
                 return "The legal hold was set." if action == "hold" else "The legal hold was removed."
         raise PermissionDenied(f"There is no action {action!r}.")
+
+
+def _share_seconds(amount: str, unit: str) -> int:
+    seconds = int(amount) * SHARE_UNITS.get(unit, 1) if amount.isdecimal() and len(amount) < 9 else 0
+    if not 0 < seconds <= MAX_SHARE_SECONDS or seconds % 60:
+        raise GatewayError(400, "", "A share link can be valid for 1 minute to 7 days. Enter a duration in that range.")
+    return seconds
+
+
+def _share_context(seconds: int) -> dict[str, Any]:
+    unit = next(name for name in reversed(SHARE_UNITS) if seconds % SHARE_UNITS[name] == 0)
+    amount = seconds // SHARE_UNITS[unit]
+    return {
+        "share_amount": amount,
+        "share_unit": unit,
+        "share_units": SHARE_UNITS,
+        "shared_for": count_label(amount, unit),
+    }
 
 
 def _properties(found: ObjectDetails) -> list[tuple[str, str]]:
@@ -218,8 +246,10 @@ def _properties(found: ObjectDetails) -> list[tuple[str, str]]:
         "Legal hold": headers.get("x-amz-object-lock-legal-hold", ""),
         "Restored": headers.get("x-amz-restore", ""),
     }
-    if until := headers.get("x-amz-object-lock-retain-until-date"):
-        shown["Locked until"] = f"{until} ({headers.get('x-amz-object-lock-mode', '')})"
+    if until := parse_lock_headers(headers).until:
+        shown["Locked until"] = (
+            f"{timezone.localtime(until):%Y-%m-%d %H:%M:%S %Z} ({headers.get('x-amz-object-lock-mode', '')})"
+        )
     return [(label, value) for label, value in shown.items() if value]
 
 

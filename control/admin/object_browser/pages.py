@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
+from datetime import datetime
 from http import HTTPStatus
 from typing import Any, cast
 
@@ -13,9 +13,12 @@ from control.admin.object_browser.bucket_tabs import tab_links
 from control.admin.object_browser.views import FOLDER, BucketView, may_write
 from control.models import AdminUser, Bucket
 from control.object_access.client import GatewayError
+from control.time_zones import parse_form_time
 from dataplane.contracts.buckets import Versioning
-from dataplane.metadata.models import BucketStateRow
+from dataplane.contracts.objects import LINK_METADATA
+from dataplane.metadata.models import BucketStateRow, ObjectVersionRow
 
+UNDO, USAGE = "control_undo", "control_usage"
 ARCHIVE, ARCHIVE_CHECK, DELETION_COUNT = "control_archive", "control_archive_check", "control_deletion_count"
 
 
@@ -29,15 +32,20 @@ def versioning_of(bucket: Bucket) -> str:
     return "unknown" if state is None else Versioning(state).name.lower()
 
 
+def links_among(bucket: Bucket, listed_keys: list[str]) -> set[str]:
+    """Return those of the keys that are links now. S3 lists a link as an empty object. Its target is not disclosed."""
+    rows = ObjectVersionRow.objects.filter(bucket_id=bucket.pk, key__in=listed_keys, is_current=True, size=0)
+    return set(rows.filter(user_metadata__has_key=LINK_METADATA).values_list("key", flat=True))
+
+
 def past_time(request: HttpRequest) -> datetime | None:
-    """Return the time in the `at` parameter, which is in UTC unless it has an offset, or None for the present."""
+    """Return the time in the `at` parameter, or None for the present. It is in UTC without an offset or a `zone`."""
     text = request.GET.get("at", "")
     if not text:
         return None
     try:
-        moment = datetime.fromisoformat(text)
-        return moment.astimezone(UTC) if moment.tzinfo else moment.replace(tzinfo=UTC)
-    except (ValueError, OverflowError):
+        return parse_form_time(text, request.GET.get("zone", ""))
+    except ValueError:
         message = f"{text[:64]!r} is not a time. Write it in UTC, such as 2026-01-31T12:00:00."
         raise GatewayError(HTTPStatus.BAD_REQUEST, "", message) from None
 
@@ -46,7 +54,7 @@ class BrowserPage(BucketView):
     def render(
         self, request: HttpRequest, template: str, context: dict[str, Any], *, status: int = 200
     ) -> TemplateResponse:
-        own_url, at = self.address(FOLDER), request.GET.get("at", "")
+        own_url, past = self.address(FOLDER), {name: request.GET.get(name, "") for name in ("at", "zone")}
         _, mark, query = own_url.partition("?")
         tabs = tab_links(self.bucket, "objects", mark + query)
         shared = {
@@ -55,8 +63,10 @@ class BrowserPage(BucketView):
             "tabs": [] if cast(AdminUser, request.user).is_member else tabs,
             "may_read": may_write(request),  # Only viewers, who cannot write either, are barred from contents.
             "is_versioned": versioning_of(self.bucket) != "unversioned",
-            "archive_url": self.address(ARCHIVE, at=at),
-            "archive_check_url": self.address(ARCHIVE_CHECK, at=at),
+            "archive_url": self.address(ARCHIVE, **past),
+            "archive_check_url": self.address(ARCHIVE_CHECK, **past),
+            "undo_url": self.address(UNDO),
+            "usage_url": self.address(USAGE),
             "deletion_count_url": self.address(DELETION_COUNT),
         }
         return super().render(request, template, shared | context, status=status)

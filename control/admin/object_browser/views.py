@@ -15,6 +15,7 @@ from django.template.response import TemplateResponse
 from django.urls import reverse
 from django.views.generic import View
 
+from anvil.s3.errors import S3ResponseError
 from control.deployment import get_deployment
 from control.models import AdminUser, Bucket, BucketPhase
 from control.object_access.client import DELIMITER, BucketClient, GatewayError
@@ -118,6 +119,8 @@ class BucketView(View):
             return self.refuse(request, HTTPStatus.NOT_FOUND, str(error))
         except GatewayError as error:
             return self.refuse(request, error.status, f"{error} ({error.code})" if error.code else str(error))
+        except S3ResponseError as error:
+            return self.refuse(request, error.http_status, error.message)
         except StoreTimeout as error:
             logger.warning("The console got no reply from the store", exc_info=True)
             return self.refuse(request, HTTPStatus.SERVICE_UNAVAILABLE, str(error))

@@ -67,6 +67,7 @@ def give(
         if kind is RecipientKind.NEW_USER:
             password = secrets.token_urlsafe(18)
             user = admin_users.create(name, password=password, role=Role.MEMBER, tenant=bucket.tenant, origin=origin)
+            AdminUser.objects.filter(pk=user.pk).update(must_change_password=True)
             name = user.username
         changes: dict[str, Any] = {"level": level.value}
         if kind is RecipientKind.INVITATION:

@@ -11,3 +11,7 @@ function update() {
 
 kind.addEventListener('change', update);
 update();
+
+document.getElementById('folder').addEventListener('input', ({ target }) => {
+  document.getElementById('chosen-folder').textContent = target.value;
+});

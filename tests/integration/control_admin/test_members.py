@@ -47,7 +47,19 @@ ANN = ExternalPerson("https://id.example", "1", "ann", "ann@example.com", ("staf
 OBJECTS = "/admin/control/bucket/objects/"
 ACCESS = f"{OBJECTS}ours-bucket/access/"
 CREDENTIALS = "/admin/control/bucket/temporary-credentials/"
-BROWSER_PAGES = ("", "object/", "search/", "download/", "upload/", "delete/", "delete/count/", "zip/", "zip/check/")
+BROWSER_PAGES = (
+    "",
+    "object/",
+    "search/",
+    "download/",
+    "upload/",
+    "undo/",
+    "usage/",
+    "delete/",
+    "delete/count/",
+    "zip/",
+    "zip/check/",
+)
 REACHABLE = {
     *("/", "/admin/", "/admin/password_change/", "/admin/password_change/done/", "/admin/second-factor/"),
     *(OBJECTS, f"{OBJECTS}_mine/", CREDENTIALS),

@@ -26,7 +26,7 @@ def test_who_changed_a_file_last(viewer_client: Client) -> None:
         PersonalDbEntryRow.objects.create(group_id=group.pk, index=index, statement=text, signature=b"", payload=b"")
     listing = viewer_client.get(reverse("admin:metadata_personaldbgrouprow_changelist")).content.decode()
     assert "7/notes" in listing
-    assert "2001-09-09 01:46 by app:acme/&lt;phone&gt;" in listing
+    assert "2001-09-09 01:46 UTC by app:acme/&lt;phone&gt;" in listing
     page = viewer_client.get(reverse("admin:metadata_personaldbgrouprow_change", args=[group.pk])).content.decode()
     assert "app:acme/laptop" in page
 
@@ -49,7 +49,7 @@ def test_the_chain_is_checked(viewer_client: Client, monkeypatch: pytest.MonkeyP
         return viewer_client.get(reverse("admin:metadata_personaldbgrouprow_change", args=[group.pk])).content.decode()
 
     assert "Entries 1 to 3 match their signatures" in page()
-    assert "<td>ann</td><td>2001-09-09 01:46</td><td>entry 3</td>" in page()
+    assert "<td>ann</td><td>2001-09-09 01:46 UTC</td><td>entry 3</td>" in page()
     monkeypatch.setattr("control.admin.personaldb.CHECKED_ENTRIES", 2)
     assert "Entries 2 to 3 match their signatures" in page()
     second = PersonalDbEntryRow.objects.filter(index=2)

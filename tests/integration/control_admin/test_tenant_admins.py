@@ -13,6 +13,7 @@ from django.contrib import admin
 from django.db.models import Model
 from django.test import Client
 from django.urls import URLPattern, URLResolver, get_resolver, reverse
+from django.utils import timezone
 
 from control import deployment
 from control.deployment import Deployment
@@ -36,6 +37,8 @@ from control.services.accounts.credentials import IssuedCredential
 from control.services.buckets import buckets
 from control.services.iam import groups, identity_policies, managed_policies, roles
 from control.store_access import StoreAccess, StoreRequest, StoreResponse, StoreTimeout
+from dataplane.contracts.log_lines import DENIAL_LOGGER
+from dataplane.metadata.models.trace import LogLineRow
 from tests.support import console
 from tests.support.console import KEY_RING, ORIGIN
 
@@ -216,7 +219,7 @@ def test_a_tenant_admin_can_create_apps_but_not_raise_limits(tenant_client: Clie
     assert App.objects.filter(tenant=tenant, name="web").exists()
     raised = tenant_client.post(reverse("admin:control_tenant_change", args=[tenant.pk]), {"bucket_limit": "99999"})
     assert raised.status_code == 403
-    assert "ask a SuperAdmin" in raised.content.decode()
+    assert "ask a super admin" in raised.content.decode()
     bucket = tenant_client.get(reverse("admin:control_bucket_change", args=[tenant.buckets.get().pk]))
     assert "A super admin can change it" in bucket.content.decode()
 
@@ -231,7 +234,7 @@ def test_the_events_tab_offers_a_new_webhook_only_to_super_admins(
     events, add = reverse("admin:control_bucket_events", args=["ours-bucket"]), reverse("admin:control_webhook_add")
     Webhook.objects.update(url="https://hooks.example/in?token=SECRET")
     of_tenant, of_operator = (each.get(events).content.decode() for each in (tenant_client, client))
-    assert "Only a SuperAdmin can add one" in of_tenant
+    assert "Only a super admin can add one" in of_tenant
     assert add not in of_tenant
     assert "https://hooks.example/***" in of_tenant and "SECRET" not in of_tenant
     assert f'href="{add}?tenant={Tenant.objects.get(name="ours").pk}"' in of_operator
@@ -278,3 +281,14 @@ def test_the_rest_api_refuses_tenant_admins_with_an_explanation(tenant_client: C
                 assert "SuperAdmin" in response.json()["detail"]
                 asked += 1
     assert asked > 200
+
+
+def test_denials_of_other_tenants_are_not_found(tenant_client: Client, ours: IssuedCredential) -> None:
+    own = ours.credential.app.tenant_id
+    for request_id, tenant_id in (("A" * 16, own), ("B" * 16, own + 1000)):
+        fields: dict[str, object] = dict.fromkeys(("client", "operation", "error", "reason", "actions", "caller"), "")
+        fields |= {"request_id": request_id, "tenant_id": tenant_id, "resource": "b/dismissal"}
+        LogLineRow.objects.create(at=timezone.now(), node=DENIAL_LOGGER, level=20, fields=fields)
+        page = tenant_client.get(reverse("admin:control_access_check"), {"request_id": request_id}).content.decode()
+        assert ("dismissal" in page) == (tenant_id == own)
+    assert not LogLineRow.objects.exists(), "denials are not part of the nodes' logs"

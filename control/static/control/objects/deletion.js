@@ -2,6 +2,7 @@
 
 import { askAt, askWithRetries, byId, on, texts } from './console.js';
 import { countText, listFailures } from './dialogs.js';
+import { forgetFolderSizes } from './folder_sizes.js';
 import { itemOf, selectedRows } from './selection.js';
 
 const CONSEQUENCES = {
@@ -76,6 +77,7 @@ function stepsFor(allVersions) {
 
 async function run(options) {
   hasStarted = true;
+  forgetFolderSizes();
   show('Deleting…');
   byId('deletion-start').hidden = true;
   byId('all-versions-line').hidden = true;

@@ -6,6 +6,10 @@ const MAX_LISTED = 20;
 
 export const countText = (count, noun) => `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
 
+export function addCounts(totals, counts) {
+  for (const [name, count] of Object.entries(counts)) totals[name] = (totals[name] ?? 0) + count;
+}
+
 /** Adds failures to a dialog's list, which shows only the first few. */
 export function listFailures(list, messages) {
   list.append(...messages.slice(0, MAX_LISTED - list.childElementCount).map((text) => element('li', {}, text)));

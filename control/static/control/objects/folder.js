@@ -1,13 +1,15 @@
 /* The entry point of the folder and search pages. */
 
 import { listenForArchives } from './archive.js';
-import { checkReach } from './console.js';
+import { byId, checkReach } from './console.js';
 import { listenForDeletions } from './deletion.js';
 import { listenForDialogs } from './dialogs.js';
+import { showFolderSizes } from './folder_sizes.js';
 import { listenForSearch } from './live_search.js';
 import { listenForPanel } from './panel.js';
 import { listenForSelection } from './selection.js';
 import { listenForSharing } from './summary.js';
+import { listenForUndo } from './undo.js';
 import { listenForUploads } from './uploads.js';
 
 listenForDialogs();
@@ -18,4 +20,8 @@ listenForArchives();
 listenForSearch();
 listenForPanel();
 listenForSharing();
+listenForUndo();
 checkReach();
+showFolderSizes();
+// Searches and uploads replace the listing.
+new MutationObserver(showFolderSizes).observe(byId('results'), { childList: true });
