@@ -152,7 +152,7 @@ nav:
           - decisions/cluster-secret.md
           - decisions/direct-statements.md
           - decisions/native-modules.md
-          - decisions/large-writes.md
+          - decisions/large-transfers.md
           - decisions/wide-stripes.md
           - decisions/packs.md
           - decisions/iceberg.md
@@ -182,5 +182,6 @@ nav:
   - Develop:
       - develop/layout.md
       - develop/testing.md
+      - develop/measurements.md
       - develop/releasing.md
       - develop/adding-an-operation.md

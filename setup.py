@@ -59,7 +59,7 @@ native = [
         py_limited_api=True,
         optional=True,
     )
-    for package, name in (("shards", "spans"), ("shards", "publish"), ("hashing", "lanes"))
+    for package, name in (("shards", "spans"), ("shards", "publish"), ("hashing", "lanes"), ("erasure", "coder"))
 ]
 setup(
     cmdclass={"build_py": BuildWithCommit, "sdist": SdistWithCommit},

@@ -73,7 +73,7 @@ class Sha256Digest(HashDigest):
 
 
 class Crc32Digest:
-    parallel = False
+    parallel = True
     __slots__ = ("_value",)
 
     def __init__(self) -> None:

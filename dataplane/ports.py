@@ -28,7 +28,7 @@ Portion = Slice | int
 
 
 class Digest(Protocol):
-    """An incremental hash. `parallel` ones (MD5, SHA) run in a thread, and the others (CRCs) on the event loop."""
+    """An incremental hash. `parallel` ones, such as MD5 and SHA, are slow enough to need a thread."""
 
     parallel: bool
 

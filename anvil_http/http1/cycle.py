@@ -157,6 +157,9 @@ class Http1Cycle(RequestResponseCycle):
         else:
             body = cast("dict[str, Any]", message)
             self._body(body.get("body", b""), body.get("more_body", False))
+            if self.flow.write_paused and not (self.response_complete or self.disconnected):
+                # If the application prepared its next piece now, that would leave the CPU cache before it is sent.
+                await self.flow.drain()
 
     def _start(self, message: dict[str, Any]) -> None:
         """Build the status line and headers, and buffer them until the first body chunk."""

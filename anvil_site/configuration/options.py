@@ -270,7 +270,7 @@ class Options(SignInOptions):
         "NATIVE_READS",
         kinds.BOOLEAN,
         "true",
-        "Use native code to read and decrypt large objects, write small shards and hash uploads, which saves processor "
+        "Use native code to hash, encode and read large objects and to write small shards, which saves processor "
         "time. It is built during installation if a C compiler is available. Everything also works without it.",
     )
     encrypt_at_rest: bool = _option(

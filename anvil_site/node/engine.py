@@ -26,6 +26,7 @@ from control.directory.lookups import bucket_ids_of
 from dataplane.contracts.storage import BlobRecord, Peer, RepairReason, StoreRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
+from dataplane.erasure.native_coder import allow_native_coder
 from dataplane.jobs.redundancy.repair_queue import RepairQueue
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.replica import DatabaseReader
@@ -110,6 +111,7 @@ async def _open_engine(
     repairs = RepairQueue(RepairRows(metadata.pool))
     envelope = Envelope(KeyRing(*options.secret_keys))
     writer = ShardWriter(transport, envelope if options.encrypt_at_rest else None, write_settings(options))
+    allow_native_coder(options.native_reads)
     own_files = own_stores if options.native_reads else None
     reader = ShardReader(transport, envelope, own_files=own_files, on_damage=_damage_reporter(repairs))
     objects = ObjectStore(

@@ -46,6 +46,11 @@ class SegmentCipher:
         self._inner = binding + b"\x00"
         self._last = binding + b"\x01"
 
+    @property
+    def key_and_binding(self) -> tuple[bytes, bytes]:
+        """The values that native code needs to produce the same ciphertext."""
+        return self._data_key, self._inner[:-1]
+
     def seal(self, index: int, plain: bytes | memoryview, *, last: bool) -> bytes:
         return self._key.encrypt(index.to_bytes(NONCE_BYTES, "big"), plain, self._last if last else self._inner)
 

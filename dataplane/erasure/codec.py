@@ -7,22 +7,25 @@ pyeclib prefixes each fragment with an 80-byte header that depends only on the p
 header is not stored; decoding regenerates it by encoding zeros of the same length. If all data fragments are available,
 they are simply concatenated.
 
-Coding holds the GIL for less than a millisecond per MiB and runs directly on the event loop.
+The code is linear, so pyeclib's result for unit vectors is its matrix. If the native coder is available, it applies
+that matrix to the fragments where they lie.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from functools import lru_cache
+from functools import cached_property, lru_cache
 
 from pyeclib.ec_iface import ECDriver
 
 from dataplane.contracts.storage import ErasureProfile
+from dataplane.erasure.native_coder import native_coder
 from dataplane.erasure.profile import MAX_SHARDS
 
 PYECLIB_HEADER_BYTES = 80
 
 MAX_CACHED_PROFILES = 32
+MAX_CACHED_MATRICES = 1024
 MAX_CACHED_HEADERS = 256
 """The size of the header cache, which has one entry per profile and segment length. Full segments share one."""
 
@@ -49,12 +52,26 @@ class ErasureCodec:
             raise ValueError("an empty segment is not coded")
         size = self.fragment_bytes(len(segment))
         if self._driver is None:
-            padded = memoryview(segment.ljust(size * self.profile.k, b"\0"))
-            return [padded[i * size : (i + 1) * size] for i in range(self.profile.k)]
+            return self._split(segment)
+        if (native := native_coder()) is not None:
+            data = self._split(segment)
+            return [*data, *(memoryview(parity) for parity in native.combine(self.parity_matrix, tuple(data)))]
         fragments = self._driver.encode(segment)
         if len(fragments) != self.profile.shards or any(len(f) != PYECLIB_HEADER_BYTES + size for f in fragments):
             raise RuntimeError(f"pyeclib coded {len(segment)} bytes by {self.profile} into an unknown shape")
         return [memoryview(fragment)[PYECLIB_HEADER_BYTES:] for fragment in fragments]
+
+    def _split(self, segment: bytes) -> list[memoryview]:
+        size, whole = self.fragment_bytes(len(segment)), memoryview(segment)
+        pieces = (whole[i * size : (i + 1) * size] for i in range(self.profile.k))
+        return [piece if len(piece) == size else memoryview(bytes(piece).ljust(size, b"\0")) for piece in pieces]
+
+    @cached_property
+    def parity_matrix(self) -> bytes:
+        """The k coefficients of each parity fragment."""
+        k = self.profile.k
+        fragments = self._driver.encode(b"".join(_unit_vectors(k))) if self._driver else []
+        return b"".join(fragment[PYECLIB_HEADER_BYTES:] for fragment in fragments[k:])
 
     def fragment_bytes(self, segment_bytes: int) -> int:
         return -(-segment_bytes // self.profile.k)
@@ -66,18 +83,7 @@ class ErasureCodec:
 
     def decode(self, fragments: Mapping[int, Fragment], segment_bytes: int) -> bytes:
         """Decode a segment of length `segment_bytes` from any k verified fragments, keyed by index."""
-        self._check(fragments, segment_bytes)
-        k = self.profile.k
-        if not self.missing_data(fragments):
-            joined = b"".join([fragments[i] for i in range(k)])
-            return joined if len(joined) == segment_bytes else joined[:segment_bytes]
-        if self._driver is None or len(fragments) < k:
-            raise ValueError(f"{self.profile} needs {k} fragments; got {sorted(fragments)}")
-        chosen = sorted(fragments)[:k]
-        decoded = self._driver.decode(self._with_headers(fragments, chosen, segment_bytes))
-        if type(decoded) is not bytes or len(decoded) != segment_bytes:
-            raise RuntimeError(f"pyeclib decoded {segment_bytes} bytes by {self.profile} into an unknown shape")
-        return decoded
+        return b"".join(self.decode_pieces(fragments, segment_bytes))
 
     def decode_pieces(self, fragments: Mapping[int, Fragment], segment_bytes: int) -> list[memoryview]:
         """Decode a segment like `decode`, but return it as consecutive pieces, which avoids copying them."""
@@ -98,9 +104,12 @@ class ErasureCodec:
                 raise ValueError(f"{self.profile} does not have all of the fragments {missing}")
             if self._driver is None or len(fragments) < k:
                 raise ValueError(f"{self.profile} needs {k} fragments; got {sorted(fragments)}")
-            sources = self._with_headers(fragments, sorted(fragments)[:k], segment_bytes)
-            for index, rebuilt in zip(missing, self._driver.reconstruct(sources, list(missing)), strict=True):
-                found[index] = memoryview(rebuilt)[PYECLIB_HEADER_BYTES:]
+            sources = {index: found[index] for index in sorted(found)[:k]}
+            if (native := native_coder()) is not None:
+                rebuilt = native.combine(_matrix(self.profile, tuple(sources), tuple(missing)), tuple(sources.values()))
+            else:
+                rebuilt = self._rebuild(sources, missing, segment_bytes)
+            found |= {index: memoryview(fragment) for index, fragment in zip(missing, rebuilt, strict=True)}
             self._check(found, segment_bytes)
         return [found[index] for index in wanted]
 
@@ -112,15 +121,22 @@ class ErasureCodec:
             if len(fragment) != size:
                 raise ValueError(f"fragment {index} has {len(fragment)} bytes; {size} are needed")
 
-    def _with_headers(
-        self, fragments: Mapping[int, Fragment], indexes: Sequence[int], segment_bytes: int
-    ) -> list[bytes]:
+    def _rebuild(self, sources: Mapping[int, Fragment], missing: Sequence[int], segment_bytes: int) -> list[memoryview]:
+        assert self._driver is not None
         headers = _headers(self.profile, segment_bytes)
-        whole = [b"".join((headers[i], fragments[i])) for i in indexes]
-        # Anything but bytes would abort the process inside the library.
-        if any(type(fragment) is not bytes for fragment in whole):
-            raise TypeError("only bytes may reach the decoder")
-        return whole
+        whole = [b"".join((headers[index], fragment)) for index, fragment in sources.items()]
+        return [memoryview(each)[PYECLIB_HEADER_BYTES:] for each in self._driver.reconstruct(whole, list(missing))]
+
+
+def _unit_vectors(k: int) -> list[bytes]:
+    return [bytes(column == row for column in range(k)) for row in range(k)]
+
+
+@lru_cache(maxsize=MAX_CACHED_MATRICES)
+def _matrix(profile: ErasureProfile, sources: tuple[int, ...], missing: tuple[int, ...]) -> bytes:
+    """Return the coefficients that compute each missing fragment from the k sources."""
+    units = dict(zip(sources, _unit_vectors(profile.k), strict=True))
+    return b"".join(codec_for(profile)._rebuild(units, missing, profile.k**2))
 
 
 @lru_cache(maxsize=MAX_CACHED_PROFILES)

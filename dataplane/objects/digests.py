@@ -17,9 +17,7 @@ from dataplane.checksums import HashDigest
 from dataplane.hashing.lanes import LaneHash, new_lane_hash
 from dataplane.hashing.scheduler import LaneScheduler
 from dataplane.ports import Digest
-
-PARALLEL_PIECE_BYTES = 256 << 10
-"""The minimum piece size for hashing in a thread. Its MD5 takes 0.3 ms, and the handoff about 0.05 ms."""
+from dataplane.runtime.bulk import BULK_BYTES
 
 
 class ContentHash:
@@ -55,6 +53,9 @@ class DigestFeed:
         self._inline = [digest for digest in digests if not digest.parallel]
         # The first digest, usually MD5, is as slow as all others together, so it gets its own thread.
         self._groups = [group for group in (slow[:1], slow[1:]) if group]
+        if self._groups:  # The fast digests need no handoff of their own here.
+            self._groups[-1] += self._inline
+            self._inline = []
         self._pool = pool
         self._running: list[asyncio.Future[None]] = []
 
@@ -62,7 +63,7 @@ class DigestFeed:
         """Wait until the digests can accept another piece, then start hashing `data`."""
         _update(self._inline, data)
         await self._wait_for_threads()
-        if len(data) >= PARALLEL_PIECE_BYTES:
+        if len(data) >= BULK_BYTES:
             loop = asyncio.get_running_loop()
             self._running = [loop.run_in_executor(self._pool, _update, group, data) for group in self._groups]
         else:

@@ -21,6 +21,7 @@ from dataplane.hashing.scheduler import LaneScheduler
 from dataplane.objects.digests import ContentHash, DigestFeed
 from dataplane.objects.settings import ObjectSettings
 from dataplane.ports import Body, BodyDigests, Digest
+from dataplane.runtime.bulk import bulk_turn
 from dataplane.shards.writing.writer import BlobWriter, ShardWriter
 
 Piece = bytes | bytearray | memoryview
@@ -156,6 +157,7 @@ class _SegmentWriter:
             self._buffered == self._segment_bytes and self._size < self._declared_length
         ):
             await self._write(self._pop_segment(), last=False)
+            await bulk_turn()
 
     async def finish(self) -> StoredBody:
         if self._buffered:

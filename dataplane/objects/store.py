@@ -7,7 +7,6 @@ Background work reads through `ObjectReader` and writes through `dataplane.objec
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 
 from dataplane.contracts.buckets import BucketRecord, DefaultRetention, Retention, Versioning
@@ -42,6 +41,7 @@ from dataplane.objects.results import PutResult
 from dataplane.objects.settings import ObjectSettings
 from dataplane.objects.sse import SealService, decrypt_part_checksums
 from dataplane.ports import Body
+from dataplane.runtime.bulk import bulk_threads
 from dataplane.shards.reading.reader import ShardReader
 from dataplane.shards.writing.writer import ShardWriter
 from dataplane.usage.quotas import NO_RESERVATION, QuotaEnforcer, QuotaReservation
@@ -67,7 +67,7 @@ class ObjectStore(ObjectReader):
         self._require_space = require_space or _skip_space_check
         self._quotas = quotas
         self._writer = writer
-        self._digest_pool = ThreadPoolExecutor(settings.digest_threads, thread_name_prefix="digest")
+        self._digest_pool = bulk_threads(settings.digest_threads, "digest")
         self._committer = Committer()
         self.seals = SealService(envelope.object_keys)
         reread = StoredDataReader(self._reading, self._digest_pool)

@@ -10,8 +10,8 @@ from pathlib import Path
 from types import ModuleType
 
 
-def load_extension(name: str) -> ModuleType | str:
-    """Import an extension and pass a libcrypto to its function `use`. Return it, or the reason why it is unusable."""
+def load_extension(name: str, *other_libraries: str) -> ModuleType | str:
+    """Import an extension and pass a libcrypto and the others to its `use`. Return it, or why it is unusable."""
     try:
         module = importlib.import_module(name)
     except ModuleNotFoundError:
@@ -21,7 +21,7 @@ def load_extension(name: str) -> ModuleType | str:
     reason = "no libcrypto was found"
     for library in candidate_libraries():
         try:
-            module.use(library)
+            module.use(library, *other_libraries)
         except OSError as error:
             reason = str(error)
         else:

@@ -42,6 +42,7 @@ class ReadAhead:
         self._ahead_segments = ahead_segments
         self._max_bytes = max_bytes
         self._on_change = on_change
+        self._readers = 0
         self.used_bytes = 0
 
     async def spans(
@@ -57,6 +58,7 @@ class ReadAhead:
         At the limit, each read continues one segment at a time.
         """
         started = 0
+        self._readers += 1
         pending: deque[tuple[Sequence[Segment], asyncio.Future[Result]]] = deque()
         try:
             while pending or started < len(segments):
@@ -65,6 +67,8 @@ class ReadAhead:
                     ahead = sum(len(span) for span, _ in islice(pending, 1, None))
                     if pending and (not sizer.is_settled or ahead >= self._ahead_segments or allowed < sizer.segments):
                         break
+                    if pending and 2 * sizer.segments * segment_bytes * self._readers > self._max_bytes:
+                        break  # A second span for this read would force others to use smaller, less efficient ones.
                     span = segments[started : started + max(1, min(allowed, sizer.segments))]
                     pending.append((span, asyncio.ensure_future(sizer.measure(read, span))))
                     self._account(len(span), segment_bytes)
@@ -72,6 +76,7 @@ class ReadAhead:
                 yield pending[0][0], await pending[0][1]
                 self._account(-len(pending.popleft()[0]), segment_bytes)
         finally:
+            self._readers -= 1
             self._account(-sum(len(span) for span, _ in pending), segment_bytes)
             await _cancel_all(pending)
 

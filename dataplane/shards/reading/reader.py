@@ -11,7 +11,6 @@ import asyncio
 import logging
 import os
 from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import aclosing
 from contextvars import copy_context
 from dataclasses import dataclass, field
@@ -23,6 +22,7 @@ from dataplane.crypto.keys import DecryptionError
 from dataplane.erasure.codec import codec_for
 from dataplane.erasure.stripes import SegmentRange, StripeLayout
 from dataplane.errors import ObjectDamaged
+from dataplane.runtime.bulk import bulk_threads, bulk_turn
 from dataplane.runtime.read_ahead import FIRST_SPAN_SEGMENTS, ReadAhead, SpanSizer
 from dataplane.shards.reading.fragments import (
     FragmentReader,
@@ -88,7 +88,7 @@ class ShardReader:
         self._measured_segments = FIRST_SPAN_SEGMENTS
         """The batch size that a read on the general path has most recently measured."""
         self._long_reads = 0
-        self._threads = ThreadPoolExecutor(1, "cached-reads")
+        self._threads = bulk_threads(1, "cached-reads")
         """The thread that decrypts data from the page cache. It never waits for a drive."""
 
     async def read(self, blob: BlobRecord, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
@@ -123,6 +123,7 @@ class ShardReader:
                 async for span, fetched in batches:
                     self._measured_segments = sizer.segments
                     for wanted in span:
+                        await bulk_turn()
                         yield await segment_reader.open(wanted, fetched)
         except TooFewFragmentsError as error:
             self._measured_segments = FIRST_SPAN_SEGMENTS  # The size may be outdated, so a retry starts small.
@@ -142,7 +143,7 @@ class ShardReader:
     ) -> AsyncGenerator[bytes | memoryview, None]:
         """Yield one piece per range, and stop at the first segment that the fast path cannot return.
 
-        Data in the page cache is read on the event loop, one segment per iteration. If this is the process's only long
+        Data in the page cache is read on the event loop, one segment per turn. If this is the process's only long
         read, a thread decrypts while the loop sends. Several long reads occupy the cores without that. From the first
         uncached segment onward, the rest is read ahead in the drive's threads.
         """
@@ -161,7 +162,7 @@ class ShardReader:
                 del cached  # Free the buffer for reuse while it is still in the CPU cache.
                 yielded += 1
                 if yielded < len(ranges):
-                    await asyncio.sleep(0)  # Yield to the loop, since sending to a fast client never blocks.
+                    await bulk_turn()
             if yielded < len(ranges) and spans.one_drive:
                 async with aclosing(self._in_spans(spans.read, ranges[yielded:], spans)) as pieces:
                     async for piece in pieces:
@@ -188,6 +189,7 @@ class ShardReader:
                 whole, begin = memoryview(plain), 0
                 for wanted in span:
                     end = begin + wanted.stop - wanted.start
+                    await bulk_turn()
                     yield whole[begin:end]
                     begin = end
 

@@ -1,8 +1,7 @@
 """One attempt at writing a blob, with its id, stores and encryption key and the outcome of each shard.
 
-Each segment is encrypted and erasure coded on the event loop (0.25 ms per MiB). The frames (fragments with checksums)
-are sent to all write groups concurrently, and the write quorum is tracked. A write group is the set of shards that go
-to one drive or peer.
+The frames (fragments with checksums) are sent to all write groups concurrently, and the write quorum is tracked. A
+write group is the set of shards that go to one drive or peer.
 
 A wide stripe survives the promised failures only with all its shards. If one fails on the first segment, the attempt
 fails. After that, it continues while k shards are left, from which the writer can store the blob again.
@@ -12,12 +11,11 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 
 from dataplane.contracts.storage import BlobRecord, Encryption, StoreRecord
 from dataplane.crypto.envelope import Envelope, SegmentCipher
-from dataplane.erasure.codec import codec_for
-from dataplane.erasure.frames import ShardHeader, frame_head, pack_header, shard_seed
+from dataplane.erasure.frames import ShardHeader, pack_header
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.errors import QuorumNotReached, StorageFull
 from dataplane.placement.domains import node_count, spread
@@ -25,6 +23,7 @@ from dataplane.placement.rendezvous import rank_stores
 from dataplane.placement.stripe import Stripe, Topology
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.plan import QuorumDecision, WritePlan
+from dataplane.shards.writing.frame_encoder import FrameEncoder
 from dataplane.shards.writing.store_selection import WriteSettings, shard_bytes
 from dataplane.telemetry import metrics
 from dataplane.transport.base import Buffer, ShardFailure, ShardFailures, ShardTransport, StoreFull, WriteGroup
@@ -72,12 +71,11 @@ class WriteAttempt:
         self._on_straggler = on_straggler
         self.blob_id = new_blob_id()
         self._profile = profile
-        self._codec = codec_for(profile)
         self._encryption: Encryption | None = None
         self._cipher: SegmentCipher | None = None
         if envelope is not None:
             self._encryption, self._cipher = envelope.create(self.blob_id.bytes)
-        self._seeds = [shard_seed(self.blob_id, index) for index in range(profile.shards)]
+        self.encoder = FrameEncoder(self.blob_id, profile, self._cipher)
         self._expected_bytes = shard_bytes(size, profile, settings)
         self._stores = dict(enumerate(stripe.place(self.blob_id.bytes, topology)))
         self._failed_nodes: set[str] = set()
@@ -100,20 +98,13 @@ class WriteAttempt:
     def data_shards(self) -> int:
         return self._profile.k
 
-    async def send(self, segments: Iterable[tuple[int, bytes]], *, final_size: int | None) -> None:
-        """Send consecutive segments, given with their indexes, to all shards. `final_size` marks the end of the blob.
+    async def send(self, frames: Frames, count: int, *, final_size: int | None) -> None:
+        """Send the frames of the next `count` segments to all shards. `final_size` marks the end of the blob.
 
         If a store fails on the first segment, its shard is retried on the next store in the ranking. Return when every
         shard has accepted them, failed or exceeded the grace period. Raises `StorageFull` or `QuorumNotReached`
         if the quorum is lost.
         """
-        frames: dict[int, list[Buffer]] = {}
-        count = 0
-        for index, segment in segments:
-            count += 1
-            last = index * self._settings.segment_bytes + len(segment) == final_size
-            for shard, frame in self._frames(index, segment, last=last).items():
-                frames.setdefault(shard, []).extend(frame)
         grace_seconds = (
             max(count, 1) * self._settings.straggler_grace_seconds * (WIDE_GRACE_FACTOR if self.is_wide else 1)
         )
@@ -177,13 +168,6 @@ class WriteAttempt:
             for store in spread(candidates, 1, others):
                 self._stores[shard] = replaced[shard] = store
         return replaced
-
-    def _frames(self, index: int, segment: bytes, *, last: bool) -> dict[int, tuple[Buffer, ...]]:
-        coded = self._cipher.seal(index, segment, last=last) if self._cipher else segment
-        return {
-            shard: (frame_head(self._seeds[shard], index, fragment), fragment)
-            for shard, fragment in enumerate(self._codec.encode(coded))
-        }
 
     def _headers(self, size: int) -> dict[int, bytes]:
         stripes = StripeLayout(size, self._settings.segment_bytes, self._profile, self._cipher is not None)

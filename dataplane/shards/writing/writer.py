@@ -15,7 +15,6 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Iterator
 from contextlib import aclosing
 from dataclasses import dataclass, replace
 
@@ -24,10 +23,11 @@ from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.object_keys import ObjectCipher
 from dataplane.errors import DomainError, QuorumNotReached
 from dataplane.runtime.budget import ByteBudget
+from dataplane.runtime.bulk import bulk_threads
 from dataplane.shards.reading.coded_segments import read_content
 from dataplane.shards.reading.fragments import TooFewFragmentsError
 from dataplane.shards.writing.store_selection import WriteSettings, choose_stores
-from dataplane.shards.writing.write_attempt import WriteAttempt
+from dataplane.shards.writing.write_attempt import Frames, WriteAttempt
 from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardFailures, ShardTransport
 
@@ -42,6 +42,7 @@ Parity can make the fragments up to twice as large.
 COPIES_OF_A_HELD_SEGMENT = 2
 """The same for a segment that is held back. Its plaintext is released as soon as it has been encoded."""
 
+ENCODE_THREADS = 2
 MAX_BATCH_SEGMENTS = 4
 BATCH_SECONDS = 2.0
 """The time after a send from which segments are not held back, so that peers see the progress of a slow upload."""
@@ -66,6 +67,7 @@ class ShardWriter:
         self.settings = settings or WriteSettings()
         self.memory = ByteBudget("segments to be written", self.settings.max_bytes_in_flight)
         self.batch_memory = ByteBudget("segments held back", self.settings.max_batched_bytes)
+        self.threads = bulk_threads(ENCODE_THREADS, "encode")
         self._stragglers: set[asyncio.Task[ShardFailures]] = set()
 
     def begin(
@@ -217,14 +219,19 @@ class BlobWriter:
             self._sending = None
 
     async def _send(self, batch: dict[int, bytes], last: bool) -> None:
-        final_size = self._size if last else None
+        count, final_size = len(batch), self._size if last else None
         if self._placement is not None:
-            await self._placement.send(self._take_encrypted(batch), final_size=final_size)
+            encoding = asyncio.get_running_loop().run_in_executor(
+                self._owner.threads, self._encode, self._placement, batch, last
+            )
+            await self._placement.send(await encoding, count, final_size=final_size)
             return
         while True:
             self._placement = await self._place()
             try:
-                await self._placement.send(self._take_encrypted(batch.copy()), final_size=final_size)
+                await self._placement.send(
+                    self._encode(self._placement, batch.copy(), last), count, final_size=final_size
+                )
             except DomainError:
                 if self._attempts >= MAX_PLACEMENTS:
                     raise
@@ -234,14 +241,14 @@ class BlobWriter:
             else:
                 return
 
-    def _take_encrypted(self, batch: dict[int, bytes]) -> Iterator[tuple[int, bytes]]:
-        """Remove the segments from `batch` and yield them, encrypted with the object key if there is one."""
-        assert self._placement is not None
-        for index in list(batch):
-            segment = batch.pop(index)
-            if self._key is not None:
-                segment = self._key.transform(self._placement.blob_id, index * self.segment_bytes)(segment)
-            yield index, segment
+    def _encode(self, placement: WriteAttempt, batch: dict[int, bytes], last: bool) -> Frames:
+        """Remove the segments from `batch` and return their frames. The object key, if any, is applied first."""
+        first = min(batch, default=0)
+        segments = (batch.pop(index) for index in list(batch))
+        if self._key is not None:
+            encrypt = self._key.transform(placement.blob_id, first * self.segment_bytes)
+            segments = (encrypt(segment) for segment in segments)
+        return placement.encoder.encode(first, list(segments), ends=last)
 
     async def _place(self) -> WriteAttempt:
         owner, settings = self._owner, self._owner.settings

@@ -11,6 +11,7 @@ import asyncio
 from collections.abc import AsyncIterator, Mapping, Sequence
 from uuid import UUID
 
+from dataplane.runtime.bulk import BULK_BYTES, bulk_turn
 from dataplane.runtime.tracebacks import drop_tracebacks
 from dataplane.telemetry import tracing
 from dataplane.transport.base import Buffer, Extent, ShardFailure, ShardFailures, ShardName, ShardReadResult
@@ -92,6 +93,8 @@ class PeerWriteGroup:
         """Send the frames in one step, or in several if the peer's shards together exceed the size of a message."""
         limit = MAX_STEP_BYTES // len(self._stores)
         longest = max(sum(map(len, frames.get(index, ()))) for index in self._stores)
+        if longest * len(self._stores) >= BULK_BYTES:
+            await bulk_turn()
         if longest <= limit:
             return await self._step(frames, headers, last=last)
         joined = {index: memoryview(b"".join(frames.get(index, ()))) for index in self._remaining}

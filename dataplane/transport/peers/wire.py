@@ -9,6 +9,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
+from dataplane.runtime.bulk import BULK_BYTES, bulk_turn
 from dataplane.transport.base import Buffer
 from dataplane.transport.peers.messages import HEAD, MessageAuthenticator, PeerMessage, body_bytes
 from dataplane.transport.peers.receive_buffer import PeerReceiveBuffer
@@ -74,7 +75,10 @@ class MessageWire(asyncio.BufferedProtocol):
         count = body_bytes(head)
         if hold is not None:
             await hold(count)
-        message = self.seal.open(head, await self._read_exactly(count))
+        body = await self._read_exactly(count)
+        if count >= BULK_BYTES:
+            await bulk_turn()
+        message = self.seal.open(head, body)
         self.mid_message = False
         return message
 

@@ -13,8 +13,8 @@ from typing import Final, NamedTuple
 
 from dataplane.contracts.objects import ObjectAttributes, WriteConditions
 from dataplane.errors import DomainError
-from dataplane.objects.digests import PARALLEL_PIECE_BYTES
 from dataplane.ports import Digest
+from dataplane.runtime.bulk import BULK_BYTES
 from dataplane.tasks.waiting import cancel_and_wait
 from s3gateway.body.checksums import CHECKSUM_HEADER_PREFIX
 from s3gateway.body.decompression import DecompressingSource
@@ -76,7 +76,7 @@ class _VerifiedSource:
 
     async def read(self) -> bytes:
         piece = await anext(self._pieces, b"")
-        if len(piece) < PARALLEL_PIECE_BYTES:
+        if len(piece) < BULK_BYTES:
             _feed(self._digests, piece)
         else:
             await asyncio.to_thread(_feed, self._digests, piece)

@@ -11,14 +11,18 @@ import tempfile
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from uuid import UUID
 
-from dataplane.contracts.storage import BlobRecord
-from dataplane.crypto.envelope import Envelope
+from dataplane.contracts.storage import BlobRecord, ErasureProfile
+from dataplane.crypto.envelope import Envelope, SegmentCipher
+from dataplane.erasure.codec import codec_for
 from dataplane.erasure.frames import BadFrame, pack_header, unpack_header
+from dataplane.erasure.profile import MAX_SHARDS
 from dataplane.errors import ObjectDamaged
 from dataplane.shards.maintenance.inspect import ShardState, inspect_source
 from dataplane.shards.reading.reader import ShardReader
 from dataplane.shards.store.identity import IDENTITY_FILE, NotAStore, read_identity
+from dataplane.shards.writing.frame_encoder import FrameEncoder
 from dataplane.shards.writing.store_selection import WriteSettings
 from dataplane.shards.writing.writer import ShardWriter
 from dataplane.transport.base import Extent, ShardUnreadable
@@ -26,6 +30,7 @@ from tests.fuzz.source import Source
 from tests.fuzz.target import Target
 from tests.support.doubles.memory_transport import MemoryTransport
 from tests.support.engine import RING
+from tests.support.native_path import python_coder
 
 SEGMENT = 4096
 SIZE = 2 * SEGMENT + 77
@@ -120,6 +125,27 @@ async def _read(stored: _Stored, start: int, stop: int) -> bytes:
     return b"".join([bytes(piece) async for piece in reader.read(stored.blob, start, stop)])
 
 
+def run_coder(data: bytes) -> None:
+    """Compare the native coder with the Python code. The input gives the profile, encryption, position and sizes."""
+    source = Source(data)
+    k = 1 + source.byte() % MAX_SHARDS
+    profile, rng = ErasureProfile(k, source.byte() % (MAX_SHARDS + 1 - k)), random.Random(data)
+    cipher = SegmentCipher(rng.randbytes(32), rng.randbytes(16)) if source.flag() else None
+    encoder, codec = FrameEncoder(UUID(bytes=rng.randbytes(16)), profile, cipher), codec_for(profile)
+    first, ends = source.integer(5), source.flag()
+    segments = [rng.randbytes(1 + source.integer(1 + source.flag())) for _ in range(1 + source.byte() % 4)]
+
+    def encode() -> tuple[list[bytes], list[bytes]]:
+        frames = encoder.encode(first, segments, ends=ends)
+        return list(map(b"".join, frames.values())), list(map(bytes, codec.encode(segments[0])))
+
+    with python_coder():
+        frames, fragments = encode()
+    assert encode() == (frames, fragments)
+    left = dict(rng.sample(list(enumerate(fragments)), k))
+    assert list(map(bytes, codec.reconstruct(left, len(segments[0]), range(profile.shards)))) == fragments
+
+
 def run_header(data: bytes) -> None:
     """A shard file's header, or any bytes in its place."""
     try:
@@ -157,6 +183,7 @@ TARGETS = (
             b"\xff" * 60,
         ],
     ),
+    Target("coder", run_coder, lambda: [bytes(1), *(random.Random(seed).randbytes(22) for seed in range(20))]),
     Target("shard_header", run_header, _header_seeds, (b"ANVILSHD", b"\x00\x01", b"\x00\x40")),
     Target(
         "store_json",

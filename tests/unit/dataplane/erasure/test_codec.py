@@ -5,11 +5,14 @@ from __future__ import annotations
 import hashlib
 import itertools
 import random
+from collections.abc import Iterator
+from contextlib import nullcontext
 
 import pytest
 
 from dataplane.contracts.storage import ErasureProfile
 from dataplane.erasure.codec import ErasureCodec, codec_for
+from tests.support.native_path import python_coder
 
 LADDER = [
     ErasureProfile(1, 1),
@@ -21,6 +24,12 @@ LADDER = [
     ErasureProfile(8, 4),
 ]
 SIZES = [1, 2, 3, 5, 16, 1000, 65_537]
+
+
+@pytest.fixture(autouse=True, params=["native", "python"])
+def coder(request: pytest.FixtureRequest) -> Iterator[None]:
+    with python_coder() if request.param == "python" else nullcontext():
+        yield
 
 
 @pytest.mark.parametrize("profile", LADDER, ids=str)

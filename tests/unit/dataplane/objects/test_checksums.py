@@ -17,7 +17,8 @@ from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm, ChecksumT
 from dataplane.contracts.objects import PartRecord
 from dataplane.contracts.storage import BlobRecord, ErasureProfile
 from dataplane.objects.checksums import default_type, finish_checksum, multipart_checksum, supports_type
-from dataplane.objects.digests import PARALLEL_PIECE_BYTES, DigestFeed
+from dataplane.objects.digests import DigestFeed
+from dataplane.runtime.bulk import BULK_BYTES
 
 KNOWN = {
     # Of the nine bytes 123456789, as the catalogues of check values have them.
@@ -96,7 +97,7 @@ class Recorder:
 
 async def test_every_digest_sees_every_byte_in_order() -> None:
     digests = [Recorder(parallel=parallel) for parallel in (True, False, True, True)]
-    pieces = [random.Random(n).randbytes(n) for n in (10, PARALLEL_PIECE_BYTES, 3, PARALLEL_PIECE_BYTES + 1, 0, 5)]
+    pieces = [random.Random(n).randbytes(n) for n in (10, BULK_BYTES, 3, BULK_BYTES + 1, 0, 5)]
     with ThreadPoolExecutor(2) as pool:
         feed = DigestFeed(digests, pool)
         for piece in pieces:
@@ -104,8 +105,7 @@ async def test_every_digest_sees_every_byte_in_order() -> None:
         await feed.drain()
     assert all(digest.seen == b"".join(pieces) for digest in digests)
     here = threading.get_ident()
-    assert digests[1].threads == {here}
-    assert digests[0].threads - {here}
+    assert all(digest.threads - {here} for digest in digests)
 
 
 async def test_a_failing_digest_is_not_lost() -> None:
@@ -115,7 +115,7 @@ async def test_a_failing_digest_is_not_lost() -> None:
 
     with ThreadPoolExecutor(1) as pool:
         feed = DigestFeed([Failing(parallel=True)], pool)
-        await feed.feed(bytes(PARALLEL_PIECE_BYTES))
+        await feed.feed(bytes(BULK_BYTES))
         with pytest.raises(ValueError, match="broken"):
             async with asyncio.timeout(60):
                 await feed.drain()
