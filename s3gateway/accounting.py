@@ -12,12 +12,14 @@ from dataplane.errors import DomainError
 from dataplane.telemetry import metrics, tracing
 from dataplane.telemetry.metric_values import fast_inc, fast_observe
 from dataplane.telemetry.traffic import TrafficCounter
+from s3gateway.auth.attempted_key import attempted_key
 from s3gateway.authorization.context import RequestContext
 from s3gateway.authorization.denial_log import DenialLog
 from s3gateway.error_map import to_s3_error
-from s3gateway.http.client_address import Network, audited_address, origin_of
+from s3gateway.http.client_address import Network, audited_address
 from s3gateway.http.errors import S3Error
-from s3gateway.http.request import Header, header_text
+from s3gateway.http.memo import MEMO_LIMIT
+from s3gateway.http.request import Header, S3Request, header_text
 
 MetricUpdate = Callable[[float], None]
 
@@ -32,7 +34,16 @@ MAX_LOGGED_TEXT = 512
 class RequestOutcome:
     """The result of a request, filled in by the application."""
 
-    __slots__ = ("code", "error_code", "first_byte_at", "reason", "reply_headers", "sent_bytes", "started_at")
+    __slots__ = (
+        "code",
+        "error_code",
+        "first_byte_at",
+        "reason",
+        "rejected_key",
+        "reply_headers",
+        "sent_bytes",
+        "started_at",
+    )
 
     def __init__(self) -> None:
         self.started_at = time.monotonic()
@@ -41,6 +52,8 @@ class RequestOutcome:
         self.error_code = ""
         self.reason = ""
         """The cause of a server error, in more detail than the client receives."""
+        self.rejected_key = ""
+        """The access key that the error names. That of an upload form cannot be found otherwise."""
         self.sent_bytes = 0
         self.first_byte_at = 0.0
         self.reply_headers: Sequence[Header] = ()
@@ -64,6 +77,7 @@ class RequestAccounting:
         """Create the recorder. `proxies` are the networks trusted to report the client's address."""
         self._traffic = traffic
         self._proxies = proxies
+        self._addresses: dict[tuple[str, bytes], str] = {}
         self._requests: dict[tuple[str, str], MetricUpdate] = {}
         self._seconds: dict[str, MetricUpdate] = {}
         self._first_byte_seconds = fast_observe(metrics.S3_TTFB_SECONDS)
@@ -90,7 +104,8 @@ class RequestAccounting:
         if outcome.sent_bytes:
             self._sent_bytes(outcome.sent_bytes)
         if self._traffic is not None:
-            tenant_id = 0 if context.principal is None else context.principal.tenant_id
+            principal = context.principal
+            tenant_id = 0 if principal is None else principal.tenant_id
             self._traffic.count(
                 context.bucket,
                 tenant_id,
@@ -99,13 +114,16 @@ class RequestAccounting:
                 received_bytes=received_bytes,
                 sent_bytes=outcome.sent_bytes,
             )
+            address = self._address(context.request)
+            client = (address, "", "") if principal is None else (address, principal.tenant_name, principal.app_name)
+            self._traffic.clients.count(client, outcome.code, received_bytes, outcome.sent_bytes)
             if self._traffic.watcher is not None:
                 line = self._line(context, outcome, operation, received_bytes, seconds)
-                self._traffic.watcher({"time": datetime.now(UTC).isoformat(), "bucket": context.bucket_name, **line})
+                self._traffic.watcher(_trace_fields(context, outcome) | line)
         if outcome.error_code == "UnauthorizedReservedNamespace":
             metrics.S3_RESERVED_REFUSALS.inc()
         if outcome.code == "403":
-            self._denials.add(context, outcome.error_code, audited_address(context.request, self._proxies))
+            self._denials.add(context, outcome.error_code, self._address(context.request))
         if tracing.tracer.is_traced():
             _describe_span(context, outcome, operation)
         if access_log.isEnabledFor(logging.INFO):
@@ -114,8 +132,29 @@ class RequestAccounting:
     def _line(
         self, context: RequestContext, outcome: RequestOutcome, operation: str, received_bytes: int, seconds: float
     ) -> dict[str, Any]:
-        address = origin_of(context.request, self._proxies).address or context.request.client_host
-        return {"client": address, **_line(context, outcome, operation, received_bytes, seconds)}
+        return {"client": self._address(context.request), **_line(context, outcome, operation, received_bytes, seconds)}
+
+    def _address(self, request: S3Request) -> str:
+        """Return the client's address. It is cached, because parsing addresses costs more than all the counting."""
+        route = request.client_host, request.headers.get(b"x-forwarded-for", b"")
+        address = self._addresses.get(route)
+        if address is None:
+            address = audited_address(request, self._proxies)[:64]
+            if len(self._addresses) >= MEMO_LIMIT:
+                self._addresses.clear()
+            if len(route[1]) <= MAX_LOGGED_TEXT:
+                self._addresses[route] = address
+        return address
+
+
+def _trace_fields(context: RequestContext, outcome: RequestOutcome) -> dict[str, Any]:
+    """Return the fields that the log omits. A client that swaps its key and secret must not get its secret logged."""
+    key = context.principal.access_key if context.principal else outcome.rejected_key or attempted_key(context.request)
+    return {
+        "time": datetime.now(UTC).isoformat(),
+        "bucket": context.bucket_name,
+        "access_key": key[:MAX_LOGGED_TEXT].encode(errors="replace").decode() or None,
+    }
 
 
 def log_fields(context: RequestContext) -> dict[str, Any]:

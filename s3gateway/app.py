@@ -198,6 +198,7 @@ class S3Gateway:
 
     def _error_response(self, error: S3Error, context: RequestContext, outcome: RequestOutcome) -> Response:
         outcome.error_code = error.code
+        outcome.rejected_key = error.fields.get("AWSAccessKeyId", "")
         if error.status >= 500 and error.__cause__ is not None:
             outcome.reason = str(error.__cause__)
         headers: Headers = list(error.headers)

@@ -6,11 +6,15 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from datetime import UTC, datetime, timedelta
+from ipaddress import ip_network
 from typing import Any, Final
 
 from django.db import transaction
 
+from control.deployment import get_deployment
+from control.models import App, Credential
 from control.services.invalidations import InvalidationKind, publish_invalidation
+from control.services.topology.node_versions import old_nodes
 from dataplane.errors import InvalidArgument, QuotaExceeded
 from dataplane.metadata.models import TracedRow, TraceWatcherRow
 from dataplane.metadata.models.fields import ClockTimestamp
@@ -31,8 +35,36 @@ def parse_filter(params: Mapping[str, Any]) -> TraceFilter:
         raise InvalidArgument("status", status, "give a status as 404, or 4 for all from 400 to 499.")
     if not re.fullmatch(r"\d{1,7}", slower):
         raise InvalidArgument("slower", slower, "give milliseconds as a whole number.")
-    method, bucket = (str(params.get(name) or "").strip()[:100] for name in ("method", "bucket"))
-    return TraceFilter(method, bucket, status, int(slower), bool(params.get("errors")))
+    method, bucket, client, access_key, app = (
+        str(params.get(name) or "").strip().replace("\0", "")[:200]
+        for name in ("method", "bucket", "client", "access_key", "app")
+    )
+    if (client or access_key or app) and (nodes := old_nodes(get_deployment().regional.region)):
+        raise InvalidArgument("filter", client or access_key or app, f"upgrade these nodes first: {', '.join(nodes)}.")
+    return TraceFilter(
+        method,
+        bucket,
+        status,
+        int(slower),
+        bool(params.get("errors")),
+        client=client and _network(client),
+        access_key=access_key,
+        app=app,
+        app_keys=_keys_of(app) if app else (),
+    )
+
+
+def _network(text: str) -> str:
+    try:
+        return str(ip_network(text, strict=False))
+    except ValueError:
+        raise InvalidArgument("client", text, "give an IP address, or a network such as 10.0.0.0/24.") from None
+
+
+def _keys_of(app: str) -> list[str]:
+    tenant, _, name = app.rpartition("/")
+    apps = App.objects.filter(name=name, **({"tenant__name": tenant} if tenant else {}))
+    return list(Credential.objects.filter(app__in=apps).values_list("access_key", flat=True))
 
 
 def start_trace(wanted: TraceFilter) -> int:
@@ -43,7 +75,9 @@ def start_trace(wanted: TraceFilter) -> int:
     now = datetime.now(UTC)
     if TraceWatcherRow.objects.filter(until__gt=now).count() >= WATCHERS_LIMIT:
         raise QuotaExceeded("The number of people who watch requests", WATCHERS_LIMIT)
-    row = TraceWatcherRow.objects.create(until=now + WATCHER_TTL, wanted=asdict(wanted))
+    # Nodes of version 0.1 reject fields that they do not know, so unused ones are omitted.
+    fields = {name: value for name, value in asdict(wanted).items() if value}
+    row = TraceWatcherRow.objects.create(until=now + WATCHER_TTL, wanted=fields)
     with transaction.atomic():
         publish_invalidation(InvalidationKind.TRACE, row.pk)
     return row.pk
@@ -59,7 +93,19 @@ def poll_trace(watcher: int, after: int) -> tuple[int, Sequence[Mapping[str, Any
         TracedRow.objects.filter(watcher_id=watcher, pk__gt=after, created__lt=settled).order_by("pk")[:BATCH_SIZE]
     )
     lines = [{**line, "node": row.node} for row in rows for line in row.lines]
+    _add_key_owners(lines)
     return rows[-1].pk if rows else after, sorted(lines, key=lambda line: line["time"]), sum(r.left_out for r in rows)
+
+
+def _add_key_owners(lines: Sequence[dict[str, Any]]) -> None:
+    """Set `key_owner` in the requests that tried an existing access key and failed authentication."""
+    failed = [line for line in lines if line.get("access_key") and not line["app"]]
+    keys = Credential.objects.filter(access_key__in={line["access_key"] for line in failed})
+    owners = {
+        key: f"{tenant}/{app}" for key, tenant, app in keys.values_list("access_key", "app__tenant__name", "app__name")
+    }
+    for line in failed:
+        line["key_owner"] = owners.get(line["access_key"])
 
 
 def stop_trace(watcher: int) -> None:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
+from ipaddress import ip_address, ip_network
 from typing import Any, Final
 
 MAX_BUFFERED: Final = 200
@@ -24,6 +25,13 @@ class TraceFilter:
     """A status code such as 404, or a prefix such as 4."""
     slower_ms: int = 0
     errors: bool = False
+    client: str = ""
+    """An IP network in CIDR notation."""
+    access_key: str = ""
+    app: str = ""
+    """The name of an app, optionally with its tenant as TENANT/NAME."""
+    app_keys: Sequence[str] = ()
+    """The app's access keys, which identify its requests if they fail authentication."""
 
     def matches(self, line: Mapping[str, Any]) -> bool:
         """Return whether an access log entry passes the filter."""
@@ -34,7 +42,21 @@ class TraceFilter:
             and status.startswith(self.status)
             and line["duration_ms"] >= self.slower_ms
             and (not self.errors or status >= "4")
+            and (not self.access_key or self.access_key == line["access_key"])
+            and (not self.app or self._matches_app(line))
+            and (not self.client or self._matches_client(line["client"]))
         )
+
+    def _matches_app(self, line: Mapping[str, Any]) -> bool:
+        if line["app"] is None:
+            return line["access_key"] in self.app_keys
+        return self.app in (line["app"], f"{line['tenant']}/{line['app']}")
+
+    def _matches_client(self, address: str) -> bool:
+        try:
+            return ip_address(address) in ip_network(self.client)
+        except ValueError:  # The request did not arrive over IP.
+            return False
 
 
 @dataclass(slots=True)

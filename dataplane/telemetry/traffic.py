@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Mapping, Sequence
+from heapq import nlargest
 from typing import Any, Final, NamedTuple
 
 from dataplane.contracts.buckets import BucketRecord
@@ -23,7 +24,14 @@ MAX_TRACKED_BUCKETS: Final = 10_000
 Requests to further buckets are attributed only to their tenants.
 """
 
+MAX_TRACKED_CLIENTS: Final = 2_000
+REPORTED_CLIENTS: Final = 20
+"""The number of clients that a process reports in each flush, by requests and again by bytes."""
 REGION: Final = "region"
+CLIENT_PREFIX: Final = "client/"
+"""The start of the subjects `client/ADDRESS/TENANT/APP`. The last two parts are empty without authentication."""
+
+Client = tuple[str, str, str]
 
 
 def bucket_subject(bucket_id: int) -> str:
@@ -49,6 +57,16 @@ class RequestTotals:
         self.latencies = [0] * (len(LATENCY_SECONDS) + 1)
         """The number of requests per latency bin. The last bin has no upper bound."""
 
+    def count(self, code: str, received_bytes: int, sent_bytes: int) -> None:
+        self.requests += 1
+        self.received_bytes += received_bytes
+        self.sent_bytes += sent_bytes
+        if code >= "4":
+            if code < "5":
+                self.client_errors += 1
+            else:  # 5xx, or `cut`
+                self.server_errors += 1
+
     def add(self, other: RequestTotals) -> None:
         self.requests += other.requests
         self.client_errors += other.client_errors
@@ -65,6 +83,31 @@ class _Owner(NamedTuple):
     tenant_id: int
 
 
+class ClientCounter:
+    """Counts the requests of the busiest clients in bounded memory. A client is an address, a tenant and an app."""
+
+    def __init__(self) -> None:
+        self._totals: dict[Client, RequestTotals] = {}
+
+    def count(self, client: Client, code: str, received_bytes: int, sent_bytes: int) -> None:
+        totals = self._totals.get(client)
+        if totals is None:
+            if len(self._totals) >= MAX_TRACKED_CLIENTS:
+                self._totals = self._busiest(MAX_TRACKED_CLIENTS // 4)
+            totals = self._totals[client] = RequestTotals()
+        totals.count(code, received_bytes, sent_bytes)
+
+    def take(self) -> dict[str, RequestTotals]:
+        """Return the counts of the busiest clients by subject, and reset all counts."""
+        busiest, self._totals = self._busiest(REPORTED_CLIENTS), {}
+        return {CLIENT_PREFIX + "/".join(client): totals for client, totals in busiest.items()}
+
+    def _busiest(self, limit: int) -> dict[Client, RequestTotals]:
+        items = self._totals.items()
+        by_requests = nlargest(limit, items, key=lambda item: item[1].requests)
+        return dict(by_requests + nlargest(limit, items, key=lambda item: item[1].received_bytes + item[1].sent_bytes))
+
+
 class TrafficCounter:
     """Accumulates the request counts of one process until `take` collects them. It is not thread-safe."""
 
@@ -73,6 +116,7 @@ class TrafficCounter:
         self._on_first_request = on_first_request
         self._tallies: dict[int, tuple[_Owner, RequestTotals]] = {}
         """The tallies, keyed by bucket id, or by negated tenant id for requests without a bucket."""
+        self.clients = ClientCounter()
         self.watcher: Callable[[Mapping[str, Any]], None] | None = None
         """A callback that receives each request's access log record while a live trace is active."""
 
@@ -92,15 +136,8 @@ class TrafficCounter:
         """
         found = self._tallies.get(-tenant_id if bucket is None else bucket.id)
         tally = self._open(bucket, tenant_id) if found is None else found[1]
-        tally.requests += 1
-        tally.received_bytes += received_bytes
-        tally.sent_bytes += sent_bytes
+        tally.count(code, received_bytes, sent_bytes)
         tally.latencies[bisect_left(LATENCY_SECONDS, seconds)] += 1
-        if code >= "4":
-            if code < "5":
-                tally.client_errors += 1
-            else:  # 5xx, or `cut`
-                tally.server_errors += 1
 
     def _open(self, bucket: BucketRecord | None, tenant_id: int) -> RequestTotals:
         if not self._tallies:
@@ -111,9 +148,9 @@ class TrafficCounter:
         return self._tallies.setdefault(owner.bucket_id or -owner.tenant_id, (owner, RequestTotals()))[1]
 
     def take(self, node_id: str) -> dict[str, RequestTotals]:
-        """Return and reset the counts, keyed by subject: the region, the node, tenants and buckets."""
+        """Return and reset the counts, keyed by subject: the region, the node, tenants, buckets and clients."""
         tallies, self._tallies = self._tallies, {}
-        sums: dict[str, RequestTotals] = {}
+        sums = self.clients.take()
         for owner, tally in tallies.values():
             subjects = [REGION, node_subject(node_id)]
             if owner.tenant_id:

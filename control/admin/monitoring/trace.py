@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from django.contrib.admin import ModelAdmin
@@ -16,10 +17,12 @@ from django.views.decorators.csrf import csrf_protect
 from django.views.generic import View
 
 from control.admin.repair import is_super_admin
+from control.statistics.busiest import busiest_buckets, busiest_clients
 from control.statistics.tracing import parse_filter, poll_trace, start_trace
 from dataplane.errors import DomainError
 
 NAME = "control_trace"
+_SPANS = {"5 minutes": timedelta(minutes=5), "hour": timedelta(hours=1), "day": timedelta(days=1)}
 
 
 def trace_urls(admin: ModelAdmin[Any]) -> list[URLPattern]:
@@ -37,7 +40,7 @@ class TraceView(View):
 
     def get(self, request: HttpRequest) -> HttpResponse:
         assert self.admin is not None
-        context = {**self.admin.admin_site.each_context(request), "title": "Live requests"}
+        context = {**self.admin.admin_site.each_context(request), "title": "Live requests", **_rankings(request)}
         return TemplateResponse(request, "control/admin/trace.html", context)
 
     @method_decorator(csrf_protect)
@@ -55,3 +58,16 @@ class TraceView(View):
         except (DatabaseError, InterfaceError):
             return JsonResponse({"error": "The regional database is unreachable."}, status=503)
         return JsonResponse({"after": after, "lines": lines, "left_out": dropped})
+
+
+def _rankings(request: HttpRequest) -> dict[str, Any]:
+    span = request.GET["span"] if request.GET.get("span") in _SPANS else "hour"
+    since, by_bytes = datetime.now(UTC) - _SPANS[span], request.GET.get("by") == "bytes"
+    try:
+        rankings = {
+            "clients": busiest_clients(since, by_bytes=by_bytes),
+            "buckets": busiest_buckets(since, by_bytes=by_bytes),
+        }
+    except (DatabaseError, InterfaceError):
+        rankings = {}
+    return {"rankings": rankings, "spans": list(_SPANS), "span": span, "by_bytes": by_bytes}

@@ -22,6 +22,9 @@ class Command(ControlCommand):
         parser.add_argument("--status", help="only this status, as 404, or 4 for all from 400 to 499")
         parser.add_argument("--slower", metavar="MS", help="only requests that took so many milliseconds or more")
         parser.add_argument("--errors", action="store_true", help="only requests that failed")
+        parser.add_argument("--client", metavar="ADDRESS", help="only requests from this IP address or network")
+        parser.add_argument("--app", metavar="[TENANT/]NAME", help="only requests of this app, or with one of its keys")
+        parser.add_argument("--access-key", help="only requests that tried this access key, even if it is unknown")
         parser.add_argument("--seconds", type=float, default=0, help="end after so long; default: never")
 
     def run(self, **options: Any) -> None:
@@ -47,9 +50,11 @@ class Command(ControlCommand):
         if self._format != "table":
             self.stdout.write(json.dumps(line, ensure_ascii=False))
         else:
-            path = printable(line["path"])
+            app = f"{line['tenant']}/{line['app']}" if line["app"] else line.get("key_owner")
+            sender = {"client": line["client"], "app": app, "key": line.get("access_key"), "id": line["request_id"]}
+            details = [line["path"], line["error"], *(f"{name}={value}" for name, value in sender.items() if value)]
             self.stdout.write(
                 f"{line['time'][11:23]}  {line['status']:3}  {line['duration_ms']:>9.1f} ms  {line['operation']:<22}  "
-                f"{path}  {line['error']}".rstrip()
+                + printable("  ".join(filter(None, details)))
             )
         self.stdout.flush()

@@ -27,7 +27,7 @@ const cell = (text, attributes = {}) => element('td', attributes, String(text));
 
 function row(line) {
   const failed = line.status >= '4';
-  const about = [line.tenant && `${line.tenant}/${line.app}`, line.client].filter(Boolean).join(', ');
+  const about = [line.tenant ? `${line.tenant}/${line.app}` : line.key_owner, line.client].filter(Boolean).join(', ');
   return element(
     'tr', failed ? { class: 'is-failed' } : {},
     cell(line.time.slice(11, 23)),
@@ -38,6 +38,8 @@ function row(line) {
     cell(sizeText(line.received_bytes)),
     cell(sizeText(line.sent_bytes)),
     cell(about),
+    element('td', {}, element('bdi', {}, line.access_key ?? '')),
+    cell(line.request_id),
   );
 }
 

@@ -2,6 +2,7 @@
 
 Requests are counted per minute. Those rows are merged into ten-minute rows after an hour, into four-hour rows after a
 day, and into daily rows after a month. A subject has at most about 780 rows, and only for intervals with activity.
+The rows of clients are deleted after a day.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from dataplane.metadata.database.arrays import Int8Array, TextArray, TimeArray
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import BUCKET_USAGE, JOURNAL_CURSOR, STATISTICS, statement
 from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
-from dataplane.telemetry.traffic import REGION, RequestTotals, bucket_subject, tenant_subject
+from dataplane.telemetry.traffic import CLIENT_PREFIX, REGION, RequestTotals, bucket_subject, tenant_subject
 
 REQUEST_MINUTES: Final = 1
 MINUTES: Final = 10
@@ -155,7 +156,8 @@ MERGE = statement(
             (array_agg(used_bytes ORDER BY starts DESC) FILTER (WHERE used_bytes IS NOT NULL))[1] AS used_bytes,
             (array_agg(capacity_bytes ORDER BY starts DESC) FILTER (WHERE capacity_bytes IS NOT NULL))[1]
                 AS capacity_bytes
-        FROM old GROUP BY subject, start
+        FROM old WHERE minutes = {REQUEST_MINUTES} OR NOT starts_with(subject, '{CLIENT_PREFIX}')
+        GROUP BY subject, start
     ), classes AS (
         SELECT subject, start, array_agg(count ORDER BY place) AS latencies FROM (
             SELECT subject, start, place, sum(part::float8)::real AS count
