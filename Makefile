@@ -343,6 +343,10 @@ iceberg-proof: $(DEV_STAMP) test-tools ## Kill the primary's machine while eight
 spark-proof: $(DEV_STAMP) $(INTEROP_STAMP) ## Run Spark against the Iceberg catalog: make spark-proof SPARK_HOME=/opt/spark
 	@$(BIN)/pytest -q tests/interop/proof_of_spark.py
 
+.PHONY: monitoring-proof
+monitoring-proof: $(DEV_STAMP) system-packages ## Fail a drive and nodes while Prometheus evaluates alerts on MinIO's metrics
+	@$(BIN)/pytest -q -s tests/cluster/proof_of_minio_monitoring.py
+
 .PHONY: stripe-proof
 stripe-proof: $(DEV_STAMP) system-packages ## Upgrade three machines of four drives to 8+4, then take drives and machines away
 	@$(BIN)/pytest -q -s tests/cluster/proof_of_wide_stripes.py $(ARGS)

@@ -89,6 +89,8 @@ nav:
       - deploy/regions.md
   - Operate:
       - operate/monitor.md
+      - operate/minio-monitoring.md
+      - operate/speedtest.md
       - operate/drives.md
       - operate/nodes.md
       - operate/tolerance.md

@@ -74,6 +74,7 @@ usage: anvil COMMAND ...
   import minio       move a MinIO server: buckets, users, policies and keys
   import s3          copy buckets from another S3 store, with versions and policies
   smoke              try everything that users depend on, after a deployment
+  speedtest          measure S3, the drives and the network, and name the slowest part
   verify             check that every object has all its shards, intact
   watch              print the changes of a bucket as they happen
   trace              print requests as the nodes answer them

@@ -91,7 +91,9 @@ class Pipeline:
         accounts = services.accounts
         self._accounts = None if accounts is None else AccountAdapter(accounts, self._authenticator, settings)
         self._admin = (
-            None if accounts is None else MinioAdminAdapter(accounts, services.directory, self._authenticator, settings)
+            None
+            if accounts is None
+            else MinioAdminAdapter(accounts, services.directory, self._authenticator, settings, services.monitoring)
         )
         self._tables = CatalogAdapter(services, self._authenticator)
         vectors = services.vectors

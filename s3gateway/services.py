@@ -8,6 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from dataplane.contracts.minio_admin import MinioMonitoring
 from s3gateway.settings import GatewaySettings
 
 if TYPE_CHECKING:
@@ -56,5 +57,6 @@ class GatewayServices:
     """The proxy for buckets in other regions. Without it, clients are redirected."""
     relay_keys: RelayKeys | None = None
     """The keys that verify requests forwarded by a node in another region."""
+    monitoring: MinioMonitoring | None = None
     traffic: TrafficCounter | None = None
     """The request counters behind the traffic charts."""

@@ -50,10 +50,21 @@ def convert_settings(environ: Mapping[str, str], inherited: InheritedOptions, wa
     return converted
 
 
-def _duration(text: str, _: Options) -> str:
+def parse_go_duration(text: str) -> float:
+    """Return the seconds of a duration in the notation of Go. Raises `ValueError`."""
     if not re.fullmatch(f"(?:{_DURATION_PART})+", text):
         raise ValueError("is not a duration such as 90s or 1h30m")
-    return str(sum(float(number) * _UNIT_SECONDS[unit] for number, unit in re.findall(_DURATION_PART, text)))
+    return sum(float(number) * _UNIT_SECONDS[unit] for number, unit in re.findall(_DURATION_PART, text))
+
+
+def _duration(text: str, _: Options) -> str:
+    return str(parse_go_duration(text))
+
+
+def _metrics_access(text: str, _: Options) -> str:
+    if text.lower() != "public":
+        raise ValueError("does not protect `/metrics`, so block that in a proxy. MinIO's paths need a token by default")
+    return "public"
 
 
 def _scrub_interval(text: str, _: Options) -> str:
@@ -105,6 +116,7 @@ _CONVERTERS: Final[Mapping[str, Callable[[str, Options], str]]] = {
     "MINIO_SHUTDOWN_TIMEOUT": _duration,
     "MINIO_HEAL_BITROTSCAN": _scrub_interval,
     "MINIO_KMS_AUTO_ENCRYPTION": _encryption,
+    "MINIO_PROMETHEUS_AUTH_TYPE": _metrics_access,
     "MINIO_STORAGE_CLASS_STANDARD": _standard_class,
     "MINIO_STORAGE_CLASS_RRS": _reduced_class,
 }

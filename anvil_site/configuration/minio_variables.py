@@ -131,9 +131,7 @@ VARIABLES: Final = (
         "POLICY_PLUGIN_* POLICY_OPA_* IAM_OPA_*",
         "No external service is asked for decisions. Express its rules as IAM policies and bucket policies.",
     ),
-    _unenforced(
-        "PROMETHEUS_AUTH_TYPE", "`/metrics` on the S3 port needs no credentials. Block it in a proxy.", ("public",)
-    ),
+    _converted("PROMETHEUS_AUTH_TYPE", "PROMETHEUS_AUTH_TYPE", "`/metrics` stays public. Block it in a proxy."),
     _unenforced("STS_DURATION", "Clients choose the duration. Limit it with the `MaxSessionDuration` of each role."),
     _unenforced(
         "BROWSER_SESSION_DURATION",
@@ -246,7 +244,7 @@ VARIABLES: Final = (
     _ignored("CROSSDOMAIN_XML", "No `crossdomain.xml` is served. Browsers follow `CORS_ALLOW_ORIGINS`."),
     _ignored("BROWSER_REDIRECT BROWSER_LOGIN_ANIMATION", "The console at `ADMIN_LISTEN_ADDR` has no such setting."),
     _ignored("SITE_NAME", "A site is identified by its `REGION`."),
-    _ignored("PROMETHEUS_*", "The console does not query Prometheus. Scrape `/metrics` on the S3 port."),
+    _ignored("PROMETHEUS_*", "The console does not query Prometheus, because it keeps its own statistics."),
     _ignored(
         "LOGGER_WEBHOOK_* LOGGER_HTTP_* LOG_DIR LOG_SIZE LOG_PREFIX LOG_COMPRESS LOG_QUERY_*",
         "Collect the node's output with a log shipper, in the format of `LOG_FORMAT`.",

@@ -7,7 +7,7 @@ import re
 from typing import Final
 
 from anvil_site.configuration import option_kinds as kinds
-from anvil_site.configuration.data_options import DataOptions
+from anvil_site.configuration.monitoring_options import MonitoringOptions
 from anvil_site.configuration.option_definition import option
 from control.naming import validate_new_bucket_name
 from dataplane.access.key_rules import validate_secret_key, validate_user_name
@@ -45,7 +45,7 @@ _DEFAULT_BUCKETS: Final = kinds.OptionKind("comma-separated list of NAME or NAME
 
 
 @dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
-class ProvisioningOptions(DataOptions):
+class ProvisioningOptions(MonitoringOptions):
     root_user: str | None = option(
         "ROOT_USER",
         kinds.TEXT,

@@ -210,6 +210,10 @@ class MetricsRenderer:
                 self._rendered_at = time.monotonic()
             return self._page
 
+    def collect(self) -> Iterator[Metric]:
+        yield from self._registry.collect()
+        yield from self._node_registry.collect()
+
     def render(self) -> bytes:
         from prometheus_client import generate_latest  # noqa: PLC0415
 

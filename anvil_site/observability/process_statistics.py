@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import os
 import time
+from collections import Counter
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -45,6 +47,18 @@ def node_processes(supervisor_pid: int) -> Iterator[ProcessStatistics]:
             + sum(member.resident_bytes - member.shared_bytes for member in family),
             sum(member.cpu_seconds for member in family),
         )
+
+
+def io_totals(supervisor_pid: int) -> Counter[str]:
+    """Sum the fields of /proc/PID/io, and the open descriptors as `files`, over the supervisor and its children."""
+    totals: Counter[str] = Counter()
+    for pid in (supervisor_pid, *_children(supervisor_pid)):
+        with suppress(OSError):
+            totals["files"] += len(os.listdir(f"/proc/{pid}/fd"))
+            for line in Path(f"/proc/{pid}/io").read_text().splitlines():
+                name, _, value = line.partition(":")
+                totals[name] += int(value)
+    return totals
 
 
 def age_seconds(pid: int) -> float:

@@ -23,9 +23,7 @@ from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.database_urls import django_database, to_writable
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_durability.databases.migration_state import expected_migrations
-from anvil_durability.databases.mirrors.status import read_database_status
 from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE
-from anvil_durability.node_state.primary_store import find_layout
 from anvil_durability.server_keys.usage_limit import KeyUseReporter
 from anvil_http.grpc.server import GrpcServer, start_grpc
 from anvil_http.limits import ListenerLimits, limits_for
@@ -35,7 +33,6 @@ from anvil_site.asgi import ConsoleApplication, api_application
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
-from anvil_site.node.cluster.database_report import read_cluster_database
 from anvil_site.node.cluster.membership import Membership, initial_wait_reason
 from anvil_site.node.cluster.membership_feed import feed_path, follow_feed
 from anvil_site.node.cluster.peers import peer_application, peer_protocol
@@ -43,7 +40,7 @@ from anvil_site.node.cluster.region_endpoints import RegionEndpoints
 from anvil_site.node.connection_budget import limit_orm_pools, worker_pools
 from anvil_site.node.database_access import install_deployment
 from anvil_site.node.delegation import open_access_logs
-from anvil_site.node.engine import Engine, member_standby_url, open_engine, write_settings
+from anvil_site.node.engine import Engine, member_standby_url, open_engine
 from anvil_site.node.features.access.accounts import build_accounts
 from anvil_site.node.features.access.console_store import store_access
 from anvil_site.node.features.buckets.notifications import WebhookRegistry
@@ -58,12 +55,11 @@ from anvil_site.node.processes.load_table import LoadTable
 from anvil_site.node.processes.process_setup import notify_ready, open_files_limit, tune_gc
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.observability import logs
-from anvil_site.observability.metrics_endpoint import MetricsRenderer
+from anvil_site.roles.worker_monitoring import open_monitoring
 from anvil_site.tls.reloading import CertificateReloader, SharedCertificate
 from anvil_site.web.authzen import AuthZenApplication
 from anvil_site.web.console_address import ConsoleAddress
 from anvil_site.web.health import (
-    HealthApplication,
     HealthCheck,
     Readiness,
     database_check,
@@ -71,7 +67,6 @@ from anvil_site.web.health import (
     storage_check,
     with_standby,
 )
-from anvil_site.web.minio_health import ClusterHealth, RegionStores
 from anvil_site.web.tls_required import TlsOnlyCalls, console_refusal, require_tls
 from control.deployment import get_deployment, install
 from control.directory.invalidation import PING_SECONDS, InvalidationListener
@@ -79,6 +74,7 @@ from control.directory.lookups import DjangoDirectory
 from control.iam.dispatcher import DjangoAccounts
 from control.relations.adapter import DjangoPermissions, DjangoRelations
 from control.services.auth_event_writer import AuthEventWriter
+from dataplane.contracts.minio_admin import MinioMonitoring
 from dataplane.crypto.keys import KeyRing
 from dataplane.jobs.redundancy.client_load import ClientLoadReporter
 from dataplane.metadata.redundancy.client_load_rows import ClientLoadRows
@@ -136,25 +132,24 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
         regions = RegionEndpoints(options.region)
         await regions.look()
         await stack.enter_async_context(_background_task(regions.run(listener.changes), "see-regions"))
-        gateway = await stack.enter_async_context(
-            _open_gateway(options, node, engine, directory, watches=watches, regions=regions)
-        )
         membership = Membership(waiting=initial_wait_reason(options))
         certificate = await stack.enter_async_context(_open_certificate(options, arguments))
-        exposition = _exposition(options, node, membership, certificate)
-        install(replace(get_deployment(), store=store_access(gateway, node, options), metrics=exposition.render))
+        readiness = _readiness(options, node, membership, listener)
+        opening = open_monitoring(options, node, engine, membership, readiness, certificate=certificate)
+        health, metrics, minio, node_calls = await stack.enter_async_context(opening)
+        gateway = await stack.enter_async_context(
+            _open_gateway(options, node, engine, directory, watches=watches, regions=regions, monitoring=minio)
+        )
+        install(replace(get_deployment(), store=store_access(gateway, node, options), metrics=metrics.render))
         membership.subscribe(engine.set_peers)
         if options.cluster_secret is not None:
             following = follow_feed(feed_path(node.socket_dir), membership.show, listener.receive_message)
             await stack.enter_async_context(_background_task(following, "follow-members"))
-        readiness = _readiness(options, node, membership, listener)
         relations = DjangoRelations()
         stack.callback(relations.close)
         assert options.jwt_secret is not None  # The secret is either configured or generated.
         callers = CallAuthenticator(directory, options.jwt_secret, SYSTEM_CLOCK, gateway.authorizer.condition_values)
-        evaluations = AuthZenApplication(relations, callers)
-        health = _health(options, node, engine, readiness, exposition)
-        api = _api(options, node, health, gateway, evaluations)
+        api = _api(options, node, health, gateway, AuthZenApplication(relations, callers))
         limits = _limits(options)
         socket_path = Path(node.socket_dir) / f"{arguments.name}.grpc"
         grpc = await stack.enter_async_context(
@@ -177,6 +172,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
         if (cluster_fd := arguments.cluster_fd) is not None:
             peers = peer_application(engine.secrets, node, engine.own_stores, arguments.nonces_fd)
             peers.is_removed = lambda node_id: node_id in membership.removed
+            peers.serve_calls(node_calls.serve)
             servers.add(peers, cluster_fd, protocol=peer_protocol(limits, cluster_fd, peers))
         await _run(servers, readiness, grpc, watches, arguments.ready_fd, certificate=certificate)
 
@@ -226,6 +222,7 @@ async def _open_gateway(
     *,
     watches: WatchManager,
     regions: RegionEndpoints,
+    monitoring: MinioMonitoring,
 ) -> AsyncIterator[S3Gateway]:
     assert options.jwt_secret is not None  # The secret is either configured or generated.
     async with AsyncExitStack() as stack:
@@ -270,6 +267,7 @@ async def _open_gateway(
             personal_dbs=personal_dbs,
             relay=relay,
             relay_keys=relay_keys,
+            monitoring=monitoring,
             traffic=traffic.traffic,
         )
         yield S3Gateway(services, bind_request_id=logs.request_id.set)
@@ -500,29 +498,3 @@ def _api(options: Options, node: RunningNode, health: ASGIApp, gateway: ASGIApp,
         console_url=console.url_for,
         tls_required=_requires_tls(options, node),
     )
-
-
-def _exposition(
-    options: Options, node: RunningNode, membership: Membership, certificate: CertificateReloader | None
-) -> MetricsRenderer:
-    layout = find_layout(options.storage_paths)
-    return MetricsRenderer(
-        region=options.region,
-        supervisor_pid=node.pid,
-        directory=layout.metrics,
-        members=lambda: membership.states,
-        database=lambda: read_database_status(layout),
-        cluster_database=lambda: read_cluster_database(layout),
-        certificate=certificate,
-    )
-
-
-def _health(
-    options: Options, node: RunningNode, engine: Engine, readiness: Readiness, exposition: MetricsRenderer
-) -> ASGIApp:
-    about: dict[str, object] = {"node_id": node.node_id, "region": node.region, "stores": len(node.stores)}
-    if node.redundancy:
-        about["redundancy"] = node.redundancy
-    stores = RegionStores(node.region, engine.transport, write_settings(options), frozenset(engine.own_stores.numbers))
-    routes = ClusterHealth(readiness, stores).routes()
-    return HealthApplication(readiness, exposition, about=about, supervisor_pid=node.pid, cluster_routes=routes)

@@ -67,11 +67,11 @@ class Readiness:
         self._lock = asyncio.Lock()
         self._results: dict[str, HealthCheckResult] = {}
         self._checked_at = float("-inf")
-        self._draining = False
+        self.is_draining = False
 
     def drain(self) -> None:
         """Report the node as not ready from now on, while it finishes its in-flight requests."""
-        self._draining = True
+        self.is_draining = True
 
     async def results(self) -> dict[str, HealthCheckResult]:
         async with self._lock:
@@ -79,7 +79,7 @@ class Readiness:
                 results = await asyncio.gather(*(_run(check) for check in self._checks.values()))
                 self._results = dict(zip(self._checks, results, strict=True))
                 self._checked_at = time.monotonic()
-        if self._draining:
+        if self.is_draining:
             return {"serving": HealthCheckResult(False, "the node is draining", 0.0), **self._results}
         return self._results
 

@@ -76,6 +76,11 @@ class ClusterHealth:
     def routes(self) -> list[Route]:
         return [Route("/minio/health/cluster", self._respond), Route("/minio/health/cluster/read", self._respond)]
 
+    async def is_healthy(self) -> bool:
+        """Return whether the region accepts writes and can read all its objects."""
+        results = await self._writes.results() | await self._reads.results()
+        return all(result.ok for result in results.values())
+
     async def _respond(self, request: Request) -> Response:
         checks, status = self._reads if request.scope["path"].endswith("/read") else self._writes, 503
         if request.query_params.get("maintenance") == "true":

@@ -47,6 +47,8 @@ class IamConfig:
     """The tenant whose ARNs have an empty account field."""
     groups_claims: Mapping[str, str] = field(default_factory=dict)
     """The path of the groups claim, by issuer without a trailing slash. Other issuers use the claim `groups`."""
+    operator_tenant: str = ""
+    """The tenant that may see the nodes and drives through MinIO's admin API."""
 
     def account_of(self, tenant: str) -> str:
         return "" if tenant == self.accountless_tenant else tenant

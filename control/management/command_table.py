@@ -129,6 +129,7 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "server_key_status": CommandInfo("admin server-key status", read_only=True),
     "server_key_wrap": CommandInfo("admin server-key wrap", database=False),
     "smoke": CommandInfo("smoke"),
+    "speedtest": CommandInfo("speedtest"),
     "statistics_show": CommandInfo("admin statistics show", read_only=True),
     "stores_list": CommandInfo("admin stores list", read_only=True),
     "stores_remove": CommandInfo("admin stores remove", target="--number"),

@@ -53,6 +53,10 @@ class AdminAction(enum.StrEnum):
     GET_BUCKET_QUOTA = "admin:GetBucketQuota"
     SERVER_INFO = "admin:ServerInfo"
     DATA_USAGE_INFO = "admin:DataUsageInfo"
+    PROMETHEUS = "admin:Prometheus"
+    SERVER_TRACE = "admin:ServerTrace"
+    CONSOLE_LOG = "admin:ConsoleLog"
+    HEAL = "admin:Heal"
 
 
 def policy_document(*statements: dict[str, Any]) -> str:

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncGenerator, Callable, Sequence
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, Protocol
 
 from dataplane.contracts.minio_differences import refusal_of_route
 from dataplane.contracts.principals import Credential
@@ -34,6 +34,23 @@ class MinioAdminResponse(NamedTuple):
     body: bytes
 
 
+class MinioMonitoring(Protocol):
+    """The routes that describe the whole cluster. The methods raise `MinioAdminError` or a `DomainError`."""
+
+    @property
+    def has_public_metrics(self) -> bool: ...
+
+    def has_route(self, method: str, route: str) -> bool: ...
+
+    async def metrics(self, path: str, request: MinioAdminRequest | None) -> bytes:
+        """Render the metrics at a path below `/minio/`. `request` is None if they are public."""
+
+    def authorize(self, request: MinioAdminRequest) -> None: ...
+
+    async def respond(self, request: MinioAdminRequest) -> bytes | AsyncGenerator[bytes, None]:
+        """Authorize a call and return its body. A stream first yields an empty piece, unless it fails to start."""
+
+
 class MinioAdminError(Exception):
     """An error with one of MinIO's codes, which clients compare."""
 
@@ -47,5 +64,5 @@ def unsupported_route(method: str, route: str) -> MinioAdminError:
     """Build the error for a route that Anvil does not have. It names the equivalent, if there is one."""
     if (difference := refusal_of_route(route)) is not None:
         return MinioAdminError(501, "NotImplemented", difference.message)
-    supported = "It supports users, groups, policies, service accounts, bucket quotas and info."
+    supported = "It supports users, groups, policies, service accounts, bucket quotas and monitoring."
     return MinioAdminError(501, "NotImplemented", f"Anvil does not support {method} {route}. {supported}")

@@ -115,37 +115,30 @@ class MinioDifference(enum.Enum):
         ("pools/", "rebalance/"),
     )
     HEALING = Refusal(
-        ("mc admin heal",),
-        "Anvil does not control repairs through MinIO's API.",
-        "Use `anvil repair status` and `anvil repair run`.",
+        ("mc admin heal --force", "mc admin heal --recursive"),
+        "Anvil repairs automatically, and cannot heal one bucket on request.",
+        "`mc admin heal ALIAS` shows the status, and `anvil repair run` starts a scan.",
         "operate/repair.md",
         ("heal", "background-heal"),
     )
     TRACING = Refusal(
-        ("mc admin trace", "mc admin scanner trace"),
-        "Anvil does not stream requests through MinIO's API.",
-        "Use `anvil trace`.",
+        ("mc admin scanner trace",),
+        "Anvil traces only S3 requests through MinIO's API.",
+        "Use `anvil repair status` for background scans, and OpenTelemetry for internal calls.",
         "operate/monitor.md",
         ("trace",),
     )
-    LOGS = Refusal(
-        ("mc admin logs",),
-        "Anvil does not stream logs through MinIO's API.",
-        "Use `anvil admin logs list`.",
-        "operate/monitor.md",
-        ("log",),
-    )
     METRICS = Refusal(
-        ("mc admin prometheus metrics", "mc admin scanner status"),
-        "Anvil does not have MinIO's metrics.",
-        "Scrape `/metrics`, and use Anvil's alerts and dashboard.",
-        "operate/monitor.md",
+        ("mc admin scanner status",),
+        "Anvil has only MinIO's metrics for health, capacity, usage, requests, drives and processes.",
+        "Scrape `/metrics` for the rest, and use `anvil repair status` for background scans.",
+        "operate/minio-monitoring.md",
         ("metrics", "v2/metrics", "prometheus/metrics"),
     )
     DIAGNOSTICS = Refusal(
         ("top_locks", "profile_start"),
         "Anvil does not have MinIO's diagnostics.",
-        "Use `anvil cluster status` and `anvil debug bundle`.",
+        "Use `anvil cluster status`, `anvil speedtest` and `anvil debug bundle`.",
         "operate/troubleshoot.md",
         ("top/", "profil", "healthinfo", "inspect-data", "speedtest", "storageinfo"),
     )
@@ -280,10 +273,10 @@ class MinioDifference(enum.Enum):
     )
     SERVER_INFO = Difference(
         ("mc admin info", "mc ready", "info", "get_data_usage_info"),
-        "They show one server and the tenant's usage in this region, without drives, quorums or histograms. Each "
-        "version counts as an object.",
-        "Use `anvil cluster status` for nodes and drives.",
-        "operate/monitor.md",
+        "They show the region as one erasure set, and the tenant's usage, without quorums or histograms. Each version "
+        "counts as an object.",
+        "Use `anvil cluster status` for the failures that the cluster tolerates.",
+        "operate/minio-monitoring.md",
     )
     S3_REPLICATION = Difference(
         ("set_bucket_replication", "delete_bucket_replication", "mc replicate export", "mc replicate remove --all"),

@@ -110,7 +110,7 @@ THINGS: Final = (
     ManagedResource(
         "A node's options, start, health, verification, recovery, database upgrades, bug reports",
         _LOCAL,
-        ("serve", "server", "config", "healthcheck", "smoke", "verify", "recover", "database", "debug"),
+        ("serve", "server", "config", "healthcheck", "smoke", "speedtest", "verify", "recover", "database", "debug"),
         _LOCAL,
     ),
     ManagedResource("Endpoint aliases and shell completion", _LOCAL, ("alias", "completion"), _LOCAL),

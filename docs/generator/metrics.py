@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from anvil_site.minio_monitoring.series import SERIES
 from anvil_site.observability.metrics_endpoint import NODE_METRICS
 from dataplane.telemetry.metrics import DEFINITIONS
 from docs.generator.markdown import code, page, table
@@ -56,4 +57,13 @@ def metrics_page() -> str:
         table(("question", "metric"), QUESTIONS),
         "## All",
         table(("name", "kind", "labels", "meaning"), rows),
+        "## MinIO's names",
+        "[MinIO's metrics paths](../operate/minio-monitoring.md) serve these series.",
+        table(
+            ("version 2", "version 3", "meaning"),
+            [
+                (code(f"minio_{each.name}"), each.v3_name and code(f"minio_{each.v3_name}"), each.meaning)
+                for each in SERIES
+            ],
+        ),
     )

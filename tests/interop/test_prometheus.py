@@ -2,15 +2,8 @@
 
 from __future__ import annotations
 
-import json
-import os
-import shutil
-import urllib.parse
-import urllib.request
 from collections.abc import Iterator
-from dataclasses import dataclass
 from string import Template
-from typing import Any
 
 import grpc
 import pytest
@@ -18,9 +11,8 @@ import yaml
 
 from dataplane.native.v1 import auth_pb2, auth_pb2_grpc
 from tests.support.node_process import ROOT, RunningNode
-from tests.support.ports import free_ports
 from tests.support.programs.dashboard import dashboard, queries
-from tests.support.programs.foreign_programs import running
+from tests.support.programs.prometheus import Prometheus, running_prometheus
 from tests.support.s3_node import S3Node
 from tests.support.waiting import wait_until
 
@@ -38,47 +30,10 @@ TRAFFIC = {
 """Panels that show a few calls at once."""
 
 
-@dataclass(frozen=True, slots=True)
-class Prometheus:
-    port: int
-
-    def is_ready(self) -> bool:
-        try:
-            with urllib.request.urlopen(f"http://127.0.0.1:{self.port}/-/ready", timeout=60):
-                return True
-        except OSError:
-            return False
-
-    def request(self, path: str, **parameters: str) -> Any:
-        """What the API answers; an error of a query raises HTTPError."""
-        url = f"http://127.0.0.1:{self.port}/api/v1/{path}?{urllib.parse.urlencode(parameters)}"
-        with urllib.request.urlopen(url, timeout=60) as reply:
-            return json.load(reply)["data"]
-
-    def values(self, expression: str) -> list[float]:
-        return [float(series["value"][1]) for series in self.request("query", query=expression)["result"]]
-
-
 @pytest.fixture(scope="module")
 def prometheus(node: RunningNode, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Prometheus]:
-    program = shutil.which("prometheus")
-    if program is None:
-        pytest.skip("Prometheus is not installed: .ci/system-packages")
-    folder, (port,) = tmp_path_factory.mktemp("prometheus"), free_ports(1)
-    configuration = {
-        "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
-        "rule_files": [str(ALERTS)],
-        "scrape_configs": [{"job_name": "anvil", "static_configs": [{"targets": [f"127.0.0.1:{node.port}"]}]}],
-    }
-    (folder / "prometheus.yml").write_text(yaml.safe_dump(configuration))
-    command = [
-        program,
-        f"--config.file={folder}/prometheus.yml",
-        f"--storage.tsdb.path={folder}/data",
-        f"--web.listen-address=127.0.0.1:{port}",
-    ]
-    found = Prometheus(port)
-    with running(command, dict(os.environ), folder / "log", found.is_ready):
+    jobs = [{"job_name": "anvil", "static_configs": [{"targets": [f"127.0.0.1:{node.port}"]}]}]
+    with running_prometheus(tmp_path_factory.mktemp("prometheus"), jobs, ALERTS) as found:
         wait_until(lambda: found.values("anvil_build_info"), "Prometheus has scraped the node")
         yield found
 

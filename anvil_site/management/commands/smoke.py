@@ -8,11 +8,9 @@ import sys
 from argparse import ArgumentParser
 from typing import Any, Final
 
-from django.core.management.base import CommandError
 from django.db import connections
 
-from anvil_site.management.local_node import client_url
-from control.management.output import EXIT_FAILURE, EXIT_USAGE, ControlCommand
+from control.management.output import EXIT_FAILURE, ControlCommand
 
 _COLUMNS: Final = ("number", "check", "state", "seconds", "reason")
 _INTERRUPTED: Final = 130
@@ -30,16 +28,12 @@ class Command(ControlCommand):
         )
 
     def run(self, **options: Any) -> None:
-        from anvil_site.configuration.option_sources import load_options
+        from anvil_site.management.temporary_tenant import new_context, remove_tenant
         from anvil_site.management.verification import progress_line
         from anvil_site.smoke.checks import CHECKS
-        from anvil_site.smoke.context import SmokeContext
         from anvil_site.smoke.runner import SmokeStatus, run_checks
 
-        url = (options["url"] or client_url()).rstrip("/")
-        if not url.startswith(("http://", "https://")):
-            raise CommandError(f"{url!r} is not http://HOST:PORT or https://HOST", returncode=EXIT_USAGE)
-        trial = SmokeContext(url, load_options(os.environ).region)
+        trial = new_context(options["url"])
         progress, outcomes, interrupted = progress_line(), [], False
 
         def interrupt(*_: object) -> None:
@@ -64,28 +58,9 @@ class Command(ControlCommand):
             connections.close_all()  # The signal may have arrived inside a transaction.
         finally:
             progress("")
-            removed = self._remove(trial)
+            removed = remove_tenant(trial, self.stderr.write)
         self.list([outcome.row for outcome in outcomes], columns=_COLUMNS)
         if interrupted:
             sys.exit(_INTERRUPTED)
         if not removed or any(outcome.state is SmokeStatus.FAIL for outcome in outcomes):
             sys.exit(EXIT_FAILURE)
-
-    def _remove(self, trial: Any) -> bool:
-        """Delete the resources that the checks created, ignoring further signals. Return whether that succeeded."""
-        from anvil_site.smoke.context import SmokeContext, remove_all
-        from anvil_site.smoke.runner import SmokeCheck, SmokeStatus, run_checks
-
-        for number in (signal.SIGINT, signal.SIGTERM):
-            signal.signal(number, signal.SIG_IGN)
-
-        def remove(which: SmokeContext) -> str:
-            return ", ".join(remove_all(which.url, which.region, which.name))
-
-        [outcome] = run_checks([SmokeCheck("remove", remove)], trial)
-        if outcome.state is SmokeStatus.FAIL:
-            self.stderr.write(
-                f"anvil: The tenant {trial.name} could not be removed: {outcome.reason}. The next run after an hour "
-                "tries again."
-            )
-        return outcome.state is not SmokeStatus.FAIL

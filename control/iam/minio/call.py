@@ -61,6 +61,7 @@ class AdminCall:
         self.body = body
         self.principal = request.credential.principal
         self.key_ring = config.key_ring
+        self.is_operator = self.principal.tenant_name == config.operator_tenant
         self.is_authorized = False
         self._config = config
         self.iam = self._iam_call(IamResourceType.ACCOUNT, {})

@@ -1,4 +1,4 @@
-"""Admin operations on bucket quotas and usage. They describe only the caller's tenant, not the nodes or drives."""
+"""Admin operations on bucket quotas and usage. They describe only the buckets of the caller's tenant."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from typing import Any
 
 from control.deployment import get_deployment
 from control.iam.minio.call import AdminCall
+from control.iam.minio.cluster import read_cluster
 from control.models import Bucket, BucketPhase
 from control.services.buckets import buckets
 from dataplane.errors import InvalidArgument, NoSuchBucket
@@ -53,8 +54,9 @@ def data_usage_info(call: AdminCall) -> dict[str, Any]:
 
 
 def server_info(call: AdminCall) -> dict[str, Any]:
-    usage, host = data_usage_info(call), call.request.host
-    return {
+    """Describe the cluster. Tenants other than the operator's get only the numbers of online and offline drives."""
+    usage, host, cluster = data_usage_info(call), call.request.host, read_cluster()
+    info = {
         "mode": "online",
         "region": get_deployment().regional.region,
         "sqsARN": sorted(webhook.minio_arn for webhook in call.tenant.webhooks.filter(enabled=True)),
@@ -62,9 +64,10 @@ def server_info(call: AdminCall) -> dict[str, Any]:
         "objects": {"count": usage["objectsCount"]},
         "versions": {"count": usage["versionsCount"]},
         "usage": {"size": usage["objectsTotalSize"]},
-        "backend": {"backendType": "FS"},  # For this type, mc does not expect a list of drives.
+        "backend": {"backendType": "FS", **cluster.drive_counts()},  # For this type, mc expects no list of drives.
         "servers": [{"state": "online", "endpoint": host, "version": "Anvil", "network": {host: "online"}}],
     }
+    return info | cluster.info() if call.is_operator else info
 
 
 def _authorized_bucket(call: AdminCall) -> Bucket:

@@ -14,6 +14,7 @@ from django.urls import reverse
 
 from anvil_durability.node_state.stores import LocalStore
 from anvil_site.node.start import provisioning
+from control.iam.minio.cluster import read_cluster
 from control.models import AuditEntry, Node, Region, Store
 from control.services import cluster_status
 from control.services.topology import drive_performance, shard_counts, stores
@@ -122,6 +123,9 @@ def test_a_rebuild_is_announced(client: Client, url: str) -> None:
     TaskRow.objects.create(kind="RepairBlob", payload={"blob_id": str(blob.pk), "shards": {"1": "missing"}})
     assert "Anvil is rebuilding store 4." in client.get(url).content.decode()
     assert "rebuilding" in client.get("/admin/control/store/").content.decode()
+    shard_counts.refresh()
+    intact, refilling = read_cluster().heal_status()["sets"][0]["disks"][2:4]
+    assert refilling["healing"] and intact["usedspace"] > refilling["usedspace"] == 0
 
 
 def test_a_shared_drive_counts_once(client: Client, url: str) -> None:

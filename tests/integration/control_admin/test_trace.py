@@ -16,7 +16,7 @@ pytestmark = pytest.mark.django_db(databases=["default", "regional"])
 URL = "/admin/control/node/trace/"
 
 
-def ask(client: Client, **question: Any) -> Any:
+def ask(client: Client, /, **question: Any) -> Any:
     return client.post(URL, question, content_type="application/json")
 
 

@@ -34,6 +34,12 @@ _BY_REASON = {
             for kind in ("accelerate", "dualstack", "virtual_style")
         ),
     ),
+    "Its output describes the server's internals. test_minio_monitoring.py runs it.": (
+        "mc admin heal",
+        "mc admin logs",
+        "mc admin prometheus metrics",
+        "mc admin trace",
+    ),
     "Every command without --no-color runs with it.": ("mc --json",),
     "It waits forever on a single node. test_minio_start.py checks the route.": ("mc ready --maintenance",),
     "Only MinIO's commercial server supports it.": ("client.prompt_object",),

@@ -13,6 +13,7 @@ from control.directory.orm_threads import OrmThreadPool
 from control.iam.call import IamConfig
 from control.iam.dispatcher import DjangoAccounts
 from control.iam.issuers import IssuerKeys
+from control.services.provisioning import DEFAULT_TENANT
 from control.sign_in.provider_checks import ProviderCheck, configured_checks
 from dataplane.tasks.registry import PeriodicJob
 
@@ -23,7 +24,9 @@ def build_accounts(options: Options, invalidate: Callable[[str, str], None]) -> 
     deployment = get_deployment()
     oidc = deployment.sign_in.oidc
     groups_claims = {} if oidc is None else {oidc.issuer: oidc.groups_claim}
-    config = IamConfig(deployment.key_ring, options.accountless_tenant, groups_claims)
+    config = IamConfig(
+        deployment.key_ring, options.accountless_tenant, groups_claims, options.operator_tenant or DEFAULT_TENANT
+    )
     assume_with_ldap = None
     if deployment.sign_in.ldap is not None:
         from control.sign_in import ldap_identity  # noqa: PLC0415 - python-ldap is optional

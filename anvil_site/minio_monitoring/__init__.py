@@ -1,0 +1,1 @@
+"""Serves MinIO's monitoring interfaces: its Prometheus metrics, traces, logs and healing status."""

@@ -1,0 +1,1 @@
+"""Measures the speed of S3 requests, of each drive and of the network, for `anvil speedtest`."""
