@@ -37,6 +37,7 @@ from control.relations import bucket_relations
 from control.services.accounts import limits
 from control.services.buckets import buckets, public_access
 from control.services.origin import AuditOrigin
+from control.services.topology.failure_tolerance import current_policy
 from control.sizes import in_units
 from control.statistics.bucket_usage import attach_object_counts
 from dataplane.contracts.buckets import Versioning
@@ -101,6 +102,8 @@ class BucketChangeForm(ServiceForm):
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)
         self.initial["relations"] = bucket_relations.is_enabled(self.instance)
+        if (stripe := current_policy(self.instance.region.name).target) is not None:
+            self.fields["profile"].widget.attrs["placeholder"] = f"Automatic, currently {stripe.profile}"
         if tenant_of(self.request) is not None:  # The profile affects the capacity that all tenants share.
             profile = self.fields["profile"]
             profile.disabled = True

@@ -3,6 +3,9 @@
 import { element, sizeText } from './objects/elements.js';
 
 const SHOWN = 500;
+const LOCAL_TIME = new Intl.DateTimeFormat('en-GB', {
+  hour: '2-digit', minute: '2-digit', second: '2-digit', fractionalSecondDigits: 3,
+});
 const form = document.getElementById('trace-filter');
 const button = document.getElementById('trace-switch');
 const state = document.getElementById('trace-state');
@@ -24,22 +27,21 @@ async function ask(question) {
 }
 
 const cell = (text, attributes = {}) => element('td', attributes, String(text));
+const detail = (text) => element('bdi', { class: 'block text-xs' }, text ?? '');
 
 function row(line) {
   const failed = line.status >= '4';
   const about = [line.tenant ? `${line.tenant}/${line.app}` : line.key_owner, line.client].filter(Boolean).join(', ');
   return element(
     'tr', failed ? { class: 'is-failed' } : {},
-    cell(line.time.slice(11, 23)),
+    cell(LOCAL_TIME.format(new Date(line.time))),
     cell(line.status),
-    cell(line.operation),
-    element('td', { class: 'is-path' }, element('bdi', {}, line.path), line.error ? ` ${line.error}` : ''),
+    element('td', {}, line.operation, element('span', { class: 'block text-xs' }, line.request_id)),
+    element('td', { class: 'is-path' }, element('bdi', {}, line.path), detail(line.error)),
     cell(`${line.duration_ms.toFixed(1)} ms`),
     cell(sizeText(line.received_bytes)),
     cell(sizeText(line.sent_bytes)),
-    cell(about),
-    element('td', {}, element('bdi', {}, line.access_key ?? '')),
-    cell(line.request_id),
+    element('td', { class: 'is-path' }, about, detail(line.access_key)),
   );
 }
 

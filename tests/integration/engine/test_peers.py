@@ -7,6 +7,7 @@ import random
 import time
 from collections.abc import AsyncIterator, Callable, Collection
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -179,6 +180,20 @@ async def test_reads_avoid_a_slow_peer(make_region: MakeRegion) -> None:
             took_seconds.append(time.monotonic() - began)
         assert not slow.requests
         assert max(took_seconds) < 0.4, "nobody has waited for its answer"
+
+
+async def test_a_slow_drive_of_a_peer_is_read_only_when_needed(make_region: MakeRegion) -> None:
+    async with make_region(3) as region:
+        written = await put(region, data_of(1000))
+        for number in (2, 3):
+            conditions, slow = region.conditions(), region.nodes[f"n{number}"]
+            region.transport.apply_store_states(conditions | {number: replace(conditions[number], is_slow=True)})
+            groups = region.transport.read_groups(written.blob.shards_id, {2: 2, 3: 3})
+            assert [list(group.indexes) for group in groups if group.suspect] == [[number]]
+        region.without("n2")
+        slow.requests.clear()
+        assert await get(region, written.blob) == data_of(1000)
+        assert slow.requests
 
 
 async def test_pending_requests_fail_when_their_peer_leaves_the_cluster(make_region: MakeRegion) -> None:

@@ -75,6 +75,13 @@ async def test_requests_are_kept_by_the_minute_for_an_hour(statistics: Statistic
     assert kept == [(10, 10)] * 2 + [(1, 1)] * 62
 
 
+async def test_client_addresses_are_deleted_after_a_day(statistics: StatisticsRows, regional_url: str) -> None:
+    subject, now = "client/10.0.0.1/acme/web", datetime.now(UTC)
+    await statistics.add({(now - timedelta(hours=age), subject): tally(age) for age in (20, 30)})
+    await statistics.downsample(take_lease(regional_url, "statistics"), now)
+    assert rows(regional_url, "SELECT requests FROM statistics WHERE subject = %s", [subject]) == [(20,)]
+
+
 async def test_last_size_of_a_period_stays_when_its_rows_are_joined(
     statistics: StatisticsRows, regional_url: str
 ) -> None:
