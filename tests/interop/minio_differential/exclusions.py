@@ -35,7 +35,8 @@ _BY_REASON = {
         ),
     ),
     "Its output describes the server's internals. test_minio_monitoring.py runs it.": (
-        "mc admin heal",
+        "mc admin heal --all-drives",
+        "mc admin heal --verbose",
         "mc admin logs",
         "mc admin prometheus metrics",
         "mc admin trace",
