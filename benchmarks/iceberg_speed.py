@@ -25,7 +25,7 @@ from tests.support.ports import free_ports
 from tests.support.programs.other_stores import seaweedfs_server
 from tests.support.s3_node import App
 
-REQUESTS = 10
+REQUESTS = 20
 SNAPSHOTS = 1000
 
 
