@@ -43,9 +43,9 @@ def share(bucket: str) -> None:
     expect((rows(table), len(table.snapshots())), (expected, 1), "pyiceberg after compaction and expiry")
     expect([table.io.new_input(path).exists() for path in files], [False, False], "the compacted files")
 
-    sql("REPLACE TABLE lake.sales.orders AS SELECT 3L AS id")
+    sql("REPLACE TABLE lake.sales.orders AS SELECT 3L AS id, 'b' AS item")
     sql("ALTER TABLE lake.sales.orders RENAME TO sales.`all orders`")
-    expect(open_duckdb(bucket).execute('FROM lake.sales."all orders"').fetchall(), [(3,)], "DuckDB")
+    expect(open_duckdb(bucket).execute('FROM lake.sales."all orders"').fetchall(), [(3, "b")], "DuckDB")
     sql("DROP TABLE lake.sales.`all orders`")
     sql("DROP NAMESPACE lake.sales")
 
