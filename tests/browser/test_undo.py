@@ -103,6 +103,10 @@ def test_a_deleted_folder_is_restored(console: WebDriver, s3: Any) -> None:
     delete_and_restore(console, s3, 110)
     await_text(console, "Current objects\n888 bytes (113)\nOld versions\n892 bytes (114)")
     await_text(console, "+ 892 bytes old versions")
+    click(console, ".anvil-tabs [href*=overview]")
+    await_text(console, f"Times in {ZONE}")
+    await_text(console, "888 bytes (113)")
+    assert broken_rules(console) == []
 
 
 def test_a_folder_is_rewound_to_a_local_time(console: WebDriver, s3: Any, bucket: str) -> None:
