@@ -12,8 +12,8 @@ from django.core.management import call_command
 from django.core.management.base import CommandError
 
 from control.deployment import RegionalServices
-from control.models import App, IamRole, Region
-from control.services.accounts import grants
+from control.models import App, Grant, IamRole, Region, Role
+from control.services.accounts import admin_users, grants
 from control.services.accounts.credentials import IssuedCredential
 from control.services.buckets import bucket_documents, buckets
 from control.services.iam import groups, identity_policies, managed_policies
@@ -138,3 +138,13 @@ def test_other_services_are_decided_by_their_own_policies(issued: IssuedCredenti
     identity_policies.put_inline(app, "none", policy(statement("Deny", "*", Resource="*")), origin=ORIGIN)
     for action, resource in (("relation:read", "folder"), ("sts:AssumeRole", role)):
         assert explained(issued.access_key, action, resource)["reason"] == "a policy of the caller denies it"
+
+
+def test_a_member_is_named_by_user_name(app: App) -> None:
+    member = admin_users.create(
+        "jürgen", password="correct-horse-battery", role=Role.MEMBER, tenant=app.tenant, origin=ORIGIN
+    )
+    Grant.objects.create(app=member.app, action="*", resource="*")
+    output = io.StringIO()
+    call_command("policies_explain", "--user", "jürgen", "--action", "iam:ListUsers", "--resource", "*", stdout=output)
+    assert "matching_rules  Allow: grant, * on *" in output.getvalue()
