@@ -116,7 +116,7 @@ def test_identity_without_a_permission_is_refused_between_the_tabs(node: Running
     status, page = admin.get(f"{PAGES}policy/?as=app:bare")
     assert status == 403
     assert "Access Denied" in page
-    assert f'{PAGES}quota/?as=app%3Abare"' in page
+    assert f'{PAGES}versioning/?as=app%3Abare"' in page
 
 
 def test_changes_are_in_the_audit_trail(admin: ConsolePerson) -> None:

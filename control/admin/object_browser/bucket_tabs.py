@@ -36,10 +36,12 @@ def tab_links(bucket: Bucket, current: str, query: str = "") -> list[TabLink]:
         link("objects", "Objects", FOLDER, bucket.name, query),
         link("tables", "Tables", url_name("tables"), bucket.name, query),
         link("overview", "Overview", "control_bucket_overview", bucket.pk),
-        _group("Access", link("access", "People and apps", "control_give_access", bucket.name), *access),
-        _group("Settings", link("general", "General", "control_bucket_change", bucket.pk), *settings.values()),
+        _group("Access", query, link("access", "People and apps", "control_give_access", bucket.name), *access),
+        _group("Settings", query, link("general", "General", "control_bucket_change", bucket.pk), *settings.values()),
     ]
 
 
-def _group(title: str, *pages: TabLink) -> TabLink:
-    return TabLink(title, pages[0].url, any(page.current for page in pages), pages)
+def _group(title: str, query: str, *pages: TabLink) -> TabLink:
+    """Return a tab that opens the first of its pages that keeps the acting identity."""
+    url = next(page.url for page in pages if page.url.endswith(query))
+    return TabLink(title, url, any(page.current for page in pages), pages)
