@@ -20,6 +20,7 @@ from anvil_durability.backup.targets.base import DamagedFile
 from dataplane.contracts.storage import BlobRecord
 from dataplane.metadata.listings.inventory import Inventory
 from dataplane.metadata.redundancy.recode_rows import RecodeRows
+from dataplane.shards.maintenance.coded_content import verify_or_delete
 from dataplane.shards.reading.coded_segments import read_content
 from dataplane.shards.reading.fragments import TooFewFragmentsError
 from dataplane.tasks.lease_state import HeldLease
@@ -45,17 +46,21 @@ async def repair_content(
     lease: HeldLease,
     report: BucketRestoreReport,
 ) -> None:
-    """Read each listed blob that the cluster still has, and give the unreadable ones new shards."""
+    """Read each listed blob that the cluster still has, and give the unreadable ones new shards.
+
+    Raises `ShardFailure` if new shards cannot be written or read back. That blob then keeps its old ones.
+    """
     inventory, rows, after = Inventory(stores.pool), RecodeRows(stores.pool), UUID(int=0)
     while page := await asyncio.to_thread(_next_page, connection, after):
         for blob_id in page:
             while (blob := await inventory.blob(blob_id)) and not await _is_readable(stores.transport, blob):
                 try:
-                    is_replaced = await rows.change_shards(lease, blob, await write_from_backup(blob))
+                    written = await write_from_backup(blob)
                 except DamagedFile as damage:
                     report.omit(f"The repair of blob {blob_id}", str(damage))
                     break
-                if is_replaced:  # Otherwise the blob was moved or deleted meanwhile.
+                await verify_or_delete(stores.transport, written)
+                if await rows.change_shards(lease, blob, written):  # Otherwise the blob was moved or deleted meanwhile.
                     report.repaired += 1
                     break
         after = page[-1]

@@ -106,7 +106,7 @@ class BucketRestore:
         with open_connection(urls_by_alias(self._options)[REGIONAL_ALIAS]) as connection:
             await asyncio.to_thread(_require_session, connection)
             saved, bucket, rules = await in_thread(self._prepare, request)
-            await asyncio.to_thread(self._load, connection, saved.id, bucket.id)
+            await asyncio.to_thread(self._load, connection, saved.id, bucket.id, repair=request.repair)
             await asyncio.to_thread(rules.apply_to_all, connection, self._report)
             for notice in await in_thread(stale_grant_warnings, connection, self._tables, saved, bucket.id):
                 self._report.notify(notice)
@@ -141,7 +141,7 @@ class BucketRestore:
             raise BackupFailed("the bucket was deleted while it was restored")
         return saved, record, BucketRules(saved, bucket, ignore_new_defaults=request.ignore_new_defaults)
 
-    def _load(self, connection: Connection, old_id: int, bucket_id: int) -> None:
+    def _load(self, connection: Connection, old_id: int, bucket_id: int, *, repair: bool) -> None:
         disable_timeouts(connection)
         for name, table, text in (
             (VERSIONS, OBJECT_VERSION, self._tables.lines(OBJECT_VERSION, bucket_id=str(old_id))),
@@ -151,7 +151,7 @@ class BucketRestore:
             connection.execute(f"CREATE TEMPORARY TABLE {name} (LIKE {table} INCLUDING DEFAULTS)")
             load(connection, name, self._tables.columns(table), (line + b"\n" for line in text))
         self._report.behind_marker = objects.count_behind_marker(connection, bucket_id)
-        for change in (*LIST_CONTENT, *PREPARE_TABLES):
+        for change in (*LIST_CONTENT, *PREPARE_TABLES) if repair else PREPARE_TABLES:
             connection.execute(change, {"bucket_id": bucket_id})
         connection.commit()
         objects.exclude_without_server_key(connection, list(self._options.secret_keys[1]), self._report)

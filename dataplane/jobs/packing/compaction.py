@@ -76,7 +76,7 @@ class Compactor:
 
     async def _merge(self, sources: Sequence[Pack], rows: Sequence[SizedRow]) -> int:
         bucket_id, storage_class, retry_seconds = sources[0].bucket_id, sources[0].storage_class, 0.0
-        needed_bytes = sum(size for _, size in rows) + await self._garbage.retired_bytes()
+        needed_bytes = sum(size for _, size in rows) + await self._garbage.retired_bytes() if rows else 0
         if rows and await self._writer.has_room(bucket_id, storage_class, needed_bytes):
             outcome = await self._writer.write(bucket_id, storage_class, rows)
             retry_seconds = self._settings.retry_seconds if outcome.unreadable else 0.0

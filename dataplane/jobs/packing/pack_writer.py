@@ -21,8 +21,7 @@ from dataplane.errors import EncryptionKeyMissing, ObjectDamaged, QuorumNotReach
 from dataplane.metadata.packs.moves import LoadedVersion, PackEntry, PackMoves
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.blob_ids import new_blob_id
-from dataplane.shards.maintenance.coded_content import write_content
-from dataplane.shards.maintenance.inspect import ShardState, inspect_shard
+from dataplane.shards.maintenance.coded_content import verify_or_delete, write_content
 from dataplane.shards.reading.packed import entry_checksum, read_packed
 from dataplane.shards.reading.reader import ShardReader
 from dataplane.shards.writing.store_selection import WriteSettings, choose_stores
@@ -158,13 +157,9 @@ class PackWriter:
         blob, segments = replace(blob, wanted_profile=wanted), _segments(pieces, settings.segment_bytes)
         try:
             blob = await write_content(self._transport, blob, segments, settings, is_new=True)
+            await verify_or_delete(self._transport, blob)
         except ShardFailure as failure:
             raise Unavailable(f"A pack could not be written: {failure}") from failure
-        checks = (inspect_shard(self._transport, blob, index, full=True) for index in range(blob.profile.shards))
-        for store, finding in zip(blob.stores, await asyncio.gather(*checks), strict=True):
-            if finding.state is not ShardState.GOOD:
-                await self._transport.delete(blob.id, dict(enumerate(blob.stores)))
-                raise Unavailable(f"A new pack could not be read back from store {store}: {finding.detail}")
         return blob
 
 
