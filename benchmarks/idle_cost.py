@@ -1,6 +1,8 @@
-"""Measures an idle node's memory, CPU time, wake-ups and SQL statements.
+"""Measures the memory, CPU time, wake-ups and SQL statements of an idle node or cluster.
 
     python -m benchmarks.idle_cost [--seconds 60] [--settle 60] [--statements 10] [--stores 6] [--burst]
+    python -m benchmarks.idle_cost --nodes 6
+    python -m benchmarks.idle_cost --production
 
 Statements are counted in a second period of the same length, because logging them uses CPU time.
 """
@@ -14,6 +16,7 @@ import re
 import tempfile
 import time
 from collections import Counter
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import astuple, dataclass
 from pathlib import Path
@@ -21,15 +24,24 @@ from pathlib import Path
 import boto3
 import psycopg
 from botocore.config import Config
+from psycopg.conninfo import make_conninfo
 
-from anvil_durability.databases.postgres import running_socket_dir, socket_url
+from anvil_durability.databases.postgres import socket_url
+from benchmarks.bench import production
 from benchmarks.bench.process_cost import TICKS_PER_SECOND
 from benchmarks.node_memory import memory_by_process
-from tests.support.node_process import RunningNode, running_node
+from tests.support.node_process import PRESENT, RunningNode, running_node
+from tests.support.programs.local_cluster import local_cluster
 
 ENTRY = re.compile(r"^[-\d]+ [:.\d]+ UTC \[\d+\] ", re.MULTILINE)
 STATEMENT = re.compile(r"LOG:  (?:statement|execute [^:]*): (.*)", re.DOTALL)
-ROLES = {"worker": "workers", "steward": "steward", "postgres": "PostgreSQL"}
+ROLES = {"worker": "workers", "steward": "steward", "postgres": "PostgreSQL", "etcd": "etcd"}
+MODULE_ROLES = {
+    "patroni": "Patroni",
+    "anvil_site.cluster.database": "agent",
+    "anvil_durability.cluster.database.routing.forwarder": "forwarders",
+    "anvil_site.local_cluster": "launcher",
+}
 BURST_CLIENTS = 16
 
 
@@ -50,17 +62,20 @@ class Use:
 
 
 def role_of(pid: int) -> str:
-    """Determine a process's role from its name."""
+    """Determine a process's role from its name, or from the Python module that it runs."""
     words = Path(f"/proc/{pid}/comm").read_text().strip().split("-")
     if words[0].startswith(("postgres", "pg_")):
         return "PostgreSQL"
+    for argument in Path(f"/proc/{pid}/cmdline").read_text().split("\0"):
+        if argument in MODULE_ROLES:
+            return MODULE_ROLES[argument]
     return next((ROLES[word] for word in words if word in ROLES), "supervisor")
 
 
-def use_by_role(root: int) -> dict[str, Use]:
+def use_by_role(*roots: int) -> dict[str, Use]:
     """Return the cumulative usage of each role. The CPU time of a reaped child counts towards its parent."""
     found: dict[str, Use] = {}
-    for pid in _family(root):
+    for pid in (pid for root in roots for pid in _family(root)):
         try:
             role, wakeups = role_of(pid), _wakeups(pid)
             fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
@@ -90,10 +105,10 @@ def _wakeups(pid: int) -> int:
     )
 
 
-def print_memory(root: int, title: str) -> None:
+def print_memory(roots: list[int], title: str) -> None:
     """Print the PSS of each role as it would be without other processes on the machine."""
     roles = {}
-    for pid in _family(root):
+    for pid in (pid for root in roots for pid in _family(root)):
         with contextlib.suppress(OSError):  # The process has exited.
             roles[pid] = role_of(pid)
     memory = memory_by_process(roles)
@@ -126,12 +141,21 @@ def send_burst(node: RunningNode) -> None:
         list(pool.map(transfer, range(BURST_CLIENTS)))
 
 
-def logged_statements(storage: Path, seconds: float) -> Counter[str]:
-    """Count the statements that the embedded PostgreSQL receives during `seconds`, excluding the benchmark's own."""
-    sockets = running_socket_dir(storage / "postgres")
-    assert sockets is not None
-    log = storage / "postgres" / "server.log"
-    with psycopg.connect(socket_url(sockets, "postgres"), autocommit=True) as connection:
+def find_primary(directory: Path) -> tuple[str, Path]:
+    """Return the connection string and the log of the primary PostgreSQL server below `directory`."""
+    for file in directory.glob("**/data/postmaster.pid"):
+        if not file.with_name("standby.signal").exists():
+            port, sockets = file.read_text().splitlines()[3:5]
+            log = file.parent.with_name("patroni.log")
+            address = make_conninfo(socket_url(Path(sockets), "postgres"), port=port)
+            return address, log if log.exists() else log.with_name("server.log")
+    raise SystemExit(f"No primary PostgreSQL server runs in {directory}.")
+
+
+def logged_statements(directory: Path, seconds: float) -> Counter[str]:
+    """Count the statements that the primary server receives during `seconds`, excluding the benchmark's own."""
+    address, log = find_primary(directory)
+    with psycopg.connect(address, autocommit=True) as connection:
         _log_all(connection, "all")
         connection.execute("SET log_statement = 'none'")
         let_pass(1)  # Each backend reloads its settings at its next statement.
@@ -151,6 +175,23 @@ def _log_all(connection: psycopg.Connection[tuple[object, ...]], which: str) -> 
     connection.execute("SELECT pg_reload_conf()")
 
 
+@contextlib.contextmanager
+def running(arguments: argparse.Namespace, directory: Path) -> Iterator[list[int]]:
+    """Run the selected node or cluster, and yield the processes from which all its others descend."""
+    if arguments.production:
+        with production.running_cluster(directory / "cluster", PRESENT) as target:
+            yield list(target.pids)
+    elif arguments.nodes > 1:
+        with local_cluster(directory / "cluster", arguments.nodes) as cluster:
+            yield [cluster.process.pid]
+    else:
+        with running_node(directory, stores=arguments.stores) as node:
+            if arguments.burst:
+                send_burst(node)
+                print_memory([node.pid], "Directly after the burst")
+            yield [node.pid]
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--seconds", type=float, default=60.0, help="how long each measurement takes")
@@ -158,29 +199,33 @@ def main() -> None:
     parser.add_argument("--statements", type=int, default=0, help="show so many of the most frequent statements")
     parser.add_argument("--stores", type=int, default=1, help="the number of stores; several have database mirrors")
     parser.add_argument("--burst", action="store_true", help="send a burst of requests before the node is left alone")
+    shape = parser.add_mutually_exclusive_group()
+    shape.add_argument("--nodes", type=int, default=1, help="the number of nodes, which share one PostgreSQL server")
+    shape.add_argument("--production", action="store_true", help="three nodes of four drives, made by `cluster init`")
     arguments = parser.parse_args()
+    nodes = production.NODES if arguments.production else arguments.nodes
+    if nodes < 1 or (nodes > 1 and (arguments.burst or arguments.stores != 1)):
+        parser.error("--nodes must be at least 1, and --burst and --stores apply only to a single node")
     with tempfile.TemporaryDirectory(prefix="anvil-idle-") as directory:
         Path(directory).chmod(0o755)
-        with running_node(Path(directory), stores=arguments.stores) as node:
-            if arguments.burst:
-                send_burst(node)
-                print_memory(node.pid, "Directly after the burst")
+        with running(arguments, Path(directory)) as roots:
             let_pass(arguments.settle)
-            before, began = use_by_role(node.pid), time.monotonic()
+            before, began = use_by_role(*roots), time.monotonic()
             let_pass(arguments.seconds)
-            after, took = use_by_role(node.pid), time.monotonic() - began
-            print_memory(node.pid, "Idle")
-            statements = logged_statements(node.storage[0], arguments.seconds)
+            after, took = use_by_role(*roots), time.monotonic() - began
+            print_memory(roots, "Idle")
+            statements = logged_statements(Path(directory), arguments.seconds)
     shares = {
         role: ((use.cpu_seconds - before[role].cpu_seconds) / took, (use.wakeups - before[role].wakeups) / took)
         for role, use in after.items()
+        if role != "launcher"
     }
-    print(f"{'':12}{'% of a core':>12}{'wake-ups/s':>12}")
+    print(f"{'':12}{'% of a core':>12}{'per node':>12}{'wake-ups/s':>12}")
     for role, (share, wakeups) in [
         *sorted(shares.items()),
         ("all", tuple(map(sum, zip(*shares.values(), strict=True)))),
     ]:
-        print(f"{role:12}{share:>12.2%}{wakeups:>12.1f}")
+        print(f"{role:12}{share:>12.2%}{share / nodes:>12.2%}{wakeups:>12.1f}")
     print(f"{statements.total() / arguments.seconds:.1f} SQL statements a second")
     for statement, count in statements.most_common(arguments.statements):
         print(f"{count / arguments.seconds:8.2f}/s  {statement[:200]}")
