@@ -103,6 +103,9 @@ class GossipConnection:
     """A QUIC connection to another node. `peer` is None until that node has authenticated."""
 
     def __init__(self, quic: QuicConnection, secret: SessionSecret, owner: ConnectionOwner, *, dialled: bool) -> None:
+        # By default, aioquic acknowledges after 1 ms, which takes a timer and a packet besides the response. It has no
+        # option for this.
+        quic._ack_delay = 0.0
         self._quic = quic
         self._secret = secret
         self._owner = owner

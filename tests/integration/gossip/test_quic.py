@@ -143,3 +143,18 @@ async def test_revoking_a_secret_closes_only_its_connections(opened: list[QuicEn
     assert server.link(updated.key.id) is not None
     with pytest.raises(MemberUnreachable, match="rejected"):
         await outdated.dial(there)
+
+
+async def test_a_response_carries_the_acknowledgement_of_its_request(
+    opened: list[QuicEndpoint], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    heard, packets, pings = asyncio.Queue[bytes](), [], 30
+    responder, there = await open_port(opened, lambda data, peer: responder.link(peer).send(data))
+    here, _ = await open_port(opened, lambda data, _: heard.put_nowait(data))
+    link, send = await here.dial(there), responder.send
+    monkeypatch.setattr(responder, "send", lambda packet, address: (packets.append(packet), send(packet, address)))
+    for _ in range(pings):
+        link.send(b"ping")
+        await heard.get()
+        await until(lambda: not link._quic._loss.bytes_in_flight, "the request is acknowledged")
+    assert len(packets) < 1.5 * pings
