@@ -10,6 +10,9 @@ from anvil_durability.databases.wal_activity import WalActivity
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.tasks.changes import SNAPSHOT
 
+_SHARED_LOOKS = 30
+"""The number of looks after which it is checked again that one server has both databases. A pooler could move one."""
+
 
 class DatabaseChangeToken:
     def __init__(self, regional: MetadataPool, embedded_log: WalActivity | None) -> None:
@@ -20,6 +23,7 @@ class DatabaseChangeToken:
         """
         self._regional = regional
         self._log = embedded_log
+        self._shared_looks = 0
         self._token = ""
 
     async def look(self) -> str:
@@ -27,12 +31,16 @@ class DatabaseChangeToken:
             return self._token
         self._token = ""
         [(snapshot,)] = await self._regional.read(SNAPSHOT.encode(), {})
-        # The embedded server hosts both databases, so one snapshot covers both.
-        self._token = str(snapshot) if self._log else f"{snapshot} {await in_thread(_global_snapshot)}"
+        other = snapshot  # One snapshot covers all databases on a server.
+        if self._shared_looks:
+            self._shared_looks -= 1
+        elif self._log is None and (other := await in_thread(global_snapshot)) == snapshot:
+            self._shared_looks = _SHARED_LOOKS  # Snapshots include the server's start time, so the server is the same.
+        self._token = f"{snapshot} {other}"
         return self._token
 
 
-def _global_snapshot() -> str:
+def global_snapshot() -> str:
     with connections[GLOBAL_ALIAS].cursor() as cursor:
         cursor.execute(SNAPSHOT)
         [snapshot] = cursor.fetchone()

@@ -33,6 +33,14 @@ class LogFile:
         """Do nothing, because writes are not buffered."""
 
 
+def has_files(directory: Path) -> bool:
+    """Return whether there is anything to read or rotate."""
+    try:
+        return any(directory.iterdir())
+    except (FileNotFoundError, NotADirectoryError, PermissionError):
+        return False
+
+
 def read_rotated_lines(directory: Path) -> Iterator[bytes]:
     """Yield the lines of the files that `rotate_files` set aside."""
     for path in sorted(directory.glob(f"*{_ROTATED_SUFFIX}")):

@@ -24,6 +24,7 @@ from control.directory.orm_threads import replace_connections
 from control.services.invalidations import CHANNEL
 from dataplane.metadata.database.failover_connection import AsyncFailoverConnection
 from dataplane.runtime.backoff import Backoff
+from dataplane.runtime.clock import seconds_to_next_multiple
 from dataplane.tasks.changes import SNAPSHOT, CommitWatcher
 
 logger = logging.getLogger(__name__)
@@ -154,7 +155,7 @@ class InvalidationListener:
             is_local = connection.info.host.startswith("/")
             ping_seconds = self._ping_seconds or (LOCAL_PING_SECONDS if is_local else PING_SECONDS)
             while True:
-                async for notice in connection.notifies(timeout=ping_seconds):
+                async for notice in connection.notifies(timeout=seconds_to_next_multiple(ping_seconds)):
                     self.receive_message(notice.payload)
                 await self._ping(connection)
         finally:

@@ -6,8 +6,12 @@ It is used for deadlines, cache expiry and backoff. Row timestamps come from the
 from __future__ import annotations
 
 import time
+from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Protocol
+
+_TIMER_MARGIN_SECONDS = 0.005
+"""An event loop's timer can fire slightly early, and must not do so before the multiple."""
 
 
 class Clock(Protocol):
@@ -29,3 +33,13 @@ class SystemClock:
 
 
 SYSTEM_CLOCK = SystemClock()
+
+
+def seconds_to_next_multiple(interval_seconds: float, clock: Callable[[], float] = time.time) -> float:
+    """Return the time until the wall clock next reaches a multiple of the interval.
+
+    Loops that wait this long wake up together, which costs an idle process much less than separate wake-ups. The result
+    is between half the interval and all of it, so a loop may need two waits to reach a multiple.
+    """
+    left_seconds = interval_seconds - clock() % interval_seconds + _TIMER_MARGIN_SECONDS
+    return min(max(left_seconds, interval_seconds / 2), interval_seconds)

@@ -10,6 +10,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable
 
+from dataplane.runtime.clock import seconds_to_next_multiple
 from dataplane.tasks.waiting import pause
 
 logger = logging.getLogger(__name__)
@@ -58,4 +59,4 @@ class CommitWatcher:
                 if self._snapshot is not None:
                     logger.warning("Cannot read whether the databases have changed", extra={"reason": repr(error)})
                 self.show(None)
-            await pause(stop, POLL_SECONDS)
+            await pause(stop, seconds_to_next_multiple(POLL_SECONDS))

@@ -8,6 +8,7 @@ import logging
 import psycopg
 
 from dataplane.errors import MetadataUnavailable, Unavailable
+from dataplane.runtime.clock import seconds_to_next_multiple
 from dataplane.tasks.changes import CommitWatcher
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.tasks.waiting import cancel_and_wait, pause, wait_for_first
@@ -36,7 +37,7 @@ async def run_periodically(job: PeriodicJob, stop: asyncio.Event, changes: Commi
         if not running.cancelled():
             _record_run(job, running.exception())
         has_failed = running.cancelled() or running.exception() is not None
-        await pause(stop, job.every_seconds)
+        await pause(stop, seconds_to_next_multiple(job.every_seconds) if job.is_aligned else job.every_seconds)
         if changes is not None and job.rest_seconds > job.every_seconds and not has_failed:
             await wait_for_change(stop, changes, seen, job.rest_seconds - job.every_seconds)
 

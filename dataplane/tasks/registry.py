@@ -84,6 +84,12 @@ class PeriodicJob:
 
     It has an effect only if it exceeds `every_seconds`. The job must not write anything when it has nothing to do.
     """
+    is_aligned: bool = False
+    """Whether to run at multiples of the interval, and therefore at the same time on all nodes.
+
+    Heartbeats then wake the resting jobs once, instead of once for each node. A job under a lease must not be aligned,
+    because the same node would always get it.
+    """
 
     def __post_init__(self) -> None:
         if self.every_seconds <= 0:

@@ -112,6 +112,7 @@ async def open_cluster(
     async def publish() -> None:
         agent.set_metadata(await _with_space(metadata, transport))
 
+    measure_clock = partial(_measure_clock, node.node_id)
     async with invalidations.listening(), feed.serving(feed_path(node.socket_dir)), asyncio.TaskGroup() as tasks:
         tasks.create_task(agent.run(stop), name="gossip")
         watching = [
@@ -121,14 +122,19 @@ async def open_cluster(
             yield (
                 PeriodicJob("tell-members", publish, PUBLISH_INTERVAL_SECONDS),
                 PeriodicJob("find-members", partial(registered.look, agent.look_now), POLL_INTERVAL_SECONDS),
-                PeriodicJob("refuse-removed", partial(_refuse_removed, agent, layout), REMOVED_INTERVAL_SECONDS),
-                PeriodicJob("remember-members", saved.write, SAVE_INTERVAL_SECONDS),
-                PeriodicJob("count-gossip", GossipMetrics(agent).run, METRICS_INTERVAL_SECONDS),
-                PeriodicJob("measure-clock", partial(_measure_clock, node.node_id), clock_skew.INTERVAL_SECONDS),
+                *([_refusal_job(agent, layout)] if node.is_member else []),
+                PeriodicJob("remember-members", saved.write, SAVE_INTERVAL_SECONDS, is_aligned=True),
+                PeriodicJob("count-gossip", GossipMetrics(agent).run, METRICS_INTERVAL_SECONDS, is_aligned=True),
+                PeriodicJob("measure-clock", measure_clock, clock_skew.INTERVAL_SECONDS, is_aligned=True),
             )
         finally:
             for task in watching:
                 task.cancel()
+
+
+def _refusal_job(agent: GossipAgent, layout: StorageLayout) -> PeriodicJob:
+    refuse = partial(_refuse_removed, agent, layout)
+    return PeriodicJob("refuse-removed", refuse, REMOVED_INTERVAL_SECONDS, is_aligned=True)
 
 
 async def _refuse_removed(agent: GossipAgent, layout: StorageLayout) -> None:

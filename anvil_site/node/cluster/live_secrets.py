@@ -14,6 +14,7 @@ from anvil_durability.node_state.primary_store import find_layout
 from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site.configuration.options import Options
 from anvil_site.node.processes.running_node import RunningNode
+from dataplane.runtime.clock import seconds_to_next_multiple
 from dataplane.runtime.drive_thread import start_drive_call
 from dataplane.tasks.waiting import cancel_and_wait
 
@@ -70,7 +71,7 @@ class _SecretFollower:
 
     async def run(self) -> None:
         while True:
-            await asyncio.sleep(POLL_SECONDS)
+            await asyncio.sleep(seconds_to_next_multiple(POLL_SECONDS))
             with contextlib.suppress(OSError, StorageError):  # The supervisor reports faults of the primary store.
                 await self.refresh()
 

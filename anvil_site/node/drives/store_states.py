@@ -130,7 +130,7 @@ class StoreHeartbeat:
         self._machine = boot_id()
 
     def periodic_job(self) -> PeriodicJob:
-        return PeriodicJob("see-stores", self.run, self._interval_seconds)
+        return PeriodicJob("see-stores", self.run, self._interval_seconds, is_aligned=True)
 
     async def run(self) -> None:
         spaces = known_spaces(await self._transport.spaces())

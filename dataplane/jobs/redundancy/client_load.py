@@ -22,7 +22,7 @@ class ClientLoadReporter:
         self._requests = 0
 
     def periodic_job(self) -> PeriodicJob:
-        return PeriodicJob("report-client-load", self.run, INTERVAL_SECONDS)
+        return PeriodicJob("report-client-load", self.run, INTERVAL_SECONDS, is_aligned=True)
 
     async def run(self) -> None:
         before = self._requests

@@ -9,7 +9,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any, Final
 
-from anvil_site.observability.log_files import read_rotated_lines, rotate_files
+from anvil_site.observability.log_files import has_files, read_rotated_lines, rotate_files
 from dataplane.errors import DomainError
 from dataplane.metadata.statistics.log_rows import LogLine, LogRows
 from dataplane.tasks.registry import PeriodicJob
@@ -31,10 +31,12 @@ class NodeLogShipper:
         """The number of lines set aside that are already stored. A retry skips them."""
 
     def periodic_job(self) -> PeriodicJob:
-        return PeriodicJob("log-lines", self.run, INTERVAL_SECONDS)
+        return PeriodicJob("log-lines", self.run, INTERVAL_SECONDS, is_aligned=True)
 
     async def run(self) -> None:
         """Store the lines that the previous run set aside. A crash just afterwards can cause duplicates."""
+        if not await asyncio.to_thread(has_files, self._directory):
+            return
         lines = await asyncio.to_thread(
             lambda: [line for raw in read_rotated_lines(self._directory) if (line := parse_log_line(raw))]
         )

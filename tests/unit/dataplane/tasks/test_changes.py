@@ -8,6 +8,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 
+from dataplane.runtime.clock import seconds_to_next_multiple
 from dataplane.tasks import changes as changes_module
 from dataplane.tasks.changes import CommitWatcher
 from dataplane.tasks.periodic import run_periodically
@@ -106,3 +107,13 @@ async def test_an_empty_queue_is_not_asked_again_before_a_change() -> None:
         await until(lambda: not queue.tasks)
     stop.set()
     await working
+
+
+@pytest.mark.parametrize("start", [0.0, 0.004, 17.0, 29.999, 30.0, 45.0, 59.999])
+def test_heartbeats_meet_at_the_full_minute_and_are_never_late(start: float) -> None:
+    times = [start]
+    for _ in range(2):
+        seconds = seconds_to_next_multiple(60, lambda: times[-1])
+        assert 30 <= seconds <= 60
+        times.append(times[-1] + seconds)
+    assert times[-1] % 60 < 0.01
