@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import logging
 import threading
 import time
 from datetime import datetime
+from typing import Any
 
-from django.db import Error, connections
+from django.db import Error, connection, connections
 
 from anvil_durability.cluster import renewal
 from anvil_durability.cluster.addresses import format_endpoint
@@ -21,6 +23,7 @@ from anvil_durability.cluster.protocol import EnrollmentServer, MemberRemoved
 from anvil_durability.cluster.revocations import RemovedMember, Revocations
 from anvil_durability.cluster.secret_sync import synchronize_secrets
 from anvil_durability.cluster.shared_values import JoinPolicy
+from anvil_durability.databases.change_token import global_snapshot
 from anvil_durability.storage_layout import StorageError, StorageLayout
 from control.services.origin import AuditOrigin
 from control.services.topology import cluster_members
@@ -46,6 +49,9 @@ class MemberAgent:
         self._refresh_at = 0.0
         self._revision: int | None = None
         """The latest revision of the authority that a database node has reported."""
+        self._members: dict[str, Any] = {}
+        self._settled: object = None
+        """The state of the database and the files before the last round that left nothing to do."""
         self._server: EnrollmentServer | None = None
         self._stopping = threading.Event()
 
@@ -98,11 +104,12 @@ class MemberAgent:
                 cluster_members.add_token(digest, datetime.fromisoformat(expires_at), origin=self._origin)
             self._files.initial_tokens.unlink()
 
-    def _update_secrets(self) -> None:
+    def _update_secrets(self) -> bool:
         try:
-            synchronize_secrets(self._layout, self._policy.configured_secrets)
+            return synchronize_secrets(self._layout, self._policy.configured_secrets)
         except (ClusterError, DomainError, StorageError, OSError) as error:  # The certificate must still be renewed.
             logger.error("Cannot update the cluster secret", extra={"reason": str(error)})
+            return False
 
     def _run(self) -> None:
         while not self._stopping.is_set():
@@ -111,15 +118,30 @@ class MemberAgent:
             except Exception:  # The next round may succeed, and nothing else renews the certificate.
                 logger.exception("Cannot update the cluster membership")
             self._stopping.wait(_ROUND_SECONDS)
+        connections.close_all()
+
+    def _follow_database(self) -> dict[str, Any]:
+        """Reconcile the files with the database, unless neither has changed. Return the description of the members."""
+        state = _current_snapshot(), self._file_versions(), DatabaseState.load(self._layout).hosts
+        if state != self._settled:
+            self._members = describe_members(require_membership(self._layout).node.name)
+            self._follow_certificates()
+            self._settled = state if self._update_secrets() else None
+        return self._members
+
+    def _file_versions(self) -> dict[str, tuple[int, int, int]]:
+        files, versions = self._files, {}
+        for path in (files.record, files.certificate, files.authority, files.revocations, files.secrets):
+            with contextlib.suppress(FileNotFoundError):
+                found = path.stat()
+                versions[path.name] = found.st_ino, found.st_size, found.st_ctime_ns
+        return versions
 
     def _round(self) -> None:
         try:
-            members = describe_members(require_membership(self._layout).node.name)
-            self._follow_certificates()
-            self._update_secrets()
+            members = self._follow_database()
         except Error:
             members = None  # The database may have moved to nodes that only the other members know.
-        finally:
             connections.close_all()
         if self._stopping.is_set():
             return
@@ -162,3 +184,12 @@ class MemberAgent:
         with files_lock(self._files):
             if not self._stopping.is_set():
                 Revocations(removed, [row.public_key for row in active]).without(exempt).save(self._files)
+
+
+def _current_snapshot() -> str:
+    """Return the database's snapshot, with a new connection if a failover has ended that of the previous round."""
+    if connection.connection is not None:
+        with contextlib.suppress(Error):
+            return global_snapshot()
+        connection.close()
+    return global_snapshot()

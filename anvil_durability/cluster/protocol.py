@@ -113,9 +113,11 @@ class EnrollmentServer(socketserver.ThreadingTCPServer):
         self._respond = respond
         self._slots = threading.BoundedSemaphore(_MAX_CONNECTIONS)
         super().__init__(endpoint, socketserver.BaseRequestHandler)
-        threading.Thread(target=self.serve_forever, args=(0.2,), name="enrollment", daemon=True).start()
+        threading.Thread(target=self.serve_forever, args=(None,), name="enrollment", daemon=True).start()
 
     def stop(self) -> None:
+        with contextlib.suppress(OSError):  # The server has already stopped.
+            self.socket.shutdown(socket.SHUT_RDWR)  # This wakes its thread, which waits without a timeout.
         self.shutdown()
         self.server_close()
 

@@ -24,26 +24,30 @@ logger = logging.getLogger(__name__)
 ENCRYPTION_CONTEXT = "cluster-secrets:1"
 
 
-def synchronize_secrets(layout: StorageLayout, configured: tuple[str, ...]) -> None:
+def synchronize_secrets(layout: StorageLayout, configured: tuple[str, ...]) -> bool:
     """Update the member's secrets. `configured` holds those from its options, which apply until the first rotation.
 
+    Return False while the member cannot confirm the version, because one of its processes still uses an older one.
     Raises `ClusterError`, `EncryptionKeyMissing`, `StorageError`, OSError or a database error.
     """
     versions = SecretRotation.objects.values_list("version", "sealed_version").first() or (0, 0)
     member = ClusterMember.objects.filter(name=require_membership(layout).node.name).first()
     if member is None:
-        return
+        return True
     local = load_rotated_secrets(layout) or VersionedSecrets(0, configured)
     if versions != (local.version, local.version):
         with membership_lock():
             member.refresh_from_db()
             if is_removed(member):
-                return
+                return True
             local = _merge(local)
         save_rotated_secrets(layout, local)
         logger.info("Updated the cluster secret", extra={"phase": Phase.of(local.version).name.lower()})
-    if member.secret_version != local.version and not is_older_version_in_use(layout, local.version):
+    if member.secret_version != local.version:
+        if is_older_version_in_use(layout, local.version):
+            return False
         ClusterMember.objects.filter(pk=member.pk).update(secret_version=local.version)
+    return True
 
 
 def _merge(local: VersionedSecrets) -> VersionedSecrets:

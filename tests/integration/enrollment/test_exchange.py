@@ -16,6 +16,8 @@ from typing import Any
 
 import pytest
 from django.core.management import CommandError, call_command
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
 from pytest_django import DjangoDbBlocker
 
 from anvil_durability.cluster import protocol
@@ -32,6 +34,7 @@ from anvil_durability.cluster.membership import (
 )
 from anvil_durability.cluster.protocol import EnrollmentServer, MemberRemoved, Message
 from anvil_durability.cluster.renewal import refresh_before_start
+from anvil_durability.cluster.revocations import Revocations
 from anvil_durability.cluster.shared_values import SERVER_KEY
 from anvil_durability.cluster.tokens import JoinToken, new_token, secret_digest
 from anvil_durability.storage_layout import StorageError, StorageLayout
@@ -354,3 +357,27 @@ def test_no_secret_is_sent_despite_clock_skew_or_a_wrong_server_certificate(
     finally:
         mock.stop()
     assert received == ["identify"]
+
+
+def test_a_member_follows_changes_in_one_round_even_after_losing_its_connection(machines: Machines) -> None:
+    machines.init()
+    name, files = machines.join(1).node.name, machines.files(0)
+    machines.agents[0].stop()
+    agent = MemberAgent(files.layout, join_policy(machines.options(0), files.layout), "id0")
+
+    def rests() -> bool:
+        with CaptureQueriesContext(connection) as queries:
+            agent._round()
+        return len(queries) == 1
+
+    with pytest.MonkeyPatch.context() as patch:  # Other tests commit to the same server.
+        patch.setattr("anvil_durability.databases.change_token.SNAPSHOT", "SELECT 'unchanged'")
+        wait_until(rests, "a round only checks for changes")
+        files.revocations.write_text("damaged")
+        agent._round()
+        assert len(Revocations.load(files).member_keys) == 2
+    agent._round()
+    ClusterMember.objects.filter(name=name).update(removed_at=datetime.now(UTC))
+    connection.connection.close()
+    agent._round()
+    assert name in Revocations.load(files).removed
