@@ -8,7 +8,7 @@ import dataclasses
 import http.client
 import json
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Generator, Mapping, Sequence
 from typing import Any
 
 from anvil_durability.cluster.database.routing.tunnel import TlsContexts
@@ -57,6 +57,18 @@ class HttpsClient:
         if response.status != http.client.OK:
             raise ServiceError(f"{path}: HTTP {response.status} {content[:200].decode(errors='replace')}")
         return content
+
+    def stream(self, path: str, document: object) -> Generator[bytes, None, None]:
+        """Send a POST on a connection of its own, and yield the lines of the response. Raises `ServiceError`."""
+        with contextlib.closing(self._connect()) as connection:
+            try:
+                connection.request("POST", path, json.dumps(document).encode(), self.headers)
+                with connection.getresponse() as response:
+                    if response.status != http.client.OK:
+                        raise ServiceError(f"{path}: HTTP {response.status}")
+                    yield from response
+            except (OSError, http.client.HTTPException) as error:
+                raise ServiceError(f"{connection.host}:{connection.port}{path}: {error}") from error
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -121,13 +133,23 @@ class EtcdClient:
             "kv/txn", compare=compare, success=writes + reads, failure=reads if compare else []
         )
         found = {
-            _decode(each["key"]): EtcdValue(
-                _decode(each.get("value", "")), int(each["mod_revision"]), each.get("lease", "")
-            )
+            _decode(each["key"]): _value(each)
             for response in reply["responses"]
             for each in response.get("response_range", {}).get("kvs", ())
         }
         return bool(reply.get("succeeded")), found
+
+    def watch(self, key: str) -> Generator[EtcdValue, None, None]:
+        """Yield the key's new values from the first server, until that falls silent. Any thread may call this."""
+        server = self._servers()[0]
+        client = HttpsClient(self._tls, server.address, server.etcd_client_port)
+        with contextlib.closing(client.stream("/v3/watch", {"create_request": {"key": _encode(key)}})) as lines:
+            for line in lines:
+                try:
+                    events = json.loads(line)["result"].get("events", ())
+                except (ValueError, KeyError) as error:
+                    raise ServiceError(f"the watch has ended with {line[:200]!r}") from error
+                yield from (_value(event["kv"]) for event in events)
 
     def find_working_server(self) -> Member:
         """Return the first server that has a quorum."""
@@ -136,7 +158,7 @@ class EtcdClient:
         return self._server
 
     def get_document(self, name: str) -> dict[str, Any]:
-        return dict(json.loads(self._get(name) or "{}"))
+        return dict(json.loads(self._get(name)[0] or "{}"))
 
     def put_document(self, name: str, document: object) -> None:
         self._call_or_move_on("kv/put", key=_encode(self.prefix + name), value=_encode(json.dumps(document)))
@@ -145,8 +167,11 @@ class EtcdClient:
         return int(self._call_or_move_on("lease/timetolive", ID=lease).get("TTL", 0))
 
     def members(self) -> list[EtcdMember]:
-        self._get("leader")  # The list is served without a quorum, so first make sure that the server is up to date.
-        return _members(self._call("cluster/member/list"))
+        return self.members_and_documents("config")[0]
+
+    def members_and_documents(self, *names: str) -> tuple[list[EtcdMember], list[dict[str, Any]]]:
+        texts = self._get(*names)  # The list is served without a quorum, so this makes sure that it is up to date.
+        return _members(self._call("cluster/member/list")), [json.loads(text or "{}") for text in texts]
 
     def add_learner(self, member: Member) -> list[EtcdMember]:
         return _members(self._call("cluster/member/add", peerURLs=[peer_url(member)], isLearner=True))
@@ -175,12 +200,12 @@ class EtcdClient:
         servers = self._servers()
         return servers[max(0, self._failures % (len(servers) + 1) - 1)]
 
-    def _get(self, name: str) -> str:
-        """Read one of Patroni's keys from any server that has a quorum. An absent key is empty."""
+    def _get(self, *names: str) -> list[str]:
+        """Read Patroni's keys from any server that has a quorum. An absent key is empty."""
         for _ in range(len(self._servers()) + 1):
             try:
-                found = self._call_or_move_on("kv/range", key=_encode(self.prefix + name))
-                return _decode(found.get("kvs", [{}])[0].get("value", ""))
+                _, found = self.transact({}, {}, keys := [self.prefix + name for name in names])
+                return [found.get(key, EtcdValue()).text for key in keys]
             except ServiceError as error:
                 failure = error
         raise ServiceError(f"no etcd server with a quorum responds (last error: {failure})")
@@ -209,6 +234,10 @@ def _members(response: dict[str, Any]) -> list[EtcdMember]:
         EtcdMember(each["ID"], each.get("name", ""), each["peerURLs"][0], each.get("isLearner", False))
         for each in response["members"]
     ]
+
+
+def _value(entry: dict[str, Any]) -> EtcdValue:
+    return EtcdValue(_decode(entry.get("value", "")), int(entry["mod_revision"]), entry.get("lease", ""))
 
 
 def _encode(text: str) -> str:

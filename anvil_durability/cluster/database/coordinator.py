@@ -17,6 +17,7 @@ from anvil_durability.cluster.membership import Member, MembershipRecord
 
 logger = logging.getLogger(__name__)
 
+_SERVER = b"SELECT (pg_current_wal_flush_lsn() - '0/0')::bigint, current_setting('max_connections')::int"
 _STANDBYS = b"""
     SELECT application_name, greatest(pg_current_wal_flush_lsn() - flush_lsn, 0)::bigint, sync_state <> 'async'
     FROM pg_stat_replication WHERE state = 'streaming' AND flush_lsn IS NOT NULL
@@ -38,6 +39,8 @@ class Coordinator:
     gate: GateState
     node_connections: int
     window: LagWindow = dataclasses.field(default_factory=LagWindow)
+    members: list[EtcdMember] = dataclasses.field(default_factory=list)
+    """etcd's members at the start of this round."""
 
     def observe(
         self, record: MembershipRecord, hosts: tuple[Member, ...], reachable: Collection[Member]
@@ -45,17 +48,16 @@ class Coordinator:
         """Update the shared settings, and return the state of replication with the hosts for the next round."""
         names = {host.name for host in hosts}
         now = time.monotonic()
-        [(position,)] = self.session.query(b"SELECT (pg_current_wal_flush_lsn() - '0/0')::bigint")
+        [(position, limit)] = self.session.query(_SERVER)
         standbys = [row for row in self.session.query(_STANDBYS) if row[0] in names]
-        voters = [member.name for member in self.etcd.members() if not member.is_learner]
-        current = self.etcd.get_document("config")
+        self.members, (current, sync) = self.etcd.members_and_documents("config", "sync")
+        voters = [member.name for member in self.members if not member.is_learner]
         # Strict mode would close the gate until Patroni has named a synchronous standby.
         usable = len(standbys) if any(is_synchronous for _, _, is_synchronous in standbys) else 0
         settings = shared_settings(current, record, self.node_connections, standbys=usable, voters=len(voters))
         if settings != current:
             self.etcd.put_document("config", settings)
-        confirmed = (self.etcd.get_document("sync").get("sync_standby") or "").split(",")
-        [(limit,)] = self.session.query(b"SELECT current_setting('max_connections')::int")
+        confirmed = (sync.get("sync_standby") or "").split(",")
         problems = []
         if limit < settings["postgresql"]["parameters"]["max_connections"]:
             problems.append("The cluster needs more connections. Restart the database nodes in turn, the primary last.")
@@ -73,7 +75,7 @@ class Coordinator:
 
     def remove_former_members(self, hosts: Collection[Member]) -> None:
         """Remove all other etcd members. etcd refuses a removal that would cost its quorum."""
-        for member in self.etcd.members():
+        for member in self.members:
             if not any(member.peer_url == peer_url(host) and member.name in ("", host.name) for host in hosts):
                 self.etcd.remove(member)
                 logger.info("Removed a former database node from etcd", extra={"member": member.name})
@@ -85,7 +87,7 @@ class Coordinator:
             self._switch_over(record.node, wanted[0])
         elif len(report.voters) >= 3:
             names = {host.name for host in wanted if host in reachable and host.name in report.synchronous}
-            members = [member for member in self.etcd.members() if not member.is_learner]
+            members = [member for member in self.members if not member.is_learner]
             self._move_etcd_leader(record.node, members, names)
 
     def _switch_over(self, node: Member, successor: Member) -> None:

@@ -69,8 +69,11 @@ def skip_san_flag(program: str) -> str:
 
 
 def _environment() -> dict[str, str]:
-    # etcd 3.4 starts on ARM only with this variable.
-    return {"ETCD_UNSUPPORTED_ARCH": "arm64"} if platform.machine() == "aarch64" else {}
+    # With more threads, Go's scheduler wakes another one for each message, which costs more than the message itself.
+    environment = {"GOMAXPROCS": "1"}
+    if platform.machine() == "aarch64":
+        environment["ETCD_UNSUPPORTED_ARCH"] = "arm64"  # etcd 3.4 starts on ARM only with this variable.
+    return environment
 
 
 class EtcdServer:

@@ -13,6 +13,7 @@ import psycopg
 from anvil_durability.cluster.database.clients import EtcdClient, HttpsClient, ServiceError
 from anvil_durability.cluster.database.gate import LocalSession, PrimaryGate
 from anvil_durability.cluster.database.grants import GrantStore
+from anvil_durability.cluster.database.renewals import RenewalWatch
 from anvil_durability.cluster.database.routing.gate_state import GateState
 from anvil_durability.cluster.database.routing.tunnel import TlsContexts
 from anvil_durability.cluster.database.standby import GrantWatch, ReadCheck
@@ -51,7 +52,9 @@ class Failover:
         self.reads = ReadCheck(name, LocalSession(sockets), GrantStore(EtcdClient(tls, hosts, scope)))
         self._hosts = hosts
         self._tls = tls
+        self._may_rest = False
         self._wake = threading.Event()
+        self._renewals = RenewalWatch(name, store, state, self.check_now)
 
     def start(self, on_change: Callable[[], None]) -> None:
         """Start the thread, which calls `on_change` when the node starts or ceases to serve."""
@@ -67,13 +70,21 @@ class Failover:
             if (state := (self._gate.state.term(), self.watch.offers_reads)) != previous:
                 previous = state
                 on_change()
-            if self._wake.wait(pause_seconds):
-                self._wake.clear()
+            self._pause(pause_seconds)
+
+    def _pause(self, seconds: float) -> None:
+        """Wait for `seconds` and then for as long as another node keeps renewing its grant, or until `check_now`."""
+        while not self._wake.wait(seconds):
+            if not self._may_rest or not (seconds := self._renewals.rest_seconds()):
+                return
+        self._wake.clear()
 
     def _step(self) -> float:
+        self._may_rest = False
         if not self._gate.state.is_suspended:
             try:
                 gate_seconds, watch_seconds = self._gate.step(), self.watch.step()
+                self._may_rest = gate_seconds is None and not self._gate.is_adapting
                 return gate_seconds or watch_seconds
             except (ServiceError, psycopg.Error) as error:
                 logger.debug("Cannot check the serving grant", extra={"reason": str(error)})

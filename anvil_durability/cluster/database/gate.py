@@ -24,7 +24,7 @@ _MAX_GRANT_SECONDS = 8.0
 """This is less than Patroni's `retry_timeout`, so the gate closes before a demotion interrupts waiting commits."""
 _CLOCK_MARGIN = 0.98
 _LEASE_MARGIN_SECONDS = 2.0
-_RENEW_SECONDS = 0.3
+RENEW_SECONDS = 0.3
 _RETRY_SECONDS = 0.05
 _SETTLE_SECONDS = 0.5
 
@@ -75,6 +75,11 @@ class PrimaryGate:
         self._lease_until = 0.0
         self._grant_seconds = _MIN_GRANT_SECONDS
 
+    @property
+    def is_adapting(self) -> bool:
+        """Whether grants and timeouts are longer than usual. Each further step shortens them."""
+        return self._grant_seconds > _MIN_GRANT_SECONDS
+
     def step(self) -> float | None:
         """Renew the grant and return the pause until the next step, or return None if the node is not the leader.
 
@@ -97,7 +102,7 @@ class PrimaryGate:
         except ServiceError:
             self._adapt(min(now() - began, self._grant_seconds / 2))
             raise
-        return _RENEW_SECONDS if self.state.is_open() else _RETRY_SECONDS
+        return RENEW_SECONDS if self.state.is_open() else _RETRY_SECONDS
 
     def _close(self) -> None:
         self.state.open_until, self.state.leader_revision, self._lease_until = 0.0, 0, 0.0

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Generator, Mapping, Sequence
 from typing import Any
 
 from anvil_durability.cluster.database.clients import EtcdClient, EtcdValue
@@ -124,11 +125,13 @@ class GrantStore:
         """The result of the last request."""
         self._prefix = f"/anvil/v1/{etcd.scope}/"
         self._first_seen: dict[str, float] = {}
-        self._asked_at = 0.0
+        self.asked_at = 0.0
+        self._watched = 0, 0.0
+        """The last revision of the grant that `watch_grant` has received, and the time at which it arrived."""
 
     def unchanged_seconds(self, name: str) -> float:
         """Return the time for which a key is known to have kept its revision, by this machine's clock."""
-        return max(0.0, self._asked_at - self._first_seen[name]) if name in self.view.keys else float("inf")
+        return max(0.0, self.asked_at - self._first_seen[name]) if name in self.view.keys else float("inf")
 
     @property
     def has_grant_expired(self) -> bool:
@@ -137,6 +140,13 @@ class GrantStore:
     def read(self) -> GrantView:
         self._change((), {})
         return self.view
+
+    def watch_grant(self) -> Generator[Grant, None, None]:
+        """Yield each new grant. Another thread may do this. The view stays as it is, because a watch can lag."""
+        with contextlib.closing(self.etcd.watch(self._key("grant"))) as values:
+            for value in values:
+                self._watched = value.revision, now()
+                yield GrantView({"grant": value}).grant
 
     def renew(self, grant: Grant) -> bool:
         """Write the grant and return True, unless it or the leader has changed since the last request."""
@@ -178,8 +188,9 @@ class GrantStore:
             [self._prefix, *map(self._key, _PATRONI_KEYS)],
         )
         keys = {key.removeprefix(self._prefix).removeprefix(self.etcd.prefix): value for key, value in found.items()}
+        watched_revision, watched_at = self._watched
         for name, value in keys.items():
             if value.revision != self.view.revision(name):
-                self._first_seen[name] = now()
-        self.view, self._asked_at = GrantView(keys), asked_at
+                self._first_seen[name] = watched_at if value.revision == watched_revision else now()
+        self.view, self.asked_at = GrantView(keys), asked_at
         return succeeded

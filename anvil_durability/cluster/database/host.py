@@ -65,6 +65,8 @@ class DatabaseHost:
         self._first_etcd = node
         self._tls_files = self._loaded_by_patroni = TlsFiles()
         self._revoked: frozenset[int] | None = None
+        self._configuration: Mapping[str, object] = {}
+        self._configured_for: object = None
         self._maintain_at = 0.0
         self._defragment_at = time.monotonic() + _DEFRAGMENT_SECONDS
 
@@ -122,10 +124,13 @@ class DatabaseHost:
         elif self._first_etcd != record.node and primary is not None and is_streaming and name in primary.voters:
             self._first_etcd = self._client.find_working_server()
             self._patroni.needs_restart = self._first_etcd == record.node
-        self._patroni.keep_running(
-            node_configuration(
+        if (inputs := (record, hosts, self._first_etcd, is_member)) != self._configured_for:
+            self._configuration = node_configuration(
                 self._files, record, self._scope, hosts, self._settings, etcd=self._first_etcd, may_lead=is_member
-            ),
+            )
+            self._configured_for = inputs
+        self._patroni.keep_running(
+            self._configuration,
             is_behind=primary is not None and bool(primary.voters) and not is_streaming and not self.gate.term(),
         )
         if is_streaming and self._files.outdated_data.exists():

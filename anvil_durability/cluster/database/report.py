@@ -51,7 +51,8 @@ class AgentReport:
     """The WAL position that a standby or mirror must have reached to count as a copy."""
 
     def encode(self) -> bytes:
-        return json.dumps(dataclasses.asdict(self)).encode() + b"\n"
+        fields = {name: getattr(self, name) for name in self.__dataclass_fields__}  # `asdict` would copy every value.
+        return json.dumps(fields, default=dataclasses.asdict).encode() + b"\n"
 
     @classmethod
     def decode(cls, line: bytes) -> AgentReport:

@@ -21,7 +21,7 @@ DEPOSE_AFTER_SECONDS = 0.75
 """The shortest time from the expiry of a grant to the election. A silent primary first makes a probe time out."""
 _BETWEEN_DEPOSALS_SECONDS = 20.0
 """This is Patroni's own TTL. Sooner, a slow candidate could win with WAL positions from the previous election."""
-_POLL_SECONDS = 0.2
+POLL_SECONDS = 0.2
 _URGENT_POLL_SECONDS = 0.05
 _URGENT_SECONDS = 10.0
 
@@ -50,7 +50,7 @@ class GrantWatch:
         overdue_seconds = store.unchanged_seconds("grant") - view.grant.seconds
         if overdue_seconds < 0 or view.grant.node in ("", self._name):
             self.offers_reads = False
-            return min(_POLL_SECONDS, -overdue_seconds) if overdue_seconds < 0 else _POLL_SECONDS
+            return min(POLL_SECONDS, -overdue_seconds) if overdue_seconds < 0 else POLL_SECONDS
         [(position,)] = self._session.query(_REPLAYED_END)
         seen = known = view.observation(self._name)
         # Once there is a new leader, the position stays, so that the others can still answer reads at theirs.
@@ -67,7 +67,7 @@ class GrantWatch:
         )
         if is_due and store.view.may_depose() and store.depose():
             logger.warning("Starting an election, because the primary is silent", extra={"primary": view.grant.node})
-        return _URGENT_POLL_SECONDS if overdue_seconds < _URGENT_SECONDS else _POLL_SECONDS
+        return _URGENT_POLL_SECONDS if overdue_seconds < _URGENT_SECONDS else POLL_SECONDS
 
     def _probe_result(self) -> bool | None:
         """Return whether a probe that has just ended found the primary, and otherwise keep one running."""

@@ -6,6 +6,7 @@ import base64
 import json
 import shutil
 import subprocess
+import threading
 import uuid
 from collections.abc import Iterator
 from contextlib import closing, suppress
@@ -15,7 +16,7 @@ from typing import Any
 import psycopg
 import pytest
 
-from anvil_durability.cluster.database import clients, gate, grants
+from anvil_durability.cluster.database import clients, gate, grants, renewals
 from anvil_durability.cluster.database.clients import EtcdClient, HttpsClient, ServiceError
 from anvil_durability.cluster.database.gate import LocalSession, PrimaryGate
 from anvil_durability.cluster.database.grants import GrantStore
@@ -125,7 +126,7 @@ def cluster(etcd: Etcd, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iter
     # On a busy machine, etcd may take longer than the gate allows.
     monkeypatch.setattr(HttpsClient, "timeout_seconds", property(lambda _: 60, lambda *_: None), raising=False)
     cluster = Cluster(etcd, tmp_path)
-    for module in (gate, gate_state, grants):
+    for module in (gate, gate_state, grants, renewals):
         monkeypatch.setattr(module, "now", lambda: cluster.now)
     cluster.client.put_document("config", {"synchronous_mode_strict": True})
     cluster.record_standbys("P", "AB")
@@ -302,3 +303,48 @@ def test_reads_move_at_once_when_only_the_primarys_server_fails(
         node.step()
     assert not cluster.p.gate.is_open()
     assert cluster.b.watch.offers_reads
+
+
+Resting = tuple[renewals.RenewalWatch, threading.Event]
+
+
+@pytest.fixture
+def resting(cluster: Cluster) -> Iterator[Resting]:
+    """Yield the watch of the standby A after it has received a renewal, and the event with which it wakes A."""
+    woken = threading.Event()
+    watch = renewals.RenewalWatch("A", cluster.a.store, cluster.a.gate, woken.set)
+    cluster.a.step()
+    wait_until(lambda: cluster.p.step() or watch.rest_seconds(), "the watch receives renewals")
+    yield watch, woken
+    cluster.p.store.end_grant("P")
+    assert woken.wait(60)
+
+
+def test_a_standby_polls_again_and_finds_the_expiry_on_time(cluster: Cluster, resting: Resting) -> None:
+    store, revision = cluster.a.store, cluster.p.store.view.revision("grant")
+    wait_until(lambda: store._watched[0] == revision, "the last renewal has arrived")
+    cluster.now += 1.1
+    assert not resting[0].rest_seconds()
+    cluster.a.step()
+    assert cluster.p.gate.is_open() and not store.has_grant_expired
+    cluster.now += 0.11
+    cluster.a.step()
+    assert store.has_grant_expired and not cluster.p.gate.is_open()
+
+
+def test_a_renewal_that_the_watch_has_missed_gets_its_full_time(cluster: Cluster, resting: Resting) -> None:
+    cluster.a.gate.is_suspended = True
+    cluster.p.step()
+    assert resting[1].wait(60)
+    cluster.now += 1
+    cluster.p.step()
+    cluster.now += 1
+    cluster.a.store.read()
+    assert cluster.p.gate.is_open() and not cluster.a.store.has_grant_expired
+
+
+def test_the_end_of_a_grant_wakes_a_resting_standby(cluster: Cluster, resting: Resting) -> None:
+    watch, woken = resting
+    assert not woken.is_set()
+    cluster.p.store.end_grant("P")
+    assert woken.wait(60) and not watch.rest_seconds()

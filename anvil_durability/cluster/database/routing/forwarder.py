@@ -24,6 +24,7 @@ from anvil_durability.cluster.database.routing.tunnel import TlsContexts, Tunnel
 from anvil_durability.cluster.database.state import AGENT_PORT, SERVER_PORT, socket_path
 from anvil_durability.cluster.membership import ClusterFiles, Member
 from anvil_durability.storage_layout import StorageLayout
+from dataplane.runtime.clock import seconds_to_next_multiple
 
 PROTOCOL = "1"
 """The version of the settings, the messages and `GateState`. The package may be upgraded while the agent runs."""
@@ -60,7 +61,7 @@ async def _serve(settings: ForwarderSettings, channel: socket.socket) -> None:
     with contextlib.suppress(ConnectionError):
         channel.send(READY)
     while True:
-        await asyncio.sleep(_RELOAD_SECONDS)
+        await asyncio.sleep(seconds_to_next_multiple(_RELOAD_SECONDS))
         with contextlib.suppress(OSError):  # The agent reports a failed drive.
             await asyncio.to_thread(tls.reload)
 

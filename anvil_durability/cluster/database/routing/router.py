@@ -30,6 +30,7 @@ from anvil_durability.cluster.database.state import (
     socket_path,
 )
 from anvil_durability.cluster.membership import Member
+from dataplane.runtime.clock import seconds_to_next_multiple
 
 _T = TypeVar("_T")
 
@@ -60,6 +61,7 @@ class Router:
         self._generation = generation
         self._local = local
         self._watched: set[Member] = set()
+        self._configured: tuple[set[Member], dict[Member, int]] | None = None
         self._polled: set[Member] = set()
         self._pollers: dict[Member, asyncio.Task[None]] = {}
         self._listeners: dict[Entrance, asyncio.Task[None]] = {}
@@ -73,7 +75,10 @@ class Router:
 
     def configure(self, watched: Iterable[Member], peers: Mapping[Member, int]) -> None:
         """Poll the `watched` members, and offer a numbered socket for replication with each of `peers`."""
-        self._call(self._configure(set(watched), peers))
+        if (wanted := (set(watched), dict(peers))) != self._configured:
+            self._configured = None  # A failure may leave it partly applied.
+            self._call(self._configure(*wanted))
+            self._configured = wanted
 
     def accept(self, listener: socket.socket) -> None:
         """Serve other nodes on a bound TCP socket."""
@@ -190,7 +195,8 @@ class Router:
     async def _pause(self) -> None:
         is_settled = self.primary and not self._sessions.routes.readers
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(_POLL_SECONDS if is_settled else _SEARCH_SECONDS):
+            # The pollers wake up together, which costs less than one after the other.
+            async with asyncio.timeout(seconds_to_next_multiple(_POLL_SECONDS) if is_settled else _SEARCH_SECONDS):
                 await self._poll_early.wait()
 
     def _record(self, member: Member, report: AgentReport | None) -> None:

@@ -32,7 +32,6 @@ TIMEOUT_SECONDS = 6.0
 CONNECTION_ERRORS = (OSError, EOFError, ValueError, RuntimeError)
 """uvloop raises RuntimeError for a write to a closed connection."""
 _GATE_POLL_SECONDS = 0.05
-_PEER_CHECK_SECONDS = 1.0
 _KEEPALIVE = ((socket.TCP_KEEPIDLE, 5), (socket.TCP_KEEPINTVL, 2), (socket.TCP_KEEPCNT, 3))
 
 
@@ -42,10 +41,20 @@ class TlsContexts:
     def __init__(self, files: ClusterFiles) -> None:
         self.loaded = TlsFiles()
         self._files = files
+        self._guarded: dict[Callable[[], object], PeerIdentity] = {}
+        """The peer of each guarded connection, by a thread-safe function that aborts the connection."""
         self.reload()
 
     def reload(self) -> None:
         """Follow the certificate, the authorities and the removed members. Call this every second. Raises OSError."""
+        try:
+            self._load()
+        finally:
+            for abort, peer in self._guarded.copy().items():
+                if not self.admits(peer):
+                    abort()
+
+    def _load(self) -> None:
         self._revocations = Revocations.load(self._files)
         if (found := TlsFiles.read(self._files)) != self.loaded:
             client, server = self._create(ssl.PROTOCOL_TLS_CLIENT), self._create(ssl.PROTOCOL_TLS_SERVER)
@@ -67,11 +76,12 @@ class TlsContexts:
             except CONNECTION_ERRORS:
                 writer.transport.abort()
                 return
-            watch = asyncio.create_task(self._abort_when_refused(peer, writer))
+            abort = functools.partial(asyncio.get_running_loop().call_soon_threadsafe, writer.transport.abort)
+            self._guarded[abort] = peer
             try:
                 await serve(reader, writer)
             finally:
-                watch.cancel()
+                del self._guarded[abort]
 
         return guarded
 
@@ -83,13 +93,6 @@ class TlsContexts:
         if not self.admits(peer):
             raise ConnectionRefusedError(f"{peer.name} is no longer a member of the cluster")
         return peer
-
-    async def _abort_when_refused(self, peer: PeerIdentity, writer: asyncio.StreamWriter) -> None:
-        while True:
-            await asyncio.sleep(_PEER_CHECK_SECONDS)
-            if not self.admits(peer):
-                writer.transport.abort()
-                return
 
     def _create(self, protocol: int) -> ssl.SSLContext:
         context = ssl.SSLContext(protocol)
