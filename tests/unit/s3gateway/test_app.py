@@ -302,4 +302,5 @@ async def test_the_log_names_the_client_behind_a_trusted_proxy(caplog: pytest.Lo
     with caplog.at_level(logging.INFO, logger="anvil.access"):
         for proxies in ((ip_network("192.0.2.0/24"),), ()):
             await Fixture(trusted_proxies=proxies).anonymous("GET", "/bucket/k", x_forwarded_for="198.51.100.9")
-    assert [vars(record)["client"] for record in caplog.records] == ["198.51.100.9", "192.0.2.7"]
+    clients = [vars(record)["client"] for record in caplog.records if record.name == "anvil.access"]
+    assert clients == ["198.51.100.9", "192.0.2.7"]
