@@ -19,6 +19,8 @@ from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS, a
 from dataplane.jobs.key_usage import NAME as KEY_USES
 from dataplane.metadata.database.tables import (
     BLOB,
+    COMPRESSION_CHANGE,
+    COMPRESSION_SAVING,
     INDEX_DOCUMENT,
     INDEX_ENTRY,
     INDEX_PASSAGE,
@@ -51,7 +53,7 @@ _EXCLUDED_TABLES: Final = {
     },
     REGIONAL_ALIAS: {
         INDEX_DOCUMENT, INDEX_ENTRY, INDEX_PASSAGE, INDEX_RETRY, JOURNAL, JOURNAL_CURSOR, LEASE, _LOG_LINE,
-        PACK_STATE, STAGED_VERSION, TRACE_WATCHER, TRACED,
+        PACK_STATE, STAGED_VERSION, TRACE_WATCHER, TRACED, COMPRESSION_CHANGE, COMPRESSION_SAVING,
     },
 }  # fmt: skip
 """The tables that are not backed up because they are transient or can be rebuilt."""

@@ -31,6 +31,7 @@ from control.directory.standby_threads import StandbyThreadPool
 from control.directory.vault_keys import VaultKeyCache
 from control.models import Bucket, BucketDocument, BucketPhase
 from control.models import Credential as CredentialRow
+from control.models.bucket import BucketCompression
 from control.services import audit
 from control.services.accounts import credentials, encryption_keys, tenants
 from control.services.accounts.limits import quotas_of, rates_of
@@ -438,6 +439,7 @@ def _bucket_record(row: Bucket) -> BucketRecord:
         quotas=quotas_of(row),
         rates=rates_of(row.tenant),
         profile=parse_profile(row.profile) if row.profile else None,
+        compression=None if row.compression == BucketCompression.DEFAULT else row.compression == BucketCompression.ON,
     )
 
 

@@ -23,6 +23,12 @@ class BucketPhase(models.TextChoices):
     """
 
 
+class BucketCompression(models.TextChoices):
+    DEFAULT = "default", "Server default"
+    ON = "on", "On"
+    OFF = "off", "Off"
+
+
 class Bucket(models.Model):
     DEFAULT_PROFILE = "default"
     """The user-facing name for the erasure coding profile of a bucket that has no explicit one."""
@@ -37,6 +43,9 @@ class Bucket(models.Model):
     quota_objects = models.BigIntegerField(null=True, blank=True)
     profile = models.CharField(max_length=5, blank=True, default="")
     """The erasure coding profile, such as `4+2`. If empty, it is chosen by the number of stores."""
+    compression = models.CharField(
+        max_length=7, choices=BucketCompression.choices, default="default", db_default="default"
+    )
     state = models.CharField(max_length=16, choices=BucketPhase.choices, default=BucketPhase.CREATING, editable=False)
     generation = models.BigIntegerField(default=1, editable=False)
     """A counter that is incremented by every change to the bucket's configuration."""

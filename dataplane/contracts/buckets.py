@@ -79,6 +79,8 @@ class BucketRecord:
     rates: RateLimits | None = None
     profile: ErasureProfile | None = None
     """The erasure profile to use while enough stores are available, or None to choose by the number of stores."""
+    compression: bool | None = None
+    """Whether to compress new objects, or None to follow the node's options."""
 
 
 @dataclass(frozen=True, slots=True)

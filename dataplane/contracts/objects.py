@@ -45,6 +45,8 @@ class InlineBody:
 
     data: bytes = field(repr=False)
     encryption: Encryption | None = None
+    compressed_size: int | None = None
+    """The length after compression and before encryption, or None if the body is not compressed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +60,7 @@ class PackedBody:
     encryption: Encryption | None
     original_blob_id: UUID | None
     """The blob that held an SSE-C or SSE-KMS body before it was packed. Its cipher is derived from this ID."""
+    compressed_size: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,6 +130,12 @@ class ObjectVersion:
     """The expiry of the restore, for an object in one of the `ARCHIVE_CLASSES` classes."""
     parts_start: int = 0  # The offset of the first of `parts`; a `Portion` loads only the parts that it overlaps.
     packed: PackedBody | None = None
+    compressed_size: int | None = None
+    """The stored length of the whole body before encryption, or None if no part of it is compressed."""
+
+    @property
+    def stored_size(self) -> int:
+        return self.compressed_size or self.size
 
 
 @dataclass(frozen=True, slots=True)
@@ -186,6 +195,8 @@ class ObjectAttributes:
     acl: str = ""
     """The ACL as serialized by `dataplane.access.acl`. An empty string means private."""
     seal: ObjectSeal | None = None
+    requests_sse_s3: bool = False
+    """Whether the client asked for SSE-S3. This affects only compression, and a version does not record it."""
 
 
 class WriteKind(enum.Enum):
@@ -216,6 +227,14 @@ class NewVersion:
     kind: WriteKind = WriteKind.PUT
     origin: ChangeOrigin | None = field(default_factory=current_origin.get, compare=False)
     """The request behind this change. It is captured here because a batch commits in another task."""
+
+    @property
+    def compressed_size(self) -> int | None:
+        """See `ObjectVersion.compressed_size`."""
+        if self.inline is not None:
+            return self.inline.compressed_size
+        blobs = [part.blob for part in self.parts] if self.blob is None else [self.blob]
+        return sum(blob.size for blob in blobs) if any(blob.original_size for blob in blobs) else None
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,3 +19,12 @@ MAX_STAGED_BODIES: Final = 250_000
 """The limits of the bodies that wait in the database. Beyond either, clients get `SlowDown`."""
 MAX_HEADROOM_BYTES: Final = 8 << 30
 """The most space on a store that new data leaves free for compaction."""
+
+
+def pack_weight(stored_bytes: int) -> int:
+    """Return what a body adds to the size of a pack. The minimum bounds the number of compressed bodies in one."""
+    return max(stored_bytes, MAX_UNPACKED_BYTES)
+
+
+PACK_WEIGHT_SQL: Final = f"greatest(coalesce(compressed_size, size), {MAX_UNPACKED_BYTES})"
+"""The `pack_weight` of a version's row. The database trigger repeats it."""

@@ -55,6 +55,13 @@ class BlobRecord:
     """The ID of the blob's shards if it has been re-encoded, otherwise None."""
     wanted_profile: ErasureProfile | None = None
     """The profile that the bucket requests, even if it could not be used, or None for the default."""
+    original_size: int | None = None
+    """The size before compression, or None if the content is not compressed. `size` is always the stored length."""
+
+    @property
+    def logical_size(self) -> int:
+        """The size of the object or part that the blob holds."""
+        return self.size if self.original_size is None else self.original_size
 
     @property
     def shards_id(self) -> UUID:

@@ -109,7 +109,15 @@ _BROKEN = {
     "a pack whose live bytes are miscounted": """
         SELECT id FROM pack p
         WHERE live_bytes - (SELECT coalesce(sum(size), 0) FROM pack_garbage WHERE pack_id = p.id)
-            <> (SELECT coalesce(sum(size), 0) FROM object_version WHERE pack_id = p.id)
+            <> (SELECT coalesce(sum(greatest(coalesce(compressed_size, size), 1024)), 0) FROM object_version
+                WHERE pack_id = p.id)
+        """,
+    "a bucket whose saving is miscounted": """
+        SELECT bucket_id FROM (
+            SELECT bucket_id, saved_bytes FROM compression_saving
+            UNION ALL SELECT bucket_id, saved_bytes FROM compression_change
+            UNION ALL SELECT bucket_id, compressed_size - size FROM object_version
+        ) counted GROUP BY bucket_id HAVING sum(saved_bytes) <> 0
         """,
     "a dead blob without exactly one task": """
         SELECT b.id, count(t.id) FROM blob b

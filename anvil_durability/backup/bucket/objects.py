@@ -15,6 +15,7 @@ from psycopg.errors import UniqueViolation
 from anvil_durability.backup.snapshot import Connection
 from anvil_durability.backup.tables import columns_of
 from anvil_durability.backup.targets.base import BackupFailed
+from dataplane.contracts.packs import PACK_WEIGHT_SQL
 from dataplane.contracts.storage import BlobRecord
 from dataplane.metadata.database.tables import (
     BLOB,
@@ -81,10 +82,12 @@ _ADD_REFERENCES: Final = f"UPDATE {BLOB} SET refs = refs + %s WHERE id = %s AND 
 
 _USE_PACKS: Final = f"""
     WITH used AS (
-        SELECT pack_id, sum(size) AS size FROM {VERSIONS} WHERE key = ANY (%s) AND pack_id IS NOT NULL GROUP BY pack_id
+        SELECT pack_id, sum({PACK_WEIGHT_SQL}) AS size FROM {VERSIONS}
+        WHERE key = ANY (%s) AND pack_id IS NOT NULL GROUP BY pack_id
     )
     , locked AS (
-        UPDATE {PACK} p SET live_bytes = live_bytes + used.size, idle_since = clock_timestamp()
+        UPDATE {PACK} p SET live_bytes = live_bytes + used.size, size = greatest(p.size, live_bytes + used.size),
+            idle_since = clock_timestamp()
         FROM used JOIN {PACK_COPIES} c ON c.saved_id = used.pack_id WHERE p.id = c.id RETURNING p.id
     )
     SELECT (SELECT count(*) FROM used) = (SELECT count(*) FROM locked)

@@ -14,7 +14,7 @@ from contextlib import aclosing
 from dataclasses import dataclass, field, replace
 
 from dataplane.contracts.objects import InlineBody, ObjectVersion
-from dataplane.contracts.packs import MAX_PACKED_BYTES, MAX_UNPACKED_BYTES
+from dataplane.contracts.packs import MAX_PACKED_BYTES, MAX_UNPACKED_BYTES, pack_weight
 from dataplane.contracts.storage import BlobRecord, ErasureProfile
 from dataplane.erasure.stripes import SEAL_BYTES
 from dataplane.errors import EncryptionKeyMissing, ObjectDamaged, QuorumNotReached, StorageFull, Unavailable
@@ -36,7 +36,7 @@ MOVE_ROWS = 256
 READ_CONCURRENCY = 8
 
 SizedRow = tuple[int, int]
-"""The row ID and the size of a version."""
+"""The row ID and the `pack_weight` of a version."""
 WantedProfile = Callable[[int, str], Awaitable[ErasureProfile | None]]
 """Returns the profile for a bucket ID and a storage class, or None for the default."""
 
@@ -103,7 +103,7 @@ class PackWriter:
         outcome = PackOutcome(unsuitable=[row_id for row_id, _ in rows if row_id not in suitable])
         entries, pieces, offset = [], [], 0
         for each, body in zip(loaded, await self._read_bodies([each.version for each in loaded]), strict=True):
-            if body is None or len(body.data) != each.version.size + (SEAL_BYTES if body.encryption else 0):
+            if body is None or len(body.data) != each.version.stored_size + (SEAL_BYTES if body.encryption else 0):
                 outcome.unreadable.append(each.version.row_id)
                 continue
             entries.append(PackEntry(each, offset, entry_checksum(body.data), body.encryption))
@@ -116,7 +116,8 @@ class PackWriter:
             return outcome
         blob = await self._store(pieces, await self._wanted_profile(bucket_id, storage_class))
         hit("packs.published")
-        await self._moves.add_pack(blob, bucket_id, storage_class, sum(each.loaded.version.size for each in entries))
+        weight = sum(pack_weight(each.loaded.version.stored_size) for each in entries)
+        await self._moves.add_pack(blob, bucket_id, storage_class, weight)
         hit("packs.recorded")
         for start in range(0, len(entries), MOVE_ROWS):
             outcome.moved += await self._moves.move(blob.id, entries[start : start + MOVE_ROWS])

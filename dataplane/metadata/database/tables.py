@@ -13,6 +13,8 @@ from dataplane.metadata.models import (
     BlobRow,
     BucketStateRow,
     BucketUsageRow,
+    CompressionChangeRow,
+    CompressionSavingRow,
     IcebergNamespaceRow,
     IcebergTableRow,
     IndexDocumentRow,
@@ -76,6 +78,8 @@ ACCESS_LOG = AccessLogRow._meta.db_table
 BLOB = BlobRow._meta.db_table
 BUCKET_STATE = BucketStateRow._meta.db_table
 BUCKET_USAGE = BucketUsageRow._meta.db_table
+COMPRESSION_CHANGE = CompressionChangeRow._meta.db_table
+COMPRESSION_SAVING = CompressionSavingRow._meta.db_table
 ICEBERG_NAMESPACE = IcebergNamespaceRow._meta.db_table
 ICEBERG_TABLE = IcebergTableRow._meta.db_table
 INDEX_DOCUMENT = IndexDocumentRow._meta.db_table

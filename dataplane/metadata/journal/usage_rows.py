@@ -11,6 +11,8 @@ from dataplane.metadata.database.arrays import Int8Array
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import (
     BUCKET_USAGE,
+    COMPRESSION_CHANGE,
+    COMPRESSION_SAVING,
     JOURNAL,
     JOURNAL_CURSOR,
     PERSONALDB_GROUP,
@@ -41,6 +43,22 @@ APPLY = statement(
     GROUP BY bucket_id ORDER BY bucket_id
     ON CONFLICT (bucket_id) DO UPDATE SET
         versions = u.versions + excluded.versions, bytes = u.bytes + excluded.bytes, updated = clock_timestamp()
+    """
+)
+
+ADD_SAVINGS = statement(
+    f"""
+    WITH gone AS (
+        DELETE FROM {COMPRESSION_CHANGE}
+        WHERE id = ANY (ARRAY(SELECT id FROM {COMPRESSION_CHANGE} ORDER BY id LIMIT %(limit)s::bigint))
+        RETURNING bucket_id, saved_bytes
+    )
+    , added AS (
+        INSERT INTO {COMPRESSION_SAVING} AS s (bucket_id, saved_bytes)
+        SELECT bucket_id, sum(saved_bytes) FROM gone GROUP BY bucket_id ORDER BY bucket_id
+        ON CONFLICT (bucket_id) DO UPDATE SET saved_bytes = s.saved_bytes + excluded.saved_bytes
+    )
+    SELECT count(*) FROM gone
     """
 )
 
@@ -114,6 +132,9 @@ class UsageRows:
             else:
                 stretch = await self._reader.stretch()
         await recount(self._pool, lease)
+        # A saving changes only together with a journal row or a restore, so `is_due` need not look for it.
+        while (await self._pool.fetch(ADD_SAVINGS, {"limit": limit}))[0][0] == limit:
+            pass
 
     async def of(self, bucket_ids: list[int]) -> dict[int, BucketUsage]:
         """Return the usage of the given buckets by id. Buckets that never held anything are omitted."""

@@ -4,7 +4,12 @@ from __future__ import annotations
 
 from dataplane.metadata.models.access_log import AccessLogRow
 from dataplane.metadata.models.blob import BlobRow
-from dataplane.metadata.models.bucket_state import BucketStateRow, BucketUsageRow
+from dataplane.metadata.models.bucket_state import (
+    BucketStateRow,
+    BucketUsageRow,
+    CompressionChangeRow,
+    CompressionSavingRow,
+)
 from dataplane.metadata.models.iceberg import IcebergNamespaceRow, IcebergTableRow
 from dataplane.metadata.models.journal import JournalCursorRow, JournalRow
 from dataplane.metadata.models.object_version import ObjectVersionRow, VersionPartRow
@@ -25,6 +30,8 @@ __all__ = [
     "BlobRow",
     "BucketStateRow",
     "BucketUsageRow",
+    "CompressionChangeRow",
+    "CompressionSavingRow",
     "IcebergNamespaceRow",
     "IcebergTableRow",
     "IndexDocumentRow",

@@ -40,6 +40,8 @@ class BlobRow(models.Model):
 
     NULL selects the default from the profile ladder. If several buckets share the blob, the last one to set it wins.
     """
+    original_size = models.BigIntegerField(null=True)
+    """See `BlobRecord.original_size`."""
 
     class Meta:
         db_table = "blob"

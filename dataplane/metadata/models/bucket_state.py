@@ -40,3 +40,24 @@ class BucketUsageRow(models.Model):
 
     class Meta:
         db_table = "bucket_usage"
+
+
+class CompressionSavingRow(models.Model):
+    """The bytes that compression saves in a bucket, apart from the changes that have not been added yet."""
+
+    bucket_id = models.BigIntegerField(primary_key=True)
+    saved_bytes = models.BigIntegerField()
+
+    class Meta:
+        db_table = "compression_saving"
+
+
+class CompressionChangeRow(models.Model):
+    """A change of a bucket's saving. A trigger appends these rows, so that writes do not contend for a counter."""
+
+    id = models.BigAutoField(primary_key=True)
+    bucket_id = models.BigIntegerField()
+    saved_bytes = models.BigIntegerField()
+
+    class Meta:
+        db_table = "compression_change"

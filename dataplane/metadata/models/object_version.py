@@ -53,6 +53,8 @@ class ObjectVersionRow(AttributeColumns, ChecksumColumns):
     pack_checksum = models.BigIntegerField(null=True)
     original_blob_id = models.UUIDField(null=True)
     """See `PackedBody.original_blob_id`."""
+    compressed_size = models.BigIntegerField(null=True)
+    """See `ObjectVersion.compressed_size`."""
 
     class Meta:
         db_table = "object_version"

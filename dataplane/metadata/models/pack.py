@@ -18,7 +18,7 @@ class PackRow(models.Model):
     id = models.UUIDField(primary_key=True)
     bucket_id = models.BigIntegerField()
     size = models.BigIntegerField()
-    """The total size of the objects that were written into it."""
+    """The total `pack_weight` of the objects that were written into it."""
     live_bytes = models.BigIntegerField(db_default=0)
     """The size of those that remain. It schedules compaction, and never decides that a pack is unused."""
     idle_since = models.DateTimeField(db_default=ClockTimestamp())

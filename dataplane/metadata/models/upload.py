@@ -24,6 +24,7 @@ class UploadRow(AttributeColumns):
     result_version_id = models.TextField(null=True)
     """The id of the resulting version. It is NULL before completion, and if the bucket never had versioning."""
     result_etag = models.TextField(null=True)
+    requests_sse_s3 = models.BooleanField(db_default=False)
 
     class Meta:
         db_table = "upload"

@@ -6,7 +6,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from uuid import UUID
 
-from dataplane.contracts.packs import MAX_GARBAGE_DAYS, MIN_LIVE_PERCENT, SMALL_PACK_BYTES
+from dataplane.contracts.packs import MAX_GARBAGE_DAYS, MIN_LIVE_PERCENT, PACK_WEIGHT_SQL, SMALL_PACK_BYTES
 from dataplane.metadata.database.arrays import UuidArray
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import OBJECT_VERSION, PACK, PACK_GARBAGE, RETIRED_BLOBS, statement
@@ -53,7 +53,7 @@ WORTH_COMPACTING = statement(
 )
 
 VERSIONS_IN_PACK = statement(
-    f"SELECT id, size FROM {OBJECT_VERSION} WHERE pack_id = %(pack_id)s::uuid ORDER BY pack_offset"
+    f"SELECT id, {PACK_WEIGHT_SQL} FROM {OBJECT_VERSION} WHERE pack_id = %(pack_id)s::uuid ORDER BY pack_offset"
 )
 
 RELEASE_PACK = statement(

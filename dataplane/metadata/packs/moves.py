@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from uuid import UUID
 
 from dataplane.contracts.objects import ObjectVersion
+from dataplane.contracts.packs import PACK_WEIGHT_SQL
 from dataplane.contracts.storage import BlobRecord, Encryption
 from dataplane.metadata.database.arrays import ByteaArray, Int8Array, TextArray, TimeArray, UuidArray
 from dataplane.metadata.database.pool import Connection, MetadataPool
@@ -65,7 +66,7 @@ POINT_AT_PACK = statement(
             original_blob_id = CASE WHEN v.seal IS NOT NULL THEN coalesce(v.blob_id, v.original_blob_id) END,
             pack_id = %(pack_id)s::uuid, body = NULL, blob_id = NULL, released_size = NULL, released_blob_id = NULL
         WHERE v.id = ANY (%(row_ids)s::bigint[])
-        RETURNING v.size
+        RETURNING {PACK_WEIGHT_SQL} AS size
     )
     UPDATE {PACK} SET live_bytes = live_bytes + (SELECT sum(size) FROM moved), idle_since = clock_timestamp()
     WHERE id = %(pack_id)s::uuid
@@ -161,5 +162,5 @@ async def _retire_sources(connection: Connection, versions: Sequence[ObjectVersi
     if packs := sorted({version.packed.pack.id for version in versions if version.packed}):
         await share_blobs(connection, packs)
     if blob_ids := packs + [version.blob.id for version in versions if version.blob]:
-        size = sum(version.size for version in versions)
+        size = sum(version.stored_size for version in versions)
         await connection.execute(RETIRE_BLOBS, {"blob_ids": UuidArray(blob_ids), "size": size})

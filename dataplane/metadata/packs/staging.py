@@ -6,7 +6,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from dataplane.contracts.packs import MAX_PACKED_BYTES, MAX_STAGED_BODIES, MAX_UNPACKED_BYTES, PACK_BYTES
+from dataplane.contracts.packs import (
+    MAX_PACKED_BYTES,
+    MAX_STAGED_BODIES,
+    MAX_UNPACKED_BYTES,
+    PACK_BYTES,
+    PACK_WEIGHT_SQL,
+)
 from dataplane.metadata.database.arrays import Int8Array
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import OBJECT_VERSION, PACK_STATE, STAGED_VERSION, statement
@@ -73,7 +79,7 @@ BACKFILL = statement(
         WHERE id < (SELECT backfill_below FROM state) ORDER BY id DESC LIMIT {BACKFILL_ROWS}
     )
     , locked AS MATERIALIZED (
-        SELECT id, bucket_id, size, body IS NOT NULL AS is_inline, coalesce(storage_class, '{STANDARD}')
+        SELECT id, bucket_id, {PACK_WEIGHT_SQL}, body IS NOT NULL AS is_inline, coalesce(storage_class, '{STANDARD}')
         FROM {OBJECT_VERSION} WHERE id = ANY (ARRAY(SELECT id FROM page WHERE is_packable)) AND {_IS_PACKABLE}
         FOR SHARE SKIP LOCKED
     )

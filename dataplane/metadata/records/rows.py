@@ -57,6 +57,7 @@ VERSION_FIELDS = (
     "pack_offset",
     "pack_checksum",
     "original_blob_id",
+    "compressed_size",
     "encryption_key_id",
     "wrapped_key",
     "body",
@@ -73,6 +74,7 @@ BLOB_FIELDS = (
     "content_hash",
     "coded_as",
     "wanted_profile",
+    "original_size",
 )
 PART_FIELDS = ("number", "size", "etag", "checksum_algorithm", "checksum_value", "checksum_type", "created")
 ATTRIBUTE_FIELDS = (
@@ -105,13 +107,13 @@ def read_version(bucket_id: int, key: str, row: Sequence[Any]) -> ObjectVersion:
         row_id, version_id, is_current, size, etag, created, delete_marker, part_count, content_type, headers,
         user_metadata, tags, checksum_algorithm, checksum_value, checksum_type, storage_class, owner, retain_until,
         lock_mode, legal_hold, acl, seal, restored_until, replication, pack_offset, pack_checksum, original_blob_id,
-        key_id, wrapped_key, body, blob_id,
+        compressed_size, key_id, wrapped_key, body, blob_id,
     ) = row[: len(VERSION_FIELDS) + 1]  # fmt: skip
     encryption = Encryption(key_id, wrapped_key) if key_id is not None else None
     blob, packed = read_blob(row[len(VERSION_FIELDS) :]) if blob_id is not None else None, None
     if blob is not None and pack_offset is not None:
-        length = size if encryption is None else size + SEAL_BYTES
-        packed = PackedBody(blob, pack_offset, length, pack_checksum, encryption, original_blob_id)
+        length = (compressed_size or size) + (0 if encryption is None else SEAL_BYTES)
+        packed = PackedBody(blob, pack_offset, length, pack_checksum, encryption, original_blob_id, compressed_size)
     return ObjectVersion(
         bucket_id,
         key,
@@ -131,7 +133,7 @@ def read_version(bucket_id: int, key: str, row: Sequence[Any]) -> ObjectVersion:
         retain_until,
         lock_mode or "",
         legal_hold,
-        InlineBody(body, encryption) if body is not None else None,
+        InlineBody(body, encryption, compressed_size) if body is not None else None,
         blob if packed is None else None,
         (),
         row_id,
@@ -140,12 +142,13 @@ def read_version(bucket_id: int, key: str, row: Sequence[Any]) -> ObjectVersion:
         replication=replication or "",
         restored_until=restored_until,
         packed=packed,
+        compressed_size=compressed_size,
     )
 
 
 def read_blob(row: Sequence[Any]) -> BlobRecord:
     """Build a `BlobRecord` from a row of BLOB_FIELDS."""
-    blob_id, size, k, m, segment_bytes, stores, key_id, wrapped_key, content_hash, coded_as, wanted = row
+    blob_id, size, k, m, segment_bytes, stores, key_id, wrapped_key, content_hash, coded_as, wanted, original_size = row
     return BlobRecord(
         blob_id,
         size,
@@ -156,6 +159,7 @@ def read_blob(row: Sequence[Any]) -> BlobRecord:
         content_hash or b"",
         coded_as,
         parse_profile(wanted) if wanted is not None else None,
+        original_size,
     )
 
 

@@ -85,6 +85,7 @@ _COLUMN_TYPES = {
     "encryption_key_id": "text",
     "wrapped_key": "bytea",
     "body": "bytea",
+    "compressed_size": "bigint",
 }
 
 # The insert depends on `room`, which counts the other CTEs, so the old current row is removed or demoted first.
@@ -286,6 +287,7 @@ def content_columns(new: NewVersion) -> dict[str, Any]:
     seal = inline.encryption if inline is not None else None
     return {
         "size": new.size,
+        "compressed_size": new.compressed_size,
         "etag": new.etag,
         "part_count": len(new.parts),
         "blob_id": new.blob.id if new.blob is not None else None,

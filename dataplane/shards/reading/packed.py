@@ -45,7 +45,7 @@ async def read_packed(reader: ShardReader, body: PackedBody) -> InlineBody:
             metrics.BLOB_READS_DAMAGED.inc()
             logger.error("A packed body does not match its checksum", extra={"blob": str(pack.id), "offset": start})
             raise ObjectDamaged(str(pack.id), 0, pack.profile.k)
-    return InlineBody(data, body.encryption)
+    return InlineBody(data, body.encryption, body.compressed_size)
 
 
 def _read_cached(reader: ShardReader, body: PackedBody, shard: int, offset: int, length: int) -> bytes:
