@@ -66,6 +66,8 @@ class Deployment:
     """A function that explains why a request is allowed or denied. Every process of a node has one."""
     accountless_tenant: str = ""
     """The tenant whose ARNs have an empty account field."""
+    operator_tenant: str | None = None
+    """The local node's `OPERATOR_TENANT`."""
     metrics: Callable[[], bytes] | None = None
     """A function that renders the node's Prometheus metrics, or None in a process that does not serve them."""
     database: Callable[[], EmbeddedDatabase | None] = _no_database

@@ -47,7 +47,10 @@ class TraceFeed:
         stop_trace(self._watcher)
 
     def _visible(self, lines: Sequence[Mapping[str, Any]]) -> Sequence[Mapping[str, Any]]:
-        """Keep the tenant's requests, and unauthenticated ones for its buckets or for the list of buckets."""
+        """Keep the tenant's requests, and unauthenticated ones for its buckets.
+
+        An unknown key in any other request may be the secret of another tenant, whose client swapped key and secret.
+        """
         if not lines or not _hides_tenants(self._tenant):
             return lines
         buckets = Bucket.objects.filter(name__in={line["bucket"] for line in lines}, tenant__name=self._tenant)
@@ -56,7 +59,7 @@ class TraceFeed:
         def is_visible(line: Mapping[str, Any]) -> bool:
             if sender := line["tenant"] or (line.get("key_owner") or "").partition("/")[0]:
                 return bool(sender == self._tenant)
-            return bool(line["bucket"] in own or line["operation"] == "ListBuckets")
+            return line["bucket"] in own
 
         return list(filter(is_visible, lines))
 

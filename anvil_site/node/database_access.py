@@ -157,6 +157,7 @@ def _deployment(options: Options) -> Deployment:
         min_profile=options.min_profile,
         explain=explain,
         accountless_tenant=accountless,
+        operator_tenant=options.operator_tenant,
         database=lambda: read_database_status(layout),
         cluster_database=lambda: read_cluster_database(layout),
         sign_in=sign_in_config(options),

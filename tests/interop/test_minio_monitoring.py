@@ -13,6 +13,7 @@ import pytest
 import requests
 import yaml
 
+from tests.support.identities import allow, document, new_user
 from tests.support.minio_admin import add_user, admin
 from tests.support.programs.mc_admin import McAdmin, following
 from tests.support.s3_node import App, S3Node
@@ -34,6 +35,10 @@ def test_info_lists_the_drives_only_to_the_operator(s3_node: S3Node, mc: McAdmin
     assert [Path(drive["path"]) for drive in server["drives"]] == list(s3_node.process.storage)
     assert f"{s3_node.process.storage[5]} : OK" in mc.run("heal", "--verbose", "--all-drives", "s")
     assert "drives" not in admin(s3_node.other, "info")["servers"][0]
+    _, auditor = new_user(s3_node, document(allow("iam:Get*")))
+    assert "drives" not in admin(auditor, "info")["servers"][0]
+    monitor = add_user(s3_node.main, {"Effect": "Allow", "Action": ["admin:ServerInfo"]})
+    assert "drives" in admin(monitor, "info")["servers"][0]
     assert "OPERATOR_TENANT" in McAdmin(s3_node.other, tmp_path).run("heal", "s")
     assert "The logs concern all tenants" in mc.run("logs", "s")
 
@@ -47,13 +52,13 @@ def test_metrics_need_the_token_of_a_permitted_user(s3_node: S3Node, tmp_path: P
         generated = McAdmin(app, tmp_path).run("prometheus", "generate", "s")
         return str(yaml.safe_load(generated[generated.index("scrape_configs") :])["scrape_configs"][0]["bearer_token"])
 
-    root, allow = s3_node.main, {"Effect": "Allow", "Action": ["admin:Prometheus"]}
-    assert status(token_of(add_user(root, allow))) == 200
+    root, scrape = s3_node.main, {"Effect": "Allow", "Action": ["admin:Prometheus"]}
+    assert status(token_of(add_user(root, scrape))) == 200
     refused = (
         s3_node.other,
         replace(root, secret_key="wrong secret"),
         add_user(root),
-        add_user(root, allow, allow | {"Effect": "Deny"}),
+        add_user(root, scrape, scrape | {"Effect": "Deny"}),
     )
     unsigned = [
         jwt.encode({"sub": key, "iss": "prometheus", "exp": 1 << 33}, "", "none") for key in (root.access_key, "\0")
@@ -83,6 +88,7 @@ def test_a_trace_omits_other_tenants_and_ends_with_the_permission(s3_node: S3Nod
         for name in ("first", "second"):
             for sender in (s3_node.other, replace(s3_node.other, secret_key="wrong")):
                 sender.raw("GET", "/elsewhere/private")
+            replace(s3_node.other, access_key="private-secret-as-key").raw("GET", "/")
             until_traced(output, f"/{bucket}/{name}", stranger)
         assert "Credential=NOSUCHKEY" in output() and "s3.GetObject" in output()
         assert "private" not in output()

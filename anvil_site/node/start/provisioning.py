@@ -100,6 +100,12 @@ def apply_options(options: Options, layout: StorageLayout, origin: AuditOrigin) 
     key_ring = KeyRing(*options.secret_keys)
     if (root := _root_secrets(options)) is not None:
         _apply_root_user(root, layout, key_ring, origin)
+    if options.operator_tenant and not Tenant.objects.filter(name=options.operator_tenant).exists():
+        logger.warning(
+            "OPERATOR_TENANT names a tenant that does not exist. Create it or correct the option, because any tenant "
+            "that gets this name can monitor all others",
+            extra={"tenant": options.operator_tenant},
+        )
     tenant = Tenant.objects.filter(name=DEFAULT_TENANT).first()
     directories = set(filter(None, os.environ.get(BUCKET_DIRECTORIES_VARIABLE, "").split(",")))
     for bucket in (*options.default_buckets, *map(DefaultBucket, sorted(directories))):

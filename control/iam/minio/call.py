@@ -61,7 +61,6 @@ class AdminCall:
         self.body = body
         self.principal = request.credential.principal
         self.key_ring = config.key_ring
-        self.is_operator = self.principal.tenant_name == config.operator_tenant
         self.is_authorized = False
         self._config = config
         self.iam = self._iam_call(IamResourceType.ACCOUNT, {})
@@ -72,6 +71,13 @@ class AdminCall:
     @cached_property
     def fields(self) -> BodyFields:
         return BodyFields(self.body)
+
+    @property
+    def may_see_cluster(self) -> bool:
+        """Whether the caller may see nodes and drives. No IAM action allows that, because they concern one tenant."""
+        return self.principal.tenant_name == self._config.operator_tenant and allows_admin_call(
+            self.principal, AdminAction.SERVER_INFO, (), self.request.values, on_own_account=False
+        )
 
     def parameter(self, name: str) -> str:
         return next(iter(self.parameters(name)), "")

@@ -54,7 +54,7 @@ def data_usage_info(call: AdminCall) -> dict[str, Any]:
 
 
 def server_info(call: AdminCall) -> dict[str, Any]:
-    """Describe the cluster. Tenants other than the operator's get only the numbers of online and offline drives."""
+    """Describe the cluster. Callers who may not monitor it get only the numbers of online and offline drives."""
     usage, host, cluster = data_usage_info(call), call.request.host, read_cluster()
     info = {
         "mode": "online",
@@ -67,7 +67,7 @@ def server_info(call: AdminCall) -> dict[str, Any]:
         "backend": {"backendType": "FS", **cluster.drive_counts()},  # For this type, mc expects no list of drives.
         "servers": [{"state": "online", "endpoint": host, "version": "Anvil", "network": {host: "online"}}],
     }
-    return info | cluster.info() if call.is_operator else info
+    return info | cluster.info() if call.may_see_cluster else info
 
 
 def _authorized_bucket(call: AdminCall) -> Bucket:

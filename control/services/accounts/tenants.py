@@ -10,6 +10,7 @@ from django.core.validators import validate_email
 from django.db import IntegrityError, connection, transaction
 from django.db.models import Q
 
+from control.deployment import get_deployment_or_none
 from control.models import Tenant
 from control.models.tenant import DEFAULT_BUCKET_LIMIT
 from control.naming import validate_name
@@ -19,7 +20,7 @@ from control.services.accounts.limits import LimitChanges
 from control.services.constraints import violated_constraint
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
-from dataplane.errors import AlreadyExists, InUse, InvalidArgument, NoSuchResource
+from dataplane.errors import AlreadyExists, Conflict, InUse, InvalidArgument, NoSuchResource
 
 BUCKET_LIMIT_CEILING = 1_000_000
 """The highest allowed bucket limit. Above it, counting a tenant's buckets would noticeably slow each creation."""
@@ -109,6 +110,11 @@ def _set_limits(tenant: Tenant, changes: LimitChanges, *, action: str, origin: A
 
 def delete(tenant: Tenant, *, origin: AuditOrigin) -> None:
     """Delete a tenant. To prevent accidents, raise `InUse` if it still has apps, buckets or administrators."""
+    if (deployment := get_deployment_or_none()) is not None and tenant.name == deployment.operator_tenant:
+        raise Conflict(
+            f"OPERATOR_TENANT names the tenant {tenant.name!r}, so a new tenant with this name could monitor all "
+            "others. Change that option on every node first, or disable the tenant instead."
+        )
     with transaction.atomic():
         row = _locked(tenant)
         apps, buckets = row.apps.count(), row.buckets.count()

@@ -303,3 +303,13 @@ def test_every_command_of_control_is_a_noun_and_a_verb_with_the_shared_base() ->
         verb = name.split("_")[:2][-1]
         only_looks = verb in {"check", "list", "objects", "show", "status", "subjects", "trace", "validate"}
         assert command.modifies_state != only_looks, name
+
+
+def test_the_name_of_the_operators_tenant_is_not_released(key_ring: KeyRing, regional: RegionalServices) -> None:
+    deployment.install(Deployment(key_ring, regional, operator_tenant="ops"))
+    for name in ("ops", "customer"):
+        run("tenants_create", "--name", name)
+    run("tenants_delete", "--name", "customer")
+    with pytest.raises(CommandError, match="OPERATOR_TENANT names the tenant 'ops'"):
+        run("tenants_delete", "--name", "ops")
+    assert [row["name"] for row in run_json("tenants_list")] == ["ops"]
