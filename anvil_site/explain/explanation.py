@@ -11,7 +11,10 @@ from collections.abc import Iterator
 from dataclasses import replace
 from ipaddress import ip_address
 
+from asgiref.sync import async_to_sync
+
 from anvil_site.explain.simulated_request import S3Action, SimulatedRequest, s3_action
+from anvil_site.explain.table_call import table_call
 from control.directory.identities import app_principal, credential_principal, role_principal
 from control.directory.lookups import load_bucket
 from control.explanations import AccessQuery, Explanation, MatchedRule
@@ -21,7 +24,7 @@ from control.models import App
 from control.relations import checks
 from control.services.iam import managed_policies
 from control.services.iam.policy_sources import PolicySource, policies_of
-from dataplane.access import actions
+from dataplane.access import actions, table_rights
 from dataplane.access.decide import (
     Decision,
     DecisionReason,
@@ -29,6 +32,7 @@ from dataplane.access.decide import (
     decide_assume_role,
     decide_relation,
     decide_resource,
+    decide_table,
     evaluate_policies,
     relations_arn,
 )
@@ -40,12 +44,14 @@ from dataplane.contracts.principals import Principal
 from dataplane.errors import InvalidArgument
 from dataplane.metadata.models import VectorBucketRow
 from dataplane.relations.bucket_schema import subject_of
+from dataplane.tables.names import DEFAULT_PREFIX
 from s3gateway.authorization.condition_values import ConditionValues, ExtraValues, request_values
 from s3gateway.authorization.relationships import PERMISSIONS, granting_objects, relationships_apply
 from s3gateway.http.client_address import origin_of
 from s3gateway.http.request import S3Request
 from s3gateway.operations.links import is_link
 from s3gateway.settings import GatewaySettings
+from s3gateway.tables.access import S3_EQUIVALENTS, catalog_arn, file_denial, grant_resource
 from s3gateway.vectors.call import SERVICE, read_vector_policy
 
 
@@ -61,6 +67,8 @@ def explain(query: AccessQuery, *, accountless: str, region: str) -> Explanation
         return _explain_s3(query, principal, sources, region)
     request = S3Request("POST", b"/", b"", {}, client_host=query.source_ip)
     values = request_values(request, principal, GatewaySettings(region=region), time.time())
+    if service == "s3tables":
+        return _explain_table(query, principal, sources, values, accountless=accountless, region=region)
     question = PolicyRequest(principal, True, (query.action,), query.resource, values)
     if service == "relation":
         return _explain_relation(principal, question, sources)
@@ -79,6 +87,8 @@ def _check(query: AccessQuery) -> None:
         raise InvalidArgument("resource", query.resource[:100], "write it without s3://, as BUCKET/KEY.")
     if query.action.startswith(("object:", "bucket:")):
         raise InvalidArgument("action", query.action[:100], "that is a grant; name a policy action, as s3:GetObject.")
+    if ":" not in query.action:
+        raise InvalidArgument("action", query.action[:100], "begin it with its service, as in s3:GetObject.")
     try:
         ip_address(query.source_ip or "::")
     except ValueError:
@@ -143,6 +153,42 @@ def _note(request: SimulatedRequest, action: S3Action, region: str) -> str:
     if bucket is None or bucket.region == region or not action.concerns_object:
         return ""
     return f"The object's owner, ACL and tags were not checked. To include them, ask a node of {bucket.region}."
+
+
+def _explain_table(
+    query: AccessQuery,
+    principal: Principal,
+    sources: list[PolicySource],
+    values: ConditionValues,
+    *,
+    accountless: str,
+    region: str,
+) -> Explanation:
+    """Explain both steps of a catalog call: the right on the table or namespace, and the S3 access to its files."""
+    right, bucket, subject, key = table_call(query, region)
+    arn, files = catalog_arn(bucket, subject, accountless), grant_resource(bucket, key)
+    values, action = replace(values, bucket=bucket), s3_action(S3_EQUIVALENTS[right.grant_action][1])
+    decision = decide_table(principal, right, arn, files, values)
+    matched = list(_grant_matches(principal, right.grant_action, files))
+    for name in right.policy_actions:
+        matched += _policy_matches(sources, PolicyRequest(principal, True, (name,), arn, values))
+    note = f"The call needs the grant {right.grant_action} on {files}, or {', '.join(right.policy_actions)} on {arn}."
+    if not decision.allowed:
+        return Explanation(decision, tuple(dict.fromkeys(matched)), note)
+    request = SimulatedRequest(
+        principal, action, bucket.name, bucket, key or DEFAULT_PREFIX, ip=query.source_ip, region=region
+    )
+    denial = async_to_sync(file_denial)(async_to_sync(request.authorization)(), principal, bucket, right, key)
+    on_files = replace(query, action=action.name, resource=files)
+    matched += _explain_s3(on_files, principal, sources, region).voices
+    if denial is None and right in (table_rights.READ, table_rights.WRITE):  # These calls read the file as the caller.
+        on_files = replace(on_files, action="s3:GetObject")
+        reading = _explain_s3(on_files, principal, sources, region)
+        matched += reading.voices
+        denial = None if reading.decision.allowed else reading.decision
+    if denial is not None:
+        decision, note = denial, f"The call also needs {on_files.action} on {files}, which is refused."
+    return Explanation(decision, tuple(dict.fromkeys(matched)), note)
 
 
 def _explain_relation(principal: Principal, question: PolicyRequest, sources: list[PolicySource]) -> Explanation:

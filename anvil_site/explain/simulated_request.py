@@ -121,12 +121,17 @@ class SimulatedRequest:
     def decide(self) -> Decision:
         return async_to_sync(self._decide)()
 
+    async def authorization(self) -> Authorization:
+        """Return the gateway's authorization for this request, with the bucket's rules loaded."""
+        authorization = Authorization(self.context, cast(AuthorizationServices, self._rows))
+        if self.context.bucket is not None:
+            await authorization.load_rules(self.context.bucket)
+        return authorization
+
     async def _decide(self) -> Decision:
         """Run the gateway's authorization stages and return the final decision."""
         action, context = self._action, self.context
-        authorization = Authorization(context, cast(AuthorizationServices, self._rows))
-        if context.bucket is not None:
-            await authorization.load_rules(context.bucket)
+        authorization = await self.authorization()
         if action.operation is not None:
             with suppress(S3Error):
                 await self._run_stages(authorization, action.operation)

@@ -11,7 +11,7 @@ from dataplane.access.policy.document import ARN_PREFIX
 
 class TableRight(NamedTuple):
     policy_actions: tuple[str, ...]
-    """The actions that an identity policy must allow."""
+    """The actions that an identity policy must allow. The first one identifies the call."""
     grant_action: str
     """The action of a grant that can replace such a policy."""
 
@@ -31,6 +31,9 @@ WRITE: Final = _right(OBJECT_WRITE, "PutTableData", "UpdateTableMetadataLocation
 CREATE: Final = _right(OBJECT_WRITE, "CreateTable", "PutTableData")
 RENAME: Final = _right(OBJECT_WRITE, "RenameTable")
 DROP: Final = _right(OBJECT_DELETE, "DeleteTable")
+
+NAMESPACE_RIGHTS: Final = (LIST_NAMESPACES, GET_NAMESPACE, PUT_NAMESPACE, DROP_NAMESPACE, LIST_TABLES)
+TABLE_RIGHTS: Final = (EXISTS, READ, WRITE, CREATE, RENAME, DROP)
 
 _READING: Final = ("s3:GetObject", "s3:ListBucket", "s3:GetBucketLocation")
 _WRITING: Final = ("s3:PutObject", "s3:DeleteObject", "s3:AbortMultipartUpload", "s3:ListMultipartUploadParts")

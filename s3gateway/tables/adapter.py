@@ -103,7 +103,7 @@ class CatalogAdapter:
         calls = DelegatedCalls(call.services, self._flights, call.mandate, principal)
         values = replace(request_values(call.request, principal, call.settings, now_seconds), bucket=bucket)
         files = MetadataFiles(bucket, GatewayDelegate(calls), reserve_memory)
-        access = GatewayCatalogAccess(principal, bucket, values, calls)
+        access = GatewayCatalogAccess(principal, bucket, values, calls, call.context)
         return Warehouse(catalog, CatalogRows(catalog.pool, bucket.id), files, access)
 
 

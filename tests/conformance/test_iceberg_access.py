@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import subprocess
 from dataclasses import replace
 from typing import Any
 
@@ -13,6 +14,7 @@ from dataplane.native.v1 import auth_pb2, auth_pb2_grpc
 from tests.support.iceberg import ORDERS, SCHEMA, TABLES, Catalog, append, identifier, path_of
 from tests.support.identities import allow, document, new_user, settles
 from tests.support.s3_node import App, S3Node, refusal
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture
@@ -65,6 +67,25 @@ def test_other_tenants_and_apps_without_rights_can_do_nothing(catalog: Catalog, 
     )
     for app in (s3_node.other, s3_node.add_app("default", ("*", f"{catalog.bucket}/elsewhere/*"))):
         assert [each for each in requests if replace(catalog, app=app).send(*each).status != 403] == []
+    assert ":default:" not in replace(catalog, app=s3_node.other).error("GET", ORDERS)
+
+
+@pytest.mark.long
+def test_a_refused_call_is_explained_by_its_request_id(catalog: Catalog, s3_node: S3Node) -> None:
+    catalog.create()
+    _, user = new_user(s3_node, document(allow("s3tables:*")))
+    request_id = replace(catalog, app=user).send("GET", ORDERS).headers["x-amz-request-id"]
+    node = s3_node.process
+    command = node.software.command("policy", "explain", "--request-id", request_id)
+    output = wait_until(
+        lambda: (
+            subprocess.run(
+                command, env=node.environment, capture_output=True, text=True, check=False, timeout=60
+            ).stdout
+        ),
+        "the denial is recorded",
+    )
+    assert "/table/sales/orders" in output and "also needs s3:GetObject" in output
 
 
 def test_vended_credentials_reach_only_their_table(catalog: Catalog, s3: Any) -> None:

@@ -19,7 +19,7 @@ from control.services.buckets import bucket_documents, buckets
 from control.services.iam import groups, identity_policies, managed_policies
 from control.services.origin import AuditOrigin
 from dataplane.contracts.buckets import DocumentKind
-from dataplane.metadata.models import ObjectVersionRow, VectorBucketRow
+from dataplane.metadata.models import IcebergTableRow, ObjectVersionRow, VectorBucketRow
 
 ORIGIN = AuditOrigin("test")
 
@@ -148,3 +148,42 @@ def test_a_member_is_named_by_user_name(app: App) -> None:
     output = io.StringIO()
     call_command("policies_explain", "--user", "jürgen", "--action", "iam:ListUsers", "--resource", "*", stdout=output)
     assert "matching_rules  Allow: grant, * on *" in output.getvalue()
+
+
+def test_a_table_needs_a_grant_or_policy_and_access_to_its_files(
+    issued: IssuedCredential, app: App, region: Region, regional: RegionalServices
+) -> None:
+    wanted = {"tenant_id": app.tenant_id, "region": region.name, "object_lock": False}
+    bucket = buckets.create("lake", **wanted, origin=ORIGIN, regional=regional)
+    for name in ("a", "b"):
+        IcebergTableRow.objects.create(
+            bucket_id=bucket.id, namespace="n", name=name, prefix=f"{name}/", metadata_key=f"{name}/0.json"
+        )
+
+    def ask(action: str, path: str) -> Any:
+        return explained(issued.access_key, f"s3tables:{action}", f"lake/{path}")
+
+    grants.grant(app, action="object:read", resource="lake/a/*", origin=ORIGIN)
+    granted = ask("GetTableData", "table/n/a")
+    assert (granted["allowed"], granted["who_speaks_of_it"]) == (True, ["Allow: grant, object:read on lake/a/*"])
+    for call in (("PutTableData", "table/n/a"), ("GetTableData", "table/n/b"), ("ListTables", "namespace/n")):
+        assert not ask(*call)["allowed"]
+    identity_policies.put_inline(app, "all", policy(statement("Allow", "s3tables:*", Resource="*")), origin=ORIGIN)
+    grants.grant(app, action="object:write", resource="lake/b/*", origin=ORIGIN)
+    assert ask("ListTables", "namespace/n")["allowed"]
+    assert "also needs s3:GetObject on lake/b/0.json" in ask("PutTableData", "table/n/b")["note"]
+    assert "also needs s3:PutObject on lake/tables/" in ask("CreateTable", "table/n/c")["note"]
+    closed = statement("Deny", "s3:*", Principal="*", Resource="arn:aws:s3:::lake/*")
+    bucket_documents.put(bucket, DocumentKind.POLICY, policy(closed), origin=ORIGIN)
+    for call in (("GetTableData", "table/n/a"), ("CreateNamespace", "namespace/new")):
+        assert ask(*call)["reason"] == "the bucket's policy denies it"
+
+
+def test_a_malformed_question_is_not_reported_as_a_denial(issued: IssuedCredential) -> None:
+    for action, advice in (
+        ("GetObject", "begin it with its service"),
+        ("s3tables:Read", "the catalog does not use it"),
+        ("s3tables:GetTable", "BUCKET/table/NAMESPACE/TABLE"),
+    ):
+        with pytest.raises(CommandError, match=advice):
+            explained(issued.access_key, action, "lake/sales.orders")

@@ -247,14 +247,16 @@ def test_an_unset_tab_sends_no_request_that_would_count_as_an_error(tenant_clien
 
 
 def test_access_check_explains_the_tenants_own_buckets(tenant_client: Client, theirs: IssuedCredential) -> None:
-    def answer(who: str, bucket: str) -> str:
-        asked = {"who": who, "action": "s3:GetObject", "resource": f"{bucket}/a"}
+    def answer(who: str, bucket: str, action: str = "s3:GetObject") -> str:
+        asked = {"who": who, "action": action, "resource": f"{bucket}/a"}
         page = tenant_client.post(reverse("admin:control_access_check"), asked).content.decode()
         return " ".join(SAID.findall(page))
 
     assert "Allowed" in answer("app ours/ours-app", "ours-bucket")
     for bucket in ("theirs-bucket", "no-such-bucket"):
         assert "There is no bucket of your tenant" in answer("app ours/ours-app", bucket)
+        arn = f"arn:aws:s3tables:us-east-1:ours:bucket/{bucket}/namespace"
+        assert "There is no bucket of your tenant" in answer("app ours/ours-app", arn, "s3tables:ListTables")
     assert "There is no app" in answer("app theirs/theirs-app", "ours-bucket")
 
 
