@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from datetime import datetime
 from typing import Any
+from zoneinfo import ZoneInfo
 
 from selenium.webdriver.common.by import By
 from selenium.webdriver.remote.webdriver import WebDriver
 
 from tests.browser.test_console import admin_url, await_text, broken_rules
+from tests.browser.test_undo import ZONE, use_zone
 from tests.support.iceberg import SCHEMA, TABLES, Catalog, append
 from tests.support.node_process import RunningNode
 from tests.support.s3_node import App
@@ -36,12 +39,21 @@ def test_a_table_is_shown_with_the_rules_that_endanger_it(
     ]
     s3.put_bucket_lifecycle_configuration(Bucket=bucket, LifecycleConfiguration={"Rules": rules})
 
+    written = datetime.fromtimestamp(table["metadata"]["snapshots"][0]["timestamp-ms"] // 1000, ZoneInfo(ZONE))
+    use_zone(console)
     console.get(admin_url(console, f"control/bucket/objects/{bucket}/"))
     for link, expected in (
         ("Tables", ("Connect a client", f'"warehouse": "{bucket}"')),
         (
             f"sales.{NAME}",
-            ("Snapshots (2)", "list<string>, required", "2,000", str(table["metadata"]["current-snapshot-id"])),
+            (
+                "(3)\nOld versions",
+                "Snapshots (2)",
+                f"{written:%Y-%m-%d %H:%M:%S %Z}",
+                "list<string>, required",
+                "2,000",
+                str(table["metadata"]["current-snapshot-id"]),
+            ),
         ),
         ("Edit the rules", ("Delete rule", f"sales.{NAME}")),
     ):

@@ -12,6 +12,7 @@ from django.template.response import TemplateResponse
 from django.urls import URLPattern, path
 
 from control.admin.object_browser.bucket_tabs import tab_links, url_name
+from control.admin.object_browser.pages import USAGE
 from control.admin.object_browser.views import FOLDER, BucketView, require_store, store_endpoint
 from control.admin.tables.summary import columns_of, load_metadata, snapshots_of
 from control.object_access.table_snippets import connection_snippets
@@ -54,6 +55,8 @@ class TablesView(BucketView):
             "table_name": f"{namespace}.{name}",
             "location": metadata["location"],
             "folder_url": self.address(FOLDER, prefix=prefix),
+            "prefix": prefix,
+            "usage_url": self.address(USAGE),
             "format_version": metadata["format-version"],
             "current": next((each for each in snapshots if each.id == str(metadata.get("current-snapshot-id"))), None),
             "columns": columns_of(metadata),

@@ -1,4 +1,4 @@
-/* The entry point of a bucket's overview. */
+/* The entry point of the overview of a bucket or table. */
 
 import { showFolderSizes } from './folder_sizes.js';
 
