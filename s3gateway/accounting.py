@@ -27,6 +27,8 @@ access_log = logging.getLogger("anvil.access")
 """The logger that emits one INFO line per request. Raise its level to disable these lines."""
 
 NO_OPERATION = "none"
+_STREAMS = frozenset({"MinioAdmin", "ListenNotification", "ListenAllBuckets"})
+"""The operations that can last for as long as the client listens. Latency charts omit them."""
 MAX_LOGGED_TEXT = 512
 """The maximum number of characters of a path or user agent in a log line."""
 
@@ -110,7 +112,7 @@ class RequestAccounting:
                 context.bucket,
                 tenant_id,
                 outcome.code,
-                seconds,
+                None if operation in _STREAMS else seconds,
                 received_bytes=received_bytes,
                 sent_bytes=outcome.sent_bytes,
             )

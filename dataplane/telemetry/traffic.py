@@ -125,7 +125,7 @@ class TrafficCounter:
         bucket: BucketRecord | None,
         tenant_id: int,
         code: str,
-        seconds: float,
+        seconds: float | None,
         *,
         received_bytes: int,
         sent_bytes: int,
@@ -133,11 +133,13 @@ class TrafficCounter:
         """Count one request.
 
         `tenant_id` is the caller's tenant, used if there is no bucket. `code` is the status label of the metrics.
+        `seconds` is None if the duration is not a latency.
         """
         found = self._tallies.get(-tenant_id if bucket is None else bucket.id)
         tally = self._open(bucket, tenant_id) if found is None else found[1]
         tally.count(code, received_bytes, sent_bytes)
-        tally.latencies[bisect_left(LATENCY_SECONDS, seconds)] += 1
+        if seconds is not None:
+            tally.latencies[bisect_left(LATENCY_SECONDS, seconds)] += 1
 
     def _open(self, bucket: BucketRecord | None, tenant_id: int) -> RequestTotals:
         if not self._tallies:

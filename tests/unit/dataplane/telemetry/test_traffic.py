@@ -9,6 +9,10 @@ import pytest
 
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.telemetry.traffic import MAX_TRACKED_BUCKETS, REGION, RequestTotals, TrafficCounter, percentile
+from s3gateway.accounting import RequestAccounting, RequestOutcome
+from s3gateway.authorization.context import RequestContext
+from s3gateway.http.request import S3Request
+from s3gateway.routing.table import OPERATIONS
 
 NOTHING = {"received_bytes": 0, "sent_bytes": 0}
 
@@ -82,3 +86,13 @@ def test_percentile_beyond_the_last_class_is_its_end() -> None:
     sums = RequestTotals()
     sums.latencies[-1] = 1
     assert percentile(sums.latencies, 0.99) == pytest.approx(92.7, rel=0.01)
+
+
+def test_the_duration_of_a_stream_is_not_charted_as_latency() -> None:
+    traffic = TrafficCounter(lambda: None)
+    for name in ("GetObject", "ListenNotification", "ListenAllBuckets"):
+        operation = next(row for row in OPERATIONS if row.name == name)
+        context = RequestContext("", S3Request("GET", b"/", b"", {}), operation)
+        RequestAccounting(traffic).record(context, RequestOutcome(), 0)
+    totals = traffic.take("n1")[REGION]
+    assert (totals.requests, sum(totals.latencies)) == (3, 1)
