@@ -49,4 +49,7 @@ class Command(ControlCommand):
         for store in Store.objects.select_related("region", "node").filter(store_id=store_id):
             # The row still has the old drive's fault until the node's next probe.
             self.show(store_row(store) | {"health": HEALTHY, "problem": None})
-        self.stderr.write("The drive was replaced. `anvil repair status` shows the progress of its rebuild.")
+        self.stderr.write(
+            "The drive was replaced. A running node notices it within a few seconds, and "
+            "`anvil repair status` then shows the progress of its rebuild."
+        )
