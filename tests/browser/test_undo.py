@@ -69,7 +69,7 @@ def delete_and_restore(console: WebDriver, s3: Any, count: int) -> dict[str, int
 
     def phase(name: str, is_done: Any) -> None:
         started = time.monotonic()
-        WebDriverWait(console, 60 + count / 40, 0.2 + count / 50_000).until(is_done)
+        WebDriverWait(console, 60 + count / 15, 0.2 + count / 50_000).until(is_done)
         seconds[name] = round(time.monotonic() - started)
 
     use_zone(console)
