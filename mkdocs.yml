@@ -57,6 +57,7 @@ nav:
       - use/minio-events.md
       - use/access-logs.md
       - use/websites.md
+      - use/compression.md
       - use/storage-classes.md
       - use/select.md
       - use/iceberg.md
@@ -156,6 +157,7 @@ nav:
           - decisions/native-modules.md
           - decisions/large-transfers.md
           - decisions/wide-stripes.md
+          - decisions/compression.md
           - decisions/packs.md
           - decisions/iceberg.md
           - decisions/cli-transport.md

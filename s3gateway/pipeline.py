@@ -190,7 +190,9 @@ class Pipeline:
             raise not_implemented(operation.name)
         if READ_INSIDE_ZIP in call.request.headers:
             reject_path_inside_zip(call.request, call.key)
-        if not call.stream.finished and (count := body_memory(call.request, operation.body, self._settings)):
+        if not call.stream.finished and (
+            count := body_memory(call.request, operation.body, call.context.bucket, self._settings)
+        ):
             await call.hold(count)
         call.bind_change_origin()
         response = await self._handlers[operation.name](call)

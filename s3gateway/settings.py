@@ -31,6 +31,8 @@ class GatewaySettings:
     host_id: str = "anvil"
     """The node identifier that is sent as x-amz-id-2 and HostId."""
     server_name: str = "Anvil"
+    compresses_by_default: bool = False
+    """Whether objects may be compressed in buckets without their own setting (COMPRESS_OBJECTS)."""
     encrypts_at_rest: bool = True
     """Whether stored data is encrypted (ENCRYPT_AT_REST). Responses report SSE-S3 only if it is."""
 

@@ -25,6 +25,7 @@ from anvil_durability.backup.data_migrations import replay_data_migrations
 from anvil_durability.backup.manifest import Manifest, ManifestFile, complete_backups
 from anvil_durability.backup.progress import BackupProgress
 from anvil_durability.backup.replace_rows import load_global, load_regional_with_tasks_held, release_tasks
+from anvil_durability.backup.saved_tables import SavedTables
 from anvil_durability.backup.server_keys import require_keys
 from anvil_durability.backup.snapshot import Connection, disable_timeouts, open_connection
 from anvil_durability.backup.tables import DATABASES, RESTORE_LEASE, advance_sequences, load
@@ -121,8 +122,8 @@ async def restore(
             losses = RestoreLosses(**cursor["losses"])
         else:
             await asyncio.to_thread(steps.check_preconditions, aliases)
-            if any(table["rows"] for table in manifest.tables if table["table"] == PACK):
-                await in_thread(require_pack_support, options.region)
+            if await asyncio.to_thread(steps.has_new_formats):
+                await in_thread(require_format_support, options.region)
             await leases.save_cursor(*held, cursor)
             losses = await steps.load(cursor["attempt"])
         await steps.finish(aliases, cursor["attempt"])
@@ -172,10 +173,12 @@ def require_compatible(options: DurabilityOptions, manifest: Manifest) -> None:
         )
 
 
-def require_pack_support(region: str) -> None:
-    """Raise `BackupFailed` if a node of the region cannot read packs."""
+def require_format_support(region: str) -> None:
+    """Raise `BackupFailed` if a node of the region cannot read packed or compressed objects."""
     if nodes := exclude_old_nodes(region):
-        raise BackupFailed(f"The backup holds packed objects. Upgrade or remove these nodes first: {', '.join(nodes)}.")
+        raise BackupFailed(
+            f"The backup holds data that needs Anvil 0.2. Upgrade or remove these nodes first: {', '.join(nodes)}."
+        )
 
 
 def unknown_migrations(manifest: Manifest) -> list[str]:
@@ -242,6 +245,15 @@ class _Restore:
         self._envelope = Envelope(KeyRing(*self._options.secret_keys))
         self._urls = urls_by_alias(self._options)
         self._settings = destination.write_settings
+
+    def has_new_formats(self) -> bool:
+        """Return whether the backup has packs, or its region has excluded old nodes, as compression does first."""
+        if any(table["rows"] for table in self._manifest.tables if table["table"] == PACK):
+            return True
+        regions = SavedTables(self._target, self._manifest, self._envelope).rows(
+            "control_region", name=self._manifest.region
+        )
+        return "t" in [row.get("refuses_old_nodes") for row in regions]
 
     def check_preconditions(self, aliases: Sequence[str]) -> None:
         self._require_no_client_data()

@@ -9,7 +9,8 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Final
 
-from anvil_site.configuration.minio_variables import OFF, ON, VARIABLES, Handling
+from anvil_site.configuration.minio_compression import compression_converters, is_on
+from anvil_site.configuration.minio_variables import ON, VARIABLES, Handling
 from anvil_site.configuration.option_sources import is_option_set, load_options, option_text
 from anvil_site.configuration.options import OPTIONS, Options
 from dataplane.erasure.profile import choose_profile
@@ -32,12 +33,13 @@ def convert_settings(environ: Mapping[str, str], inherited: InheritedOptions, wa
         return {}
     environ = {**environ, **inherited(environ)}
     options, kinds = load_options(environ), {option.variable: option.kind for option in OPTIONS}
+    converters = {**_CONVERTERS, **compression_converters(environ)}
     converted: dict[str, str] = {}
     for name, row in rows.items():
         if not (given := environ.get(name, "").strip()):
             continue
         try:
-            if not (text := _CONVERTERS[name](given, options)):
+            if not (text := converters[name](given, options)):
                 continue
             value = kinds[row.option].parse(text)
         except ValueError as error:
@@ -76,9 +78,7 @@ def _scrub_interval(text: str, _: Options) -> str:
 
 
 def _encryption(text: str, _: Options) -> str:
-    if text.lower() not in (*ON, *OFF):
-        raise ValueError("is neither on nor off")
-    return "true" if text.lower() in ON else ""
+    return "true" if is_on(text) else ""
 
 
 def _stripe(text: str, options: Options) -> tuple[int, int]:

@@ -91,6 +91,17 @@ VARIABLES: Final = (
     ),
     _converted("API_REQUESTS_MAX", "MAX_REQUESTS", "The limit applies to each worker."),
     _converted("API_STALE_UPLOADS_EXPIRY", "ABANDONED_UPLOAD_SECONDS", "The time counts from an upload's last part."),
+    _converted(
+        "COMPRESSION_ENABLE COMPRESS_ENABLE COMPRESS COMPRESSION_EXTENSIONS COMPRESS_EXTENSIONS "
+        "COMPRESSION_MIME_TYPES COMPRESS_MIME_TYPES COMPRESS_MIMETYPES",
+        "COMPRESS_OBJECTS",
+        "The two lists have MinIO's defaults. A bucket's own setting takes precedence.",
+    ),
+    _converted(
+        "COMPRESSION_ALLOW_ENCRYPTION COMPRESS_ALLOW_ENCRYPTION",
+        "COMPRESS_SSE_S3",
+        "SSE-C and SSE-KMS objects are never compressed.",
+    ),
     _converted("IDLE_TIMEOUT", "IDLE_TIMEOUT_SECONDS"),
     _converted("READ_HEADER_TIMEOUT", "HEADER_TIMEOUT_SECONDS"),
     _converted("SHUTDOWN_TIMEOUT", "DRAIN_SECONDS"),
@@ -217,11 +228,7 @@ VARIABLES: Final = (
         "Anvil has no remote tiers. A transition changes only the storage class.",
     ),
     _ignored("BATCH_*", "Anvil has no batch jobs. Use replication rules, lifecycle rules or `anvil sync`."),
-    _ignored(
-        "COMPRESS COMPRESS_* COMPRESSION_* API_GZIP_OBJECTS",
-        "Anvil does not compress objects. Compress them in the client.",
-        OFF,
-    ),
+    _ignored("API_GZIP_OBJECTS", "Responses are not compressed. Do that in a proxy.", OFF),
     _ignored("HEAL_MAX_IO HEAL_MAX_SLEEP HEAL_DRIVE_WORKERS", "Limit repairs with `REPAIR_BYTES_PER_SECOND`."),
     _ignored("SCANNER_* CRAWLER_*", "Tune the scans with `SWEEP_INTERVAL_SECONDS` and `SCRUB_BYTES_PER_SECOND`."),
     _ignored("STORAGE_CLASS_INLINE_BLOCK", "Objects up to `INLINE_OBJECT_BYTES` are stored in the database."),

@@ -5,12 +5,12 @@ from __future__ import annotations
 import dataclasses
 
 from anvil_site.configuration import option_kinds as kinds
-from anvil_site.configuration.data_options import DataOptions
+from anvil_site.configuration.compression_options import CompressionOptions
 from anvil_site.configuration.option_definition import option
 
 
 @dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
-class MonitoringOptions(DataOptions):
+class MonitoringOptions(CompressionOptions):
     operator_tenant: str | None = option(
         "OPERATOR_TENANT",
         kinds.TEXT,

@@ -285,6 +285,12 @@ def _class_profile(text: str) -> tuple[str, ErasureProfile]:
     return name, found
 
 
+def _object_pattern(text: str) -> str:
+    if not re.fullmatch(r"\*|(\*|\.)[^*/]+|[\w*.+-]+/[\w*?.+-]+", text):
+        raise ValueError("is not an extension such as .log, a content type such as text/*, or * for all objects")
+    return text.lower()
+
+
 def _server_setting(text: str) -> str:
     match = re.fullmatch(r"([a-z_]+)\s*=\s*([A-Za-z0-9_.-]+)", text)
     if match is None:
@@ -312,4 +318,5 @@ KEY_ID = OptionKind("key id", _key_id)
 HEX_KEY = OptionKind("64 hexadecimal digits", _hex_key)
 PROFILE = OptionKind("K+M", _profile)
 CLASS_PROFILE = OptionKind("CLASS=K+M", _class_profile)
+OBJECT_PATTERN = OptionKind("extension or content type", _object_pattern)
 SERVER_SETTING = OptionKind("NAME=VALUE", _server_setting)

@@ -53,6 +53,7 @@ async def open_delegation(options: Options, engine: Engine, node_id: str) -> Asy
         accountless_tenant=options.accountless_tenant,
         proxy_tls_version=options.proxy_tls_version,
         host_id=node_id,
+        compresses_by_default=bool(options.compress_objects),
         encrypts_at_rest=options.encrypt_at_rest,
     )
     access_logs = open_access_logs(options, engine, directory, settings)

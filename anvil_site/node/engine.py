@@ -6,8 +6,11 @@ import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from typing import Protocol
+
+from django.db import DatabaseError, InterfaceError
 
 from anvil_durability.cluster.database.state import DatabaseFiles, standby_url
 from anvil_durability.databases.configured_urls import urls_by_alias
@@ -23,16 +26,19 @@ from anvil_site.node.drives.reserved_space import cluster_space_check, database_
 from anvil_site.node.drives.store_states import StoreStateCache
 from anvil_site.node.processes.running_node import RunningNode
 from control.directory.lookups import bucket_ids_of
+from control.services.topology.node_versions import exclude_old_nodes
 from dataplane.contracts.storage import BlobRecord, Peer, RepairReason, StoreRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.erasure.native_coder import allow_native_coder
+from dataplane.errors import MetadataUnavailable
 from dataplane.jobs.redundancy.repair_queue import RepairQueue
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.journal.usage_rows import UsageRows
 from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.metadata.store import MetadataStore
+from dataplane.objects.compression.policy import CompressionDefault
 from dataplane.objects.metadata_port import ReleasedBlobs
 from dataplane.objects.reader import ObjectReader
 from dataplane.objects.settings import ObjectSettings
@@ -119,12 +125,8 @@ async def _open_engine(
         writer,
         reader,
         envelope,
-        ObjectSettings(
-            native_hashes=options.native_reads,
-            inline_bytes=options.inline_object_bytes,
-            encrypt_at_rest=options.encrypt_at_rest,
-            class_profiles=dict(options.storage_class_profiles),
-        ),
+        _object_settings(options),
+        exclude_old_nodes=partial(_exclude_old_nodes, options.region),
         require_space=_space_check(options, node, own_stores),
         quotas=QuotaEnforcer(UsageRows(metadata.pool), buckets_of or tenant_buckets_lookup(options.region)),
     )
@@ -197,3 +199,20 @@ def _damage_reporter(repairs: RepairQueue) -> OnDamage:
         repairs.report(blob.id, index, reason, parity=blob.profile.m)
 
     return report
+
+
+def _object_settings(options: Options) -> ObjectSettings:
+    return ObjectSettings(
+        native_hashes=options.native_reads,
+        inline_bytes=options.inline_object_bytes,
+        compression=CompressionDefault(options.compress_objects, options.compress_sse_s3),
+        encrypt_at_rest=options.encrypt_at_rest,
+        class_profiles=dict(options.storage_class_profiles),
+    )
+
+
+async def _exclude_old_nodes(region: str) -> list[str]:
+    try:
+        return await in_thread(exclude_old_nodes, region)
+    except (DatabaseError, InterfaceError) as error:
+        raise MetadataUnavailable(str(error)) from error

@@ -293,6 +293,7 @@ def _gateway_settings(options: Options, node: RunningNode, regions: RegionEndpoi
         trusted_proxies=options.trusted_proxies,
         proxy_tls_version=options.proxy_tls_version,
         host_id=node.node_id,
+        compresses_by_default=bool(options.compress_objects),
         encrypts_at_rest=options.encrypt_at_rest,
         archives_need_restore=options.archives_need_restore,
         workers=options.workers,

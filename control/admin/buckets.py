@@ -32,6 +32,7 @@ from control.admin.tenancy import tenant_of
 from control.admin.usage import SizeField, attach_usage, format_with_quota, usage_of
 from control.deployment import get_deployment
 from control.models import Bucket, BucketPhase
+from control.models.bucket import BucketCompression
 from control.object_access.identities import list_identities
 from control.relations import bucket_relations
 from control.services.accounts import limits
@@ -39,7 +40,7 @@ from control.services.buckets import buckets, public_access
 from control.services.origin import AuditOrigin
 from control.services.topology.failure_tolerance import current_policy
 from control.sizes import in_units
-from control.statistics.bucket_usage import attach_object_counts
+from control.statistics.bucket_usage import attach_object_counts, attach_savings, saving_of
 from dataplane.contracts.buckets import Versioning
 from dataplane.metadata.models import BucketStateRow
 
@@ -101,6 +102,7 @@ class BucketChangeForm(ServiceForm):
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)
+        self.fields["compression"].required = False
         self.initial["relations"] = bucket_relations.is_enabled(self.instance)
         if (stripe := current_policy(self.instance.region.name).target) is not None:
             self.fields["profile"].widget.attrs["placeholder"] = f"Automatic, currently {stripe.profile}"
@@ -111,10 +113,14 @@ class BucketChangeForm(ServiceForm):
 
     class Meta:
         model = Bucket
-        fields = ["public_read", "profile"]
+        fields = ["public_read", "compression", "profile"]
         labels = {"profile": "Erasure coding profile"}
         help_texts = {
             "public_read": "Let anyone download objects without signing in. A policy or ACL can also allow this.",
+            "compression": (
+                "Store new objects in less space. Clients see no difference, but the stored size reveals how "
+                "repetitive an encrypted object is. The server default is off unless COMPRESS_OBJECTS is set."
+            ),
             "profile": (
                 "For example, 4+2 stores six shards, of which two can be lost. Leave empty to choose the profile by "
                 "the number of stores."
@@ -127,6 +133,7 @@ class BucketChangeForm(ServiceForm):
             consequence = "Anyone who can reach this server will be able to download its objects without signing in."
             require_confirmation(self.request, Confirmation(f"Make {row.name} public?", consequence, "Make public"))
         row = bucket_relations.set_enabled(row, on=given["relations"], origin=origin)
+        row = buckets.set_compression(row, BucketCompression(given["compression"] or row.compression), origin=origin)
         row = buckets.set_profile(row, given["profile"] or buckets.DEFAULT_PROFILE, origin=origin)
         return buckets.set_public_access(row, allowed=given["public_read"], origin=origin)
 
@@ -143,6 +150,15 @@ class AccessFilter(admin.SimpleListFilter):
             return queryset
         public = list(public_access.public_ids(queryset))
         return queryset.filter(pk__in=public) if self.value() == "public" else queryset.exclude(pk__in=public)
+
+
+def _saving_label(row: Bucket) -> str | None:
+    saved, usage = saving_of(row), usage_of(row)
+    if saved is None or usage is None:
+        return None
+    if not saved:
+        return "Nothing yet" if row.compression == BucketCompression.ON else None
+    return f"{in_units(saved)} ({100 * saved // max(usage.bytes, saved)}%)"
 
 
 def _settings_url(row: Bucket) -> str:
@@ -195,8 +211,10 @@ class BucketAdmin(ConsoleAdmin):
             raise Http404("There is no such bucket.")
         attach_usage([row])
         attach_object_counts([row])
+        attach_savings([row])
         facts = {
             "Size of all versions": self.size(row),
+            "Saved by compression": _saving_label(row),
             "Objects": self.object_count(row),
             "Versioning": usage_of(row) and versioning_of(row).capitalize(),
             "Object lock": self.lock(row),

@@ -48,6 +48,7 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "buckets_create": CommandInfo("admin buckets create", target="--bucket"),
     "buckets_delete": CommandInfo("admin buckets delete", target="--bucket"),
     "buckets_list": CommandInfo("admin buckets list", read_only=True),
+    "buckets_set_compression": CommandInfo("admin buckets set-compression", target="--bucket"),
     "buckets_set_profile": CommandInfo("admin buckets set-profile", target="--bucket"),
     "buckets_set_public_access": CommandInfo("admin buckets set-public-access", target="--bucket"),
     "buckets_set_quota": CommandInfo("admin buckets set-quota", target="--bucket"),

@@ -157,6 +157,7 @@ def bucket_row(bucket: Bucket) -> dict[str, Any]:
         **audit.snapshot(bucket, *QUOTA_FIELDS),
         "profile": bucket.profile or bucket.DEFAULT_PROFILE,
         "created_at": bucket.created_at,
+        "compression": bucket.compression,
     }
 
 

@@ -11,7 +11,7 @@ from django.db.models import Count
 from control.deployment import get_deployment
 from control.models import Bucket
 from dataplane.contracts.buckets import Versioning
-from dataplane.metadata.models import BucketStateRow, BucketUsageRow, ObjectVersionRow
+from dataplane.metadata.models import BucketStateRow, BucketUsageRow, CompressionSavingRow, ObjectVersionRow
 
 logger = logging.getLogger(__name__)
 
@@ -50,3 +50,19 @@ def attach_object_counts(rows: Iterable[Bucket]) -> None:
 
 def usage_of(row: Bucket) -> BucketUsageRow | None:
     return getattr(row, "usage", None)
+
+
+def attach_savings(rows: Iterable[Bucket]) -> None:
+    """Attach the bytes that compression saves, with one regional query. Buckets in other regions are skipped."""
+    local = {row.pk: row for row in rows if row.region.name == get_deployment().regional.region}
+    try:
+        saved = dict(CompressionSavingRow.objects.filter(pk__in=local).values_list("pk", "saved_bytes"))
+    except (DatabaseError, InterfaceError):
+        logger.warning(USAGE_UNAVAILABLE, exc_info=True)
+        return
+    for bucket_id, row in local.items():
+        row.saved_bytes = max(saved.get(bucket_id, 0), 0)  # type: ignore[attr-defined]
+
+
+def saving_of(row: Bucket) -> int | None:
+    return getattr(row, "saved_bytes", None)

@@ -15,6 +15,8 @@ from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import DecryptionError
 from dataplane.errors import InvalidArgument, MarkerNotAllowed, NoSuchKey, NoSuchVersion, ObjectDamaged
+from dataplane.objects.compression.blocks import DamagedBlockError, decode_block
+from dataplane.objects.compression.reader import DecompressingReader
 from dataplane.objects.long_reads import LongReadTracker
 from dataplane.objects.metadata_port import MetadataPort
 from dataplane.objects.sse import require_object_key
@@ -28,7 +30,7 @@ logger = logging.getLogger(__name__)
 
 @dataclass(frozen=True, slots=True)
 class BlobExtent:
-    """The bytes [start, stop) of a blob."""
+    """The bytes [start, stop) of a blob, counted before compression."""
 
     blob: BlobRecord
     start: int
@@ -42,6 +44,7 @@ class GetService:
         self.under_way = LongReadTracker(metadata.postpone_removal)
         self._metadata = metadata
         self._shards = shards
+        self._compressed = DecompressingReader(shards)
         self._envelope = envelope
 
     async def find(
@@ -104,6 +107,10 @@ class GetService:
     def _decrypt(self, version: ObjectVersion, body: InlineBody, blob_id: UUID | None = None) -> bytes:
         try:
             data = self._envelope.open_inline(body)
+            if body.compressed_size is not None:
+                data = decode_block(data, 0, version.size)
+        except DamagedBlockError as error:
+            raise _damaged_block(version, error) from error
         except DecryptionError as error:
             metrics.BLOB_READS_DAMAGED.inc()
             extra = {"bucket": version.bucket_id, "key": version.key, "reason": str(error)}
@@ -112,7 +119,7 @@ class GetService:
         return data if version.seal is None else require_object_key(version.seal, version.key).transform(blob_id)(data)
 
     async def read(self, version: ObjectVersion, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
-        """Yield the verified plaintext bytes [start, stop) in pieces of at most one segment or packed body.
+        """Yield the verified plaintext bytes [start, stop) in pieces of at most one segment, block or packed body.
 
         Close the iterator if it is not read to the end. Raises `ObjectDamaged`, `EncryptionKeyMissing` or
         `CustomerKeyNeeded`.
@@ -133,17 +140,26 @@ class GetService:
                 yield data[start:stop]
             for extent in extents(version, start, stop):
                 decrypt = None if key is None else key.transform(extent.blob.id, extent.start)
-                async with aclosing(self._shards.read(extent.blob, extent.start, extent.stop)) as pieces:
+                reader = self._shards if extent.blob.original_size is None else self._compressed
+                async with aclosing(reader.read(extent.blob, extent.start, extent.stop)) as pieces:
                     async for piece in pieces:
                         start += len(piece)
                         yield piece if decrypt is None else decrypt(piece)
                         del piece
+        except DamagedBlockError as error:
+            raise _damaged_block(version, error) from error
         except ObjectDamaged:
             if (moved := await self._moved(version)) is None:
                 raise
             yield b"".join([piece async for piece in self.read(moved, start, stop)])
         finally:
             self.under_way.end(read)
+
+
+def _damaged_block(version: ObjectVersion, error: DamagedBlockError) -> ObjectDamaged:
+    metrics.BLOB_READS_DAMAGED.inc()
+    logger.error("Decompression failed", extra={"bucket": version.bucket_id, "key": version.key, "reason": str(error)})
+    return ObjectDamaged(f"of {version.key!r}", 0, 1)
 
 
 def extents(version: ObjectVersion, start: int, stop: int) -> list[BlobExtent]:

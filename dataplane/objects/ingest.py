@@ -18,16 +18,14 @@ from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.object_keys import ObjectCipher
 from dataplane.hashing.lanes import ALGORITHMS
 from dataplane.hashing.scheduler import LaneScheduler
+from dataplane.objects.compression.blocks import encode_first_block, may_shrink
+from dataplane.objects.compression.writer import CompressingWriter
 from dataplane.objects.digests import ContentHash, DigestFeed
 from dataplane.objects.settings import ObjectSettings
 from dataplane.ports import Body, BodyDigests, Digest
 from dataplane.runtime.bulk import bulk_turn
+from dataplane.runtime.piece_buffer import PieceBuffer
 from dataplane.shards.writing.writer import BlobWriter, ShardWriter
-
-Piece = bytes | bytearray | memoryview
-
-SMALL_PIECE_BYTES = 4096
-"""The size below which pieces are coalesced, so that a client sending single bytes cannot cost one object each."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +39,7 @@ class StoredBody:
     inline: InlineBody | None = None
     blob: BlobRecord | None = None
     owed_shards: tuple[int, ...] = ()
-    writer: BlobWriter | None = None
+    writer: BlobWriter | CompressingWriter | None = None
 
     async def discard(self) -> None:
         """Remove the shards of a body whose commit was rejected. This never raises."""
@@ -63,38 +61,45 @@ class Ingest:
         self._schedulers = {name: LaneScheduler(digest_pool) for name in ALGORITHMS} if settings.native_hashes else None
 
     async def take(
-        self, body: Body, *, inline: bool, key: ObjectCipher | None = None, profile: ErasureProfile | None = None
+        self,
+        body: Body,
+        *,
+        inline: bool,
+        key: ObjectCipher | None = None,
+        profile: ErasureProfile | None = None,
+        compress: bool = False,
     ) -> StoredBody:
         """Receive, verify and store all of `body`.
 
         If `inline` is false, even a small body becomes a blob, as upload parts require. `key` is the object's SSE-C or
         SSE-KMS encryption key. The size and checksum always describe the plaintext. `profile` is the requested erasure
-        coding profile.
+        coding profile. With `compress`, which excludes `key`, the body is compressed unless that saves too little.
 
         Raises the body's errors, `StorageFull` or `QuorumNotReached`, and then leaves no shards behind.
         """
         limit = min(self._settings.inline_bytes, self._segment_bytes) if inline else -1
-        pieces: list[Piece] = []
-        buffered = 0
+        buffer = PieceBuffer()
         source = body.pieces()
         async for piece in source:
-            _append_piece(pieces, piece)
-            buffered += len(piece)
-            if buffered > limit:
+            buffer.add(piece)
+            if buffer.size > limit:
                 break
-        if buffered <= limit:
-            return self._store_inline(body, b"".join(pieces), key)
+        if buffer.size <= limit:
+            return self._store_inline(body, buffer.pop_all(), key, compress)
         # AES-GCM already authenticates an encrypted blob. A hash of SSE-C or SSE-KMS plaintext would let an attacker
         # confirm a guess of it.
         content_hash = ContentHash() if self._shards.envelope is None and key is None else None
-        digests: Sequence[Digest] = [*body.digests, content_hash] if content_hash else body.digests
+        digests: Sequence[Digest] = [*body.digests, content_hash] if content_hash and not compress else body.digests
         is_large = body.length is None or body.length >= self._segment_bytes
         feed = DigestFeed(digests, self._digest_pool, self._schedulers if is_large else None)
-        intake = _SegmentWriter(body, self._shards.begin(body.length, key, profile), feed, content_hash, key)
+        shards = self._shards.begin(body.length, key, profile)
+        writer = CompressingWriter(shards, self._digest_pool, content_hash) if compress else shards
+        intake = _SegmentWriter(body, writer, feed, content_hash, key, buffer=buffer)
         try:
-            await intake.add(pieces)
+            await intake.write_full_segments()
             async for piece in source:
-                await intake.add((piece,))
+                buffer.add(piece)
+                await intake.write_full_segments()
             return await intake.finish()
         except BaseException:
             await intake.discard()
@@ -102,27 +107,22 @@ class Ingest:
         finally:
             feed.close()
 
-    def _store_inline(self, body: Body, data: bytes, key: ObjectCipher | None) -> StoredBody:
+    def _store_inline(self, body: Body, data: bytes, key: ObjectCipher | None, compress: bool) -> StoredBody:
         for digest in body.digests:
             digest.update(data)
         verified = body.finish()
         if key is not None:
             data = key.transform(None)(data)
-        sealed = self._envelope.seal_inline(data) if self._settings.encrypt_at_rest else InlineBody(data)
+        block = encode_first_block(data) if compress and may_shrink(data) else None
+        stored = block or data
+        sealed = self._envelope.seal_inline(stored) if self._settings.encrypt_at_rest else InlineBody(stored)
+        if block:
+            sealed = InlineBody(sealed.data, sealed.encryption, len(block))
         return StoredBody(len(data), _etag(verified, key), verified.checksum, inline=sealed)
 
 
 def _etag(verified: BodyDigests, key: ObjectCipher | None) -> str:
     return verified.md5_hex if key is None else key.etag(verified.md5_hex)
-
-
-def _append_piece(pieces: list[Piece], piece: Piece) -> None:
-    if len(piece) >= SMALL_PIECE_BYTES or not pieces:
-        pieces.append(piece)
-    elif isinstance(pieces[-1], bytearray):
-        pieces[-1] += piece
-    else:
-        pieces.append(bytearray(piece))
 
 
 class _SegmentWriter:
@@ -131,10 +131,12 @@ class _SegmentWriter:
     def __init__(
         self,
         body: Body,
-        writer: BlobWriter,
+        writer: BlobWriter | CompressingWriter,
         feed: DigestFeed,
         content_hash: ContentHash | None,
         key: ObjectCipher | None,
+        *,
+        buffer: PieceBuffer,
     ) -> None:
         self._body = body
         self._key = key
@@ -142,27 +144,23 @@ class _SegmentWriter:
         self._feed = feed
         self._writer = writer
         self._segment_bytes = writer.segment_bytes
-        self._pieces: list[Piece] = []
-        self._buffered = 0
+        self._buffer = buffer
         self._size = 0
+        """The bytes that have left the buffer."""
         self._declared_length = body.length or 0
 
-    async def add(self, pieces: Sequence[Piece]) -> None:
-        """Buffer the pieces and write each full segment once more data has arrived or is announced to follow it."""
-        for piece in pieces:
-            _append_piece(self._pieces, piece)
-            self._buffered += len(piece)
-            self._size += len(piece)
-        while self._buffered > self._segment_bytes or (
-            self._buffered == self._segment_bytes and self._size < self._declared_length
+    async def write_full_segments(self) -> None:
+        """Write each full segment of the buffer once more data has arrived or is announced to follow it."""
+        buffer = self._buffer
+        while buffer.size > self._segment_bytes or (
+            buffer.size == self._segment_bytes and self._size + buffer.size < self._declared_length
         ):
-            await self._write(self._pop_segment(), last=False)
+            await self._write(buffer.pop(self._segment_bytes), last=False)
             await bulk_turn()
 
     async def finish(self) -> StoredBody:
-        if self._buffered:
-            await self._write(b"".join(self._pieces), last=True)
-            self._pieces, self._buffered = [], 0
+        if self._buffer.size:
+            await self._write(self._buffer.pop_all(), last=True)
         # Waiting for the drives first gives other uploads time to share the remaining hash rounds.
         await self._writer.wait_for_send()
         await self._feed.drain()
@@ -181,22 +179,6 @@ class _SegmentWriter:
         await self._writer.discard()
 
     async def _write(self, segment: bytes, *, last: bool) -> None:
+        self._size += len(segment)
         await self._feed.feed(segment)
         await self._writer.write(segment, last=last)
-
-    def _pop_segment(self) -> bytes:
-        """Remove the first segment from the buffer and return it. A piece that spans its end is not copied twice."""
-        taken: list[Piece] = []
-        missing = self._segment_bytes
-        for position, piece in enumerate(self._pieces):
-            if len(piece) > missing:
-                view = memoryview(piece)
-                taken.append(view[:missing])
-                self._pieces[: position + 1] = [view[missing:]]
-                break
-            taken.append(piece)
-            missing -= len(piece)
-        else:
-            self._pieces = []
-        self._buffered -= self._segment_bytes
-        return b"".join(taken)

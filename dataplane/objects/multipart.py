@@ -34,6 +34,7 @@ from dataplane.errors import (
 )
 from dataplane.objects.checksums import default_type, multipart_checksum, supports_type
 from dataplane.objects.commit import Committer
+from dataplane.objects.compression.policy import CompressionPolicy
 from dataplane.objects.get import extents
 from dataplane.objects.ingest import Ingest
 from dataplane.objects.metadata_port import MetadataPort
@@ -59,7 +60,9 @@ class MultipartService:
         settings: ObjectSettings,
         *,
         object_keys: ObjectKeyRing,
+        compression: CompressionPolicy,
     ) -> None:
+        self._compression = compression
         self._object_keys = object_keys
         self._metadata = metadata
         self._ingest = ingest
@@ -120,14 +123,15 @@ class MultipartService:
 
         If the range is exactly one blob, that blob is verified and shared. Otherwise the data is copied. SSE-C and
         SSE-KMS data is always copied, because all parts of an upload use one object key. So is unencrypted data if the
-        node now encrypts at rest.
+        node now encrypts at rest, and data that the destination's setting compresses or decompresses.
         """
         self._check_number(number)
         upload = await self._metadata.upload(bucket, key, upload_id)
         sealed = source.seal is not None or upload.attributes.seal is not None
         becomes_encrypted = self._settings.encrypt_at_rest and is_unencrypted(source)
         whole = None if sealed or becomes_encrypted else _whole_blob(source, start, stop)
-        if whole is None:
+        compress = await self._compression.compresses(bucket, key, upload.attributes)
+        if whole is None or await self._reread.needs_conversion(source, start, stop, compress=compress):
             body = self._reread.body(source, start, stop, upload.checksum_algorithm)
             return await self._store_part(bucket, upload, number, body, seal)
         blob, etag, checksum = whole
@@ -225,7 +229,8 @@ class MultipartService:
         sealed = upload.attributes.seal
         key = None if sealed is None else require_object_key(seal or sealed, upload.key)
         profile = self._settings.profile_for(bucket, upload.attributes.storage_class)
-        stored = await self._ingest.take(body, inline=False, key=key, profile=profile)
+        compress = await self._compression.compresses(bucket, upload.key, upload.attributes)
+        stored = await self._ingest.take(body, inline=False, compress=compress, key=key, profile=profile)
         assert stored.blob is not None
         part = PartRecord(number, stored.size, stored.etag, stored.blob, stored.checksum)
         to_store = part if key is None else replace(part, checksum=key.hide(part.checksum))
@@ -338,7 +343,7 @@ def _matching(stored: dict[int, PartRecord], requested: CompletedPart) -> PartRe
 def _whole_blob(source: ObjectVersion, start: int, stop: int) -> tuple[BlobRecord, str, Checksum | None] | None:
     """Return the blob that holds exactly [start, stop) of the source, with its MD5 and checksum, or None."""
     covering = extents(source, start, stop)
-    if len(covering) != 1 or (covering[0].start, covering[0].stop) != (0, covering[0].blob.size):
+    if len(covering) != 1 or (covering[0].start, covering[0].stop) != (0, covering[0].blob.logical_size):
         return None
     if source.blob is not None:
         full = source.checksum if source.checksum and source.checksum.type is ChecksumType.FULL_OBJECT else None

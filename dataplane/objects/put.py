@@ -20,6 +20,7 @@ from dataplane.contracts.objects import (
 from dataplane.contracts.preconditions import require_for_rename, require_for_write
 from dataplane.errors import NotFound, VersioningUnwanted
 from dataplane.objects.commit import Committer
+from dataplane.objects.compression.policy import CompressionPolicy
 from dataplane.objects.ingest import Ingest, StoredBody
 from dataplane.objects.metadata_port import MetadataPort
 from dataplane.objects.reread import StoredDataReader
@@ -40,7 +41,10 @@ class PutService:
         committer: Committer,
         reread: StoredDataReader,
         settings: ObjectSettings,
+        *,
+        compression: CompressionPolicy,
     ) -> None:
+        self._compression = compression
         self._metadata = metadata
         self._ingest = ingest
         self._committer = committer
@@ -65,7 +69,8 @@ class PutService:
         seal = attributes.seal
         object_key = None if seal is None else require_object_key(seal, key)
         profile = self._settings.profile_for(bucket, attributes.storage_class)
-        stored = await self._ingest.take(body, inline=True, key=object_key, profile=profile)
+        compress = await self._compression.compresses(bucket, key, attributes)
+        stored = await self._ingest.take(body, inline=True, compress=compress, key=object_key, profile=profile)
         new = NewVersion(
             bucket_id=bucket.id,
             key=key,
@@ -98,6 +103,7 @@ class PutService:
 
         The copy keeps the parts and the ETag of its source, and with `share` also its shards. It is written like a new
         object if the SSE-C or SSE-KMS object key differs, or if the source is unencrypted and the node now encrypts.
+        It gets its own data if the destination's setting compresses or decompresses it.
 
         Raises `ObjectDamaged` if the source is unreadable, and `OperationAborted` if it was deleted concurrently.
         """
@@ -108,11 +114,13 @@ class PutService:
         source = _flatten_single_part(source)
         checksum = source.checksum
         becomes_encrypted = self._settings.encrypt_at_rest and is_unencrypted(source)
-        if becomes_encrypted or not shares_bytes(source, attributes.seal):
+        compress = await self._compression.compresses(bucket, key, attributes)
+        converts = await self._reread.needs_conversion(source, 0, source.size, compress=compress)
+        if becomes_encrypted or (converts and source.inline) or not shares_bytes(source, attributes.seal):
             algorithm = checksum_algorithm or (checksum.algorithm if checksum is not None else None)
             body = self._reread.body(source, 0, source.size, algorithm)
             return await self.put(bucket, key, body, attributes, conditions=conditions, kind=WriteKind.COPY)
-        needs_shards = source.packed is not None or (not share and source.inline is None)
+        needs_shards = converts or source.packed is not None or (not share and source.inline is None)
         is_in_place = source.is_current and (source.bucket_id, source.key) == (bucket.id, key)
         if checksum_algorithm is not None and not _has_full_checksum(checksum, checksum_algorithm):
             checksum = await self._reread.checksum(source, 0, source.size, checksum_algorithm)
@@ -204,6 +212,7 @@ class PutService:
         return await self._ingest.take(
             self._reread.body(source, start, stop, None),
             inline=False,
+            compress=await self._compression.compresses(bucket, new.key, new.attributes),
             key=None if seal is None else require_object_key(seal, new.key),
             profile=self._settings.profile_for(bucket, new.attributes.storage_class),
         )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import AsyncIterator, Sequence
 from concurrent.futures import Executor
 from contextlib import aclosing
@@ -11,8 +12,9 @@ from dataplane.checksums import Md5Digest, new_digest
 from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm
 from dataplane.contracts.objects import ObjectVersion
 from dataplane.objects.checksums import finish_checksum
+from dataplane.objects.compression.blocks import BLOCK_BYTES, encode_first_block, may_shrink
 from dataplane.objects.digests import DigestFeed
-from dataplane.objects.get import GetService
+from dataplane.objects.get import GetService, extents
 from dataplane.ports import Digest
 
 
@@ -31,6 +33,18 @@ class StoredDataReader:
         async with aclosing(self._get_service.read(replace(version, seal=None), start, stop)) as pieces:
             async for piece in pieces:
                 del piece
+
+    async def needs_conversion(self, version: ObjectVersion, start: int, stop: int, *, compress: bool) -> bool:
+        """Return whether a copy of a range would be compressed although the stored data is not, or the reverse."""
+        is_compressed = version.compressed_size is not None and (
+            not version.parts or any(each.blob.original_size for each in extents(version, start, stop))
+        )
+        if is_compressed or not compress:
+            return is_compressed != compress
+        pieces = self._get_service.read(version, start, min(stop, start + BLOCK_BYTES))
+        first = b"".join([piece async for piece in pieces])
+        loop = asyncio.get_running_loop()
+        return may_shrink(first) and bool(await loop.run_in_executor(self._digest_pool, encode_first_block, first))
 
     async def unpack(self, version: ObjectVersion) -> ObjectVersion:
         """See `GetService.unpack`."""

@@ -8,6 +8,7 @@ from typing import Final
 
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.storage import ErasureProfile
+from dataplane.objects.compression.policy import CompressionDefault
 
 MAX_PARTS: Final = 10_000
 MAX_PART_BYTES: Final = 5 << 30
@@ -26,6 +27,7 @@ class ObjectSettings:
     """Whether concurrent uploads are hashed together by native code, if it was built (NATIVE_READS)."""
     min_part_bytes: int = 5 << 20
     """The minimum size of each part of an upload except the last, as in S3."""
+    compression: CompressionDefault = field(default_factory=CompressionDefault)
     max_parts: int = MAX_PARTS
     max_object_bytes: int = MAX_OBJECT_BYTES
     class_profiles: Mapping[str, ErasureProfile] = field(default_factory=dict)

@@ -30,6 +30,7 @@ from dataplane.contracts.seals import ObjectSeal
 from dataplane.crypto.envelope import Envelope
 from dataplane.errors import DomainError
 from dataplane.objects.commit import Committer
+from dataplane.objects.compression.policy import CompressionPolicy, ExcludeOldNodes
 from dataplane.objects.get import GetService
 from dataplane.objects.ingest import Ingest
 from dataplane.objects.metadata_port import MetadataPort
@@ -60,6 +61,7 @@ class ObjectStore(ObjectReader):
         *,
         require_space: Callable[[], Awaitable[None]] | None = None,
         quotas: QuotaEnforcer | None = None,
+        exclude_old_nodes: ExcludeOldNodes | None = None,
     ) -> None:
         """Create the engine. `require_space` raises `StorageFull` if the database is full. Deletes do not call it."""
         settings = settings or ObjectSettings()
@@ -72,9 +74,10 @@ class ObjectStore(ObjectReader):
         self.seals = SealService(envelope.object_keys)
         reread = StoredDataReader(self._reading, self._digest_pool)
         ingest = Ingest(writer, envelope, self._digest_pool, settings)
-        self._put_service = PutService(metadata, ingest, self._committer, reread, settings)
+        policy = CompressionPolicy(settings.compression, exclude_old_nodes)
+        self._put_service = PutService(metadata, ingest, self._committer, reread, settings, compression=policy)
         self._multipart = MultipartService(
-            metadata, ingest, self._committer, reread, settings, object_keys=envelope.object_keys
+            metadata, ingest, self._committer, reread, settings, object_keys=envelope.object_keys, compression=policy
         )
 
     async def close(self) -> None:

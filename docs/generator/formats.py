@@ -12,6 +12,7 @@ from anvil_durability.snapshots import descriptor, layout
 from dataplane.crypto.envelope import TAG_BYTES
 from dataplane.erasure import frames
 from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES
+from dataplane.objects.compression.blocks import BLOCK_BYTES
 from dataplane.objects.settings import ObjectSettings
 from dataplane.shards import snapshot_ids
 from dataplane.shards.store.layout import SHARDS_DIRECTORY, TEMPORARY_DIRECTORY, TEMPORARY_FAN_OUT
@@ -24,6 +25,12 @@ def formats_page() -> str:
         "File formats",
         "This page describes the files that Anvil writes to stores and backups. Later releases can read all of these "
         "formats. Numbers are big-endian.",
+        "## Compressed bodies",
+        "If a blob's row has an `original_size`, or that of an inline or packed version a `compressed_size`, the body "
+        f"was cut into blocks of {BLOCK_BYTES >> 20} MiB before any other step. Each block is stored as the length of "
+        "its payload (4 bytes), the XXH3-64 of its original bytes with the block's number as the seed (8 bytes), and "
+        "the payload. That is a Zstandard frame, or the original bytes if it has their length. A body of several "
+        "blocks ends with the end offset of each (8 bytes).",
         "## Segments",
         f"An object of more than {ObjectSettings().inline_bytes // 1024} KiB (`INLINE_OBJECT_BYTES`) is a **blob**. "
         f"It is cut into segments of {WriteSettings().segment_bytes >> 20} MiB (`SEGMENT_BYTES`); the last one may "

@@ -523,7 +523,8 @@ paths:
 
         `public_read` allows anonymous reads of the objects, and `relations` lets the tenant's relationships grant access.
         `quota_bytes` and `quota_objects` limit the bucket's size, and null means unlimited. `profile` is the erasure coding
-        profile, such as `4+2`. If it is empty, the profile depends on the number of stores.
+        profile, such as `4+2`. If it is empty, the profile depends on the number of stores. `compression` applies to new
+        objects, and `default` follows the option `COMPRESS_OBJECTS`.
       summary: List buckets
       parameters:
       - name: cursor
@@ -597,7 +598,8 @@ paths:
 
         `public_read` allows anonymous reads of the objects, and `relations` lets the tenant's relationships grant access.
         `quota_bytes` and `quota_objects` limit the bucket's size, and null means unlimited. `profile` is the erasure coding
-        profile, such as `4+2`. If it is empty, the profile depends on the number of stores.
+        profile, such as `4+2`. If it is empty, the profile depends on the number of stores. `compression` applies to new
+        objects, and `default` follows the option `COMPRESS_OBJECTS`.
       summary: Create a bucket
       tags:
       - buckets
@@ -637,7 +639,8 @@ paths:
 
         `public_read` allows anonymous reads of the objects, and `relations` lets the tenant's relationships grant access.
         `quota_bytes` and `quota_objects` limit the bucket's size, and null means unlimited. `profile` is the erasure coding
-        profile, such as `4+2`. If it is empty, the profile depends on the number of stores.
+        profile, such as `4+2`. If it is empty, the profile depends on the number of stores. `compression` applies to new
+        objects, and `default` follows the option `COMPRESS_OBJECTS`.
       summary: Show a bucket
       parameters:
       - in: path
@@ -671,7 +674,8 @@ paths:
 
         `public_read` allows anonymous reads of the objects, and `relations` lets the tenant's relationships grant access.
         `quota_bytes` and `quota_objects` limit the bucket's size, and null means unlimited. `profile` is the erasure coding
-        profile, such as `4+2`. If it is empty, the profile depends on the number of stores.
+        profile, such as `4+2`. If it is empty, the profile depends on the number of stores. `compression` applies to new
+        objects, and `default` follows the option `COMPRESS_OBJECTS`.
       summary: Change a bucket
       parameters:
       - in: path
@@ -716,7 +720,8 @@ paths:
 
         `public_read` allows anonymous reads of the objects, and `relations` lets the tenant's relationships grant access.
         `quota_bytes` and `quota_objects` limit the bucket's size, and null means unlimited. `profile` is the erasure coding
-        profile, such as `4+2`. If it is empty, the profile depends on the number of stores.
+        profile, such as `4+2`. If it is empty, the profile depends on the number of stores. `compression` applies to new
+        objects, and `default` follows the option `COMPRESS_OBJECTS`.
       summary: Delete a bucket
       parameters:
       - in: path
@@ -5832,7 +5837,17 @@ components:
           readOnly: true
           description: 'The settings that make the bucket public: `public_read`, `policy`
             or `acl`.'
+        compression:
+          allOf:
+          - $ref: '#/components/schemas/CompressionEnum'
+          readOnly: true
+        saved_bytes:
+          type: integer
+          readOnly: true
+          nullable: true
+          description: How much of `stored_bytes` compression saves.
       required:
+      - compression
       - created_at
       - generation
       - id
@@ -5845,6 +5860,7 @@ components:
       - quota_objects
       - region
       - relations
+      - saved_bytes
       - state
       - stored_bytes
       - stored_versions
@@ -5868,6 +5884,8 @@ components:
         public: false
         public_through:
         - ''
+        compression: default
+        saved_bytes: null
     BucketChange:
       type: object
       description: Unknown fields in a request are rejected. Read-only fields are
@@ -5939,6 +5957,13 @@ components:
           readOnly: true
           description: 'The settings that make the bucket public: `public_read`, `policy`
             or `acl`.'
+        compression:
+          $ref: '#/components/schemas/CompressionEnum'
+        saved_bytes:
+          type: integer
+          readOnly: true
+          nullable: true
+          description: How much of `stored_bytes` compression saves.
       required:
       - created_at
       - generation
@@ -5948,6 +5973,7 @@ components:
       - public
       - public_through
       - region
+      - saved_bytes
       - state
       - stored_bytes
       - stored_versions
@@ -5971,6 +5997,8 @@ components:
         public: false
         public_through:
         - ''
+        compression: default
+        saved_bytes: null
     BucketRequest:
       type: object
       description: Unknown fields in a request are rejected. Read-only fields are
@@ -6347,6 +6375,16 @@ components:
           certificates:
           - name: node
             expires_at: '2026-01-31T09:30:00Z'
+    CompressionEnum:
+      enum:
+      - default
+      - 'on'
+      - 'off'
+      type: string
+      description: |-
+        * `default` - Server default
+        * `on` - On
+        * `off` - Off
     Concern:
       type: object
       properties:
@@ -8652,6 +8690,8 @@ components:
         profile:
           type: string
           maxLength: 5
+        compression:
+          $ref: '#/components/schemas/CompressionEnum'
       example:
         public_read: true
         quota_bytes: 1099511627776

@@ -202,12 +202,12 @@ class AdmittedCall:
         await self._call.hold(count)
 
     async def reserve_for_write(self, size: int | None) -> None:
-        if count := stream_memory(size, self._call.settings):
+        if count := stream_memory(size, self._call.context.bucket, self._call.settings):
             await self._call.hold(count)
 
     async def reserve_for_read(self, version: ObjectVersion, length: int) -> None:
         if version.inline is None:
-            await self._call.hold(response_memory(version.size, length, self._call.settings))
+            await self._call.hold(response_memory(version, length, self._call.settings))
 
     async def received(self, count: int) -> None:
         self.received_bytes += count

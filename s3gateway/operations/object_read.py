@@ -104,7 +104,7 @@ async def _respond(call: Call, *, with_body: bool) -> Response:
         return Response(status, headers, data if status == 200 else data[start:stop])
     if start == stop:
         return Response(status, headers)
-    await call.hold(response_memory(version.size, stop - start, call.settings))
+    await call.hold(response_memory(version, stop - start, call.settings))
     pieces = call.objects.read(version, start, stop)
     if version.packed is not None and version.size <= UNSTREAMED_BYTES:
         return Response(status, headers, b"".join([piece async for piece in pieces]))

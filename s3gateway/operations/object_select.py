@@ -43,7 +43,7 @@ async def select_object_content(call: Call) -> Response:
     version = await call.find_object(with_content=True)
     version = await unseal_version(call, call.bucket, version)
     require_restored(call.settings, version)
-    await call.hold(response_memory(version.size, version.size, call.settings))
+    await call.hold(response_memory(version, version.size, call.settings))
     frames = queries.run(selection, version.size, lambda start, stop: call.objects.read(version, start, stop))
     events = _events(call, selection, frames)
     return Response(

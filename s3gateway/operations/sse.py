@@ -65,7 +65,7 @@ async def seal_attributes(
     if not call.settings.encrypts_at_rest and (requested == "AES256" or algorithm == "aws:kms:dsse"):
         raise not_implemented(f"{SSE.decode()}: {algorithm} (this node runs with ENCRYPT_AT_REST=false)")
     if algorithm == "AES256":
-        return attributes
+        return replace(attributes, requests_sse_s3=True)
     given = headers.get(KMS_KEY, b"").decode("latin-1")
     key = await _kms_key(call, call.bucket, given or default.key or DEFAULT_KEY)
     seal = call.objects.seals.make(key, call.bucket, call.key, context=kms_context(headers), like=like)

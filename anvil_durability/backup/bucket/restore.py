@@ -34,7 +34,7 @@ from anvil_durability.backup.cluster_stores import ClusterStores, RestoreDestina
 from anvil_durability.backup.deployment import DeploymentIdentity
 from anvil_durability.backup.manifest import Manifest
 from anvil_durability.backup.progress import BackupProgress
-from anvil_durability.backup.restore import require_compatible, require_intact, require_pack_support
+from anvil_durability.backup.restore import require_compatible, require_format_support, require_intact
 from anvil_durability.backup.saved_tables import SavedTables
 from anvil_durability.backup.snapshot import Connection, disable_timeouts, open_connection
 from anvil_durability.backup.tables import load
@@ -107,6 +107,8 @@ class BucketRestore:
             await asyncio.to_thread(_require_session, connection)
             saved, bucket, rules = await in_thread(self._prepare, request)
             await asyncio.to_thread(self._load, connection, saved.id, bucket.id, repair=request.repair)
+            if await asyncio.to_thread(objects.has_compressed, connection):
+                await in_thread(require_format_support, self._options.region)
             await asyncio.to_thread(rules.apply_to_all, connection, self._report)
             for notice in await in_thread(stale_grant_warnings, connection, self._tables, saved, bucket.id):
                 self._report.notify(notice)
@@ -207,7 +209,7 @@ class BucketRestore:
         self, connection: Connection, keys: Sequence[str], bucket_id: int, stores: ClusterStores
     ) -> None:
         for saved, storage_class in await asyncio.to_thread(packs.missing_packs, connection, keys):
-            await in_thread(require_pack_support, self._options.region)
+            await in_thread(require_format_support, self._options.region)
             blob = replace(saved, id=new_blob_id(), coded_as=None)
             try:
                 blob = await write_content(stores.transport, blob, read_blob(self._target, saved), self._settings)

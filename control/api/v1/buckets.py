@@ -23,14 +23,16 @@ from control.api.v1.objects import (
 )
 from control.deployment import get_deployment
 from control.models import Bucket, Region, Tenant
+from control.models.bucket import BucketCompression
 from control.relations import bucket_relations
 from control.services.accounts.limits import QUOTA_FIELDS
 from control.services.buckets import buckets, public_access
-from control.statistics.bucket_usage import attach_usage
+from control.statistics.bucket_usage import attach_savings, attach_usage
 
 _FIELDS = [
     "id", "name", "tenant", "region", "public_read", "relations", "object_lock", *QUOTA_FIELDS, "stored_bytes",
-    "stored_versions", "profile", "state", "generation", "created_at", "public", "public_through",
+    "stored_versions", "profile", "state", "generation", "created_at", "public", "public_through", "compression",
+    "saved_bytes",
 ]  # fmt: skip
 
 
@@ -42,6 +44,9 @@ class UsageFields(serializers.Serializer[Any]):
     )
     stored_versions = serializers.IntegerField(
         source="usage.versions", read_only=True, allow_null=True, default=None, help_text="With delete markers."
+    )
+    saved_bytes = serializers.IntegerField(
+        read_only=True, allow_null=True, default=None, help_text="How much of `stored_bytes` compression saves."
     )
 
 
@@ -70,7 +75,7 @@ class BucketSerializer(StrictFieldsMixin, UsageFields, PublicFields, serializers
     class Meta:
         model = Bucket
         fields = _FIELDS
-        read_only_fields = ["public_read", *QUOTA_FIELDS, "profile", "state", "generation"]
+        read_only_fields = ["public_read", *QUOTA_FIELDS, "profile", "compression", "state", "generation"]
 
 
 class BucketChangeSerializer(StrictFieldsMixin, UsageFields, PublicFields, serializers.ModelSerializer[Bucket]):
@@ -90,7 +95,8 @@ class BucketViewSet(viewsets.ModelViewSet[Bucket]):
 
     `public_read` allows anonymous reads of the objects, and `relations` lets the tenant's relationships grant access.
     `quota_bytes` and `quota_objects` limit the bucket's size, and null means unlimited. `profile` is the erasure coding
-    profile, such as `4+2`. If it is empty, the profile depends on the number of stores.
+    profile, such as `4+2`. If it is empty, the profile depends on the number of stores. `compression` applies to new
+    objects, and `default` follows the option `COMPRESS_OBJECTS`.
     """
 
     queryset = Bucket.objects.select_related("tenant", "region").annotate(relations=bucket_relations.IS_ENABLED)
@@ -108,11 +114,13 @@ class BucketViewSet(viewsets.ModelViewSet[Bucket]):
     def paginate_queryset(self, queryset: Any) -> Any:
         page = super().paginate_queryset(public_access.with_access_documents(queryset))
         attach_usage(page or ())
+        attach_savings(page or ())
         return page
 
     def get_object(self) -> Bucket:
         found = super().get_object()
         attach_usage([found])
+        attach_savings([found])
         return found
 
     @extend_schema(parameters=[ObjectsQuerySerializer], responses=FolderSerializer, operation_id="objects_list")
@@ -149,12 +157,16 @@ class BucketViewSet(viewsets.ModelViewSet[Bucket]):
         if "profile" in given:
             profile = given["profile"] or buckets.DEFAULT_PROFILE
             serializer.instance = buckets.set_profile(serializer.instance, profile, origin=origin)
+        if "compression" in given:
+            setting = BucketCompression(given["compression"])
+            serializer.instance = buckets.set_compression(serializer.instance, setting, origin=origin)
         if "public_read" in given:
             serializer.instance = buckets.set_public_access(
                 serializer.instance, allowed=given["public_read"], origin=origin
             )
         serializer.instance = self.get_queryset().get(pk=serializer.instance.pk)
         attach_usage([serializer.instance])
+        attach_savings([serializer.instance])
 
     def perform_destroy(self, instance: Bucket) -> None:
         buckets.delete(instance, origin=origin_of(self.request), regional=get_deployment().regional)

@@ -18,6 +18,10 @@ class Command(ControlCommand):
         from control.management.rows import bucket_row
         from control.relations import bucket_relations
         from control.services.lookup import get_bucket
+        from control.statistics.bucket_usage import attach_savings, saving_of
 
         bucket = get_bucket(options["bucket"])
-        self.show({**bucket_row(bucket), "relations": bucket_relations.is_enabled(bucket)})
+        attach_savings([bucket])
+        self.show(
+            {**bucket_row(bucket), "saved_bytes": saving_of(bucket), "relations": bucket_relations.is_enabled(bucket)}
+        )

@@ -9,6 +9,7 @@ from django.db import IntegrityError, transaction
 
 from control.deployment import RegionalServices
 from control.models import Bucket, BucketPhase
+from control.models.bucket import BucketCompression
 from control.naming import validate_bucket_name, validate_new_bucket_name
 from control.services import audit
 from control.services.accounts import limits
@@ -18,11 +19,13 @@ from control.services.constraints import violated_constraint
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
 from control.services.topology import erasure_profiles
+from control.services.topology.node_versions import old_nodes
 from dataplane.contracts.buckets import EMPTY_DOCUMENTS, DocumentKind
 from dataplane.errors import (
     BucketAlreadyExists,
     BucketAlreadyOwnedByYou,
     BucketNotEmpty,
+    InvalidArgument,
     NoSuchBucket,
     OperationAborted,
 )
@@ -124,6 +127,15 @@ def set_profile(bucket: Bucket, text: str, *, origin: AuditOrigin) -> Bucket:
         return bucket
     profile = "" if text == DEFAULT_PROFILE else str(erasure_profiles.validate_profile(text, region=bucket.region.name))
     return _set(bucket, {"profile": profile}, action="bucket.set_profile", origin=origin)
+
+
+def set_compression(bucket: Bucket, setting: BucketCompression, *, origin: AuditOrigin) -> Bucket:
+    """Choose whether new objects are compressed. Raises `InvalidArgument` if a node could not read them."""
+    is_enabling = setting == BucketCompression.ON and bucket.compression != setting
+    if is_enabling and (nodes := old_nodes(bucket.region.name)):
+        reason = f"these nodes cannot read compressed objects: {', '.join(nodes)}. Upgrade or remove them first."
+        raise InvalidArgument("compression", setting.value, reason)
+    return _set(bucket, {"compression": setting.value}, action="bucket.set_compression", origin=origin)
 
 
 def _set(bucket: Bucket, changes: Mapping[str, Any], *, action: str, origin: AuditOrigin) -> Bucket:

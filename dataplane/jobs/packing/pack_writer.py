@@ -20,6 +20,7 @@ from dataplane.erasure.stripes import SEAL_BYTES
 from dataplane.errors import EncryptionKeyMissing, ObjectDamaged, QuorumNotReached, StorageFull, Unavailable
 from dataplane.metadata.packs.moves import LoadedVersion, PackEntry, PackMoves
 from dataplane.runtime.failpoints import hit
+from dataplane.runtime.piece_buffer import PieceBuffer
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.maintenance.coded_content import verify_or_delete, write_content
 from dataplane.shards.reading.packed import entry_checksum, read_packed
@@ -171,14 +172,10 @@ def _is_suitable(loaded: LoadedVersion) -> bool:
 
 
 async def _segments(pieces: Iterable[bytes], segment_bytes: int) -> AsyncIterator[bytes]:
-    parts: list[memoryview] = []
-    missing = segment_bytes
+    buffer = PieceBuffer()
     for piece in pieces:
-        rest = memoryview(piece)
-        while len(rest) >= missing:
-            yield b"".join([*parts, rest[:missing]])
-            parts, rest, missing = [], rest[missing:], segment_bytes
-        parts.append(rest)
-        missing -= len(rest)
-    if missing < segment_bytes:
-        yield b"".join(parts)
+        buffer.add(piece)
+        while buffer.size >= segment_bytes:
+            yield buffer.pop(segment_bytes)
+    if buffer.size:
+        yield buffer.pop_all()

@@ -19,6 +19,7 @@ from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import DecryptionError
 from dataplane.errors import EncryptionKeyMissing
 from dataplane.jobs.verify.blob_check import MAX_ATTEMPTS, BlobChangedError, BlobVerifier
+from dataplane.jobs.verify.block_check import BlockCheck
 from dataplane.jobs.verify.content_check import ContentCheck, MultipartCheck
 from dataplane.jobs.verify.verdicts import (
     HEALTHY,
@@ -30,6 +31,7 @@ from dataplane.jobs.verify.verdicts import (
     VerifyTotals,
 )
 from dataplane.metadata.listings.inventory import InventoryCursor, OpenUpload, UploadCursor
+from dataplane.objects.compression.blocks import DamagedBlockError, decode_block
 
 OBJECT_CONCURRENCY = 8
 
@@ -133,8 +135,8 @@ class BucketVerifier:
             content = HEALTHY if body is None else self._verify_inline(version, body)
             return content if content.state is Redundancy.LOST else verdict
         if version.blob is not None:
-            if version.blob.size != version.size:
-                return VerifyResult(Redundancy.LOST, detail=f"its blob has {version.blob.size} bytes of {version.size}")
+            if (size := version.blob.logical_size) != version.size:
+                return VerifyResult(Redundancy.LOST, detail=f"its blob has {size} bytes of {version.size}")
             return await self._verify_blob(version.blob, ContentCheck(version.etag, version.checksum))
         if version.part_count:
             return await self._verify_parts(version)
@@ -143,6 +145,10 @@ class BucketVerifier:
     def _verify_inline(self, version: ObjectVersion, inline: InlineBody) -> VerifyResult:
         try:
             data = self._envelope.open_inline(inline)
+            if inline.compressed_size is not None:
+                data = decode_block(data, 0, version.size)
+        except DamagedBlockError as error:
+            return VerifyResult(Redundancy.LOST, detail=str(error))
         except (DecryptionError, EncryptionKeyMissing) as error:
             return VerifyResult(Redundancy.LOST, detail=f"decryption failed: {error}")
         if len(data) != version.size:
@@ -159,10 +165,11 @@ class BucketVerifier:
         """Verify the blob of an object or part. For a part, `whole` is the check of the complete object."""
         reads = self._depth is VerifyDepth.READ
         digests = [*check.digests, *(whole.digests if whole else ())] if reads else []
-        verdict = await self._blob_verifier.prove(blob, digests)
+        blocks = BlockCheck(blob.original_size, digests) if reads and blob.original_size else None
+        verdict = await self._blob_verifier.prove(blob, [blocks] if blocks else digests)
         if not reads or verdict.state is Redundancy.LOST:
             return verdict
-        fault = check.fault()
+        fault = (blocks.fault() if blocks else "") or check.fault()
         return VerifyResult(Redundancy.LOST, verdict.shards, detail=fault) if fault else verdict
 
     async def _verify_parts(self, version: ObjectVersion) -> VerifyResult:
@@ -176,7 +183,7 @@ class BucketVerifier:
                     where=f"part {part.number}",
                 )
                 whole.add(part.etag, part.checksum)
-                size += part.blob.size
+                size += part.blob.logical_size
             count, last_number = count + len(parts), parts[-1].number
         if count != version.part_count or size != version.size:
             found.lost(

@@ -7,6 +7,7 @@ completed upload's row is retained for a while, so that a repeated completion re
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
 
@@ -60,7 +61,15 @@ from dataplane.metadata.versions.preconditions.guards import require_guards
 from dataplane.metadata.versions.updates.object_lock import with_default_retention
 from dataplane.telemetry.metrics import DATABASE_LIST
 
-UPLOAD_FIELDS = ("upload_id", "key", "created", "checksum_algorithm", "checksum_type", *ATTRIBUTE_FIELDS)
+UPLOAD_FIELDS = (
+    "upload_id",
+    "key",
+    "created",
+    "checksum_algorithm",
+    "checksum_type",
+    *ATTRIBUTE_FIELDS,
+    "requests_sse_s3",
+)
 
 _CONTENT = ("size", "etag", "checksum_algorithm", "checksum_value", "checksum_type", "blob_id", "created")
 _MOVED = columns(UploadPartRow, "number", *_CONTENT)
@@ -74,7 +83,8 @@ CREATE_UPLOAD = statement(
     SELECT state.bucket_id, %(upload_id)s::text, %(key)s::text, clock_timestamp(), %(checksum_algorithm)s::text,
         %(checksum_type)s::text, %(content_type)s::text, %(headers)s::text::jsonb, %(user_metadata)s::text::jsonb,
         %(tags)s::text::jsonb, %(storage_class)s::text, %(owner)s::text, %(retain_until)s::timestamptz,
-        %(lock_mode)s::text, %(legal_hold)s::boolean, %(acl)s::text, %(seal)s::text::jsonb
+        %(lock_mode)s::text, %(legal_hold)s::boolean, %(acl)s::text, %(seal)s::text::jsonb,
+        %(requests_sse_s3)s::boolean
     FROM state
     RETURNING created
     """
@@ -201,6 +211,7 @@ async def create_upload(
         "upload_id": upload_id,
         "key": key,
         **attribute_parameters(attributes),
+        "requests_sse_s3": attributes.requests_sse_s3,
         "checksum_algorithm": checksum_algorithm.value if checksum_algorithm else None,
         "checksum_type": checksum_type.value if checksum_type else None,
     }
@@ -218,7 +229,7 @@ def read_upload(bucket_id: int, row: Sequence[Any]) -> UploadRecord:
         bucket_id,
         key,
         created,
-        read_attributes(row[5:]),
+        replace(read_attributes(row[5:-1]), requests_sse_s3=row[-1]),
         ChecksumAlgorithm(algorithm) if algorithm else None,
         ChecksumType(kind) if kind else None,
     )

@@ -19,6 +19,9 @@ from dataplane.erasure.codec import codec_for
 from dataplane.erasure.frames import BadFrame, pack_header, unpack_header
 from dataplane.erasure.profile import MAX_SHARDS
 from dataplane.errors import ObjectDamaged
+from dataplane.jobs.verify.block_check import BlockCheck
+from dataplane.objects.compression.blocks import BLOCK_BYTES, INDEX_ENTRY, encode_block
+from dataplane.objects.digests import ContentHash
 from dataplane.shards.maintenance.inspect import ShardState, inspect_source
 from dataplane.shards.reading.reader import ShardReader
 from dataplane.shards.store.identity import IDENTITY_FILE, NotAStore, read_identity
@@ -26,8 +29,9 @@ from dataplane.shards.writing.frame_encoder import FrameEncoder
 from dataplane.shards.writing.store_selection import WriteSettings
 from dataplane.shards.writing.writer import ShardWriter
 from dataplane.transport.base import Extent, ShardUnreadable
-from tests.fuzz.source import Source
+from tests.fuzz.source import Source, cuts
 from tests.fuzz.target import Target
+from tests.support.compression import log_lines
 from tests.support.doubles.memory_transport import MemoryTransport
 from tests.support.engine import RING
 from tests.support.native_path import python_coder
@@ -168,6 +172,27 @@ def run_identity(data: bytes) -> None:
     assert json.loads(data)["id"] == identity.id
 
 
+_ORIGINALS = (bytes(BLOCK_BYTES), log_lines(2000))
+
+
+def _compressed_seeds() -> list[bytes]:
+    first, second = encode_block(_ORIGINALS[0], 0), encode_block(_ORIGINALS[1], 1)
+    return [first + second + INDEX_ENTRY.pack(len(first)) + INDEX_ENTRY.pack(len(first + second))]
+
+
+def run_compressed(data: bytes) -> None:
+    """Decode any bytes as a compressed blob of two blocks. They are either rejected or give the original."""
+    found, expected = ContentHash(), ContentHash()
+    check = BlockCheck(sum(map(len, _ORIGINALS)), [found])
+    for piece in cuts(data, data[-20:]):
+        check.update(piece)
+    if check.fault():
+        assert data not in _compressed_seeds()
+    else:
+        expected.update(b"".join(_ORIGINALS))
+        assert found.digest() == expected.digest()
+
+
 def _header_seeds() -> list[bytes]:
     return [_stored().files[index][:64] for index in (0, 5)]
 
@@ -184,6 +209,7 @@ TARGETS = (
         ],
     ),
     Target("coder", run_coder, lambda: [bytes(1), *(random.Random(seed).randbytes(22) for seed in range(20))]),
+    Target("compressed_blob", run_compressed, _compressed_seeds),
     Target("shard_header", run_header, _header_seeds, (b"ANVILSHD", b"\x00\x01", b"\x00\x40")),
     Target(
         "store_json",

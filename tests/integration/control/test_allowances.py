@@ -79,6 +79,16 @@ def test_a_profile_is_set_where_the_region_can_have_it(bucket: str, origin: Audi
     assert bucket_profiles("us-east-1") == {}
 
 
+def test_compression_is_refused_while_a_node_could_not_read_it(bucket: str, origin: AuditOrigin) -> None:
+    register_node("node-1", region="us-east-1", origin=origin, version="0.1.0")
+    with pytest.raises(CommandError, match=r"node-1\. Upgrade"):
+        run("buckets_set_compression", "--bucket", bucket, "--compression", "on")
+    register_node("node-1", region="us-east-1", origin=origin, version="0.2.0")
+    for setting, expected in (("on", True), ("off", False), ("default", None)):
+        run("buckets_set_compression", "--bucket", bucket, "--compression", setting)
+        assert load_bucket(bucket).compression is expected
+
+
 def test_rates_are_set_and_what_makes_no_sense_changes_nothing(tenant: Tenant, origin: AuditOrigin) -> None:
     run("tenants_set_rates", "--name", "acme", "--requests-per-second", "100", "--upload-bytes-per-second", "10MiB")
     rates = RateLimits(requests_per_second=100, upload_bytes_per_second=10 << 20)

@@ -242,6 +242,18 @@ def test_buckets_show_what_they_hold_asked_for_once(
     assert not {"8,765", "5.0 MiB"} & set(cells(client.get(page("bucket_overview", abroad.pk)).content.decode()))
 
 
+def test_compression_is_enabled_and_its_saving_shown(client: Client, issued: IssuedCredential) -> None:
+    from dataplane.metadata.models import BucketUsageRow, CompressionSavingRow
+
+    region, tenant = Region.objects.get(name="us-east-1"), issued.credential.app.tenant
+    bucket = Bucket.objects.create(name="logs", tenant=tenant, region=region, state="ready")
+    client.post(page("bucket_change", bucket.pk), {"compression": "on"})
+    assert "Nothing yet" in cells(client.get(page("bucket_overview", bucket.pk)).content.decode())
+    BucketUsageRow.objects.create(bucket_id=bucket.pk, versions=1, bytes=4 << 20)
+    CompressionSavingRow.objects.create(bucket_id=bucket.pk, saved_bytes=3 << 20)
+    assert "3.0 MiB (75%)" in cells(client.get(page("bucket_overview", bucket.pk)).content.decode())
+
+
 def test_quotas_are_typed_as_sizes_and_stand_beside_what_is_held(client: Client, issued: IssuedCredential) -> None:
     from dataplane.metadata.models import BucketUsageRow
 

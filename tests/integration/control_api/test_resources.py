@@ -232,6 +232,9 @@ def test_quotas_and_rates_are_fields_that_change_together_or_not_at_all(client: 
     assert (refused.status_code, "needs 6 nodes" in refused.json()["detail"]) == (400, True)
     shown = client.patch(url, {"profile": ""}, format="json").json()
     assert (shown["profile"], shown["quota_objects"]) == ("", None)
+    assert client.patch(url, {"compression": "gzip"}, format="json").status_code == 400
+    shown = client.patch(url, {"compression": "on"}, format="json").json()
+    assert (shown["compression"], shown["saved_bytes"]) == ("on", 0)
 
 
 def test_a_credential_can_be_created_disabled(client: APIClient) -> None:

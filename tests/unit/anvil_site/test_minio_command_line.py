@@ -27,6 +27,8 @@ from docs.generator.minio_variables import variables_section
 
 ROOT = {"MINIO_ROOT_USER": "minioadmin", "MINIO_ROOT_PASSWORD": "hunter22"}
 IMAGE = dict.fromkeys(("API_LISTEN_ADDR", IMAGE_LISTEN_ADDR), "0.0.0.0:50051")
+COMPRESS = {"MINIO_COMPRESSION_ENABLE": "on", "MINIO_COMPRESSION_MIME_TYPES": "text/*"}
+AUTO_ENCRYPT = COMPRESS | {"MINIO_KMS_AUTO_ENCRYPTION": "on", "MINIO_COMPRESSION_EXTENSIONS": "*"}
 OLD_ROOT = {"MINIO_ACCESS_KEY": "old", "MINIO_SECRET_KEY": "old-secret"}
 
 
@@ -65,6 +67,12 @@ def translate(line: str, environ: dict[str, str]) -> dict[str, str]:
         ("/d", {"MINIO_HEAL_BITROTSCAN": "1m"}, "scrub_interval_seconds", "2592000"),
         ("/d", {"MINIO_KMS_AUTO_ENCRYPTION": "off"}, "encrypt_at_rest", "true"),
         ("/d{1...4}", {"MINIO_STORAGE_CLASS_STANDARD": "EC:2"}, "storage_class_profiles", ""),
+        ("/d", COMPRESS, "compress_objects", ".txt,.log,.csv,.json,.tar,.xml,.bin,text/*"),
+        ("/d", COMPRESS | {"MINIO_COMPRESS_EXTENSIONS": ".PDF,doc"}, "compress_objects", ".pdf,*doc,text/*"),
+        ("/d", {"MINIO_COMPRESSION_ENABLE": "off", "MINIO_COMPRESS": "on"}, "compress_objects", ""),
+        ("/d", AUTO_ENCRYPT, "compress_objects", ""),
+        ("/d", AUTO_ENCRYPT | {"MINIO_COMPRESSION_ALLOW_ENCRYPTION": "on"}, "compress_objects", "*,text/*"),
+        ("/d", {"MINIO_COMPRESSION_ALLOW_ENCRYPTION": "on"}, "compress_sse_s3", "true"),
         ("/d --quiet", {}, "log_level", "warning"),
     ],
 )
@@ -97,13 +105,13 @@ def test_errors_name_what_the_user_wrote(line: str, environ: dict[str, str], mes
 def test_files_are_read_and_only_ignored_variables_are_reported(variable: str, tmp_path: Path) -> None:
     (tmp_path / "password").write_text("from a file\n")
     (tmp_path / "env").write_text(
-        f'export MINIO_ROOT_USER="ann"\nMINIO_ROOT_PASSWORD_FILE={tmp_path}/password\nMINIO_COMPRESSION_ENABLE=on\n'
+        f'export MINIO_ROOT_USER="ann"\nMINIO_ROOT_PASSWORD_FILE={tmp_path}/password\nMINIO_API_GZIP_OBJECTS=on\n'
     )
     environ = translate("/d", {variable: str(tmp_path / "env"), "MINIO_PORT_9000_TCP_PROTO": "tcp"})
     options = load_options(environ)
     assert (options.root_user, options.root_password) == ("ann", "from a file")
     [warning] = ignored_option_warnings(environ, options, embedded=True)
-    assert warning.startswith("MINIO_COMPRESSION_ENABLE is ignored")
+    assert warning.startswith("MINIO_API_GZIP_OBJECTS is ignored")
 
 
 def test_storage_classes_become_profiles() -> None:

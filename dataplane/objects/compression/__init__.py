@@ -1,0 +1,1 @@
+"""Compresses bodies above the blob layer. docs/decisions/compression.md gives the reasons."""
