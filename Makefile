@@ -282,6 +282,10 @@ start-time: $(DEV_STAMP) ## Measure whether a node's second start takes under th
 mirror-cost: $(DEV_STAMP) ## Measure what the database's mirrors cost, and the time of a recovery: ARGS="--help"
 	$(BIN)/python -m benchmarks.mirror_cost $(ARGS)
 
+.PHONY: compression-cost
+compression-cost: $(DEV_STAMP) other-stores ## Measure the saving, speed and CPU time of compression beside MinIO
+	$(BIN)/python -m benchmarks.compression_cost $(ARGS)
+
 .PHONY: pack-cost
 pack-cost: $(DEV_STAMP) other-stores ## Measure the speed and space of small objects beside MinIO: ARGS="--size 100KiB"
 	$(BIN)/python -m benchmarks.pack_cost $(ARGS)
