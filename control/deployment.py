@@ -78,6 +78,8 @@ class Deployment:
     vault: VaultTransit | None = None
     min_profile: ErasureProfile | None = None
     """The local node's `MIN_PROFILE`."""
+    class_drives: tuple[tuple[str, str], ...] = ()
+    """The local node's `STORAGE_CLASS_DRIVES`."""
 
     @property
     def key_ring(self) -> KeyRing:

@@ -81,6 +81,9 @@ ADMIN_MENU: Final = (
         "cloud_sync",
         MenuPage("Webhooks", "control_webhook_changelist", "Webhooks receive the event notifications of buckets."),
         MenuPage("Remotes", "control_remote_changelist", "A remote is an S3 endpoint to which buckets can replicate."),
+        MenuPage(
+            "Tiers", "metadata_tierrow_changelist", "A tier keeps the data of a storage class in another S3 store."
+        ),
     ),
     _entry(
         "Cluster",

@@ -9,7 +9,7 @@
     |- Conflict            BucketAlreadyExists BucketAlreadyOwnedByYou BucketNotEmpty OperationAborted ChangedSince
     |                      VersioningImmutable VersioningRequired VersioningUnwanted ObjectLockDisabled
     |                      AlreadyExists RelationshipExists InUse NodeNotEmpty NodeRemoved WrongRegion NotRestored
-    |                      NoTextIndex
+    |                      NoTextIndex TierInUse
     |- Unmet               PreconditionFailed NotModified InvalidRange
     |- BadInput            InvalidArgument InvalidBucketName InvalidKey KeyTooLong MetadataTooLarge
     |                      BadDigest ChecksumMismatch IncompleteBody EntityTooLarge EntityTooSmall
@@ -18,7 +18,8 @@
     |                      TokenReused
     |- OverLimit           QuotaExceeded StorageQuotaExceeded TooManyBuckets TooManyDocuments ObjectLocked
     `- Unavailable         Overloaded QuorumNotReached StorageFull ObjectDamaged MetadataUnavailable
-                           EncryptionKeyMissing IssuerUnreachable IndexNotReady VaultUnavailable
+                           EncryptionKeyMissing IssuerUnreachable IndexNotReady VaultUnavailable TierUnavailable
+                           TierCopyDamaged
 """
 
 from __future__ import annotations
@@ -533,6 +534,29 @@ class ObjectDamaged(Unavailable):
         self.blob_id = blob_id
         self.good = good
         self.needed = needed
+
+
+class TierUnavailable(Unavailable):
+    """A remote tier does not answer, or refuses a request. Only operators may see the `reason`."""
+
+    _PROBLEM = "is unavailable"
+
+    def __init__(self, tier: str, reason: str) -> None:
+        super().__init__(f"The tier {tier} {self._PROBLEM}.")
+        self.tier = tier
+        self.reason = reason
+        self.detail = f"The tier {tier} {self._PROBLEM}: {reason.rstrip('.')}."
+
+
+class TierCopyDamaged(TierUnavailable):
+    """A remote tier answers, but a blob's content is missing from it or has been changed."""
+
+    _PROBLEM = "has lost data"
+
+
+class TierInUse(Conflict):
+    def __init__(self, tier: str, reason: str) -> None:
+        super().__init__(f"The tier {tier} is in use: {reason}")
 
 
 class MetadataUnavailable(Unavailable):

@@ -179,6 +179,7 @@ TRANSLATIONS: dict[type[errors.DomainError], Callable[[Any], S3Error]] = {
     errors.AlreadyExists: _with_message("OperationAborted"),
     errors.RelationshipExists: _with_message("OperationAborted"),
     errors.InUse: _with_message("OperationAborted"),
+    errors.TierInUse: _with_message("OperationAborted"),
     errors.NodeNotEmpty: _with_message("OperationAborted"),
     errors.NodeRemoved: _with_message("OperationAborted"),
     errors.WrongRegion: lambda error: S3Error(
@@ -249,6 +250,10 @@ TRANSLATIONS: dict[type[errors.DomainError], Callable[[Any], S3Error]] = {
     errors.ObjectDamaged: _unavailable(
         "Too few shards of this object are readable now: {good} of the {needed} needed. Please try again later.",
         (b"x-anvil-damaged", b"true"),
+    ),
+    errors.TierUnavailable: _unavailable("This object is on the tier {tier}, which is unavailable. Try again later."),
+    errors.TierCopyDamaged: _unavailable(
+        "This object's data is missing or damaged on the tier {tier}.", (b"x-anvil-damaged", b"true")
     ),
     errors.MetadataUnavailable: _unavailable("The metadata database is unavailable. Please try again."),
     errors.EncryptionKeyMissing: _unavailable(

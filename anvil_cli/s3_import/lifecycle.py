@@ -56,7 +56,9 @@ def _remove_unsupported(rule: Element) -> list[str]:
             action.remove(flag)
         if action.tag in _TRANSITIONS and (tier := action.findtext("StorageClass")) not in STORAGE_CLASSES:
             rule.remove(action)
-            removed.append(f"<{action.tag}> to the tier {tier!r} is not supported")
+            removed.append(
+                f"<{action.tag}> to the tier {tier!r} is not imported; create the tier here and add the rule again"
+            )
         elif action.tag in _ACTIONS and not len(action):
             rule.remove(action)
     return removed

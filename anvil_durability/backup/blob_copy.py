@@ -14,6 +14,7 @@ from anvil_durability.backup.cluster_stores import BackupSource, ClusterStores
 from anvil_durability.backup.progress import BackupProgress
 from anvil_durability.backup.stored_blobs import StoredBlob, remove_mark
 from anvil_durability.backup.targets.base import BackupFailed, BackupTarget
+from dataplane.errors import TierUnavailable
 from dataplane.metadata.redundancy.backup_rows import BackupRows
 from dataplane.shards.reading.fragments import TooFewFragmentsError
 
@@ -29,7 +30,7 @@ class BlobCopyResult:
     replaced: int = 0
     """The number of damaged files that were replaced."""
     unreadable: list[str] = field(default_factory=list)
-    """Blobs that have lost too many shards."""
+    """Blobs that have lost too many shards, or that cannot be read from their tier."""
     deleted: list[str] = field(default_factory=list)
     """Blobs that the cluster no longer has."""
 
@@ -52,7 +53,7 @@ async def copy_missing_blobs(
 class _Copier:
     def __init__(self, target: BackupTarget, opened: ClusterStores, progress: BackupProgress) -> None:
         self._target = target
-        self._transport = opened.transport
+        self._stores = opened
         self._rows = BackupRows(opened.pool)
         self._progress = progress
         self.result = BlobCopyResult()
@@ -74,8 +75,8 @@ class _Copier:
                 break
             places = blob.places
             try:
-                await write_blob(self._target, self._transport, blob)
-            except TooFewFragmentsError:
+                await write_blob(self._target, self._stores, blob)
+            except (TooFewFragmentsError, TierUnavailable):
                 continue
             if stored.is_damaged:
                 await asyncio.to_thread(remove_mark, self._target, stored.id)

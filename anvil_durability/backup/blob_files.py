@@ -13,22 +13,21 @@ from contextlib import aclosing
 from typing import Final
 from uuid import UUID
 
+from anvil_durability.backup.cluster_stores import ClusterStores
 from anvil_durability.backup.manifest import blob_file
 from anvil_durability.backup.targets.base import BackupTarget, DamagedFile
 from dataplane.contracts.storage import BlobRecord
 from dataplane.erasure.stripes import StripeLayout
-from dataplane.shards.reading.coded_segments import read_content
-from dataplane.transport.base import ShardTransport
 
 _ID_BYTES: Final = 16
 _DIGEST_BYTES: Final = 32
 OVERHEAD_BYTES: Final = _ID_BYTES + _DIGEST_BYTES
 
 
-async def write_blob(target: BackupTarget, transport: ShardTransport, blob: BlobRecord) -> None:
+async def write_blob(target: BackupTarget, stores: ClusterStores, blob: BlobRecord) -> None:
     """Copy a blob from the cluster to the target atomically.
 
-    Raise `TooFewFragmentsError` or `BackupFailed` on failure.
+    Raise `TooFewFragmentsError`, `TierUnavailable` or `BackupFailed` on failure.
     """
     writer = await asyncio.to_thread(target.create, blob_file(str(blob.id)))
     digest = hashlib.sha256()
@@ -39,7 +38,7 @@ async def write_blob(target: BackupTarget, transport: ShardTransport, blob: Blob
 
     try:
         await asyncio.to_thread(put, blob.id.bytes)
-        async with aclosing(read_content(transport, blob)) as segments:
+        async with aclosing(stores.read_content(blob)) as segments:
             async for coded in segments:
                 await asyncio.to_thread(put, coded)
         await asyncio.to_thread(writer.write, digest.digest())

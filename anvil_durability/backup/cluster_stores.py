@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import AsyncGenerator, Callable
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
 
 from anvil_durability.options import DurabilityOptions
+from dataplane.contracts.storage import BlobRecord
 from dataplane.metadata.database.pool import MetadataPool
+from dataplane.shards.reading.coded_segments import read_content
 from dataplane.shards.writing.store_selection import WriteSettings
+from dataplane.tiers.store import TierStore
 from dataplane.transport.base import ShardTransport
 from dataplane.usage.quotas import BucketsOf
 
@@ -19,6 +22,11 @@ class ClusterStores:
 
     pool: MetadataPool
     transport: ShardTransport
+    tiers: TierStore
+
+    def read_content(self, blob: BlobRecord) -> AsyncGenerator[bytes, None]:
+        """Yield a blob's encrypted segments. Raises `TooFewFragmentsError` or `TierUnavailable`."""
+        return self.tiers.segments(blob) if blob.is_remote else read_content(self.transport, blob)
 
 
 OpenStores = Callable[[], AbstractAsyncContextManager[ClusterStores]]

@@ -8,15 +8,17 @@ from dataclasses import dataclass
 from anvil_durability.options import DurabilityOptions
 from control.models import BackupSchedule, Remote, Webhook
 from control.services.accounts.destination_pause import resume_command
+from dataplane.metadata.models import TierRow
 
 
 @dataclass(frozen=True, slots=True)
 class PausedWork:
-    """The paused remotes, webhooks and schedules, each as a mapping from name to resume command."""
+    """The paused remotes, webhooks, schedules and tiers, each as a mapping from name to resume command."""
 
     remotes: dict[str, str]
     webhooks: dict[str, str]
     schedules: dict[str, str]
+    tiers: dict[str, str]
 
 
 def paused_work(region: str) -> PausedWork:
@@ -28,17 +30,18 @@ def paused_work(region: str) -> PausedWork:
         {str(remote): resume_command(remote) for remote in remotes},
         {str(webhook): resume_command(webhook) for webhook in webhooks},
         {each.place: f"anvil backup schedule {shlex.quote(each.place)} --resume --adopt" for each in schedules},
+        {tier.name: f"anvil admin tiers resume {tier.name}" for tier in TierRow.objects.filter(paused=True)},
     )
 
 
 def resume_instructions(paused: PausedWork, options: DurabilityOptions) -> list[str]:
     """Return the lines of instructions that are shown to the operator after a restore."""
-    commands = [*paused.remotes.values(), *paused.webhooks.values(), *paused.schedules.values()]
+    commands = [*paused.remotes.values(), *paused.webhooks.values(), *paused.schedules.values(), *paused.tiers.values()]
     lines = []
     if commands:
         lines.append(
-            "These remotes, webhooks and backup schedules are paused, and their work waits. In a drill, leave them "
-            "paused. If this cluster replaces the original, make sure that the original is stopped, then run:"
+            "These remotes, webhooks, backup schedules and tiers are paused, and their work waits. In a drill, leave "
+            "them paused. If this cluster replaces the original, make sure that the original is stopped, then run:"
         )
         lines += [f"  {command}" for command in commands]
     if not paused.schedules:

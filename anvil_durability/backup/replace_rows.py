@@ -14,7 +14,7 @@ from psycopg import sql
 
 from anvil_durability.backup.snapshot import Connection
 from anvil_durability.backup.tables import SCHEDULE, TOPOLOGY_TABLES, load
-from dataplane.metadata.database.tables import JOURNAL, PACK_STATE, TASK, TEXT_INDEX, VECTOR_INDEX
+from dataplane.metadata.database.tables import JOURNAL, PACK_STATE, TASK, TEXT_INDEX, TIER, VECTOR_INDEX
 from dataplane.metadata.journal.restored_journal import REQUEST_RECOUNT
 
 TableDumps = Iterable[tuple[str, Sequence[str], Iterator[bytes]]]
@@ -53,11 +53,12 @@ def load_regional(connection: Connection, _region: str, dumps: TableDumps) -> No
 
 
 def load_regional_with_tasks_held(connection: Connection, region: str, dumps: TableDumps) -> None:
-    """Load the regional rows and postpone all tasks until `release_tasks` is called.
+    """Load the regional rows, pause the tiers, and postpone all tasks until `release_tasks` is called.
 
     Running nodes would otherwise drop tasks whose bucket or webhook has not been restored yet.
     """
     load_regional(connection, region, dumps)
+    connection.execute(f"UPDATE {TIER} SET paused = true, revision = revision + 1")
     connection.execute(f"UPDATE {TASK} SET due = due + interval '{_HELD_DAYS} days'")
 
 

@@ -28,7 +28,7 @@ from anvil_durability.backup.replace_rows import load_global, load_regional_with
 from anvil_durability.backup.saved_tables import SavedTables
 from anvil_durability.backup.server_keys import require_keys
 from anvil_durability.backup.snapshot import Connection, disable_timeouts, open_connection
-from anvil_durability.backup.tables import DATABASES, RESTORE_LEASE, advance_sequences, load
+from anvil_durability.backup.tables import DATABASES, RESTORE_LEASE, advance_sequences, decode_copy_field, load
 from anvil_durability.backup.targets.base import BackupFailed, BackupTarget, DamagedFile
 from anvil_durability.backup.targets.lock import run_exclusively
 from anvil_durability.backup.targets.packed_files import lines, read_unpacked
@@ -355,6 +355,7 @@ class _Restore:
                 (),
                 None if key_id == _NULL else Encryption(key_id.decode(), b""),
                 wanted_profile=None if wanted == _NULL else parse_profile(wanted.decode()),
+                storage_class=decode_copy_field(values[place["storage_class"]]) if "storage_class" in place else None,
             )
             yield _Row(values, blob)
 
@@ -413,5 +414,8 @@ def _row_with_placement(row: _Row, blob: BlobRecord, columns: Sequence[str]) -> 
         "m": b"%d" % blob.profile.m,
         "stores": b"{%s}" % b",".join(b"%d" % number for number in blob.stores),
         "coded_as": _NULL if blob.coded_as is None else str(blob.coded_as).encode(),
+        # The copies on tiers belong to the original cluster, which may still be running.
+        "tier_copy_id": _NULL,
+        "tier_id": _NULL,
     }
     return b"\t".join(new.get(name, value) for name, value in zip(columns, row.values, strict=True)) + b"\n"

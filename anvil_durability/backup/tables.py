@@ -31,6 +31,7 @@ from dataplane.metadata.database.tables import (
     PACK_STATE,
     STAGED_VERSION,
     TASK,
+    TIER_COPY,
     TRACE_WATCHER,
     TRACED,
 )
@@ -53,10 +54,13 @@ _EXCLUDED_TABLES: Final = {
     },
     REGIONAL_ALIAS: {
         INDEX_DOCUMENT, INDEX_ENTRY, INDEX_PASSAGE, INDEX_RETRY, JOURNAL, JOURNAL_CURSOR, LEASE, _LOG_LINE,
-        PACK_STATE, STAGED_VERSION, TRACE_WATCHER, TRACED, COMPRESSION_CHANGE, COMPRESSION_SAVING,
+        PACK_STATE, STAGED_VERSION, TIER_COPY, TRACE_WATCHER, TRACED, COMPRESSION_CHANGE, COMPRESSION_SAVING,
     },
 }  # fmt: skip
-"""The tables that are not backed up because they are transient or can be rebuilt."""
+"""The tables that are not backed up because they are transient or can be rebuilt.
+
+A restored cluster must not know the copies on tiers, or it would delete those of the original.
+"""
 _ROW_FILTERS: Final = {
     BLOB: "WHERE refs > 0 ORDER BY id",
     # Only metadata snapshots include this table.

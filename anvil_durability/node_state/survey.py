@@ -7,11 +7,13 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from anvil_durability.block_devices import drive_type_of
 from anvil_durability.databases.mirrors.directory import MirrorDirectory
 from anvil_durability.databases.postgres import is_initialized
 from anvil_durability.drive_calls import DriveTimeout, call_on_drives, describe_os_error, probe_writes
 from anvil_durability.node_state.record import NodeRecord, read_record
 from anvil_durability.storage_layout import StorageLayout
+from dataplane.contracts.storage import DriveType
 from dataplane.shards.store.identity import IDENTITY_FILE, NotAStore, read_identity
 
 
@@ -85,10 +87,29 @@ class StorageSurvey:
         if self.record is None:
             used = [path for path, facts in self.found.items() if facts.has_identity]
             made = [path for path, facts in self.found.items() if facts.has_database]
-            return next(iter(used or made), self.paths[0])
+            return next(iter(used or made), None) or self.initial_primary
         path = self.path_of(self.record.primary)
         own = self.records.get(path) if path is not None else None
         return path if own is None or own.generation_id == self.record.generation_id else None
+
+    @property
+    def initial_primary(self) -> Path:
+        """The primary store of a new node: the first path, or the first one on an SSD if that is on an HDD."""
+        types = {path: self._drive_type(path) for path in self.paths}
+        ssds = [path for path in self.paths if types[path] == DriveType.SSD]
+        first = self.paths[0]
+        # An operator may have prepared the first path with a saved server key.
+        if ssds and types[first] == DriveType.HDD and not StorageLayout(first).secret_encryption_key.parent.exists():
+            return ssds[0]
+        return first
+
+    def _drive_type(self, path: Path) -> str:
+        """Return the type of the drive that holds a path, or that will hold it once it has been created."""
+        if path in self.found:
+            return drive_type_of(self.found[path].device)
+        if path in self.faults and not isinstance(self.faults[path], FileNotFoundError):
+            return ""
+        return next((drive_type_of(parent.stat().st_dev) for parent in path.parents if parent.exists()), "")
 
     @property
     def witnesses(self) -> list[Path]:

@@ -35,9 +35,10 @@ from dataplane.crypto.envelope import INLINE_BINDING, Envelope
 from dataplane.crypto.keys import DecryptionError, KeyRing
 from dataplane.crypto.object_keys import ObjectKeyRing
 from dataplane.errors import EncryptionKeyMissing
-from dataplane.metadata.models import BlobRow, ObjectVersionRow, PersonalDbKeyRow, UploadRow
+from dataplane.metadata.models import BlobRow, ObjectVersionRow, PersonalDbKeyRow, TierRow, UploadRow
 from dataplane.metadata.records.seal_column import read_seal, seal_fields
 from dataplane.personaldb import signing
+from dataplane.tiers import secrets as tier_secrets
 
 _NOT_SERVER_KEYS: Final = (None, "", SERVICE_ACCOUNT_MARKER, encryption_keys.IN_VAULT)
 _UPDATE: Final = """
@@ -198,6 +199,7 @@ WRAPPED_TABLES: Final = (
         [_secret("sealed_key", "server_key_id", lambda row: signing.secret_context(row.name))],
         ["name"],
     ),
+    WrappedTable(TierRow, [_secret("sealed_secret", "key_id", tier_secrets.secret_context)], ["name"]),
     WrappedTable(UploadRow, [_SEAL]),
     WrappedTable(BlobRow, [_data_key(lambda row: row.pk.bytes)]),
     WrappedTable(ObjectVersionRow, [_data_key(lambda _: INLINE_BINDING), _SEAL]),

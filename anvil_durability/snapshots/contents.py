@@ -11,8 +11,18 @@ from django.db import connections
 
 from anvil_durability.backup.tables import TOPOLOGY_TABLES, tables_of
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
-from dataplane.metadata.database.tables import ACCESS_LOG, BUCKET_USAGE, JOURNAL_SEQUENCE, LEASE, STATISTICS, TASK
-from dataplane.metadata.models import RetiredBlobsRow
+from dataplane.metadata.database.tables import (
+    ACCESS_LOG,
+    BUCKET_USAGE,
+    JOURNAL_SEQUENCE,
+    LEASE,
+    STATISTICS,
+    TASK,
+    TIER_COPY,
+)
+from dataplane.metadata.models import RetiredBlobsRow, TaskRow
+from dataplane.metadata.redundancy.recode_rows import HELD_PRIORITY
+from dataplane.metadata.tasks.kinds import TaskKind
 
 _BOOKKEEPING: Final = frozenset(
     {
@@ -52,7 +62,7 @@ def snapshot_tables() -> dict[str, list[str]]:
     """Return the tables by database alias: those of a backup, and those that describe the cluster itself."""
     return {
         GLOBAL_ALIAS: sorted([*tables_of(GLOBAL_ALIAS), *TOPOLOGY_TABLES]),
-        REGIONAL_ALIAS: sorted([*tables_of(REGIONAL_ALIAS), LEASE]),
+        REGIONAL_ALIAS: sorted([*tables_of(REGIONAL_ALIAS), LEASE, TIER_COPY]),
     }
 
 
@@ -68,6 +78,7 @@ def read_state(key_ids: Iterable[str]) -> DatabaseState:
             cursor.execute(_ACTIVITY, [sorted(set(tables[alias]) - _BOOKKEEPING), JOURNAL_SEQUENCE])
             now, activity = cursor.fetchone()
         parts.append(activity)
-    if RetiredBlobsRow.objects.exists():
+    held = TaskRow.objects.filter(kind=TaskKind.DELETE_OBJECT, priority=HELD_PRIORITY, dead=False)
+    if RetiredBlobsRow.objects.exists() or held.exists():
         parts.append(str(now))  # Their space returns only when newer snapshots replace those that refer to them.
     return DatabaseState(now, hashlib.sha256("\n".join(parts).encode()).hexdigest()[:16])

@@ -9,6 +9,7 @@ from typing import Literal
 from anvil_site.configuration import option_kinds as kinds
 from anvil_site.configuration.option_definition import option as _option
 from anvil_site.configuration.wrapped_keys import PREVIOUS_KEY, SERVER_KEY, ServerKey
+from dataplane.contracts.storage import ErasureProfile
 
 
 @dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
@@ -18,8 +19,8 @@ class DataOptions:
         kinds.STORAGE_PATHS,
         "./anvil-data",
         "Data directories, one for each drive, comma separated. One of them, the primary store, also holds the "
-        "node's identity, the embedded database and generated secrets: the first one, until its drive fails. "
-        "A range such as /mnt/disk{1...6} stands for several directories.",
+        "node's identity, the embedded database and generated secrets: the first one, or the first SSD if that is an "
+        "HDD, until its drive fails. A range such as /mnt/disk{1...6} stands for several directories.",
     )
     embedded_database_mirrors: Literal["auto", "off"] | tuple[Path, ...] = _option(
         "EMBEDDED_DATABASE_MIRRORS",
@@ -29,6 +30,27 @@ class DataOptions:
         "one other store of each database node in a cluster. Paths of STORAGE_PATH, comma separated, such as those of "
         "SSDs: each holds a mirror or the database itself. off: nowhere, so that the loss of a single node's primary "
         "store loses all metadata.",
+    )
+    storage_class_drives: tuple[tuple[str, str], ...] = _option(
+        "STORAGE_CLASS_DRIVES",
+        kinds.list_of(kinds.CLASS_DRIVES),
+        "",
+        "Drive types by storage class, comma separated: STANDARD=ssd,STANDARD_IA=hdd. Existing objects move there. "
+        "Other classes use all drives. Use the same value on all nodes.",
+    )
+    storage_class_profiles: tuple[tuple[str, ErasureProfile], ...] = _option(
+        "STORAGE_CLASS_PROFILES",
+        kinds.list_of(kinds.CLASS_PROFILE),
+        "",
+        "Erasure coding profiles by storage class, comma separated: REDUCED_REDUNDANCY=2+1,STANDARD_IA=8+3. They "
+        "take precedence over a bucket's profile. Use the same value on all nodes.",
+    )
+    archives_need_restore: bool = _option(
+        "ARCHIVES_NEED_RESTORE",
+        kinds.BOOLEAN,
+        "false",
+        "Refuse to read objects of the storage classes GLACIER and DEEP_ARCHIVE that are not restored, as AWS does. "
+        "Use the same value on all nodes.",
     )
     region: str = _option("REGION", kinds.REGION, "us-east-1", "The region this node serves.")
     global_database_url: str | None = _option(

@@ -225,7 +225,7 @@ VARIABLES: Final = (
     ),
     _ignored(
         "API_TRANSITION_WORKERS ILM_TRANSITION_WORKERS",
-        "Anvil has no remote tiers. A transition changes only the storage class.",
+        "Each node runs four transitions at a time.",
     ),
     _ignored("BATCH_*", "Anvil has no batch jobs. Use replication rules, lifecycle rules or `anvil sync`."),
     _ignored("API_GZIP_OBJECTS", "Responses are not compressed. Do that in a proxy.", OFF),

@@ -16,7 +16,7 @@ from anvil_site.configuration.env_file import has_comment
 from anvil_site.configuration.storage_paths import split_storage_paths
 from control.sizes import parse_size
 from dataplane.contracts.objects import STORAGE_CLASSES
-from dataplane.contracts.storage import ErasureProfile
+from dataplane.contracts.storage import DriveType, ErasureProfile
 from gossip.addresses import parse_cluster_address
 
 OptionParser = Callable[[str], Any]
@@ -275,10 +275,22 @@ def _profile(text: str) -> ErasureProfile:
     return profile
 
 
-def _class_profile(text: str) -> tuple[str, ErasureProfile]:
-    name, _, profile = text.partition("=")
+def _split_class(text: str) -> tuple[str, str]:
+    name, _, value = text.partition("=")
     if name not in STORAGE_CLASSES:
         raise ValueError(f"does not begin with a storage class and =: {', '.join(STORAGE_CLASSES)}")
+    return name, value
+
+
+def _class_drives(text: str) -> tuple[str, str]:
+    name, drive_type = _split_class(text)
+    if drive_type.lower() not in list(DriveType):
+        raise ValueError("does not end with =ssd or =hdd")
+    return name, drive_type.lower()
+
+
+def _class_profile(text: str) -> tuple[str, ErasureProfile]:
+    name, profile = _split_class(text)
     found = _profile(profile)
     if not found.m:
         raise ValueError("has no parity: the loss of one drive would lose objects")
@@ -317,6 +329,7 @@ NETWORK = OptionKind("IP address or network", _network)
 KEY_ID = OptionKind("key id", _key_id)
 HEX_KEY = OptionKind("64 hexadecimal digits", _hex_key)
 PROFILE = OptionKind("K+M", _profile)
+CLASS_DRIVES = OptionKind("CLASS=TYPE", _class_drives)
 CLASS_PROFILE = OptionKind("CLASS=K+M", _class_profile)
 OBJECT_PATTERN = OptionKind("extension or content type", _object_pattern)
 SERVER_SETTING = OptionKind("NAME=VALUE", _server_setting)

@@ -282,20 +282,6 @@ class Options(SignInOptions):
         "1+0",
         "Minimum redundancy of new objects; writes fail with 503 while too few stores are available for it.",
     )
-    storage_class_profiles: tuple[tuple[str, ErasureProfile], ...] = _option(
-        "STORAGE_CLASS_PROFILES",
-        kinds.list_of(kinds.CLASS_PROFILE),
-        "",
-        "Erasure coding profiles by storage class, comma separated: REDUCED_REDUNDANCY=2+1,STANDARD_IA=8+3. They "
-        "take precedence over a bucket's profile and apply to new objects. Use the same value on all nodes.",
-    )
-    archives_need_restore: bool = _option(
-        "ARCHIVES_NEED_RESTORE",
-        kinds.BOOLEAN,
-        "false",
-        "Refuse to read objects of the storage classes GLACIER and DEEP_ARCHIVE that are not restored, as AWS does. "
-        "Restores complete immediately. Use the same value on all nodes.",
-    )
     delete_grace_seconds: float = _option(
         "DELETE_GRACE_SECONDS",
         kinds.seconds(0, 86400),

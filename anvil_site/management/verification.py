@@ -77,7 +77,14 @@ async def _verify(options: Options, stores: Sequence[StoreRecord], scope: Verify
         try:
             with ThreadPoolExecutor(2, thread_name_prefix="digest") as pool:
                 checker = BlobVerifier(
-                    inventory, opened.transport, opened.envelope, pool, totals, depth=depth, pace=pace
+                    inventory,
+                    opened.transport,
+                    opened.envelope,
+                    pool,
+                    totals,
+                    depth=depth,
+                    pace=pace,
+                    tiers=opened.tiers,
                 )
                 verifier = BucketVerifier(inventory, checker, opened.envelope, totals, depth=depth)
                 async for bucket in _iter_buckets(scope.buckets):

@@ -155,6 +155,7 @@ def _deployment(options: Options) -> Deployment:
         lambda: _members(layout),
         vault=options.vault,
         min_profile=options.min_profile,
+        class_drives=options.storage_class_drives,
         explain=explain,
         accountless_tenant=accountless,
         operator_tenant=options.operator_tenant,

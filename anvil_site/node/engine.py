@@ -48,6 +48,7 @@ from dataplane.shards.reading.reader import ShardReader
 from dataplane.shards.store.files import StoreDirectory
 from dataplane.shards.writing.store_selection import WriteSettings
 from dataplane.shards.writing.writer import ShardWriter
+from dataplane.tiers.store import TierStore
 from dataplane.transport.base import BatchTransport
 from dataplane.transport.local import LocalTransport
 from dataplane.usage.quotas import BucketsOf, QuotaEnforcer
@@ -79,6 +80,7 @@ class Engine:
     secrets: LiveSecrets
     shard_reader: ShardReader
     shard_writer: ShardWriter
+    tiers: TierStore
 
 
 @asynccontextmanager
@@ -101,25 +103,24 @@ async def open_engine(
 async def _open_engine(
     options: Options, node: RunningNode, secrets: LiveSecrets, pool_size: int, buckets_of: BucketsOf | None
 ) -> AsyncIterator[Engine]:
-    metadata = MetadataStore(
-        urls_by_alias(options)[REGIONAL_ALIAS],
-        pool_size=pool_size,
-        prepare=options.prepared_statements,
-        replica=options.regional_database_replica_url if buckets_of is not None else None,
-        standby=member_standby_url(options, node, REGIONAL_DATABASE) if buckets_of is not None else None,
-    )
+    metadata = _metadata_store(options, node, pool_size, is_worker=buckets_of is not None)
     own_stores = LocalTransport(_directories(options, node))
     region = region_transport(secrets, node, own_stores)
     transport = region or own_stores
     watch = StoreStateCache(
-        options.region, transport, grace_seconds=options.repair_grace_seconds, floor=options.min_profile
+        options.region,
+        transport,
+        grace_seconds=options.repair_grace_seconds,
+        floor=options.min_profile,
+        class_drives=options.storage_class_drives,
     )
     repairs = RepairQueue(RepairRows(metadata.pool))
     envelope = Envelope(KeyRing(*options.secret_keys))
     writer = ShardWriter(transport, envelope if options.encrypt_at_rest else None, write_settings(options))
     allow_native_coder(options.native_reads)
     own_files = own_stores if options.native_reads else None
-    reader = ShardReader(transport, envelope, own_files=own_files, on_damage=_damage_reporter(repairs))
+    tiers = TierStore(metadata.reads, KeyRing(*options.secret_keys))
+    reader = ShardReader(transport, envelope, own_files=own_files, on_damage=_damage_reporter(repairs), tiers=tiers)
     objects = ObjectStore(
         metadata,
         writer,
@@ -145,15 +146,26 @@ async def _open_engine(
             return objects.is_reading or writer.memory.used_bytes > 0
 
         yield Engine(
-            metadata, own_stores, transport, objects, watch, set_peers, is_transferring, secrets, reader, writer
+            metadata, own_stores, transport, objects, watch, set_peers, is_transferring, secrets, reader, writer, tiers
         )
     finally:
         await objects.close()
+        await tiers.close()
         await repairs.close()
         if region is not None:
             await region.close()
         own_stores.close()
         await metadata.close()
+
+
+def _metadata_store(options: Options, node: RunningNode, pool_size: int, *, is_worker: bool) -> MetadataStore:
+    return MetadataStore(
+        urls_by_alias(options)[REGIONAL_ALIAS],
+        pool_size=pool_size,
+        prepare=options.prepared_statements,
+        replica=options.regional_database_replica_url if is_worker else None,
+        standby=member_standby_url(options, node, REGIONAL_DATABASE) if is_worker else None,
+    )
 
 
 def member_standby_url(options: Options, node: RunningNode, database: str) -> str | None:

@@ -35,6 +35,7 @@ from dataplane.shards.store.files import StoreDirectory
 from dataplane.shards.store.identity import NotAStore, read_identity
 from dataplane.shards.store.layout import SHARDS_DIRECTORY
 from dataplane.shards.store.store_health import HANGING_SECONDS
+from dataplane.tiers.store import TierStore
 from dataplane.transport.base import ShardTransport, StoreFailed
 from dataplane.transport.local import LocalTransport
 from dataplane.transport.region import RegionTransport
@@ -54,6 +55,7 @@ class Inspection:
     transport: ShardTransport
     """The transport to the local stores and, if the local node is running, to those of its peers."""
     envelope: Envelope
+    tiers: TierStore
 
 
 @asynccontextmanager
@@ -66,7 +68,10 @@ async def open_inspection(options: Options, stores: Sequence[StoreRecord]) -> As
         stack.callback(own.close)
         region = await _region(options, own, stack)
         await pool.open()
-        yield Inspection(pool, region or own, Envelope(KeyRing(*options.secret_keys)))
+        ring = KeyRing(*options.secret_keys)
+        tiers = TierStore(pool, ring)
+        stack.push_async_callback(tiers.close)
+        yield Inspection(pool, region or own, Envelope(ring), tiers)
 
 
 async def _region(options: Options, own: LocalTransport, stack: AsyncExitStack) -> RegionTransport | None:

@@ -15,6 +15,7 @@ import signal
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from datetime import timedelta
+from functools import partial
 from pathlib import Path
 
 from django.db import Error, close_old_connections
@@ -52,15 +53,17 @@ from anvil_site.node.features.queries.tenant_vectors import tenant_vectors_job
 from anvil_site.node.features.replication.jobs import replication_jobs
 from anvil_site.node.features.replication.remote_copies import RemoteDestinations
 from anvil_site.node.features.storage.backups import backup_source
-from anvil_site.node.features.storage.packing import packing_jobs
-from anvil_site.node.features.storage.repairs import open_repairs
+from anvil_site.node.features.storage.packing import packing_jobs, recoverable_period
+from anvil_site.node.features.storage.repairs import RepairJobs, open_repairs
 from anvil_site.node.features.storage.store_passes import open_store_passes
+from anvil_site.node.features.storage.tiering import tiering_jobs, tiering_tasks
 from anvil_site.node.processes.idle_memory import HeapTrimmer
 from anvil_site.node.processes.process_setup import notify_ready, tune_gc
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.observability import logs
 from control.deployment import get_deployment
 from control.services.buckets import outbox
+from dataplane.jobs.scans.passes import PassRunner
 from dataplane.jobs.steward_jobs import node_periodic_jobs, region_periodic_jobs, steward_tasks
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.journal.journal import Journal
@@ -109,15 +112,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
         delegation = await stack.enter_async_context(open_delegation(options, engine, node.node_id))
         event_jobs, event_tasks = _event_jobs(options, engine, delegation.delegates, keeper, stack)
         uploads, journal = UploadCleanup(pool), _journal(options, pool)
-        tasks = steward_tasks(
-            engine.metadata,
-            engine.transport,
-            uploads,
-            repairs.blobs,
-            *event_tasks,
-            delete_grace_seconds=options.delete_grace_seconds,
-            is_held=BackupRows(pool).is_held,
-        )
+        tasks = _task_kinds(options, engine, uploads, repairs, event_tasks)
         periodic = [
             *membership_jobs,
             *node_periodic_jobs(engine.own_stores, [Path(store.path) for store in node.stores]),
@@ -132,6 +127,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
             *passes.periodic(),
             *repairs.periodic,
             *packing_jobs(options, engine, keeper),
+            *tiering_jobs(options, engine, PassRunner(rows, keeper)),
             lifecycle_job(options, pool, rows, keeper).periodic_job(),
             access_log_job(options, delegation.log_delivery, keeper),
             *event_jobs,
@@ -146,6 +142,22 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
         is_local = node.embedded_database and not node.is_member
         log = WalActivity(find_layout(options.storage_paths).postgres) if is_local else None
         await _run_jobs(TaskRows(pool, holder), tasks, periodic, DatabaseChangeToken(pool, log).look, stop)
+
+
+def _task_kinds(
+    options: Options, engine: Engine, uploads: UploadCleanup, repairs: RepairJobs, others: Sequence[TaskDefinition]
+) -> TaskRegistry:
+    return steward_tasks(
+        engine.metadata,
+        engine.transport,
+        uploads,
+        repairs.blobs,
+        *others,
+        *tiering_tasks(options, engine, repairs.throttle),
+        delete_grace_seconds=options.delete_grace_seconds,
+        is_held=BackupRows(engine.metadata.pool).is_held,
+        snapshot_period=partial(recoverable_period, options, engine.metadata.pool),
+    )
 
 
 def _event_jobs(

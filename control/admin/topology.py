@@ -88,11 +88,12 @@ class StoreChangeForm(ServiceForm):
 
     class Meta:
         model = Store
-        fields = ["read_only", "fixed_weight"]
-        labels = {"fixed_weight": "Weight"}
+        fields = ["read_only", "fixed_weight", "fixed_type"]
+        labels = {"fixed_weight": "Weight", "fixed_type": "Drive type"}
         help_texts = {
             "read_only": "The store accepts no new shards. Reads and deletes continue.",
             "fixed_weight": "Stores receive shards in proportion to their weight. The default is the capacity in TiB.",
+            "fixed_type": "Leave empty to use the detected type. STORAGE_CLASS_DRIVES ties storage classes to types.",
         }
 
     def change(self, row: Store, given: dict[str, Any], origin: AuditOrigin) -> Store:
@@ -102,6 +103,7 @@ class StoreChangeForm(ServiceForm):
                 consequence += " If too few stores remain, objects may have less redundancy."
             require_confirmation(self.request, Confirmation(f"Remove store {row.number}?", consequence, "Remove store"))
         row = stores.reweight(row, given["fixed_weight"], origin=origin)
+        row = stores.set_drive_type(row, given["fixed_type"], origin=origin)
         row = stores.set_read_only(row, read_only=given["read_only"], origin=origin)
         match given["removal"]:
             case "remove" | "force":
@@ -120,7 +122,7 @@ class StoreAdmin(ConsoleAdmin):
     list_select_related = ("region", "node")
     readonly_fields = (
         "number", "store_id", "region", "node", "storage_path", "condition", "problem", "weight", "free", "capacity",
-        "latency", "busy", "errors", "last_seen_at", "created_at",
+        "latency", "busy", "errors", "detected_type", "last_seen_at", "created_at",
     )  # fmt: skip
     change_form_class = StoreChangeForm
 

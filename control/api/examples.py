@@ -121,10 +121,14 @@ _SCHEMA_VALUES: Final[dict[str, dict[str, Any]]] = {
         "name": "offsite", "url": "https://s3.example.com", "access_key": "AKIAIOSFODNN7EXAMPLE",
         "secret_key": "never shown again",
     },
-    "Store": {"path": "/data/d1", "health": "ok", "database": "primary"},
+    "Store": {"path": "/data/d1", "health": "ok", "database": "primary", "drive_type": "ssd"},
     "StoreRepair": {"path": "/data/d1"},
     "Task": {"kind": "RepairBlob", "key": "blob:42", "payload": {}, "last_error": ""},
     "Tenant": {"name": "acme"},
+    "Tier": {
+        "name": "COLD", "url": "https://s3.example.com", "bucket": "archive", "prefix": "anvil/", "remote_class": "",
+        "access_key": "AKIAIOSFODNN7EXAMPLE", "secret_key": "never shown again", "problem": "",
+    },
     "UnusualStores": {"full": [], "away": [], "leaving": [], "read_only": []},
     "User": {"tenant": None},
     "UserChange": {"tenant": None},
@@ -135,6 +139,7 @@ _SCHEMA_VALUES: Final[dict[str, dict[str, Any]]] = {
 _FIXED_EXAMPLES: Final[dict[str, dict[str, Any]]] = {
     "PatchedBucketChangeRequest": {"public_read": True, "quota_bytes": 1_099_511_627_776},
     "PatchedTenantChangeRequest": {"quota_bytes": 1_099_511_627_776, "requests_per_second": 500},
+    "PatchedTierChangeRequest": {"paused": True},
     "PatchedUserChangeRequest": {"role": "ReadOnlyViewer"},
     "PatchedRemoteChangeRequest": {"access_key": "AKIAIOSFODNN7EXAMPLE", "secret_key": "never shown again"},
     "PatchedWebhookChangeRequest": {"url": "https://events.example.com/new"},

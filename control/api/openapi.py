@@ -33,6 +33,7 @@ _NOUNS: Final = {
     "stores": ("a store", "stores"),
     "tasks": ("a background task", "background tasks"),
     "tenants": ("a tenant", "tenants"),
+    "tiers": ("a remote tier", "remote tiers"),
     "users": ("a console user", "console users"),
     "webhooks": ("a webhook", "webhooks"),
 }

@@ -27,6 +27,7 @@ from control.api.v1.search import SearchView
 from control.api.v1.statistics import StatisticsView
 from control.api.v1.tasks import LeaseViewSet, TaskViewSet
 from control.api.v1.tenants import TenantViewSet
+from control.api.v1.tiers import TierViewSet
 from control.api.v1.token import TokenView
 from control.api.v1.users import UserViewSet
 from control.api.v1.webhooks import WebhookViewSet
@@ -46,6 +47,7 @@ router.register("buckets", BucketViewSet)
 router.register("encryption-keys", EncryptionKeyViewSet)
 router.register("webhooks", WebhookViewSet)
 router.register("remotes", RemoteViewSet)
+router.register("tiers", TierViewSet)
 router.register("users", UserViewSet)
 router.register("audit", AuditEntryViewSet)
 router.register("tasks", TaskViewSet, basename="task")

@@ -11,7 +11,7 @@ from control.iam.call import IamCall, IamConfig, IamResult
 from control.iam.condition_values import call_values
 from control.iam.issuers import IssuerKeys
 from control.iam.minio.dispatcher import AdminDispatcher
-from control.iam.minio.table import ROUTES
+from control.iam.minio.table import find_route
 from control.iam.resource_types import IamResourceType
 from control.iam.resources import resource_arns
 from control.iam.table import OPERATIONS, IamOperation
@@ -66,7 +66,7 @@ class DjangoAccounts:
         self._issuers.close()
 
     def has_admin_route(self, method: str, route: str) -> bool:
-        return (method, route) in ROUTES
+        return find_route(method, route) is not None
 
     async def administer(self, request: MinioAdminRequest) -> MinioAdminResponse:
         return await self._admin.handle(request)

@@ -39,6 +39,7 @@ STORE_COLUMNS = (
     "latency",
     "busy",
     "errors",
+    "drive_type",
 )
 TENANT_COLUMNS = ("name", "enabled", "apps", "buckets", "bucket_limit", "created_at")
 APP_COLUMNS = ("tenant", "name", "enabled", "client_ids", "created_at")
@@ -72,6 +73,7 @@ def store_row(store: Store, health: StoreHealth | None = None) -> dict[str, Any]
         "read_only": store.read_only,
         "weight": round(store.weight, 3),
         "fixed_weight": store.fixed_weight,
+        "drive_type": store.drive_type or None,
         "capacity_bytes": store.capacity_bytes,
         "last_seen_at": store.last_seen_at,
         "store_id": store.store_id,

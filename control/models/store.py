@@ -7,7 +7,7 @@ from django.db.models.functions import Now
 
 from control.models.node import Node
 from control.models.region import Region
-from dataplane.contracts.storage import StoreState
+from dataplane.contracts.storage import DriveType, StoreState
 
 
 class Store(models.Model):
@@ -43,6 +43,12 @@ class Store(models.Model):
     """
     disk = models.TextField(default="", db_default="", editable=False)
     """The kernel's name of the physical disk below the file system, or "" if it is unknown."""
+    detected_type = models.CharField(max_length=8, default="", db_default="", editable=False)
+    """The `DriveType` that the kernel reports, or "" if the store is not on a block device."""
+    fixed_type = models.CharField(
+        max_length=8, default="", db_default="", blank=True, choices=[(each.value, each.name) for each in DriveType]
+    )
+    """The `DriveType` set by an operator, which takes precedence."""
     path = models.TextField(default="", db_default="", editable=False)
     """The storage path on the node, or an empty string until the node reports it."""
     fault = models.CharField(max_length=32, default="", db_default="", editable=False)
@@ -74,3 +80,7 @@ class Store(models.Model):
 
     def __str__(self) -> str:
         return f"{self.number} ({self.store_id})"
+
+    @property
+    def drive_type(self) -> str:
+        return self.fixed_type or self.detected_type

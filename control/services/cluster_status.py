@@ -12,6 +12,7 @@ from datetime import datetime
 from control.deployment import get_deployment
 from control.embedded_database import ClusterDatabase, EmbeddedDatabase
 from control.models import Node, NodeState, Store
+from control.services import tiers
 from control.services.repair import repair_status, repair_totals
 from control.services.repair.protection import Protection, protection
 from control.services.repair.redundancy import Redundancy
@@ -110,6 +111,7 @@ class ClusterStatus:
     secret_rotation_problem: str
     notices: Sequence[str]
     """The messages about slow drives, which do not endanger data."""
+    tier_problems: Sequence[str] = ()
 
     @property
     def stores(self) -> Mapping[str, Sequence[int]]:
@@ -135,7 +137,7 @@ class ClusterStatus:
             found += self.database.problems
         if self.cluster_database is not None:
             found += self.cluster_database.problems
-        found += self.striping.problems
+        found += [*self.striping.problems, *self.tier_problems]
         found.append(self.secret_rotation_problem)
         measured = [node for node in self.nodes if node.row.node_id in self.clock_offsets]
         found.append(clock_skew.problem({node.label: self.clock_offsets[node.row.node_id] for node in measured}))
@@ -212,6 +214,7 @@ def status() -> ClusterStatus:
         clock_skew.offsets(),
         secret_rotation.problem(),
         drive_performance.slow_notices(region),
+        tiers.problems(),
     )
 
 

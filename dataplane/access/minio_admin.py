@@ -57,6 +57,8 @@ class AdminAction(enum.StrEnum):
     SERVER_TRACE = "admin:ServerTrace"
     CONSOLE_LOG = "admin:ConsoleLog"
     HEAL = "admin:Heal"
+    SET_TIER = "admin:SetTier"
+    LIST_TIER = "admin:ListTier"
 
 
 def policy_document(*statements: dict[str, Any]) -> str:

@@ -64,5 +64,5 @@ def unsupported_route(method: str, route: str) -> MinioAdminError:
     """Build the error for a route that Anvil does not have. It names the equivalent, if there is one."""
     if (difference := refusal_of_route(route)) is not None:
         return MinioAdminError(501, "NotImplemented", difference.message)
-    supported = "It supports users, groups, policies, service accounts, bucket quotas and monitoring."
+    supported = "It supports users, groups, policies, service accounts, bucket quotas, tiers and monitoring."
     return MinioAdminError(501, "NotImplemented", f"Anvil does not support {method} {route}. {supported}")

@@ -143,15 +143,10 @@ class MinioDifference(enum.Enum):
         ("top/", "profil", "healthinfo", "inspect-data", "speedtest", "storageinfo"),
     )
     TIERS = Refusal(
-        (
-            "mc ilm tier",
-            "mc ilm rule add --transition-tier",
-            "mc ilm rule add --noncurrent-transition-tier",
-        ),
-        "Anvil has no remote tiers.",
-        "Transition objects to a storage class such as GLACIER, which keeps them on the same drives.",
-        "use/storage-classes.md",
-        ("tier",),
+        ("mc ilm tier add azure", "mc ilm tier add gcs", "mc ilm tier add s3 --use-aws-role"),
+        "Anvil's tiers use the S3 API with an access key.",
+        "Add a tier of the type s3 with --access-key and --secret-key.",
+        "operate/tiers.md",
     )
     ZIP = Refusal(
         ("mc ls --zip", "mc cat --zip", "mc head --zip", "mc cp --zip"),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import enum
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -29,14 +30,20 @@ STORAGE_CLASSES = (
     "GLACIER",
     "DEEP_ARCHIVE",
 )
-"""The storage classes from warm to cold. They are only labels unless the operator assigns one an erasure profile."""
+"""S3's storage classes from warm to cold. The name of a remote tier is a storage class too."""
+CLASS_NAME = re.compile(r"[A-Z0-9][A-Z0-9_.-]{0,62}")
 ARCHIVE_CLASSES = frozenset(("GLACIER", "DEEP_ARCHIVE"))
 """The storage classes whose objects clients expect to restore before reading."""
 
 
+def is_restorable(storage_class: str) -> bool:
+    """Return whether RestoreObject applies to a class: an archive class, or a tier with a name of its own."""
+    return storage_class in ARCHIVE_CLASSES or storage_class not in STORAGE_CLASSES
+
+
 def restore_expiry(moment: datetime, storage_class: str, until: datetime | None) -> datetime | None:
     """Return the expiry of an object's restore, or None if it is not archived or not restored at `moment`."""
-    return until if until is not None and until > moment and storage_class in ARCHIVE_CLASSES else None
+    return until if until is not None and until > moment and is_restorable(storage_class) else None
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,7 +134,7 @@ class ObjectVersion:
     acl: str = ""  # See `ObjectAttributes.acl`.
     replication: str = ""  # a `ReplicationStatus`
     restored_until: datetime | None = None
-    """The expiry of the restore, for an object in one of the `ARCHIVE_CLASSES` classes."""
+    """The expiry of the restore, for an object in an archive class or a tier."""
     parts_start: int = 0  # The offset of the first of `parts`; a `Portion` loads only the parts that it overlaps.
     packed: PackedBody | None = None
     compressed_size: int | None = None

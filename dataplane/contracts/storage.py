@@ -39,6 +39,21 @@ class ErasureProfile:
         return f"{self.k}+{self.m}"
 
 
+class DriveType(enum.StrEnum):
+    """The kind of a store's drive. The values are stored and must not be renamed."""
+
+    SSD = "ssd"
+    HDD = "hdd"
+
+
+@dataclass(frozen=True, slots=True)
+class TierCopy:
+    """A blob's content on a remote tier. Each upload has a new `id`, so a late request cannot harm a later copy."""
+
+    id: UUID
+    tier_id: int
+
+
 @dataclass(frozen=True, slots=True)
 class BlobRecord:
     """An immutable byte sequence stored as shards. `stores[i]` is the store number of shard i."""
@@ -57,11 +72,19 @@ class BlobRecord:
     """The profile that the bucket requests, even if it could not be used, or None for the default."""
     original_size: int | None = None
     """The size before compression, or None if the content is not compressed. `size` is always the stored length."""
+    storage_class: str | None = None
+    """The class that decides where the blob belongs, or None if only STANDARD objects have ever used it."""
+    tier_copy: TierCopy | None = None
 
     @property
     def logical_size(self) -> int:
         """The size of the object or part that the blob holds."""
         return self.size if self.original_size is None else self.original_size
+
+    @property
+    def is_remote(self) -> bool:
+        """Whether the content is only on a tier. A restored blob has both shards and a `tier_copy`."""
+        return self.tier_copy is not None and not self.stores
 
     @property
     def shards_id(self) -> UUID:
@@ -115,6 +138,8 @@ class StoreRecord:
     read_only: bool = False
     cell: str = ""
     """The node's failure domain, such as a rack or zone, or "" if none is configured."""
+    drive_type: str = ""
+    """The `DriveType`, or "" if it is unknown."""
 
 
 @dataclass(frozen=True, slots=True)

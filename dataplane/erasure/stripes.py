@@ -43,6 +43,11 @@ class StripeLayout:
     def segments(self) -> int:
         return -(-self.size // self.segment_bytes)
 
+    @property
+    def content_bytes(self) -> int:
+        """The length of all segments as passed to the codec, which is what backups and tiers store."""
+        return self.size + (self.segments * SEAL_BYTES if self.sealed else 0)
+
     def plain_bytes(self, index: int) -> int:
         """Return the plaintext length of a segment."""
         if not 0 <= index < self.segments:

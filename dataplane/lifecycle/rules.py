@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from operator import itemgetter
 
-from dataplane.contracts.objects import ARCHIVE_CLASSES, STORAGE_CLASSES
+from dataplane.contracts.objects import ARCHIVE_CLASSES, STORAGE_CLASSES, is_restorable
 
 DAY_SECONDS = 86400.0
 NEVER = datetime.max.replace(tzinfo=UTC)
@@ -80,6 +80,11 @@ class Transition:
     newer_versions: int = 0
     """The number of newest noncurrent versions of a key that are exempt from the transition."""
 
+    @property
+    def is_immediate(self) -> bool:
+        """Whether it does not wait for midnight. As in MinIO, that holds for 0 days and a tier with its own name."""
+        return self.days == 0 and self.storage_class not in STORAGE_CLASSES
+
 
 @dataclass(frozen=True, slots=True)
 class LifecycleRule:
@@ -102,6 +107,11 @@ class LifecycleConfig:
     rules: tuple[LifecycleRule, ...]
     transition_minimum: str = "all_storage_classes_128K"
     """The value of the x-amz-transition-default-minimum-object-size header."""
+
+    @property
+    def target_classes(self) -> set[str]:
+        """The storage classes that the rules' transitions name."""
+        return {each.storage_class for rule in self.rules for each in (*rule.transitions, *rule.noncurrent_transitions)}
 
     @property
     def archives_small_objects(self) -> bool:
@@ -205,7 +215,23 @@ def _expiry(rule: LifecycleRule, created: datetime, calendar: Calendar) -> datet
 
 
 def _due_time(action: Expiration | Transition, since: datetime, calendar: Calendar) -> datetime | None:
+    if isinstance(action, Transition) and action.is_immediate:
+        return since
     return action.date if action.days is None else calendar.after(since, action.days)
+
+
+def initial_class(rules: Iterable[LifecycleRule], key: str, size: int | None, tags: Mapping[str, str]) -> str | None:
+    """Return the tier to which a new object is due at once, or None. `size` is None if it is not known yet."""
+    tiers = (
+        transition.storage_class
+        for rule in rules
+        for transition in rule.transitions
+        if transition.is_immediate
+        and rule.enabled
+        and (size is not None or not rule.filter.has_size_condition)
+        and rule.filter.matches(key, size or 0, tags)
+    )
+    return max(tiers, default=None)
 
 
 def storage_class_due(
@@ -216,27 +242,36 @@ def storage_class_due(
     *,
     archives_small_objects: bool = False,
 ) -> str | None:
-    """Return the coldest storage class to which a transition of the version is due, or None."""
+    """Return the coldest storage class to which a transition of the version is due, or None.
+
+    Tiers with names of their own have no order, so the latest transition wins if one of them is due. As in MinIO,
+    they take objects of any size.
+    """
     past = subject.noncurrent_since is not None
-    due_classes = [
-        transition.storage_class
+    due = [
+        (moment, transition.storage_class)
         for rule in rules
         if rule.enabled and not subject.delete_marker and rule.filter.matches(subject.key, subject.size, subject.tags)
         for transition in (rule.noncurrent_transitions if past else rule.transitions)
         if (
             subject.size >= MIN_TRANSITION_BYTES
             or rule.filter.has_size_condition
+            or transition.storage_class not in STORAGE_CLASSES
             or (archives_small_objects and transition.storage_class in ARCHIVE_CLASSES)
         )
         and subject.newer_noncurrent >= transition.newer_versions
-        and (_due_time(transition, subject.noncurrent_since or subject.created, calendar) or NEVER) <= now
+        and (moment := _due_time(transition, subject.noncurrent_since or subject.created, calendar) or NEVER) <= now
     ]
-    return max(due_classes, key=STORAGE_CLASSES.index, default=None)
+    if any(name not in STORAGE_CLASSES for _, name in due):
+        return max(due)[1]
+    return max((name for _, name in due), key=STORAGE_CLASSES.index, default=None)
 
 
 def is_colder(storage_class: str, present: str) -> bool:
     """Return whether `storage_class` is colder than `present`. Rules never move an object to a warmer class."""
-    return present in STORAGE_CLASSES and STORAGE_CLASSES.index(storage_class) > STORAGE_CLASSES.index(present)
+    if storage_class not in STORAGE_CLASSES or present not in STORAGE_CLASSES:
+        return storage_class != present and is_restorable(storage_class)
+    return STORAGE_CLASSES.index(storage_class) > STORAGE_CLASSES.index(present)
 
 
 def expiry(

@@ -48,6 +48,7 @@ from dataplane.metadata.listings.inventory import Inventory
 from dataplane.metadata.packs.staging import StagingRows
 from dataplane.metadata.records import lookup, range_lookup
 from dataplane.metadata.records.lookup import KeyLookup
+from dataplane.metadata.tiers.lookups import has_remote_part, tier_ids
 from dataplane.metadata.uploads import multipart, upload_listing
 from dataplane.metadata.versions import blob_refs, commit, put_batch, put_batch_versioned, removal, renaming
 from dataplane.metadata.versions.batch_items import BatchFallback, identity, weight_bytes
@@ -316,6 +317,12 @@ class MetadataStore:
             lambda connection: acls.put_acl(connection, bucket, version, acl),
             what=f"the key {version.key!r}",
         )
+
+    async def tier_names(self) -> Collection[str]:
+        return await tier_ids(self.reads)
+
+    async def has_remote_part(self, version: ObjectVersion) -> bool:
+        return await has_remote_part(self.reads, version.row_id)
 
     async def restore(self, bucket: BucketRecord, version: ObjectVersion, until: datetime) -> None:
         """Mark an archived version as restored until `until`. Raises the same errors as `put_acl`."""

@@ -67,6 +67,7 @@ class Ingest:
         inline: bool,
         key: ObjectCipher | None = None,
         profile: ErasureProfile | None = None,
+        storage_class: str = "STANDARD",
         compress: bool = False,
     ) -> StoredBody:
         """Receive, verify and store all of `body`.
@@ -92,7 +93,7 @@ class Ingest:
         digests: Sequence[Digest] = [*body.digests, content_hash] if content_hash and not compress else body.digests
         is_large = body.length is None or body.length >= self._segment_bytes
         feed = DigestFeed(digests, self._digest_pool, self._schedulers if is_large else None)
-        shards = self._shards.begin(body.length, key, profile)
+        shards = self._shards.begin(body.length, key, profile, storage_class)
         writer = CompressingWriter(shards, self._digest_pool, content_hash) if compress else shards
         intake = _SegmentWriter(body, writer, feed, content_hash, key, buffer=buffer)
         try:

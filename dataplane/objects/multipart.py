@@ -230,7 +230,14 @@ class MultipartService:
         key = None if sealed is None else require_object_key(seal or sealed, upload.key)
         profile = self._settings.profile_for(bucket, upload.attributes.storage_class)
         compress = await self._compression.compresses(bucket, upload.key, upload.attributes)
-        stored = await self._ingest.take(body, inline=False, compress=compress, key=key, profile=profile)
+        stored = await self._ingest.take(
+            body,
+            inline=False,
+            compress=compress,
+            key=key,
+            profile=profile,
+            storage_class=upload.attributes.storage_class,
+        )
         assert stored.blob is not None
         part = PartRecord(number, stored.size, stored.etag, stored.blob, stored.checksum)
         to_store = part if key is None else replace(part, checksum=key.hide(part.checksum))

@@ -70,7 +70,14 @@ class PutService:
         object_key = None if seal is None else require_object_key(seal, key)
         profile = self._settings.profile_for(bucket, attributes.storage_class)
         compress = await self._compression.compresses(bucket, key, attributes)
-        stored = await self._ingest.take(body, inline=True, compress=compress, key=object_key, profile=profile)
+        stored = await self._ingest.take(
+            body,
+            inline=True,
+            compress=compress,
+            key=object_key,
+            profile=profile,
+            storage_class=attributes.storage_class,
+        )
         new = NewVersion(
             bucket_id=bucket.id,
             key=key,
@@ -215,6 +222,7 @@ class PutService:
             compress=await self._compression.compresses(bucket, new.key, new.attributes),
             key=None if seal is None else require_object_key(seal, new.key),
             profile=self._settings.profile_for(bucket, new.attributes.storage_class),
+            storage_class=new.attributes.storage_class,
         )
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Collection
 
 from dataplane.contracts.buckets import BucketRecord, BucketState
 from dataplane.contracts.objects import ObjectVersion
@@ -83,6 +83,16 @@ class ObjectReader:
             after_version_id=after_version_id,
             limit=limit,
         )
+
+    async def tier_names(self) -> Collection[str]:
+        return await self._metadata.tier_names()
+
+    async def is_remote(self, version: ObjectVersion) -> bool:
+        """Return whether any of a version's data is only on a tier."""
+        blob = version.packed.pack if version.packed else version.blob
+        if blob is not None:
+            return blob.is_remote
+        return version.part_count > 0 and await self._metadata.has_remote_part(version)
 
     async def bucket_state(self, bucket: BucketRecord) -> BucketState:
         """Return the bucket's regional state. Raises `NoSuchBucket` if it is unknown in this region or deleted."""

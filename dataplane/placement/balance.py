@@ -16,9 +16,12 @@ class RebalancePlanner:
 
     def __init__(self, policy: StripePolicy, conditions: Mapping[int, StoreCondition]) -> None:
         self.policy = policy
+        self._conditions = conditions
+        self._by_drive_type = {policy.drive_type: self}
+        if policy.drive_type:
+            conditions = {n: each for n, each in conditions.items() if each.record.drive_type == policy.drive_type}
         self.available = Topology(each.record for each in conditions.values() if each.accepts_shards and not each.away)
         self.numbers = {store.number for store in self.available.stores}
-        self._conditions = conditions
         self._candidates: dict[ErasureProfile | None, list[Stripe]] = {}
         self.leaving = {number for number, each in conditions.items() if each.state is StoreState.LEAVING}
         active = [each.record for each in conditions.values() if each.state is StoreState.ACTIVE]
@@ -31,6 +34,22 @@ class RebalancePlanner:
         is_relevant = not self.policy.has_old_nodes or (self._is_complete and self._is_smallest_cluster)
         return self.leaving if is_relevant else set()
 
+    def for_class(self, storage_class: str | None) -> RebalancePlanner:
+        """Return the planner for the drives of a storage class."""
+        policy = self.policy.for_class(storage_class)
+        if policy.drive_type not in self._by_drive_type:
+            self._by_drive_type[policy.drive_type] = RebalancePlanner(policy, self._conditions)
+        return self._by_drive_type[policy.drive_type]
+
+    def is_on_other_drives(self, blob: BlobRecord) -> bool:
+        wanted = self.policy.drive_type
+        return bool(wanted) and any(store.drive_type != wanted for store in self._holders(blob.stores))
+
+    def full_stripe(self, wanted: ErasureProfile | None) -> list[Stripe]:
+        """Return the stripe that new blobs get while all stores work, or nothing if it does not fit now."""
+        best = next(self.policy.stripes(self.policy.topology, floor=self.policy.floor, wanted=wanted), None)
+        return [best] if best is not None and best.fits(self.available) else []
+
     def candidates(self, wanted: ErasureProfile | None = None) -> list[Stripe]:
         """Return the stripes to which blobs may be re-encoded, best first.
 
@@ -39,14 +58,15 @@ class RebalancePlanner:
         if wanted not in self._candidates:
             policy = self.policy
             if policy.is_wide:
-                best = next(policy.stripes(policy.topology, floor=policy.floor, wanted=wanted), None)
-                self._candidates[wanted] = [best] if best is not None and best.fits(self.available) else []
+                self._candidates[wanted] = self.full_stripe(wanted)
             else:
                 self._candidates[wanted] = list(policy.stripes(self.available, floor=policy.floor, wanted=wanted))
         return self._candidates[wanted]
 
     def better_stripes(self, blob: BlobRecord) -> list[Stripe]:
         """Return the stripes that would improve the blob, best first. Only an operator's change reduces its parity."""
+        if self.is_on_other_drives(blob):
+            return self.full_stripe(blob.wanted_profile)
         candidates, present = self.candidates(blob.wanted_profile), blob.profile
         if not candidates or candidates[0].profile == present:
             return []

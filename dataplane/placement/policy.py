@@ -7,7 +7,7 @@ and a cluster with one store per node, use the profile ladder. docs/decisions/wi
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 
 from dataplane.contracts.storage import ErasureProfile, StoreRecord
@@ -37,6 +37,29 @@ class StripePolicy:
     """The value of MIN_PROFILE. In a cluster, its parity count is a number of nodes."""
     has_old_nodes: bool = False
     """Whether a node runs a version whose repair and rebalancing do not keep the caps."""
+    class_drives: tuple[tuple[str, str], ...] = ()
+    """The drive type of each storage class that has one (STORAGE_CLASS_DRIVES)."""
+    drive_type: str = ""
+    """The type to which `stores` is limited, in a policy that `for_class` has returned."""
+
+    def for_class(self, storage_class: str | None) -> StripePolicy:
+        """Return the policy for the drives of a class, or this one if it has none or they cannot protect its data."""
+        return self._by_class.get(storage_class or "STANDARD", self)
+
+    @cached_property
+    def numbers(self) -> frozenset[int]:
+        return frozenset(store.number for store in self.stores)
+
+    @cached_property
+    def _by_class(self) -> dict[str, StripePolicy]:
+        policies = {}
+        for storage_class, drive_type in () if self.has_old_nodes else self.class_drives:
+            stores = tuple(store for store in self.stores if store.drive_type == drive_type)
+            limited = replace(self, stores=stores, class_drives=(), drive_type=drive_type)
+            target = limited.target if limited.topology.stores else None
+            if target is not None and target.profile.m and self.meets_goal(target):
+                policies[storage_class] = limited
+        return policies
 
     @cached_property
     def topology(self) -> Topology:

@@ -8,7 +8,8 @@ from typing import Final, TypeVar
 from anvil.s3.errors import MalformedResponse
 from anvil.s3.protocol import content_md5
 from dataplane.replication.attempt import DestinationDownError, ReplicationError, redact_key
-from dataplane.replication.remote import (
+from dataplane.replication.rules import ReplicationRule
+from dataplane.transport.remote_s3 import (
     BodyStream,
     RemoteEndpoint,
     RemoteResponse,
@@ -16,7 +17,6 @@ from dataplane.replication.remote import (
     RemoteS3Client,
     RemoteUnreachable,
 )
-from dataplane.replication.rules import ReplicationRule
 
 _Parsed = TypeVar("_Parsed")
 

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import AsyncGenerator
+from contextlib import aclosing
+
 Piece = bytes | bytearray | memoryview
 
 SMALL_PIECE_BYTES = 4096
@@ -44,3 +47,15 @@ class PieceBuffer:
 
     def pop_all(self) -> bytes:
         return self.pop(self.size)
+
+
+async def in_blocks(pieces: AsyncGenerator[bytes, None], block_bytes: int) -> AsyncGenerator[bytes, None]:
+    """Yield a stream in blocks, of which the last may be shorter. Closing the result closes `pieces`."""
+    buffer = PieceBuffer()
+    async with aclosing(pieces):
+        async for piece in pieces:
+            buffer.add(piece)
+            while buffer.size >= block_bytes:
+                yield buffer.pop(block_bytes)
+    if buffer.size:
+        yield buffer.pop_all()

@@ -384,6 +384,16 @@ METADATA_SNAPSHOT_AGE = _gauge(
     mode="livemostrecent",
 )
 PACKED_OBJECTS = _counter("anvil_packed_objects_total", "Versions that packing or compaction has moved into a pack.")
+TIER_UP = _gauge(
+    "anvil_tier_up", "Whether a remote tier passed this node's last check.", ("tier",), mode="livemostrecent"
+)
+TIER_MISSING = _gauge(
+    "anvil_tier_missing_blobs",
+    "Blobs that the last scrub did not find on their tier.",
+    ("tier",),
+    mode="livemostrecent",
+)
+TIER_BYTES = _counter("anvil_tier_bytes_total", "Bytes sent to or received from a tier.", ("tier", "direction"))
 PACK_BACKLOG = _gauge(
     "anvil_pack_backlog_ratio",
     "Bodies that wait in the database to be packed, as a share of the limit; from 1 on, clients get SlowDown.",

@@ -100,6 +100,17 @@ groups:
         annotations:
           summary: "Small objects are written faster than they are packed. At the limit, their writers get SlowDown."
           runbook: docs/operate/packs.md#if-packing-falls-behind
+      - alert: AnvilTierUnavailable
+        expr: min by (tier) (anvil_tier_up) == 0
+        for: 2m
+        annotations:
+          summary: "The tier {{ $labels.tier }} does not answer or refuses requests. `anvil admin tiers list` says why."
+          runbook: docs/operate/tiers.md#if-a-tier-is-unavailable
+      - alert: AnvilTierDataMissing
+        expr: max by (tier) (anvil_tier_missing_blobs) > 0
+        annotations:
+          summary: "Data is missing from the tier {{ $labels.tier }}. `anvil verify` names the objects."
+          runbook: docs/operate/tiers.md#if-a-tier-has-lost-data
   - name: anvil-cluster-database
     rules:
       - alert: AnvilDatabaseNoPrimary

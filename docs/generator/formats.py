@@ -17,6 +17,7 @@ from dataplane.objects.settings import ObjectSettings
 from dataplane.shards import snapshot_ids
 from dataplane.shards.store.layout import SHARDS_DIRECTORY, TEMPORARY_DIRECTORY, TEMPORARY_FAN_OUT
 from dataplane.shards.writing.store_selection import WriteSettings
+from dataplane.tiers import layout as tier_layout
 from docs.generator.markdown import code, page, table
 
 
@@ -45,6 +46,12 @@ def formats_page() -> str:
         "A [pack](../operate/packs.md) is an unencrypted blob that consists of bodies without separators. Each body is "
         "encrypted as one segment with its own data key. Its row in `object_version` holds that key, the offset, and "
         "the XXH3-64 of the stored bytes. Versions before 0.2.0 cannot read packs.",
+        "## Objects on a tier",
+        f"A blob's segments are concatenated and cut into blocks of {tier_layout.BLOCK_BYTES >> 10} KiB. Each block is "
+        f"encrypted like a segment, with `{tier_layout.FORMAT}`, the blob ID and the copy ID as its binding. The key "
+        "is the HMAC-SHA256 of that binding under the tier's data key. Up to "
+        f"{tier_layout.BLOCKS_PER_OBJECT:,} blocks form the object `{tier_layout.FORMAT}/XX/YY/BLOB.COPY.N`, where "
+        "the blob ID ends in YYXX and N counts from 0.",
         "## Paths in a store",
         table(("path", "contents"), _paths()),
         "Blob ids are version 7 UUIDs, and the directory names below `shards` come from their timestamp. If a store "

@@ -82,6 +82,7 @@ THINGS: Final = (
     ManagedResource("The server key", _LOCAL, ("server-key",), _LOCAL),
     ManagedResource("Webhooks", ("webhook",), ("webhooks",), ("webhooks",)),
     ManagedResource("Replication", ("remote",), ("remotes", "replication"), ("remotes",)),
+    ManagedResource("Remote tiers", ("tierrow",), ("tiers",), ("tiers",)),
     ManagedResource("Console users", ("adminuser",), ("users",), ("users", "token")),
     ManagedResource("Audit trail", ("auditentry",), ("audit",), ("audit",)),
     ManagedResource(

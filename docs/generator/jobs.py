@@ -34,6 +34,11 @@ TASKS: Final[Mapping[TaskKind, tuple[str, str]]] = {
         "removes the shards after `DELETE_GRACE_SECONDS`, and not while a download or backup reads them",
     ),
     TaskKind.DELETE_BUCKET: ("deleting a bucket", "aborts its multipart uploads"),
+    TaskKind.PLACE_BLOB: (
+        "a write, transition or restore of an object outside the `STANDARD` class",
+        "moves its data to the drives or the [tier](../operate/tiers.md) of its class",
+    ),
+    TaskKind.DELETE_TIER_COPY: ("data leaving a tier, or an interrupted upload", "deletes the data from the tier"),
     TaskKind.NOTIFY_WEBHOOK: (
         "[event notifications](../use/notifications.md)",
         "posts up to 100 events to a webhook",
@@ -79,6 +84,8 @@ LEASES: Final = (
         "[replication](../use/replication.md)",
     ),
     (("scrub/N", "orphans/N", LOSSES), "[scan the stores](../operate/repair.md) for bit rot, orphans, missing shards"),
+    (("storage-classes",), "finds the existing objects of a class that has got drives or a tier"),
+    (("tier-scrub",), "checks that the [tiers](../operate/tiers.md) still have their data"),
     (("packing/N", "compaction"), "[pack small objects](../operate/packs.md), and return the space of deleted ones"),
     ((MOVES, REBALANCE), "move shards off stores that are being removed, and onto new ones"),
     (

@@ -35,7 +35,7 @@ DIFFERENCES = (
     (
         "GetObject from `GLACIER` or `DEEP_ARCHIVE` without a restore",
         "403 `InvalidObjectState`",
-        "Anvil returns 200, because [storage classes are only labels](../use/storage-classes.md). Set "
+        "Anvil returns 200, because [all storage classes are readable](../use/storage-classes.md). Set "
         "`ARCHIVES_NEED_RESTORE=true` to get the AWS behaviour.",
     ),
     (

@@ -4911,6 +4911,188 @@ paths:
           $ref: '#/components/responses/Conflict'
         default:
           $ref: '#/components/responses/Problem'
+  /api/v1/tiers/:
+    get:
+      operationId: tiers_list
+      description: Tiers are buckets in other S3 stores that hold the data of a storage
+        class.
+      summary: List remote tiers
+      parameters:
+      - name: cursor
+        required: false
+        in: query
+        description: The pagination cursor value.
+        schema:
+          type: string
+      - name: page_size
+        required: false
+        in: query
+        description: Number of results to return per page.
+        schema:
+          type: integer
+      - in: query
+        name: paused
+        schema:
+          type: boolean
+      tags:
+      - tiers
+      security:
+      - tokenAuth: []
+      - cookieAuth: []
+      responses:
+        '200':
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/PaginatedTierList'
+          description: ''
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthorized'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        default:
+          $ref: '#/components/responses/Problem'
+    post:
+      operationId: tiers_create
+      description: Tiers are buckets in other S3 stores that hold the data of a storage
+        class.
+      summary: Create a remote tier
+      tags:
+      - tiers
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/TierRequest'
+        required: true
+      security:
+      - tokenAuth: []
+      - cookieAuth: []
+      responses:
+        '201':
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/Tier'
+          description: ''
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthorized'
+        '403':
+          $ref: '#/components/responses/Forbidden'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        '409':
+          $ref: '#/components/responses/Conflict'
+        default:
+          $ref: '#/components/responses/Problem'
+  /api/v1/tiers/{name}/:
+    get:
+      operationId: tiers_retrieve
+      description: Tiers are buckets in other S3 stores that hold the data of a storage
+        class.
+      summary: Show a remote tier
+      parameters:
+      - in: path
+        name: name
+        schema:
+          type: string
+          pattern: ^[^/]+$
+        required: true
+      tags:
+      - tiers
+      security:
+      - tokenAuth: []
+      - cookieAuth: []
+      responses:
+        '200':
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/Tier'
+          description: ''
+        '401':
+          $ref: '#/components/responses/Unauthorized'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        default:
+          $ref: '#/components/responses/Problem'
+    patch:
+      operationId: tiers_partial_update
+      description: Tiers are buckets in other S3 stores that hold the data of a storage
+        class.
+      summary: Change a remote tier
+      parameters:
+      - in: path
+        name: name
+        schema:
+          type: string
+          pattern: ^[^/]+$
+        required: true
+      tags:
+      - tiers
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/PatchedTierChangeRequest'
+      security:
+      - tokenAuth: []
+      - cookieAuth: []
+      responses:
+        '200':
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/TierChange'
+          description: ''
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthorized'
+        '403':
+          $ref: '#/components/responses/Forbidden'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        '409':
+          $ref: '#/components/responses/Conflict'
+        default:
+          $ref: '#/components/responses/Problem'
+    delete:
+      operationId: tiers_destroy
+      description: Tiers are buckets in other S3 stores that hold the data of a storage
+        class.
+      summary: Delete a remote tier
+      parameters:
+      - in: path
+        name: name
+        schema:
+          type: string
+          pattern: ^[^/]+$
+        required: true
+      tags:
+      - tiers
+      security:
+      - tokenAuth: []
+      - cookieAuth: []
+      responses:
+        '204':
+          description: No response body
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthorized'
+        '403':
+          $ref: '#/components/responses/Forbidden'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        '409':
+          $ref: '#/components/responses/Conflict'
+        default:
+          $ref: '#/components/responses/Problem'
   /api/v1/token/:
     post:
       operationId: token_create
@@ -5769,6 +5951,9 @@ components:
         username: ada
         password: correct-horse-battery
         otp: '492039'
+    BlankEnum:
+      enum:
+      - ''
     Bucket:
       type: object
       description: Unknown fields in a request are rejected. Read-only fields are
@@ -6787,6 +6972,14 @@ components:
         dead: false
         due: '2026-01-31T09:30:00Z'
         error: ''
+    FixedTypeEnum:
+      enum:
+      - ssd
+      - hdd
+      type: string
+      description: |-
+        * `ssd` - SSD
+        * `hdd` - HDD
     Folder:
       type: object
       properties:
@@ -8555,6 +8748,25 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/Tenant'
+    PaginatedTierList:
+      type: object
+      required:
+      - results
+      properties:
+        next:
+          type: string
+          nullable: true
+          format: uri
+          example: http://api.example.org/accounts/?cursor=cD00ODY%3D"
+        previous:
+          type: string
+          nullable: true
+          format: uri
+          example: http://api.example.org/accounts/?cursor=cj0xJnA9NDg3
+        results:
+          type: array
+          items:
+            $ref: '#/components/schemas/Tier'
     PaginatedUserList:
       type: object
       required:
@@ -8858,6 +9070,10 @@ components:
           nullable: true
         read_only:
           type: boolean
+        fixed_type:
+          oneOf:
+          - $ref: '#/components/schemas/FixedTypeEnum'
+          - $ref: '#/components/schemas/BlankEnum'
       example:
         read_only: true
     PatchedTenantChangeRequest:
@@ -8919,6 +9135,44 @@ components:
       example:
         quota_bytes: 1099511627776
         requests_per_second: 500
+    PatchedTierChangeRequest:
+      type: object
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
+      properties:
+        url:
+          type: string
+          minLength: 1
+          maxLength: 2048
+        region:
+          type: string
+          minLength: 1
+          maxLength: 63
+        bucket:
+          type: string
+          minLength: 1
+          maxLength: 255
+        prefix:
+          type: string
+          maxLength: 512
+        remote_class:
+          type: string
+          maxLength: 63
+        access_key:
+          type: string
+          minLength: 1
+          maxLength: 256
+        secret_key:
+          type: string
+          writeOnly: true
+          minLength: 1
+          description: Kept encrypted, never shown.
+          maxLength: 256
+        paused:
+          type: boolean
+          description: Uploads and deletions wait.
+      example:
+        paused: true
     PatchedUserChangeRequest:
       type: object
       description: Unknown fields in a request are rejected. Read-only fields are
@@ -9902,10 +10156,19 @@ components:
         is_slow:
           type: boolean
           readOnly: true
+        drive_type:
+          type: string
+          readOnly: true
+          description: '`fixed_type` if set, or else the detected type.'
+        fixed_type:
+          oneOf:
+          - $ref: '#/components/schemas/FixedTypeEnum'
+          - $ref: '#/components/schemas/BlankEnum'
       required:
       - capacity_bytes
       - created_at
       - database
+      - drive_type
       - health
       - id
       - io_errors
@@ -9942,6 +10205,8 @@ components:
         utilization: null
         io_errors: null
         is_slow: false
+        drive_type: ssd
+        fixed_type: {}
     StoreRepair:
       type: object
       properties:
@@ -10437,6 +10702,219 @@ components:
         name: acme
         bucket_limit: 100
         email: ops@example.com
+    Tier:
+      type: object
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
+      properties:
+        name:
+          type: string
+          description: The storage class that the tier holds.
+          maxLength: 63
+        url:
+          type: string
+          maxLength: 2048
+        region:
+          type: string
+          maxLength: 63
+        bucket:
+          type: string
+          maxLength: 255
+        prefix:
+          type: string
+          maxLength: 512
+        remote_class:
+          type: string
+          maxLength: 63
+        access_key:
+          type: string
+          maxLength: 256
+        paused:
+          type: boolean
+          readOnly: true
+        problem:
+          type: string
+          readOnly: true
+        usage:
+          allOf:
+          - $ref: '#/components/schemas/TierUsage'
+          readOnly: true
+        created_at:
+          type: string
+          format: date-time
+          readOnly: true
+      required:
+      - access_key
+      - bucket
+      - created_at
+      - name
+      - paused
+      - problem
+      - url
+      - usage
+      example:
+        name: COLD
+        url: https://s3.example.com
+        region: us-east-1
+        bucket: archive
+        prefix: anvil/
+        remote_class: ''
+        access_key: AKIAIOSFODNN7EXAMPLE
+        paused: false
+        problem: ''
+        usage:
+          versions: 0
+          blobs: 0
+          bytes: 0
+          deleting: 0
+          missing: 0
+        created_at: '2026-01-31T09:30:00Z'
+    TierChange:
+      type: object
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
+      properties:
+        name:
+          type: string
+          readOnly: true
+        url:
+          type: string
+          maxLength: 2048
+        region:
+          type: string
+          maxLength: 63
+        bucket:
+          type: string
+          maxLength: 255
+        prefix:
+          type: string
+          maxLength: 512
+        remote_class:
+          type: string
+          maxLength: 63
+        access_key:
+          type: string
+          maxLength: 256
+        paused:
+          type: boolean
+          description: Uploads and deletions wait.
+        problem:
+          type: string
+          readOnly: true
+        usage:
+          allOf:
+          - $ref: '#/components/schemas/TierUsage'
+          readOnly: true
+        created_at:
+          type: string
+          format: date-time
+          readOnly: true
+      required:
+      - access_key
+      - bucket
+      - created_at
+      - name
+      - problem
+      - url
+      - usage
+      example:
+        name: COLD
+        url: https://s3.example.com
+        region: us-east-1
+        bucket: archive
+        prefix: anvil/
+        remote_class: ''
+        access_key: AKIAIOSFODNN7EXAMPLE
+        paused: false
+        problem: ''
+        usage:
+          versions: 0
+          blobs: 0
+          bytes: 0
+          deleting: 0
+          missing: 0
+        created_at: '2026-01-31T09:30:00Z'
+    TierRequest:
+      type: object
+      description: Unknown fields in a request are rejected. Read-only fields are
+        ignored, so a response can be sent back.
+      properties:
+        name:
+          type: string
+          minLength: 1
+          description: The storage class that the tier holds.
+          maxLength: 63
+        url:
+          type: string
+          minLength: 1
+          maxLength: 2048
+        region:
+          type: string
+          minLength: 1
+          maxLength: 63
+        bucket:
+          type: string
+          minLength: 1
+          maxLength: 255
+        prefix:
+          type: string
+          maxLength: 512
+        remote_class:
+          type: string
+          maxLength: 63
+        access_key:
+          type: string
+          minLength: 1
+          maxLength: 256
+        secret_key:
+          type: string
+          writeOnly: true
+          minLength: 1
+          description: Kept encrypted, never shown.
+          maxLength: 256
+      required:
+      - access_key
+      - bucket
+      - name
+      - secret_key
+      - url
+      example:
+        name: COLD
+        url: https://s3.example.com
+        region: us-east-1
+        bucket: archive
+        prefix: anvil/
+        remote_class: ''
+        access_key: AKIAIOSFODNN7EXAMPLE
+        secret_key: never shown again
+    TierUsage:
+      type: object
+      properties:
+        versions:
+          type: integer
+        blobs:
+          type: integer
+          description: Objects, parts and packs.
+        bytes:
+          type: integer
+        deleting:
+          type: integer
+          description: Blobs that await deletion.
+        missing:
+          type: integer
+          description: Blobs that the last scrub did not find.
+      required:
+      - blobs
+      - bytes
+      - deleting
+      - missing
+      - versions
+      example:
+        versions: 0
+        blobs: 0
+        bytes: 0
+        deleting: 0
+        missing: 0
     UnusualStores:
       type: object
       description: The stores that are full, unavailable, being removed or read-only,

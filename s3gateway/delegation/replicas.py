@@ -63,7 +63,11 @@ async def put_replica(
 ) -> list[str]:
     await _require(call, actions.OBJECT_WRITE, _WRITE, ExtraValues(request_tags=source.tags))
     attributes, omitted = await _attributes(call, source, source.owner or source_bucket.tenant_name)
-    attributes = replace(attributes, storage_class=storage_class or source.storage_class)
+    # A replica on its original's tier would be lost together with it.
+    inherited = source.storage_class
+    if not storage_class and inherited != "STANDARD" and inherited in await call.objects.tier_names():
+        inherited = "STANDARD"
+    attributes = replace(attributes, storage_class=storage_class or inherited)
     _require_lockable(call, _retention(attributes), hold=bool(attributes.legal_hold))
     # `inert_metadata` has already checked any link, so the author needs no read permission on its target.
     unlinked = {name: value for name, value in source.user_metadata.items() if name != LINK_METADATA}

@@ -17,6 +17,7 @@ _NOT_FOUND: Final = {
         "XMinioAdminNoSuchPolicy",
         "The canned policy does not exist. (Specified canned policy does not exist)",
     ),
+    "tier": ("XMinioAdminTierNotFound", "Specified remote tier was not found"),
     "service account": (
         "XMinioInvalidIAMCredentials",
         "The specified service account is not found (Specified service account does not exist)",

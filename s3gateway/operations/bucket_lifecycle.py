@@ -7,20 +7,21 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime
 from typing import Final
 from uuid import uuid4
 
 from dataplane.contracts.buckets import DocumentKind
-from dataplane.contracts.objects import UploadRecord
+from dataplane.contracts.objects import ObjectAttributes, UploadRecord
 from dataplane.errors import DomainError
 from dataplane.lifecycle.document import UnreadableRulesError, read_configuration, write_configuration
-from dataplane.lifecycle.rules import LifecycleConfig, LifecycleRule, expiry, upload_expiry
+from dataplane.lifecycle.rules import LifecycleConfig, LifecycleRule, expiry, initial_class, upload_expiry
 from s3gateway.http.errors import S3Error
 from s3gateway.http.headers import http_date, safe_header_value
 from s3gateway.http.response import Headers, Response, xml_response
 from s3gateway.operations.call import Call
-from s3gateway.shapes.rules.lifecycle import parse_lifecycle
+from s3gateway.shapes.rules.lifecycle import parse_lifecycle, require_known_classes
 from s3gateway.shapes.rules.lifecycle_document import lifecycle_document
 
 _MIN_SIZE_HEADER: Final = b"x-amz-transition-default-minimum-object-size"
@@ -29,6 +30,7 @@ _MIN_SIZE_HEADER: Final = b"x-amz-transition-default-minimum-object-size"
 async def put_bucket_lifecycle_configuration(call: Call) -> Response:
     """Replace all lifecycle rules of the bucket."""
     configuration = parse_lifecycle(await call.xml_body(), call.request.header(_MIN_SIZE_HEADER), new_rule_id)
+    require_known_classes(configuration, await call.objects.tier_names())
     await call.store_document(DocumentKind.LIFECYCLE, write_configuration(configuration).encode())
     return Response(200, _min_size_headers(configuration))
 
@@ -65,6 +67,12 @@ async def abort_headers(call: Call, upload: UploadRecord) -> Headers:
     if found is None:
         return []
     return [(b"x-amz-abort-date", http_date(found[0])), (b"x-amz-abort-rule-id", safe_header_value(found[1]))]
+
+
+async def with_initial_class(call: Call, attributes: ObjectAttributes, size: int | None) -> ObjectAttributes:
+    """Apply a transition that is due as soon as the object exists. Call only for buckets that have rules."""
+    tier = initial_class(await _rules(call), call.key, size, attributes.tags)
+    return attributes if tier is None else replace(attributes, storage_class=tier)
 
 
 async def _rules(call: Call) -> Sequence[LifecycleRule]:

@@ -8,9 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from dataplane.contracts.buckets import DocumentKind
 from dataplane.contracts.objects import LINK_METADATA, ObjectAttributes, ObjectVersion
 from dataplane.errors import BrokenLink, NotFound
 from s3gateway.http.errors import S3Error
+from s3gateway.operations.bucket_lifecycle import with_initial_class
 from s3gateway.operations.call import Call
 from s3gateway.operations.copy_source import read_source
 from s3gateway.operations.links import target_name
@@ -34,6 +36,8 @@ async def admit_object(
     """Finish `new_object` for a caller that has changed the result of `new_attributes`, as a copy of `source` does."""
     if not size and LINK_METADATA in attributes.user_metadata:
         await require_link_target(call, attributes.user_metadata)
+    if DocumentKind.LIFECYCLE in call.bucket.documents:
+        attributes = await with_initial_class(call, attributes, size)
     if needs_seal(headers, call.bucket):
         return await seal_attributes(call, headers, attributes, source=source)
     return attributes

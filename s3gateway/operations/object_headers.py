@@ -93,11 +93,13 @@ def object_headers(version: ObjectVersion, *, encrypts: bool, named: bool = Fals
     return headers
 
 
-def restore_headers(version: ObjectVersion, now: datetime) -> list[Header]:
+def restore_headers(version: ObjectVersion, now: datetime, *, is_remote: bool = False) -> list[Header]:
     """Return the x-amz-restore header if the version is archived and currently restored."""
     until = restore_expiry(now, version.storage_class, version.restored_until)
     if until is None:
         return []
+    if is_remote:
+        return [(b"x-amz-restore", b'ongoing-request="true"')]
     return [(b"x-amz-restore", b'ongoing-request="false", expiry-date="%b"' % http_date(until))]
 
 

@@ -71,7 +71,7 @@ async def _respond(call: Call, *, with_body: bool) -> Response:
             return _not_modified(version, named=named)
     headers = object_headers(version, encrypts=call.settings.encrypts_at_rest, named=named)
     if version.restored_until is not None:
-        headers += restore_headers(version, datetime.now(UTC))
+        headers += restore_headers(version, datetime.now(UTC), is_remote=await call.objects.is_remote(version))
     if not named and DocumentKind.LIFECYCLE in call.bucket.documents:
         headers += await expiration_headers(call, version.key, version.size, version.tags, version.last_modified)
     if version.replication or DocumentKind.REPLICATION in call.bucket.documents:

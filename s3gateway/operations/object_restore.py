@@ -1,14 +1,14 @@
 """Handles RestoreObject, which makes an archived object readable for a number of days.
 
-Storage classes are only labels in Anvil, so archived objects are always readable unless the operator requires restores.
-Clients that see GLACIER still request a restore first and wait for x-amz-restore.
+Archived objects are always readable unless the operator requires restores. Restoring an object that is on a tier keeps
+a local copy of it. Clients that see GLACIER request a restore first and wait for x-amz-restore.
 """
 
 from __future__ import annotations
 
 from datetime import UTC, datetime
 
-from dataplane.contracts.objects import ARCHIVE_CLASSES, ObjectVersion, restore_expiry
+from dataplane.contracts.objects import ARCHIVE_CLASSES, ObjectVersion, is_restorable, restore_expiry
 from dataplane.lifecycle.rules import REAL_DAYS
 from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response
@@ -40,7 +40,7 @@ async def restore_object(call: Call) -> Response:
     """
     days = parse_restore(await call.xml_body())
     version = await call.find_object()
-    if version.storage_class not in ARCHIVE_CLASSES:
+    if not is_restorable(version.storage_class):
         raise S3Error(
             "InvalidObjectState",
             "Restore is not allowed for the object's current storage class",

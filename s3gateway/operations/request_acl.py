@@ -22,7 +22,7 @@ from dataplane.access.acl import (
 from dataplane.access.actions import BUCKET_WRITE
 from dataplane.access.rules import PublicAccessBlock
 from dataplane.contracts.buckets import DocumentKind
-from dataplane.contracts.objects import ObjectAttributes
+from dataplane.contracts.objects import STORAGE_CLASSES, ObjectAttributes
 from dataplane.ports import Directory
 from s3gateway.authorization.policies import enforced_owner, fetch_public_access, ownership_of
 from s3gateway.authorization.stages import ResourceAccess
@@ -46,6 +46,9 @@ async def new_attributes(call: Call, headers: Mapping[bytes, bytes]) -> ObjectAt
     attributes = parse_attributes(
         headers, bucket=bucket, owner=bucket.tenant_name, settings=call.settings, now=datetime.now(UTC)
     )
+    storage_class = attributes.storage_class
+    if storage_class not in STORAGE_CLASSES and storage_class not in await call.objects.tier_names():
+        raise S3Error("InvalidStorageClass", fields={"StorageClassRequested": storage_class})
     if call.tenant_id == bucket.tenant_id and _HEADERS.isdisjoint(headers):
         return attributes
     return await _apply_ownership(call, headers, attributes)

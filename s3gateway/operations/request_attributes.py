@@ -13,7 +13,7 @@ from typing import Final
 
 from dataplane.contracts.buckets import BucketRecord, Retention
 from dataplane.contracts.minio_differences import MinioDifference
-from dataplane.contracts.objects import NO_HEADERS, STORAGE_CLASSES, ObjectAttributes
+from dataplane.contracts.objects import CLASS_NAME, NO_HEADERS, ObjectAttributes
 from s3gateway.body.checksums import HEADER_BY_ALGORITHM
 from s3gateway.http.errors import S3Error, no_object_lock, not_implemented
 from s3gateway.http.headers import content_headers, user_metadata
@@ -96,8 +96,7 @@ def storage_class(headers: Mapping[bytes, bytes]) -> str:
     if raw is None:
         return "STANDARD"
     value = header_text(raw)
-    # Classes that imply another location, such as OUTPOSTS, SNOW and EXPRESS_ONEZONE, are rejected.
-    if value not in STORAGE_CLASSES:
+    if not CLASS_NAME.fullmatch(value):  # `new_attributes` checks whether the class exists.
         raise S3Error("InvalidStorageClass", fields={"StorageClassRequested": value})
     return value
 

@@ -110,6 +110,15 @@ UPGRADE_POINTS = ("upgrade.converted", "upgrade.fenced", "upgrade.committed", "u
 """Hit by `anvil database upgrade`."""
 PACK_POINTS = ("packs.published", "packs.recorded", "packs.rows_moved", "packs.released")
 """Hit by the steward while it compacts packs, and all but the last while it packs."""
+TIER_POINTS = (
+    "tiers.recorded",
+    "tiers.uploaded",
+    "tiers.verified",
+    "tiers.switched",
+    "tiers.recalled",
+    "tiers.deleted",
+)
+"""Hit by the steward, in this order, while an object moves to a tier, is restored and is deleted."""
 
 
 def covered() -> set[str]:
@@ -120,4 +129,5 @@ def covered() -> set[str]:
         *REPLICATION_POINTS,
         *UPGRADE_POINTS,
         *PACK_POINTS,
+        *TIER_POINTS,
     }

@@ -35,6 +35,8 @@ FIRING = {
     "AnvilClusterCertificateExpires": [
         'anvil_cluster_certificate_expiry_timestamp_seconds{certificate="node"} 1000000'
     ],
+    "AnvilTierUnavailable": ['anvil_tier_up{tier="COLD"} 0'],
+    "AnvilTierDataMissing": ['anvil_tier_missing_blobs{tier="COLD"} 1'],
     "AnvilPackingBehind": ["anvil_pack_backlog_ratio{} 0.9"],
     "AnvilMetadataSnapshotLate": ["anvil_metadata_snapshot_age_seconds{} 7201"],
     "AnvilTaskDead": ['anvil_task_queue_length{kind="RepairBlob",state="dead"} 1'],

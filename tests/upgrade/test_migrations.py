@@ -40,6 +40,10 @@ HARMLESS = {
     ("metadata.0038_vector_usage", "vector_item"): "adds triggers, which read no existing row",
     ("metadata.0041_packs", "object_version"): "adds triggers and vacuum settings, which read no existing row",
     ("metadata.0042_version_by_pack", "any"): "builds an index, concurrently unless the table is empty",
+    ("metadata.0045_storage_classes", "object_version"): "adds triggers, which read no existing row",
+    ("metadata.0045_storage_classes", "blob"): "adds a trigger, which reads no existing row",
+    ("metadata.0045_storage_classes", "task"): "only the body of a function uses it",
+    ("metadata.0045_storage_classes", "version_part"): "only the body of a function reads it",
 }
 """Why a migration may do to a table what `dangers` objects to."""
 
@@ -56,7 +60,7 @@ def dangers(operation: Operation, tables: Mapping[str, str]) -> Iterator[tuple[s
                 yield named, "SQL may lock it for long, or take away what the release reads"
         case migrations.RunPython():
             yield "any", "code may change many rows in one transaction: leave that to a background job"
-        case AddIndexConcurrently() | migrations.AlterModelOptions():
+        case AddIndexConcurrently() | migrations.AlterModelOptions() | migrations.AlterModelManagers():
             pass
         case _ if table is None:
             pass

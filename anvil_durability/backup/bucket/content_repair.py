@@ -18,13 +18,12 @@ from anvil_durability.backup.cluster_stores import ClusterStores
 from anvil_durability.backup.snapshot import Connection
 from anvil_durability.backup.targets.base import DamagedFile
 from dataplane.contracts.storage import BlobRecord
+from dataplane.errors import TierUnavailable
 from dataplane.metadata.listings.inventory import Inventory
 from dataplane.metadata.redundancy.recode_rows import RecodeRows
 from dataplane.shards.maintenance.coded_content import verify_or_delete
-from dataplane.shards.reading.coded_segments import read_content
 from dataplane.shards.reading.fragments import TooFewFragmentsError
 from dataplane.tasks.lease_state import HeldLease
-from dataplane.transport.base import ShardTransport
 
 _CONTENT: Final = "backup_content"
 
@@ -53,7 +52,7 @@ async def repair_content(
     inventory, rows, after = Inventory(stores.pool), RecodeRows(stores.pool), UUID(int=0)
     while page := await asyncio.to_thread(_next_page, connection, after):
         for blob_id in page:
-            while (blob := await inventory.blob(blob_id)) and not await _is_readable(stores.transport, blob):
+            while (blob := await inventory.blob(blob_id)) and not await _is_readable(stores, blob):
                 try:
                     written = await write_from_backup(blob)
                 except DamagedFile as damage:
@@ -72,11 +71,11 @@ def _next_page(connection: Connection, after: UUID) -> list[UUID]:
     return [blob_id for (blob_id,) in page]
 
 
-async def _is_readable(transport: ShardTransport, blob: BlobRecord) -> bool:
+async def _is_readable(stores: ClusterStores, blob: BlobRecord) -> bool:
     try:
-        async with aclosing(read_content(transport, blob)) as segments:
+        async with aclosing(stores.read_content(blob)) as segments:
             async for _ in segments:
                 pass
-    except TooFewFragmentsError:
+    except (TooFewFragmentsError, TierUnavailable):
         return False
     return True

@@ -252,6 +252,8 @@ def _insert_blob(connection: Connection, blob: BlobRecord, ref_count: int) -> in
         "m": blob.profile.m,
         "stores": list(blob.stores),
         "coded_as": blob.coded_as,
+        "tier_copy_id": None,
+        "tier_id": None,
     }
     kept = [name for name in columns_of(connection, BLOB) if name not in changed]
     names = [*kept, *changed]

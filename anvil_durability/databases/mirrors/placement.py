@@ -7,6 +7,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal
 
+from anvil_durability.block_devices import drive_type_of
+from dataplane.contracts.storage import DriveType
 from dataplane.erasure.profile import choose_profile
 
 
@@ -41,14 +43,16 @@ class MirrorPlacement:
         """Return up to `count` of the candidate stores in `devices`, best first.
 
         The operator's preferred stores rank highest. Next come drives that hold no other copy (`used` lists the devices
-        that do). The order of `occupied` breaks ties, so that mirrors do not move needlessly.
+        that do), and then those that are not HDDs, because commits wait for mirrors. The order of `occupied` breaks
+        ties, so that mirrors do not move needlessly.
         """
         remaining, used = dict(devices), set(used)
         chosen: list[Path] = []
 
-        def rank(path: Path) -> tuple[bool, bool, int, int]:
+        def rank(path: Path) -> tuple[bool, bool, bool, int, int]:
             seniority = occupied.index(path) if path in occupied else len(occupied)
-            return path not in self.preferred, remaining[path] in used, seniority, self.paths.index(path)
+            is_hdd = drive_type_of(remaining[path]) == DriveType.HDD
+            return path not in self.preferred, remaining[path] in used, is_hdd, seniority, self.paths.index(path)
 
         while remaining and len(chosen) < count:
             chosen.append(min(remaining, key=rank))

@@ -33,11 +33,17 @@ _BLOBS_OUT_OF_PLACE: Final = f"""
                 AS in_place
         {_SHARDS_OF_BLOB}
     ) seen
-    WHERE seen.in_place < b.k + b.m
+    WHERE seen.in_place < b.k + b.m AND cardinality(b.stores) > 0
     """
 
 _MOVE: Final = f"UPDATE {BLOB} SET coded_as = nullif(%s, id), k = %s, m = %s, stores = %s::smallint[] WHERE id = %s"
 
+_FALL_BACK_TO_TIERS: Final = f"""
+    WITH restored AS (
+        DELETE FROM recovery_lost l USING {BLOB} b WHERE b.id = l.id AND b.tier_copy_id IS NOT NULL RETURNING b.id
+    )
+    UPDATE {BLOB} SET stores = '{{}}', coded_as = gen_random_uuid() WHERE id IN (SELECT id FROM restored)
+    """
 # No object needs them, but they would count as unreadable until newer snapshots release them.
 _EXPIRE_DELETED_RETIRED: Final = f"""
     UPDATE {RETIRED_BLOBS} SET retired = 'epoch' WHERE id IN (
@@ -77,6 +83,8 @@ class BlobCounts:
     """Shard files that belong to no blob of the snapshot."""
     later: int = 0
     """The blobs among those files that were written after the snapshot."""
+    remote: int = 0
+    """Blobs on tiers, which a recovery does not contact."""
 
 
 class LostObject(NamedTuple):
@@ -129,6 +137,8 @@ def adopt_shards(
             writer.executemany(_MOVE, moves)
             writer.executemany("INSERT INTO recovery_lost VALUES (%s, %s)", losses)
             counts.moved += len(moves)
+    connection.execute(_FALL_BACK_TO_TIERS)
+    [(counts.remote,)] = connection.execute(f"SELECT count(*) FROM {BLOB} WHERE tier_copy_id IS NOT NULL")
     connection.execute(_EXPIRE_DELETED_RETIRED)
     [(counts.unknown_files, counts.later)] = connection.execute(_UNKNOWN_SHARDS, [instant_seconds])
     return counts

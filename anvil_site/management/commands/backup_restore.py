@@ -30,7 +30,7 @@ class Command(BackupCommand):
     help = (
         "Restore a backup into the running, empty cluster of this node: other nodes and drives than before are fine. "
         "Start it with the server key (ANVIL_SECRET_ENCRYPTION_KEY) of the cluster that was backed up. If it is "
-        "interrupted, run it again. Remotes, webhooks and backup schedules come back paused. With --bucket the "
+        "interrupted, run it again. Remotes, webhooks, tiers and schedules come back paused. With --bucket the "
         "cluster may be in use. Exit 1 if anything was left out."
     )
     modifies_state = True
@@ -159,6 +159,7 @@ class Command(BackupCommand):
                 "paused_remotes": list(paused.remotes),
                 "paused_webhooks": list(paused.webhooks),
                 "paused_schedules": list(paused.schedules),
+                "paused_tiers": list(paused.tiers),
             }
         )
         if not request.region_only:

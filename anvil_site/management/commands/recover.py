@@ -137,6 +137,7 @@ def _summary(outcome: RecoveryResult) -> dict[str, Any]:
         "moved_blobs": outcome.blobs.moved,
         "degraded_blobs": outcome.blobs.degraded,
         "later_blobs": outcome.blobs.later,
+        "remote_blobs": outcome.blobs.remote,
         "unknown_files": outcome.blobs.unknown_files,
         "missing_stores": outcome.missing_stores,
     }
@@ -152,6 +153,8 @@ def _conclusion(outcome: RecoveryResult) -> list[str]:
         sentences.append(f"Objects that cannot be read because their shards are gone: {outcome.unreadable:,}.")
     if outcome.blobs.later:
         sentences.append(f"Lost objects or parts that were written after the snapshot: {outcome.blobs.later:,}.")
+    if outcome.blobs.remote:
+        sentences.append(f"Blobs on tiers, which were not checked: {outcome.blobs.remote:,}. Run `anvil verify`.")
     if outcome.lacks_pgvector:
         sentences.append(f"The vectors are recovered, but cannot be queried yet. {VectorsUnavailable()}")
     if outcome.blobs.unknown_files:

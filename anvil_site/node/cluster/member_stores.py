@@ -134,7 +134,7 @@ def layout_for_joining(survey: StorageSurvey) -> StorageLayout:
     for path, error in survey.faults.items():
         if not isinstance(error, FileNotFoundError):
             raise ClusterError(f"The storage path {path} cannot be used: {describe_os_error(error)}.")
-    return StorageLayout(survey.paths[0])
+    return StorageLayout(survey.initial_primary)
 
 
 def _used_paths(survey: StorageSurvey) -> list[Path]:

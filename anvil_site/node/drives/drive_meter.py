@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 
 from prometheus_client.multiprocess import MultiProcessCollector
 
-from anvil_site.node.drives.block_devices import IoCounters, io_counters
+from anvil_durability.block_devices import IoCounters, io_counters
 from control.services.topology import drive_performance
 from control.services.topology.drive_performance import SLOW_SECONDS, DrivePerformance
 from control.services.topology.store_faults import escape_text

@@ -13,9 +13,9 @@ from typing import Protocol
 
 from django.db import Error
 
+from anvil_durability.block_devices import disk_of, drive_type_of
 from anvil_durability.databases.in_thread import in_thread
 from anvil_durability.node_state.stores import boot_id
-from anvil_site.node.drives.block_devices import disk_of
 from anvil_site.node.drives.drive_meter import DriveMeter
 from control.services.topology import stores
 from control.services.topology.failure_tolerance import stripe_policy
@@ -51,12 +51,14 @@ class StoreStateCache:
         *,
         grace_seconds: float,
         floor: ErasureProfile | None = None,
+        class_drives: tuple[tuple[str, str], ...] = (),
         clock: Clock = SYSTEM_CLOCK,
     ) -> None:
         self._region = region
         self._transport = transport
         self._grace_seconds = grace_seconds
         self._floor = floor
+        self._class_drives = class_drives
         self._clock = clock
         # A store becomes unavailable through elapsed time alone, without a database change.
         self._rest_seconds = min(IDLE_INTERVAL_SECONDS, grace_seconds / 10)
@@ -86,7 +88,7 @@ class StoreStateCache:
         self._conditions, policy = await in_thread(
             lambda: (
                 stores.conditions(self._region, grace_seconds=self._grace_seconds),
-                stripe_policy(self._region, self._floor),
+                stripe_policy(self._region, self._floor, self._class_drives),
             )
         )
         if policy != self._transport.policy:  # An unchanged policy keeps its cached stripes.
@@ -135,7 +137,9 @@ class StoreHeartbeat:
     async def run(self) -> None:
         spaces = known_spaces(await self._transport.spaces())
         await in_thread(
-            lambda: stores.record_heartbeat(spaces, region=self._region, machine=self._machine, disk_of=disk_of)
+            lambda: stores.record_heartbeat(
+                spaces, region=self._region, machine=self._machine, disk_of=disk_of, type_of=drive_type_of
+            )
         )
         if self._meter is not None:
             await in_thread(self._meter.record)

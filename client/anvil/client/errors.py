@@ -136,6 +136,7 @@ _BY_BATCH_FAILURE: Mapping[str, type[AnvilError]] = {
     "KeyTooLong": InvalidArgument,
     "NotRestored": PreconditionFailed,
     "ObjectDamaged": DataLoss,
+    "TierCopyDamaged": DataLoss,
     "MetadataUnavailable": Unavailable,
     "QuorumNotReached": Unavailable,
 }

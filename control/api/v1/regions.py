@@ -119,6 +119,7 @@ class StoreSerializer(StrictFieldsMixin, serializers.ModelSerializer[Store]):
     health = serializers.SerializerMethodField(
         help_text=f"ok, or why the store is lost: {', '.join(REASONS)}; null: it was removed."
     )
+    drive_type = serializers.CharField(read_only=True, help_text="`fixed_type` if set, or else the detected type.")
     problem = serializers.SerializerMethodField(help_text="Of a lost store: what is wrong and what to do.")
     database = serializers.SerializerMethodField(
         help_text="What it holds of the embedded database: primary, current mirror, building mirror or behind mirror."
@@ -129,7 +130,7 @@ class StoreSerializer(StrictFieldsMixin, serializers.ModelSerializer[Store]):
         fields = [
             "id", "store_id", "number", "region", "node", "weight", "fixed_weight", "capacity_bytes", "read_only",
             "state", "last_seen_at", "created_at", "path", "health", "problem", "database", "read_latency_seconds",
-            "utilization", "io_errors", "is_slow",
+            "utilization", "io_errors", "is_slow", "drive_type", "fixed_type",
         ]  # fmt: skip
         read_only_fields = [
             "store_id", "number", "weight", "capacity_bytes", "state", "last_seen_at", "created_at",
@@ -166,6 +167,10 @@ class StoreViewSet(mixins.UpdateModelMixin, viewsets.ReadOnlyModelViewSet[Store]
         if "fixed_weight" in serializer.validated_data:
             serializer.instance = stores.reweight(
                 serializer.instance, serializer.validated_data["fixed_weight"], origin=origin_of(self.request)
+            )
+        if "fixed_type" in serializer.validated_data:
+            serializer.instance = stores.set_drive_type(
+                serializer.instance, serializer.validated_data["fixed_type"], origin=origin_of(self.request)
             )
         if "read_only" in serializer.validated_data:
             serializer.instance = stores.set_read_only(

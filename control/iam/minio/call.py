@@ -46,7 +46,7 @@ class AdminRoute:
 
     @property
     def changes_identities(self) -> bool:
-        return self.method != "GET" and AdminAction.SET_BUCKET_QUOTA not in self.actions
+        return self.method != "GET" and bool(self.iam_operations)
 
     def access_denied(self) -> AccessDenied:
         return AccessDenied(f"Access Denied. The caller's policies must allow {self.actions[0]}.")

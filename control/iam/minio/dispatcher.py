@@ -14,7 +14,7 @@ from control.directory.orm_threads import OrmThreadPool
 from control.iam.call import IamConfig
 from control.iam.minio.call import AdminCall, AdminRoute
 from control.iam.minio.fields import bad_body
-from control.iam.minio.table import ROUTES
+from control.iam.minio.table import find_route
 from control.services.iam import entities
 from control.services.invalidations import InvalidationKind
 from dataplane.access.minio_admin import has_self_service, might_allow_admin_call
@@ -77,7 +77,7 @@ class AdminDispatcher:
 
 def _admitted_route(request: MinioAdminRequest) -> AdminRoute:
     """Return the request's route, unless the caller can be refused without the database or the body."""
-    route, principal = ROUTES.get((request.method, request.route)), request.credential.principal
+    route, principal = find_route(request.method, request.route), request.credential.principal
     if route is None:
         raise unsupported_route(request.method, request.route)
     if route.changes_identities:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from control.iam.minio import groups, policies, service_accounts, usage, users
+from control.iam.minio import groups, policies, service_accounts, tiers, usage, users
 from control.iam.minio.call import AdminRoute
 from dataplane.access.minio_admin import AdminAction
 
@@ -162,8 +162,18 @@ _ROUTES: Final = (
     AdminRoute(
         "GET", "get-bucket-quota", usage.get_bucket_quota, (AdminAction.GET_BUCKET_QUOTA,), ("GetAccountSummary",)
     ),
+    AdminRoute("PUT", "tier", tiers.add_tier, (AdminAction.SET_TIER,), (), sealed_request=True, status=204),
+    AdminRoute("GET", "tier", tiers.list_tiers, (AdminAction.LIST_TIER,), ()),
+    AdminRoute("GET", "tier-stats", tiers.tier_statistics, (AdminAction.LIST_TIER,), ()),
+    AdminRoute("GET", "tier/NAME", tiers.check_tier, (AdminAction.LIST_TIER,), (), status=204),
+    AdminRoute("POST", "tier/NAME", tiers.edit_tier, (AdminAction.SET_TIER,), (), sealed_request=True, status=204),
+    AdminRoute("DELETE", "tier/NAME", tiers.remove_tier, (AdminAction.SET_TIER,), (), status=204),
     AdminRoute("GET", "info", usage.server_info, (AdminAction.SERVER_INFO,), ("GetAccountSummary",)),
     AdminRoute("GET", "datausageinfo", usage.data_usage_info, (AdminAction.DATA_USAGE_INFO,), ("GetAccountSummary",)),
 )
 
 ROUTES: Final[Mapping[tuple[str, str], AdminRoute]] = {(route.method, route.path): route for route in _ROUTES}
+
+
+def find_route(method: str, path: str) -> AdminRoute | None:
+    return ROUTES.get((method, "tier/NAME" if path.startswith("tier/") else path))

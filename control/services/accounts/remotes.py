@@ -89,7 +89,8 @@ def decrypt_secret(remote: Remote, *, key_ring: KeyRing) -> str:
     return key_ring.open(remote.key_id, bytes(remote.sealed_secret), secret_context(remote)).decode()
 
 
-def _apply_fields(remote: Remote, values: Mapping[str, str], key_ring: KeyRing) -> None:
+def validate_endpoint(values: Mapping[str, str]) -> None:
+    """Raise `InvalidArgument` unless the values are fit for signed requests to an S3 endpoint."""
     for name, value in values.items():
         if not value or not value.isprintable() or " " in value:
             shown = "(hidden)" if name == "secret_key" and value else value
@@ -100,7 +101,11 @@ def _apply_fields(remote: Remote, values: Mapping[str, str], key_ring: KeyRing) 
         validate_url(values["url"])
         if "?" in values["url"]:
             raise InvalidArgument("url", values["url"][:200], "an S3 endpoint has no query; write http://HOST:PORT.")
-        remote.url = values["url"].rstrip("/")
+
+
+def _apply_fields(remote: Remote, values: Mapping[str, str], key_ring: KeyRing) -> None:
+    validate_endpoint(values)
+    remote.url = values.get("url", remote.url).rstrip("/")
     remote.region = values.get("region", remote.region)
     remote.access_key = values.get("access_key", remote.access_key)
     if "secret_key" in values:

@@ -22,19 +22,28 @@ from dataplane.placement.tolerance import Tolerance, format_count
 _AUDITED = ("tolerated_nodes", "tolerated_drives")
 
 
-def stripe_policy(region: str, floor: ErasureProfile | None) -> StripePolicy:
-    """Return the policy for the region's active stores. `floor` is the value of MIN_PROFILE."""
+def stripe_policy(
+    region: str, floor: ErasureProfile | None, class_drives: tuple[tuple[str, str], ...] = ()
+) -> StripePolicy:
+    """Return the policy for the region's active stores. The other arguments are options of the node."""
     rows = Store.objects.select_related("region", "node__cell").filter(region__name=region, state=StoreState.ACTIVE)
     stores = list(rows.order_by("number"))
     configured = configured_tolerance(stores[0].region) if stores else None
-    return StripePolicy(tuple(map(record_of, stores)), configured, floor, has_old_nodes=bool(old_nodes(region)))
+    return StripePolicy(
+        tuple(map(record_of, stores)),
+        configured,
+        floor,
+        has_old_nodes=bool(old_nodes(region)),
+        class_drives=class_drives,
+    )
 
 
 def current_policy(region: str) -> StripePolicy:
-    """Return the region's policy with this node's MIN_PROFILE, which is known only for its own region."""
+    """Return the region's policy with this node's options, which are known only for its own region."""
     deployment = get_deployment_or_none()
-    is_local = deployment is not None and deployment.regional.region == region
-    return stripe_policy(region, deployment.min_profile if deployment is not None and is_local else None)
+    if deployment is None or deployment.regional.region != region:
+        return stripe_policy(region, None)
+    return stripe_policy(region, deployment.min_profile, deployment.class_drives)
 
 
 def configured_tolerance(region: Region) -> Tolerance | None:
@@ -43,7 +52,7 @@ def configured_tolerance(region: Region) -> Tolerance | None:
 
 def record_of(row: Store) -> StoreRecord:
     cell = row.node.cell.name if row.node.cell else ""
-    return StoreRecord(row.number, row.store_id, row.node.node_id, "", row.weight, row.read_only, cell)
+    return StoreRecord(row.number, row.store_id, row.node.node_id, "", row.weight, row.read_only, cell, row.drive_type)
 
 
 def set_tolerance(region: str, tolerance: Tolerance | None, *, origin: AuditOrigin) -> StripePolicy:

@@ -25,7 +25,7 @@ from dataplane.shards.store.store_health import FaultReason
 from dataplane.transport.base import StoreSpace
 
 MAX_WEIGHT = 1e6
-_AUDITED = ("store_id", "number", "state", "read_only", "fixed_weight")
+_AUDITED = ("store_id", "number", "state", "read_only", "fixed_weight", "fixed_type")
 _WITHOUT_ROOM = {
     "store": "there is no other store for the shards on this one, and they stay where they are",
     "node": "those on this node would stay there, or go to nodes that have one already",
@@ -48,6 +48,11 @@ def get_store(number: int, *, region: str | None = None) -> Store:
 def set_read_only(store: Store, *, read_only: bool, origin: AuditOrigin) -> Store:
     """Set or clear a store's read-only flag. Nodes apply it within seconds, and existing shards remain readable."""
     return _change(store, "store.set_read_only", origin, read_only=read_only)
+
+
+def set_drive_type(store: Store, drive_type: str, *, origin: AuditOrigin) -> Store:
+    """Set a store's `DriveType`, or use the detected one if `drive_type` is empty."""
+    return _change(store, "store.set_type", origin, fixed_type=drive_type)
 
 
 def reweight(store: Store, weight: float | None, *, origin: AuditOrigin) -> Store:
@@ -175,15 +180,24 @@ def record_replacement(store_id: str, *, origin: AuditOrigin, path: str) -> None
 
 
 def record_heartbeat(
-    spaces: Mapping[int, StoreSpace], *, region: str, machine: str = "", disk_of: Callable[[int], str] = lambda _: ""
+    spaces: Mapping[int, StoreSpace],
+    *,
+    region: str,
+    machine: str = "",
+    disk_of: Callable[[int], str] = lambda _: "",
+    type_of: Callable[[int], str] = lambda _: "",
 ) -> None:
     """Record that the given stores are working, with their current space.
 
-    `machine` identifies the host within which their device numbers are unique, and `disk_of` names a device's disk.
+    `machine` identifies the host within which their device numbers are unique. `disk_of` names a device's disk,
+    and `type_of` its drive type.
     """
     for number, space in sorted(spaces.items()):
         Store.objects.filter(region__name=region, number=number).update(
-            last_seen_at=Now(), disk=disk_of(space.device), **_space_fields(space, machine)
+            last_seen_at=Now(),
+            disk=disk_of(space.device),
+            detected_type=type_of(space.device),
+            **_space_fields(space, machine),
         )
 
 

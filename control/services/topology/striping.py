@@ -16,6 +16,7 @@ from dataplane.erasure.profile import parse_profile
 from dataplane.errors import InvalidArgument
 from dataplane.placement.policy import StripePolicy
 from dataplane.placement.sizing import Sizing, size_cluster
+from dataplane.placement.tolerance import format_count
 
 _NOTABLE_STRANDED_RATIO = 0.05
 
@@ -54,12 +55,26 @@ class Striping:
                 f"The profile {sizing.profile} cannot use {in_units(sizing.stranded_bytes)} of the drives, because the "
                 "smallest machines or drives fill first. Add capacity there."
             )
+        found += [self._class_notice(*each) for each in self.policy.class_drives]
         return found + [
             f"Buckets with the profile {profile} get the default instead, because it does not fit the stores, the "
             "tolerance or MIN_PROFILE. Change it with `anvil admin buckets set-profile`."
             for profile in sorted(self.bucket_profiles)
             if not self.policy.allows(parse_profile(profile))
         ]
+
+    def _class_notice(self, storage_class: str, drive_type: str) -> str:
+        count = sum(store.drive_type == drive_type for store in self.policy.topology.stores)
+        drives, policy = format_count(count, drive_type.upper()), self.policy.for_class(storage_class)
+        if policy.drive_type and policy.target is not None:
+            return f"{storage_class} objects are stored on {drives}, whose default profile is {policy.target.profile}."
+        if self.old_nodes:
+            return f"{storage_class} objects use all drives until no node runs version 0.1."
+        loss = self.policy.goal if self.policy.goal.nodes else "1 drive"
+        return (
+            f"{storage_class} objects use all drives, because {drives} cannot survive the loss of {loss}. Add such "
+            "drives, or correct their types with `anvil admin stores set-type`."
+        )
 
 
 def describe(region: str, count: ShardCount | None) -> Striping:

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Awaitable, Callable
 from uuid import UUID
 
 from dataplane.contracts.storage import BlobRecord
+from dataplane.jobs.packing.compaction import SnapshotPeriod
 from dataplane.objects.metadata_port import ReleasedBlobs
 from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.failpoints import hit
@@ -21,6 +23,7 @@ GRACE_SECONDS = 60.0
 
 HELD_SECONDS = 60.0
 """The delay before retrying a blob that a backup is still reading."""
+MAX_SNAPSHOT_WAIT_SECONDS = 3600.0
 
 IsHeld = Callable[[UUID], Awaitable[bool]]
 
@@ -39,12 +42,14 @@ class DeleteObjectHandler:
         *,
         grace_seconds: float = GRACE_SECONDS,
         is_held: IsHeld | None = None,
+        snapshot_period: SnapshotPeriod | None = None,
     ) -> None:
         """Create the handler. `is_held` reports whether an unreferenced blob's shards are still needed."""
         self._blobs = blobs
         self._transport = transport
         self._grace_seconds = grace_seconds
         self._is_held = is_held
+        self._snapshot_period = snapshot_period
 
     def task_kind(self) -> TaskDefinition:
         # Retry forever, because a store may be unavailable for a long time and giving up would leak its space.
@@ -63,10 +68,22 @@ class DeleteObjectHandler:
             return
         if self._is_held is not None and await self._is_held(blob.id):
             raise TaskPostponed("a backup still reads the blob", HELD_SECONDS)
+        if "in_use" in payload:
+            await self._require_unused_by_snapshots(*payload["in_use"])
         await self._remove_shards(blob)
         hit("jobs.shards_removed")
         await self._blobs.delete_blob_row(blob.id)
         hit("jobs.blob_forgotten")
+
+    async def _require_unused_by_snapshots(self, created: float, moved: float) -> None:
+        """Postpone the task if a metadata snapshot dates from the time in which the blob was at this location."""
+        if self._snapshot_period is None:
+            return
+        start, end = await self._snapshot_period()
+        if start <= moved + self._grace_seconds and created <= end:
+            # The delay grows with the wait, because the snapshots of a large region are hours apart.
+            seconds = min(MAX_SNAPSHOT_WAIT_SECONDS, max(1.0, (time.time() - moved) / 4))
+            raise TaskPostponed("a metadata snapshot still refers to the blob's previous location", seconds)
 
     async def _remove_shards(self, blob: BlobRecord) -> None:
         failures = await self._transport.delete(blob.shards_id, dict(enumerate(blob.stores)))

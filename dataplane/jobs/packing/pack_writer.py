@@ -10,20 +10,28 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from dataclasses import dataclass, field, replace
 
 from dataplane.contracts.objects import InlineBody, ObjectVersion
 from dataplane.contracts.packs import MAX_PACKED_BYTES, MAX_UNPACKED_BYTES, pack_weight
 from dataplane.contracts.storage import BlobRecord, ErasureProfile
 from dataplane.erasure.stripes import SEAL_BYTES
-from dataplane.errors import EncryptionKeyMissing, ObjectDamaged, QuorumNotReached, StorageFull, Unavailable
+from dataplane.errors import (
+    EncryptionKeyMissing,
+    ObjectDamaged,
+    QuorumNotReached,
+    StorageFull,
+    TierUnavailable,
+    Unavailable,
+)
 from dataplane.metadata.packs.moves import LoadedVersion, PackEntry, PackMoves
+from dataplane.metadata.records.rows import storage_class_or_none
 from dataplane.runtime.failpoints import hit
 from dataplane.runtime.piece_buffer import PieceBuffer
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.maintenance.coded_content import verify_or_delete, write_content
-from dataplane.shards.reading.packed import entry_checksum, read_packed
+from dataplane.shards.reading.packed import entry_checksum, read_packed, read_together
 from dataplane.shards.reading.reader import ShardReader
 from dataplane.shards.writing.store_selection import WriteSettings, choose_stores
 from dataplane.telemetry import metrics
@@ -86,9 +94,12 @@ class PackWriter:
 
     async def has_room(self, bucket_id: int, storage_class: str, size: int) -> bool:
         """Return whether packs of this total size would fit, with as much parity as while all stores work."""
-        policy, wanted = self._transport.policy, await self._wanted_profile(bucket_id, storage_class)
+        policy = self._transport.policy.for_class(storage_class)
+        wanted = await self._wanted_profile(bucket_id, storage_class)
         try:
-            _, stripe = await choose_stores(self._transport, size, self._settings(), wanted)
+            _, stripe = await choose_stores(
+                self._transport, size, self._settings(), wanted, storage_class=storage_class
+            )
         except (QuorumNotReached, StorageFull):
             return False
         best = next(policy.stripes(policy.topology, floor=policy.floor, wanted=wanted), stripe)
@@ -102,6 +113,8 @@ class PackWriter:
         loaded.sort(key=lambda each: each.version.key)  # Clients often read a folder in order.
         suitable = {each.version.row_id for each in loaded}
         outcome = PackOutcome(unsuitable=[row_id for row_id, _ in rows if row_id not in suitable])
+        # A version whose class has just changed is queued for that class. It must not follow this pack to a tier.
+        loaded = [each for each in loaded if each.version.packed or each.version.storage_class == storage_class]
         entries, pieces, offset = [], [], 0
         for each, body in zip(loaded, await self._read_bodies([each.version for each in loaded]), strict=True):
             if body is None or len(body.data) != each.version.stored_size + (SEAL_BYTES if body.encryption else 0):
@@ -115,7 +128,7 @@ class PackWriter:
             logger.warning("Unreadable objects were not packed; `anvil verify` names them", extra=extra)
         if not entries:
             return outcome
-        blob = await self._store(pieces, await self._wanted_profile(bucket_id, storage_class))
+        blob = await self._store(pieces, storage_class, await self._wanted_profile(bucket_id, storage_class))
         hit("packs.published")
         weight = sum(pack_weight(each.loaded.version.stored_size) for each in entries)
         await self._moves.add_pack(blob, bucket_id, storage_class, weight)
@@ -128,7 +141,15 @@ class PackWriter:
 
     async def _read_bodies(self, versions: Sequence[ObjectVersion]) -> list[InlineBody | None]:
         bodies = [version.inline for version in versions]
-        waiting = iter([index for index, body in enumerate(bodies) if body is None])
+        remote = {
+            index: each.packed for index, each in enumerate(versions) if each.packed and each.packed.pack.is_remote
+        }
+        waiting = iter([index for index, body in enumerate(bodies) if body is None and index not in remote])
+        for pack_id in {each.pack.id for each in remote.values()}:
+            of_pack = {index: each for index, each in remote.items() if each.pack.id == pack_id}
+            with suppress(TierUnavailable, EncryptionKeyMissing):
+                for index, body in zip(of_pack, await read_together(self._reader, [*of_pack.values()]), strict=True):
+                    bodies[index] = body
 
         async def read_next() -> None:
             for index in waiting:
@@ -153,10 +174,11 @@ class PackWriter:
             return None
         return self._reader.envelope.seal_inline(data) if version.blob.encryption else InlineBody(data)
 
-    async def _store(self, pieces: Sequence[bytes], wanted: ErasureProfile | None) -> BlobRecord:
+    async def _store(self, pieces: Sequence[bytes], storage_class: str, wanted: ErasureProfile | None) -> BlobRecord:
         settings = self._settings()
         blob = BlobRecord(new_blob_id(), sum(map(len, pieces)), ErasureProfile(1, 0), settings.segment_bytes, (), None)
-        blob, segments = replace(blob, wanted_profile=wanted), _segments(pieces, settings.segment_bytes)
+        blob = replace(blob, wanted_profile=wanted, storage_class=storage_class_or_none(storage_class))
+        segments = _segments(pieces, settings.segment_bytes)
         try:
             blob = await write_content(self._transport, blob, segments, settings, is_new=True)
             await verify_or_delete(self._transport, blob)
@@ -168,6 +190,8 @@ class PackWriter:
 def _is_suitable(loaded: LoadedVersion) -> bool:
     """Return whether to pack a version. Copies that share a blob would take more space in packs."""
     version = loaded.version
+    if version.blob is not None and version.blob.tier_copy is not None:
+        return False
     return MAX_UNPACKED_BYTES < version.size <= MAX_PACKED_BYTES and not version.part_count and not loaded.shares_blob
 
 

@@ -135,6 +135,8 @@ class RebalanceJob:
             topology |= {str(number): StoreState.LEAVING.value for number in planner.stranded}
         if planner.policy.is_wide and (target := planner.policy.target) is not None:
             topology[CAPS] = f"{target.node_cap}/{target.cell_cap}"
+        for storage_class, _ in planner.policy.class_drives:
+            topology[f"class/{storage_class}"] = str(sorted(planner.for_class(storage_class).numbers))
         if self._bucket_profiles is not None:
             topology |= await self._bucket_profiles.now()
         if topology != self._seen:
@@ -181,7 +183,7 @@ class RebalanceJob:
             progress.count("blobs", sum(known.refs > 0 for known in page))
             after = page[-1].blob.id
             await progress.reached(str(after))
-            if self._planner().numbers != planner.numbers or self._transport.policy.target != planner.policy.target:
+            if _placement(self._planner()) != _placement(planner):
                 raise PassInterrupted("the stores have changed; rebalancing restarts once they are stable")
             if len(page) < PAGE_SIZE:
                 break  # Under continuous writes, no page would ever be empty.
@@ -191,15 +193,14 @@ class RebalanceJob:
             return REPEAT_SECONDS
         return min(REPEAT_SECONDS, max(SETTLE_SECONDS, OUTAGE_REPEAT_FACTOR * (self._passes.now() - began)))
 
-    async def _improve_all(
-        self, progress: PassProgress, blobs: Iterable[BlobRecord], planner: RebalancePlanner
-    ) -> None:
-        waiting = iter(blobs)
+    async def _improve_all(self, progress: PassProgress, blobs: Iterable[BlobRecord], region: RebalancePlanner) -> None:
+        waiting = (blob for blob in blobs if not blob.is_remote)
 
         async def work() -> None:
             for blob in waiting:
                 if not self.wanted:
                     return  # The page is processed again later.
+                planner = region.for_class(blob.storage_class)
                 if self._recode is not None and (stripes := planner.better_stripes(blob)):
                     done = await self._recode.run(progress.lease, blob, stripes, planner.numbers)
                     progress.count("recoded" if done else "left")
@@ -246,3 +247,8 @@ class RebalanceJob:
         metrics.REBALANCE_MOVED_SHARDS.inc(len(moved))
         await self._transport.delete(blob.shards_id, {index: blob.stores[index] for index in moved})
         return len(moved)
+
+
+def _placement(planner: RebalancePlanner) -> object:
+    """Return a value that changes when a running pass would move shards to the wrong stores."""
+    return {store.number: store.drive_type for store in planner.available.stores}, planner.policy.target

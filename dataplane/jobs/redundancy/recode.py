@@ -45,7 +45,7 @@ class RecodeTable(Protocol):
 
     async def is_referenced(self, blob: BlobRecord) -> bool: ...
 
-    async def change_shards(self, lease: HeldLease, old: BlobRecord, new: BlobRecord) -> bool:
+    async def change_shards(self, lease: HeldLease | None, old: BlobRecord, new: BlobRecord) -> bool:
         """Point a blob's row to its new shards.
 
         Return False if the row no longer matches `old`. Raises `LeaseLostError` or `OperationAborted`.
@@ -72,7 +72,9 @@ class BlobRecoder:
         self._throttle = throttle
         self._spare_bytes = spare_bytes
 
-    async def run(self, lease: HeldLease, blob: BlobRecord, stripes: Sequence[Stripe], stores: Collection[int]) -> bool:
+    async def run(
+        self, lease: HeldLease | None, blob: BlobRecord, stripes: Sequence[Stripe], stores: Collection[int]
+    ) -> bool:
         """Re-encode a blob with the first stripe for which enough stores have space, and return whether it changed.
 
         Raises `LeaseLostError` or `MetadataUnavailable`.
@@ -82,7 +84,7 @@ class BlobRecoder:
             return False
         try:
             written = await recode_shards(
-                self._transport, blob, new, verify=self._segment_verifier(blob), pace=self._throttle.pace
+                self._transport, blob, new, verify=self.segment_verifier(blob), pace=self._throttle.pace
             )
         except (ShardFailure, TooFewFragmentsError, DecryptionError, EncryptionKeyMissing) as error:
             if await self._rows.is_referenced(blob):  # Otherwise its object has been deleted meanwhile.
@@ -115,7 +117,7 @@ class BlobRecoder:
                 return replace(new, stores=tuple(store.number for store in chosen))
         return None
 
-    def _segment_verifier(self, blob: BlobRecord) -> SegmentVerifier:
+    def segment_verifier(self, blob: BlobRecord) -> SegmentVerifier:
         """Return a function that verifies the blob's segments and raises `DecryptionError` on corruption.
 
         Corrupt data must not replace the shards from which it might still be recovered.
@@ -146,7 +148,7 @@ class BlobRecoder:
                 return False
         return True
 
-    async def _change(self, lease: HeldLease, old: BlobRecord, new: BlobRecord) -> bool:
+    async def _change(self, lease: HeldLease | None, old: BlobRecord, new: BlobRecord) -> bool:
         try:
             return await self._rows.change_shards(lease, old, new)
         except OperationAborted:

@@ -79,6 +79,11 @@ def plan_repair(
     staying = [number for index, number in enumerate(blob.stores) if index not in to_move]
     holders = [conditions[number].record for number in staying if number in conditions]
     ranking = rank_stores(blob.id.bytes, [store for store in usable.values() if store.number not in blob.stores])
+    of_class = policy.for_class(blob.storage_class)
+    if of_class.drive_type:  # Other drives remain candidates, because redundancy matters more.
+        ranking = sorted(ranking, key=lambda store: store.number not in of_class.numbers)
+        if of_class.is_wide and of_class.numbers.issuperset(staying) and len(of_class.stores) >= blob.profile.shards:
+            policy = of_class
     stripe = policy.stripe_of(blob.profile, policy.topology) if policy.is_wide else None
     for index, store in zip(to_move, spread(ranking, len(to_move), holders, stripe), strict=False):
         if stripe is None or found[index] is not ShardState.GOOD or stripe.admits(store, holders):

@@ -19,7 +19,8 @@ from dataplane.crypto.keys import DecryptionError
 from dataplane.erasure.codec import codec_for
 from dataplane.erasure.frames import BadFrame, open_frame, shard_seed
 from dataplane.erasure.stripes import StripeLayout
-from dataplane.errors import EncryptionKeyMissing, ObjectDamaged
+from dataplane.errors import EncryptionKeyMissing, ObjectDamaged, TierUnavailable
+from dataplane.jobs.verify.tier_check import TierCheck
 from dataplane.jobs.verify.verdicts import HEALTHY, BadShard, Redundancy, VerifyDepth, VerifyResult, VerifyTotals
 from dataplane.objects.digests import ContentHash, DigestFeed
 from dataplane.ports import Digest
@@ -32,6 +33,7 @@ from dataplane.shards.maintenance.inspect import (
 )
 from dataplane.shards.reading.packed import read_packed
 from dataplane.shards.reading.reader import ShardReader
+from dataplane.tiers.store import TierStore
 from dataplane.transport.base import ReadGroup, ShardFailure, ShardTransport
 
 MAX_ATTEMPTS = 5
@@ -70,6 +72,7 @@ class BlobVerifier:
         *,
         depth: VerifyDepth,
         pace: ThrottleCallback | None = None,
+        tiers: TierStore | None = None,
     ) -> None:
         self._blobs = blobs
         self._transport = transport
@@ -80,7 +83,8 @@ class BlobVerifier:
         self._pace = pace
         self._slots = asyncio.Semaphore(SHARD_CONCURRENCY)
         self._verified: OrderedDict[tuple[UUID, tuple[int, ...]], VerifyResult] = OrderedDict()
-        self._reader = ShardReader(transport, envelope)
+        self._reader = ShardReader(transport, envelope, tiers=tiers)
+        self._tier_check = TierCheck(self._reader, digest_pool, totals, depth, pace)
         self._pack_lock = asyncio.Lock()
 
     async def prove_packed(self, body: PackedBody) -> tuple[VerifyResult, InlineBody | None]:
@@ -97,6 +101,8 @@ class BlobVerifier:
             await self._pace(body.length)
         try:
             content = await read_packed(self._reader, body)
+        except TierUnavailable as error:
+            return VerifyResult(Redundancy.LOST, detail=error.detail), None
         except ObjectDamaged:
             return VerifyResult(Redundancy.LOST, verdict.shards, detail="its bytes cannot be read from its pack"), None
         if verdict.state is Redundancy.LOST:
@@ -112,12 +118,24 @@ class BlobVerifier:
         """
         if not digests and self._verified.get(blob.places) is HEALTHY:
             return HEALTHY
+        verdict = HEALTHY if blob.is_remote else await self._prove_shards(blob, digests)
+        if blob.tier_copy and (fault := await self._tier_check.fault(blob, digests if blob.is_remote else ())):
+            current = await self._blobs.blob(blob.id)
+            if current is None or current.tier_copy != blob.tier_copy:
+                raise BlobChangedError(str(blob.id))
+            is_lost = blob.is_remote or verdict.state is Redundancy.LOST
+            verdict = VerifyResult(Redundancy.LOST if is_lost else Redundancy.SHORT, verdict.shards, detail=fault)
+        if verdict.state is Redundancy.FULL:
+            self._remember(blob, verdict)
+        return verdict
+
+    async def _prove_shards(self, blob: BlobRecord, digests: Sequence[Digest]) -> VerifyResult:
         for _ in range(MAX_ATTEMPTS):
             bad = await self._inspect_shards(blob)
             if not bad:
                 break
             current = await self._blobs.blob(blob.id)
-            if current is None:
+            if current is None or current.is_remote:
                 raise BlobChangedError(str(blob.id))
             if current.places == blob.places:
                 break
@@ -134,10 +152,7 @@ class BlobVerifier:
                 current = await self._blobs.blob(blob.id)
                 if current is None or current.places != blob.places:
                     raise BlobChangedError(str(blob.id))
-        verdict = _verdict(blob, bad, detail)
-        if verdict.state is Redundancy.FULL:
-            self._remember(blob, verdict)
-        return verdict
+        return _verdict(blob, bad, detail)
 
     async def _inspect_shards(self, blob: BlobRecord) -> dict[int, ShardFinding]:
         """Inspect all shards and return the findings for the bad ones, by index."""

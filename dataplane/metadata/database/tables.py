@@ -11,6 +11,7 @@ from django.db import models
 from dataplane.metadata.models import (
     AccessLogRow,
     BlobRow,
+    BlobUserRow,
     BucketStateRow,
     BucketUsageRow,
     CompressionChangeRow,
@@ -36,6 +37,8 @@ from dataplane.metadata.models import (
     StatisticsRow,
     TaskRow,
     TextIndexRow,
+    TierCopyRow,
+    TierRow,
     TracedRow,
     TraceWatcherRow,
     UploadPartRow,
@@ -76,6 +79,7 @@ def column(model: type[models.Model], name: str) -> str:
 
 ACCESS_LOG = AccessLogRow._meta.db_table
 BLOB = BlobRow._meta.db_table
+BLOB_USER = BlobUserRow._meta.db_table
 BUCKET_STATE = BucketStateRow._meta.db_table
 BUCKET_USAGE = BucketUsageRow._meta.db_table
 COMPRESSION_CHANGE = CompressionChangeRow._meta.db_table
@@ -104,6 +108,8 @@ STAGED_VERSION = StagedVersionRow._meta.db_table
 STATISTICS = StatisticsRow._meta.db_table
 TASK = TaskRow._meta.db_table
 TEXT_INDEX = TextIndexRow._meta.db_table
+TIER = TierRow._meta.db_table
+TIER_COPY = TierCopyRow._meta.db_table
 TRACED = TracedRow._meta.db_table
 TRACE_WATCHER = TraceWatcherRow._meta.db_table
 UPLOAD = UploadRow._meta.db_table

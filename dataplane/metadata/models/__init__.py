@@ -20,6 +20,7 @@ from dataplane.metadata.models.queue import LeaseRow, TaskRow
 from dataplane.metadata.models.rename_token import RenameTokenRow
 from dataplane.metadata.models.statistics import StatisticsRow
 from dataplane.metadata.models.text_index import IndexDocumentRow, IndexPassageRow, TextIndexRow
+from dataplane.metadata.models.tier import BlobUserRow, TierCopyRow, TierRow
 from dataplane.metadata.models.trace import TracedRow, TraceWatcherRow
 from dataplane.metadata.models.upload import UploadPartRow, UploadRow
 from dataplane.metadata.models.user_lease import UserLeaseRow
@@ -28,6 +29,7 @@ from dataplane.metadata.models.vector import VectorBucketRow, VectorIndexRow, Ve
 __all__ = [
     "AccessLogRow",
     "BlobRow",
+    "BlobUserRow",
     "BucketStateRow",
     "BucketUsageRow",
     "CompressionChangeRow",
@@ -53,6 +55,8 @@ __all__ = [
     "StatisticsRow",
     "TaskRow",
     "TextIndexRow",
+    "TierCopyRow",
+    "TierRow",
     "TraceWatcherRow",
     "TracedRow",
     "UploadPartRow",

@@ -42,6 +42,11 @@ class BlobRow(models.Model):
     """
     original_size = models.BigIntegerField(null=True)
     """See `BlobRecord.original_size`."""
+    storage_class = models.TextField(null=True)
+    """The warmest class of the versions that use the blob. It is NULL if all of them have always been STANDARD."""
+    tier_copy_id = models.UUIDField(null=True)
+    """The verified copy on the tier `tier_id`. `stores` is empty unless the blob is also kept locally."""
+    tier_id = models.BigIntegerField(null=True)
 
     class Meta:
         db_table = "blob"

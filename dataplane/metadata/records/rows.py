@@ -22,7 +22,7 @@ from dataplane.contracts.objects import (
     PackedBody,
     PartRecord,
 )
-from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile
+from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile, TierCopy
 from dataplane.erasure.profile import parse_profile
 from dataplane.erasure.stripes import SEAL_BYTES
 from dataplane.metadata.records.seal_column import read_seal, seal_fields
@@ -75,6 +75,9 @@ BLOB_FIELDS = (
     "coded_as",
     "wanted_profile",
     "original_size",
+    "storage_class",
+    "tier_copy_id",
+    "tier_id",
 )
 PART_FIELDS = ("number", "size", "etag", "checksum_algorithm", "checksum_value", "checksum_type", "created")
 ATTRIBUTE_FIELDS = (
@@ -148,7 +151,10 @@ def read_version(bucket_id: int, key: str, row: Sequence[Any]) -> ObjectVersion:
 
 def read_blob(row: Sequence[Any]) -> BlobRecord:
     """Build a `BlobRecord` from a row of BLOB_FIELDS."""
-    blob_id, size, k, m, segment_bytes, stores, key_id, wrapped_key, content_hash, coded_as, wanted, original_size = row
+    (
+        blob_id, size, k, m, segment_bytes, stores, key_id, wrapped_key, content_hash, coded_as, wanted, original_size,
+        storage_class, copy_id, tier_id,
+    ) = row  # fmt: skip
     return BlobRecord(
         blob_id,
         size,
@@ -160,6 +166,8 @@ def read_blob(row: Sequence[Any]) -> BlobRecord:
         coded_as,
         parse_profile(wanted) if wanted is not None else None,
         original_size,
+        storage_class,
+        None if copy_id is None else TierCopy(copy_id, tier_id),
     )
 
 

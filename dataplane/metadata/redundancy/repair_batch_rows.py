@@ -31,7 +31,7 @@ CLAIM = statement(
     ), small AS (
         SELECT ready.id AS task_id, b.*, sum(b.size) OVER (ORDER BY b.id) AS total, count(*) OVER () AS tasks
         FROM ready, LATERAL (SELECT * FROM {BLOB} WHERE id = (ready.payload ->> 'blob_id')::uuid LIMIT 1) b
-        WHERE b.refs > 0 AND b.size BETWEEN 1 AND b.segment_bytes
+        WHERE b.refs > 0 AND b.size BETWEEN 1 AND b.segment_bytes AND cardinality(b.stores) > 0
             AND NOT ready.payload @? '$.shards.* ? (@ == "{RepairReason.CORRUPT}" || @ == "{RepairReason.OWED}")'
     )
     UPDATE {TASK} t

@@ -58,9 +58,9 @@ class RepairRows:
         self._pool = pool
 
     async def live_blob(self, blob_id: UUID) -> BlobRecord | None:
-        """Return a blob's record, or None if its row is gone or it has no references."""
+        """Return a blob's record, or None if its row is gone or it has no references or no shards."""
         rows = await self._pool.read(LIVE_BLOB, {"blob_id": blob_id})
-        return read_blob(rows[0]) if rows else None
+        return blob if rows and not (blob := read_blob(rows[0])).is_remote else None
 
     async def move_shards(self, blob: BlobRecord, stores: Sequence[int]) -> bool:
         """Record new stores for a blob's shards. Return False if the row has changed or is unreferenced."""

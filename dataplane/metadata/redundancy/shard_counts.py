@@ -54,7 +54,7 @@ def _count_layouts(source: str, is_intact: str) -> Statement:
                 WHERE store <> ALL (%(lost)s::bigint[]::smallint[]) AND {is_intact}
                 GROUP BY coalesce((%(nodes)s::bigint[])[store], -store) ORDER BY 1 DESC
             ) AS per_node
-            FROM {source} WHERE b.refs > 0 OFFSET 0
+            FROM {source} WHERE b.refs > 0 AND cardinality(b.stores) > 0 OFFSET 0
         ) AS layout
         GROUP BY k, m, per_node
         """

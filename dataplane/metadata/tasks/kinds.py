@@ -76,6 +76,10 @@ class TaskKind(enum.StrEnum):
     """Abort the uploads of a deleted bucket. Payload: `{"bucket_id": ...}`."""
     REPAIR_BLOB = "RepairBlob"
     """Repair a blob's shards. Payload: `{"blob_id": ..., "shards": {"<index>": "<reason>"}}`."""
+    PLACE_BLOB = "PlaceBlob"
+    """Move a blob to the drives or the tier of its storage class. Payload: `{"blob_id": ...}`."""
+    DELETE_TIER_COPY = "DeleteTierCopy"
+    """Delete a released copy from its tier. Payload: `{"copy_id": ..., "after": <ID of a blob row to outlast>}`."""
     NOTIFY_WEBHOOK = "NotifyWebhook"
     """Send a message to a webhook.
 

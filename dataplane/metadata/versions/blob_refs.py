@@ -32,6 +32,7 @@ BLOB_TYPES = {
     "content_hash": "bytea",
     "wanted_profile": "text",
     "original_size": "bigint",
+    "storage_class": "text",
 }
 
 
@@ -83,6 +84,7 @@ def blob_parameters(blobs: Sequence[BlobRecord]) -> dict[str, PgArray]:
         "new_blob_id": UuidArray([blob.id for blob in blobs]),
         "new_blob_size": Int8Array([blob.size for blob in blobs]),
         "new_blob_original_size": Int8Array([blob.original_size for blob in blobs]),
+        "new_blob_storage_class": TextArray([blob.storage_class for blob in blobs]),
         "new_blob_k": Int8Array([blob.profile.k for blob in blobs]),
         "new_blob_m": Int8Array([blob.profile.m for blob in blobs]),
         "new_blob_segment_bytes": Int8Array([blob.segment_bytes for blob in blobs]),

@@ -130,7 +130,7 @@ class LifecycleChange:
     seen: ScannedVersion
     permanent: bool = False
     storage_class: str = ""
-    """The target storage class of a transition. If it is set, the version is relabeled instead of deleted."""
+    """The target storage class of a transition. If it is set, a PlaceBlob task moves the version's data."""
     purged_with: ScannedVersion | None = None
     """The current version that made all versions of the key due. It must be unchanged, and is itself deleted last."""
 

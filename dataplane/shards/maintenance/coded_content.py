@@ -11,16 +11,10 @@ from dataclasses import replace
 
 from dataplane.contracts.storage import BlobRecord
 from dataplane.erasure.codec import codec_for
-from dataplane.erasure.stripes import SEAL_BYTES, StripeLayout
 from dataplane.shards.maintenance.inspect import ShardState, inspect_shard
 from dataplane.shards.maintenance.rebuild import ShardSetWriter
 from dataplane.shards.writing.store_selection import WriteSettings, choose_stores
 from dataplane.transport.base import ShardFailure, ShardTransport
-
-
-def content_bytes(blob: BlobRecord) -> int:
-    stripes = StripeLayout.of(blob)
-    return blob.size + (stripes.segments * SEAL_BYTES if stripes.sealed else 0)
 
 
 async def write_content(
@@ -36,7 +30,9 @@ async def write_content(
     Raises `ShardFailure`, `StorageFull`, `QuorumNotReached` or any error from `segments` unless all shards become
     durable. Those that did are then removed if `is_new` says that no row can refer to them.
     """
-    topology, stripe = await choose_stores(transport, blob.size, settings, blob.wanted_profile)
+    topology, stripe = await choose_stores(
+        transport, blob.size, settings, blob.wanted_profile, storage_class=blob.storage_class
+    )
     profile, chosen = stripe.profile, stripe.place(blob.id.bytes, topology)
     new = replace(blob, profile=profile, stores=tuple(store.number for store in chosen))
     codec = codec_for(profile)

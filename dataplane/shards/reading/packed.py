@@ -2,12 +2,14 @@
 
 A pack is not encrypted again, so its data shards hold the bodies verbatim, and only the body's own bytes are fetched.
 If a shard is slow, unavailable or damaged, the segments around the body are read like those of any other blob.
+So is a pack on a tier.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
+from collections.abc import Sequence
 from contextlib import aclosing, closing
 
 import xxhash
@@ -30,7 +32,7 @@ def entry_checksum(data: bytes) -> int:
 async def read_packed(reader: ShardReader, body: PackedBody) -> InlineBody:
     """Return a packed body, verified but not decrypted. Raises `ObjectDamaged`."""
     pack, start, stop = body.pack, body.offset, body.offset + body.length
-    extents = StripeLayout.of(pack).data_extents(start, stop)
+    extents = [] if pack.is_remote else StripeLayout.of(pack).data_extents(start, stop)
     cached = [_read_cached(reader, body, *extent) for extent in extents]
     if all(cached):
         data = b"".join(cached)
@@ -46,6 +48,18 @@ async def read_packed(reader: ShardReader, body: PackedBody) -> InlineBody:
             logger.error("A packed body does not match its checksum", extra={"blob": str(pack.id), "offset": start})
             raise ObjectDamaged(str(pack.id), 0, pack.profile.k)
     return InlineBody(data, body.encryption, body.compressed_size)
+
+
+async def read_together(reader: ShardReader, bodies: Sequence[PackedBody]) -> list[InlineBody | None]:
+    """Return bodies of one pack, or None for each damaged one. This takes a single request to the pack's tier."""
+    start, stop = min(body.offset for body in bodies), max(body.offset + body.length for body in bodies)
+    async with aclosing(reader.read(bodies[0].pack, start, stop)) as pieces:
+        content = b"".join([piece async for piece in pieces])
+    found = ((body, content[body.offset - start : body.offset - start + body.length]) for body in bodies)
+    return [
+        InlineBody(data, body.encryption, body.compressed_size) if entry_checksum(data) == body.checksum else None
+        for body, data in found
+    ]
 
 
 def _read_cached(reader: ShardReader, body: PackedBody, shard: int, offset: int, length: int) -> bytes:

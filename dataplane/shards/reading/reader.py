@@ -15,6 +15,7 @@ from contextlib import aclosing
 from contextvars import copy_context
 from dataclasses import dataclass, field
 from functools import partial
+from typing import TYPE_CHECKING
 
 from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope, SegmentCipher
@@ -35,6 +36,9 @@ from dataplane.shards.reading.fragments import (
 from dataplane.shards.reading.spans import SPAN_SEGMENTS, LocalShardLocator, SpanReader, span_reader
 from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardTransport
+
+if TYPE_CHECKING:
+    from dataplane.tiers.store import TierStore
 
 logger = logging.getLogger(__name__)
 
@@ -71,6 +75,7 @@ class ShardReader:
         *,
         own_files: LocalShardLocator | None = None,
         on_damage: OnDamage | None = None,
+        tiers: TierStore | None = None,
     ) -> None:
         """Create the reader.
 
@@ -82,6 +87,7 @@ class ShardReader:
         self.settings = settings or ReadSettings()
         self.own_files = own_files
         self.on_damage = on_damage
+        self.tiers = tiers
         self.read_ahead = ReadAhead(
             self.settings.read_ahead_segments, self.settings.max_bytes_in_flight, metrics.BLOB_SEGMENTS_READING.inc
         )
@@ -91,11 +97,33 @@ class ShardReader:
         self._threads = bulk_threads(1, "cached-reads")
         """The thread that decrypts data from the page cache. It never waits for a drive."""
 
-    async def read(self, blob: BlobRecord, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
+    def read(self, blob: BlobRecord, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
         """Yield the verified plaintext bytes [start, stop) in pieces of at most one segment.
 
-        Close the iterator with `aclose` if it is not read to the end. Raises `ObjectDamaged` or `EncryptionKeyMissing`.
+        Close the iterator with `aclose` if it is not read to the end. Raises `ObjectDamaged`, `EncryptionKeyMissing`
+        or `TierUnavailable`.
         """
+        return self._read_remote(blob, start, stop) if blob.is_remote else self._read_shards(blob, start, stop)
+
+    async def _read_remote(self, blob: BlobRecord, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
+        assert self.tiers is not None
+        stripes = StripeLayout.of(blob)
+        if not (ranges := stripes.cover(start, stop)):
+            return
+        if blob.encryption is None:
+            async with aclosing(self.tiers.read(blob, start, stop)) as pieces:
+                async for piece in pieces:
+                    yield piece
+            return
+        try:
+            cipher = self.envelope.cipher(blob.encryption, blob.id.bytes)
+            async with aclosing(self.tiers.segments(blob, ranges[0].index, ranges[-1].index + 1)) as segments:
+                for each in ranges:
+                    yield _slice(cipher.open(each.index, await anext(segments), last=stripes.is_last(each.index)), each)
+        except DecryptionError as error:
+            raise _decryption_error(blob, error) from error
+
+    async def _read_shards(self, blob: BlobRecord, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
         ranges = StripeLayout.of(blob).cover(start, stop)
         if not ranges:
             return

@@ -9,6 +9,7 @@ from dataplane.contracts.storage import ErasureProfile, StoreRecord
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.errors import QuorumNotReached, StorageFull
 from dataplane.placement.domains import node_count
+from dataplane.placement.policy import StripePolicy
 from dataplane.placement.stripe import Stripe, Topology
 from dataplane.transport.base import ShardTransport
 
@@ -38,12 +39,16 @@ async def choose_stores(
     settings: WriteSettings,
     wanted: ErasureProfile | None = None,
     avoided: Collection[int] = (),
+    *,
+    storage_class: str | None = None,
 ) -> tuple[Topology, Stripe]:
     """Return the eligible stores and the stripe for a blob of `size` bytes, which is None if unknown.
 
     The result is the best stripe for which enough stores are available and have space. The bucket's profile `wanted`
-    takes precedence over the region's. The `avoided` stores are left out if the others span enough nodes. Raises
-    `StorageFull` or `QuorumNotReached`.
+    takes precedence over the region's. The `avoided` stores are left out if the others span enough nodes.
+    The drives of the storage class are used unless they are full or would protect less.
+
+    Raises `StorageFull` or `QuorumNotReached`.
     """
     live = await transport.writable(0)
     floor = settings.floor_profile
@@ -58,6 +63,17 @@ async def choose_stores(
     if avoided and node_count(store for store in live if store.number not in avoided) < max(2, needed_nodes):
         avoided = ()
     available, is_full = Topology([store for store in live if store.number not in avoided]), False
+    policy = transport.policy.for_class(storage_class)
+    if policy.drive_type:
+        of_class = Topology(store for store in available.stores if store.number in policy.numbers)
+        for stripe in _stripes_of_class(policy, of_class, floor, wanted or settings.wanted_profile):
+            needed_bytes = shard_bytes(size, stripe.profile, settings)
+            found = await transport.writable(needed_bytes, keep_headroom=settings.keep_headroom)
+            with_space = Topology(
+                each for each in found if each.number in policy.numbers and each.number not in avoided
+            )
+            if stripe.fits(with_space):
+                return with_space, stripe
     for stripe in transport.policy.stripes(available, floor=floor, wanted=wanted or settings.wanted_profile):
         found = await transport.writable(
             shard_bytes(size, stripe.profile, settings), keep_headroom=settings.keep_headroom
@@ -72,6 +88,20 @@ async def choose_stores(
             raise QuorumNotReached(len(live) - len(lost), len(live), "stores have stopped responding; try again")
         raise StorageFull(settings.segment_bytes if size is None else size)
     raise _too_few_stores(live, floor)
+
+
+def _stripes_of_class(
+    policy: StripePolicy, available: Topology, floor: ErasureProfile | None, wanted: ErasureProfile | None
+) -> list[Stripe]:
+    """Return the stripes on the available drives of a class that protect as well as all its drives do."""
+    best = next(policy.stripes(policy.topology, floor=floor, wanted=wanted), None)
+    if best is None or not available.stores:
+        return []
+    return [
+        stripe
+        for stripe in policy.stripes(available, floor=floor, wanted=wanted)
+        if stripe.profile.m >= best.profile.m and stripe.node_cap <= best.node_cap
+    ]
 
 
 def shard_bytes(size: int | None, profile: ErasureProfile, settings: WriteSettings) -> int:

@@ -71,14 +71,18 @@ class ShardWriter:
         self._stragglers: set[asyncio.Task[ShardFailures]] = set()
 
     def begin(
-        self, size: int | None = None, key: ObjectCipher | None = None, profile: ErasureProfile | None = None
+        self,
+        size: int | None = None,
+        key: ObjectCipher | None = None,
+        profile: ErasureProfile | None = None,
+        storage_class: str = "STANDARD",
     ) -> BlobWriter:
         """Return a writer for one blob of `size` bytes, if known. No I/O happens before the first segment.
 
         `key` is an object key that encrypts the plaintext before any other processing. `profile` is the bucket's
         erasure coding profile, which is used if enough stores are available.
         """
-        return BlobWriter(self, size, key, profile)
+        return BlobWriter(self, size, key, profile, None if storage_class == "STANDARD" else storage_class)
 
     async def close(self) -> None:
         """Wait for the shard writes that were still running when their blob reached quorum."""
@@ -95,11 +99,17 @@ class BlobWriter:
     """Writes one blob. Only one task may use it at a time."""
 
     def __init__(
-        self, owner: ShardWriter, size: int | None, key: ObjectCipher | None, profile: ErasureProfile | None
+        self,
+        owner: ShardWriter,
+        size: int | None,
+        key: ObjectCipher | None,
+        profile: ErasureProfile | None,
+        storage_class: str | None,
     ) -> None:
         self._owner = owner
         self._key = key
         self._profile = profile
+        self._storage_class = storage_class
         self._declared_size = size
         self._placement: WriteAttempt | None = None
         self._attempts = 0
@@ -175,7 +185,9 @@ class BlobWriter:
         metrics.SHARD_WRITES_DURABLE.inc(placement.plan.durable)
         metrics.SHARD_OWED.inc(len(owed))
         blob = placement.record(self._size, content_hash)
-        return WrittenBlob(blob if self._profile is None else replace(blob, wanted_profile=self._profile), owed)
+        if self._profile or self._storage_class:
+            blob = replace(blob, wanted_profile=self._profile, storage_class=self._storage_class)
+        return WrittenBlob(blob, owed)
 
     async def _write_again(self, incomplete: WriteAttempt) -> None:
         """Write the blob from the shards of an incomplete attempt to a new stripe, and remove those shards."""
@@ -254,7 +266,12 @@ class BlobWriter:
         owner, settings = self._owner, self._owner.settings
         self._attempts += 1
         topology, stripe = await choose_stores(
-            owner.transport, self._declared_size, settings, self._profile, self._avoided
+            owner.transport,
+            self._declared_size,
+            settings,
+            self._profile,
+            self._avoided,
+            storage_class=self._storage_class,
         )
         return WriteAttempt(
             owner.transport,

@@ -9,7 +9,6 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from datetime import UTC, datetime, time
 from typing import Any, Final
 
-from dataplane.contracts.minio_differences import MinioDifference
 from dataplane.contracts.objects import STORAGE_CLASSES
 from dataplane.lifecycle.rules import (
     Expiration,
@@ -55,6 +54,17 @@ def parse_lifecycle(root: Element, transition_minimum: str | None, new_id: Calla
     rules = tuple(_rule(element, new_id) for element in root.children)
     _check_consistency(rules)
     return LifecycleConfig(rules, minimum)
+
+
+def require_known_classes(configuration: LifecycleConfig, tiers: Collection[str]) -> None:
+    """Raise an error if a transition names neither one of S3's storage classes nor one of the `tiers`."""
+    known = dict.fromkeys((*_TARGETS, *sorted(tiers)))
+    for name in sorted(configuration.target_classes.difference(known)):
+        raise S3Error(
+            "MalformedXML",
+            f"<StorageClass> must be one of {', '.join(known)}, not {name[:100]!r}. An operator adds a tier with "
+            "`mc ilm tier add` or `anvil admin tiers create`.",
+        )
 
 
 def _check_consistency(rules: Iterable[LifecycleRule]) -> None:
@@ -258,17 +268,17 @@ def _transition(element: Element, old_form: bool) -> Transition:
     days_name = "NoncurrentDays" if noncurrent else "Days"
     fields = children_by_name(element, ("StorageClass", days_name, "NewerNoncurrentVersions" if noncurrent else "Date"))
     date = _midnight(fields["Date"]) if "Date" in fields else None
-    if "StorageClass" not in fields or (days_name in fields) == (date is not None):
+    storage_class = fields["StorageClass"].text.strip() if "StorageClass" in fields else ""
+    if storage_class and storage_class not in STORAGE_CLASSES and days_name not in fields and date is None:
+        # MinIO's clients omit a count of 0 days.
+        return Transition(storage_class, 0, newer_versions=_newer_versions(fields, element.name, old_form))
+    if not storage_class or (days_name in fields) == (date is not None):
         raise element.malformed(f"needs <StorageClass> and <{days_name}>" + ("" if noncurrent else " or <Date>"))
-    storage_class = fields["StorageClass"].text.strip()
-    if storage_class not in STORAGE_CLASSES:
-        problem = f"must be one of {', '.join(_TARGETS)}, not {storage_class[:100]!r}"
-        raise fields["StorageClass"].malformed(f"{problem}. {MinioDifference.TIERS.message}")
-    if storage_class not in _TARGETS:
+    if storage_class in STORAGE_CLASSES and storage_class not in _TARGETS:
         raise invalid_argument("StorageClass", storage_class, "Invalid target Storage class for Transition action")
     if date is not None:
         return Transition(storage_class, date=date)
-    days, minimum = _count(fields[days_name]), _TARGETS[storage_class]
+    days, minimum = _count(fields[days_name]), _TARGETS.get(storage_class, 0)
     if days < minimum:
         message = f"'{days_name}' in {element.name} action must be greater than or equal to {minimum} for storageClass "
         raise invalid_argument(days_name, str(days), f"{message}'{storage_class}'")

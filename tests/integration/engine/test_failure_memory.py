@@ -14,10 +14,10 @@ import pytest
 from anvil.s3.request_signing import Credential
 from dataplane.crypto.envelope import Envelope
 from dataplane.errors import ObjectDamaged, QuorumNotReached
-from dataplane.replication.remote import RemoteEndpoint, RemoteS3Client
 from dataplane.runtime.failpoints import armed, failing, on_hit
 from dataplane.shards.reading.reader import ShardReader
 from dataplane.shards.writing.writer import ShardWriter
+from dataplane.transport.remote_s3 import RemoteEndpoint, RemoteS3Client
 from tests.integration.engine.test_peer_batches import DATA, Stored, write
 from tests.integration.engine.test_peers import MIB
 from tests.support.crashes.damage import DAMAGE

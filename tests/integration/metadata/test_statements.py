@@ -116,7 +116,7 @@ def test_no_statement_walks_an_index_of_all_versions(connection: psycopg.Connect
         for detail in scans.findall(plan_of(name, connection))
         if not re.search(r"Index Cond: .*id = ", detail)
     }
-    assert walking == {"staging.BACKFILL"}
+    assert walking == {"staging.BACKFILL", "blob_classes.NEXT_VERSIONS"}
 
 
 @pytest.mark.parametrize("name", ["multipart.PRUNE_COMPLETED", "upload_cleanup.OLD_UPLOADS"])

@@ -8,7 +8,7 @@ import os
 import pytest
 
 from anvil.s3.request_signing import Credential
-from dataplane.replication.remote import RemoteEndpoint, RemoteS3Client, RemoteUnreachable
+from dataplane.transport.remote_s3 import RemoteEndpoint, RemoteS3Client, RemoteUnreachable
 from tests.support.ports import free_ports
 
 

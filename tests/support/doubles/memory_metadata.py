@@ -228,6 +228,12 @@ class MemoryMetadata:
         locked = self._lock(bucket, version.key)
         self._change(locked, require_unchanged(locked, version), acl=acl)
 
+    async def tier_names(self) -> list[str]:
+        return []
+
+    async def has_remote_part(self, version: ObjectVersion) -> bool:
+        return False
+
     async def restore(self, bucket: BucketRecord, version: ObjectVersion, until: datetime) -> None:
         locked = self._lock(bucket, version.key)
         self._change(locked, require_unchanged(locked, version), restored_until=until)

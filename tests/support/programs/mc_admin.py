@@ -1,4 +1,4 @@
-"""Runs `mc admin` with the alias `s` for an app."""
+"""Runs `mc admin`, or another group of commands, with the alias `s` for an app."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ from tests.support.s3_node import App
 
 
 class McAdmin:
-    def __init__(self, app: App, folder: Path) -> None:
-        self._command = [program("mc"), "--config-dir", str(folder / "mc"), "--no-color", "admin"]
+    def __init__(self, app: App, folder: Path, group: str = "admin") -> None:
+        self._command = [program("mc"), "--config-dir", str(folder / "mc"), "--no-color", group]
         self._environment = {**os.environ, "MC_HOST_s": app.url.replace("//", f"//{app.access_key}:{app.secret_key}@")}
 
     def run(self, *arguments: str) -> str:

@@ -16,7 +16,7 @@ import subprocess
 import urllib.request
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -43,6 +43,7 @@ class OtherStore:
     access_key: str
     secret_key: str
     region: str = REGION
+    pid: int | None = None
 
     def s3(self) -> Any:
         """Return a boto3 client that sends only the checksums that S3 requires, which every store accepts."""
@@ -108,8 +109,8 @@ def minio_server(
     command = [program("minio"), "server", "--quiet", "--address", f"127.0.0.1:{port}", str(directory / "data")]
     with running(
         command, environment, directory / "minio.log", lambda: _answers(f"{store.url}/minio/health/cluster", authority)
-    ):
-        yield store
+    ) as server:
+        yield replace(store, pid=server.pid)
 
 
 @contextmanager

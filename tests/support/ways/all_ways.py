@@ -47,6 +47,10 @@ NO_WAYS: Final[Mapping[str, tuple[str, ...]]] = {
     "They work on shards, and neither show nor change an object.": (
         "task DeleteObject",
         "task RepairBlob",
+        "task PlaceBlob",
+        "task DeleteTierCopy",
+        "lease storage-classes",
+        "lease tier-scrub",
         *(
             f"lease {name}"
             for name in ("scrub/N", "orphans/N", "losses", "moves", "rebalance", "packing/N", "compaction")

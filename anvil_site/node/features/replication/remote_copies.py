@@ -13,9 +13,9 @@ from control.deployment import get_deployment
 from control.directory.subscriptions import load_remote
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.replication.attempt import DestinationDownError
-from dataplane.replication.remote import RemoteEndpoint, RemoteS3Client
 from dataplane.replication.remote_requests import RemoteBucketClient
 from dataplane.replication.rules import ReplicationRule
+from dataplane.transport.remote_s3 import RemoteEndpoint, RemoteS3Client
 
 COOLDOWN_SECONDS: Final = 3.0
 """The time for which an unresponsive endpoint is skipped, so that each key does not wait for its own timeout."""

@@ -17,10 +17,10 @@ from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm
 from dataplane.contracts.objects import ObjectVersion
 from dataplane.objects.checksums import multipart_checksum, supports_type
 from dataplane.replication.attempt import ReplicationAttempt, ReplicationError
-from dataplane.replication.remote import RemoteResponse
 from dataplane.replication.remote_requests import VERSION_ID, RemoteBucketClient, ReplicaRejectedError
 from dataplane.replication.remote_target import UNVERSIONED, ReplicaWriteResult
 from dataplane.replication.rules import REPLICA_CHECKSUM, REPLICA_OF
+from dataplane.transport.remote_s3 import RemoteResponse
 from s3gateway.delegation.inert_metadata import inert_metadata
 
 LARGE_BYTES: Final = 1 << 20

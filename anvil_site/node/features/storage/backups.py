@@ -36,7 +36,7 @@ def restore_destination(options: Options, node: RunningNode) -> RestoreDestinati
 @asynccontextmanager
 async def _open_for_reading(options: Options) -> AsyncIterator[ClusterStores]:
     async with open_inspection(options, await asyncio.to_thread(local_stores, options)) as opened:
-        yield ClusterStores(opened.pool, opened.transport)
+        yield ClusterStores(opened.pool, opened.transport, opened.tiers)
 
 
 @asynccontextmanager
@@ -50,4 +50,4 @@ async def _open_for_writing(options: Options, node: RunningNode) -> AsyncIterato
                 await asyncio.to_thread(fetch_view, feed_path(node.socket_dir), _MEMBERSHIP_TIMEOUT_SECONDS)
             )
             await engine.stores.refresh()
-        yield ClusterStores(engine.metadata.pool, engine.transport)
+        yield ClusterStores(engine.metadata.pool, engine.transport, engine.tiers)

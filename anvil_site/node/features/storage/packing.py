@@ -15,6 +15,7 @@ from dataplane.erasure.profile import parse_profile
 from dataplane.jobs.packing.compaction import Compactor
 from dataplane.jobs.packing.pack_writer import PackWriter
 from dataplane.jobs.packing.packer import NAME, NodeVersions, Packer, PackSettings
+from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.packs.garbage import GarbageRows
 from dataplane.metadata.packs.moves import PackMoves
 from dataplane.metadata.packs.staging import StagingRows
@@ -29,19 +30,20 @@ def packing_jobs(options: Options, engine: Engine, keeper: LeaseManager) -> list
     async def wanted_profile(bucket_id: int, storage_class: str) -> ErasureProfile | None:
         return class_profiles.get(storage_class) or await in_thread(_bucket_profile, bucket_id)
 
-    async def period() -> tuple[float, float]:
-        return await snapshot_period(pool) if options.metadata_snapshot_interval_seconds else NO_SNAPSHOTS
-
     staging, garbage = StagingRows(pool), GarbageRows(pool)
     writer = PackWriter(PackMoves(pool), engine.shard_reader, lambda: engine.shard_writer.settings, wanted_profile)
     settings = PackSettings(options.pack_after_seconds or LONG_IDLE_INTERVAL_SECONDS)
-    compaction = Compactor(garbage, writer, period, settings).periodic_jobs(keeper)
+    compaction = Compactor(garbage, writer, partial(recoverable_period, options, pool), settings).periodic_jobs(keeper)
     if not options.pack_after_seconds:
         return [*compaction, PeriodicJob(NAME, staging.stop, LONG_IDLE_INTERVAL_SECONDS)]
     nodes = NodeVersions(
         partial(in_thread, old_nodes, options.region), partial(in_thread, exclude_old_nodes, options.region)
     )
     return [*compaction, *Packer(staging, garbage, writer, keeper, nodes=nodes, settings=settings).periodic_jobs()]
+
+
+async def recoverable_period(options: Options, pool: MetadataPool) -> tuple[float, float]:
+    return await snapshot_period(pool) if options.metadata_snapshot_interval_seconds else NO_SNAPSHOTS
 
 
 def _bucket_profile(bucket_id: int) -> ErasureProfile | None:

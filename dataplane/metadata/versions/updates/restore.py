@@ -1,4 +1,4 @@
-"""Records that an archived object is restored, and until when. Its data is always online, so nothing is moved."""
+"""Records that an archived object is restored, and until when. A PlaceBlob task fetches data from a tier."""
 
 from __future__ import annotations
 

@@ -6,6 +6,8 @@ import os
 from pathlib import Path
 from typing import NamedTuple
 
+from dataplane.contracts.storage import DriveType
+
 
 class IoCounters(NamedTuple):
     """The kernel's totals for a block device, from which `iostat` derives its figures."""
@@ -31,6 +33,16 @@ def disk_of(device: int, sysfs: Path = Path("/sys")) -> str:
     """
     try:
         return _underlying(_device_link(device, sysfs))
+    except OSError:
+        return ""
+
+
+def drive_type_of(device: int, sysfs: Path = Path("/sys")) -> str:
+    """Return the `DriveType` that the kernel reports, or "" if the device is not a block device."""
+    try:
+        path = _device_link(device, sysfs).resolve(strict=True)
+        disk = path.parent if (path / "partition").exists() else path
+        return (DriveType.HDD if int((disk / "queue/rotational").read_bytes()) else DriveType.SSD).value
     except OSError:
         return ""
 

@@ -11,6 +11,7 @@ from typing import Final
 from urllib.request import getproxies_environment, proxy_bypass_environment  # type: ignore[attr-defined]
 
 import aiohttp
+from aiohttp.typedefs import LooseHeaders
 from yarl import URL
 
 from anvil.s3.protocol import build_request, is_error_document, read_error
@@ -72,10 +73,11 @@ def proxy_for(url: URL) -> str | None:
 class RemoteS3Client:
     """The HTTP client for remote S3 stores. Create one per process, in its event loop."""
 
-    def __init__(self) -> None:
+    def __init__(self, max_connections: int = 100) -> None:
+        """Create the client. With `max_connections` of 0, no request ever waits for a connection."""
         self._resolver = CachingResolver()
         self._session = create_session(
-            aiohttp.TCPConnector(resolver=self._resolver),
+            aiohttp.TCPConnector(resolver=self._resolver, limit=max_connections),
             connect_seconds=CONNECT_SECONDS,
             read_seconds=READ_TIMEOUT_SECONDS,
         )
@@ -99,26 +101,16 @@ class RemoteS3Client:
 
         `path` is the unencoded `/bucket/key`. `size` is the length of a streamed body.
         """
-        base = URL(endpoint.url)
         length = len(body) if isinstance(body, bytes) else size or 0
         sent = body if isinstance(body, bytes) else _RequestBody(body)
-        host = endpoint.url.split("://", 1)[1].split("/", 1)[0]
         payload = hashlib.sha256(body).hexdigest() if isinstance(body, bytes) else UNSIGNED_PAYLOAD
-        target, lines = build_request(
-            endpoint.credential,
-            endpoint.region,
-            method=method,
-            path=encoded_path(base.path.rstrip("/") + path),
-            query=encoded_query((query or {}).items()),
-            headers={**(headers or {}), "host": host, "x-amz-content-sha256": payload},
-            length=length,
-        )
-        url = URL(f"{base.origin()}{target}", encoded=True)
+        signed = {**(headers or {}), "x-amz-content-sha256": payload}
+        url, lines = _sign(endpoint, method, path, query=query or {}, headers=signed, length=length)
         try:
             async with (
                 asyncio.timeout(2 * READ_TIMEOUT_SECONDS + length / MIN_BYTES_PER_SECOND),
                 self._session.request(
-                    method, url, headers=lines, data=sent, allow_redirects=False, proxy=proxy_for(base)
+                    method, url, headers=lines, data=sent, allow_redirects=False, proxy=proxy_for(url)
                 ) as reply,
             ):
                 response = RemoteResponse(reply.headers, await read_body(reply, _MAX_RESPONSE_BYTES))
@@ -129,9 +121,64 @@ class RemoteS3Client:
                 raise sent.failure from error
             raise RemoteUnreachable(f"{endpoint.url} does not answer: {_cause(error)}") from error
         if reply.status >= 300 or is_error_document(response.body):
-            failure = read_error(reply.status, response.body)
-            raise RemoteResponseError(reply.status, failure.code or f"{reply.status} {reply.reason}", failure.message)
+            raise _response_error(reply, response.body)
         return response
+
+    async def read_range(
+        self, endpoint: RemoteEndpoint, path: str, span: range, *, timeout_seconds: float
+    ) -> AsyncGenerator[bytes, None]:
+        """Yield a range of an object's bytes as they arrive. It ends early if the object does.
+
+        The timeout applies to each wait for the remote. Raises the same errors as `request`.
+        """
+        headers = {"range": f"bytes={span.start}-{span.stop - 1}", "x-amz-content-sha256": hashlib.sha256().hexdigest()}
+        url, lines = _sign(endpoint, "GET", path, query={}, headers=headers, length=0)
+        try:
+            async with asyncio.timeout(timeout_seconds):
+                reply = await self._session.get(url, headers=lines, allow_redirects=False, proxy=proxy_for(url))
+            async with reply:
+                if reply.status >= 300:
+                    async with asyncio.timeout(timeout_seconds):
+                        raise _response_error(reply, await read_body(reply, _MAX_RESPONSE_BYTES))
+                if reply.status != 206 and span.start:
+                    raise RemoteResponseError(reply.status, "NotImplemented", "the Range header was ignored")
+                missing = len(span)
+                while missing:
+                    async with asyncio.timeout(timeout_seconds):
+                        piece = await reply.content.read(min(missing, _PIECE_BYTES))
+                    if not piece:
+                        return
+                    missing -= len(piece)
+                    yield piece
+        except (aiohttp.ClientError, OSError, TimeoutError) as error:
+            raise RemoteUnreachable(f"{endpoint.url} does not answer: {_cause(error)}") from error
+
+
+def _sign(
+    endpoint: RemoteEndpoint,
+    method: str,
+    path: str,
+    *,
+    query: Mapping[str, str],
+    headers: Mapping[str, str],
+    length: int,
+) -> tuple[URL, LooseHeaders]:
+    base, host = URL(endpoint.url), endpoint.url.split("://", 1)[1].split("/", 1)[0]
+    target, lines = build_request(
+        endpoint.credential,
+        endpoint.region,
+        method=method,
+        path=encoded_path(base.path.rstrip("/") + path),
+        query=encoded_query(query.items()),
+        headers={**headers, "host": host},
+        length=length,
+    )
+    return URL(f"{base.origin()}{target}", encoded=True), lines
+
+
+def _response_error(reply: aiohttp.ClientResponse, body: bytes) -> RemoteResponseError:
+    failure = read_error(reply.status, body)
+    return RemoteResponseError(reply.status, failure.code or f"{reply.status} {reply.reason}", failure.message)
 
 
 def _cause(error: Exception) -> str:

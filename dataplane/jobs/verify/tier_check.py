@@ -1,0 +1,63 @@
+"""Verifies a blob's copy on its tier."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from concurrent.futures import Executor
+from contextlib import aclosing
+from dataclasses import replace
+
+from dataplane.contracts.storage import BlobRecord
+from dataplane.errors import EncryptionKeyMissing, ObjectDamaged, TierUnavailable
+from dataplane.jobs.verify.verdicts import VerifyDepth, VerifyTotals
+from dataplane.objects.digests import DigestFeed
+from dataplane.ports import Digest
+from dataplane.shards.maintenance.inspect import ThrottleCallback
+from dataplane.shards.reading.reader import ShardReader
+from dataplane.tiers.store import layout_of
+
+
+class TierCheck:
+    """Downloads often cost money, so only the depth READ fetches the content. The others check that it is there."""
+
+    def __init__(
+        self,
+        reader: ShardReader,
+        pool: Executor,
+        totals: VerifyTotals,
+        depth: VerifyDepth,
+        pace: ThrottleCallback | None,
+    ) -> None:
+        self._reader = reader
+        self._pool = pool
+        self._totals = totals
+        self._depth = depth
+        self._pace = pace
+
+    async def fault(self, blob: BlobRecord, digests: Sequence[Digest] = ()) -> str:
+        """Describe what is wrong with the copy, or return ""."""
+        assert self._reader.tiers is not None
+        try:
+            bucket = await self._reader.tiers.bucket_of(blob)
+            self._totals.profiles[f"tier {bucket.tier.name}"] += 1
+            if self._depth is VerifyDepth.READ:
+                await self._read(replace(blob, stores=()), digests)
+            else:
+                await bucket.verify_presence(layout_of(blob))
+        except TierUnavailable as error:
+            return error.detail
+        except (ObjectDamaged, EncryptionKeyMissing) as error:
+            return f"decryption failed: {error}"
+        return ""
+
+    async def _read(self, blob: BlobRecord, digests: Sequence[Digest]) -> None:
+        feed = DigestFeed(digests, self._pool)
+        try:
+            async with aclosing(self._reader.read(blob, 0, blob.size)) as pieces:
+                async for piece in pieces:
+                    self._totals.bytes_read += len(piece)
+                    await feed.feed(bytes(piece))
+                    if self._pace is not None:
+                        await self._pace(len(piece))
+        finally:
+            await feed.drain()

@@ -1,0 +1,1 @@
+"""The queries for storage classes and remote tiers."""

@@ -1,0 +1,224 @@
+"""Objects move to a tier in MinIO and behave as before. tests/faults/test_tier_failures.py has the failures."""
+
+from __future__ import annotations
+
+import json
+import random
+import secrets
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.support import snapshots
+from tests.support.crashes.drive_node import DriveNode, drive_node
+from tests.support.metadata import assert_consistent, rows
+from tests.support.minio_admin import add_user
+from tests.support.packs import wait_until_packed
+from tests.support.programs.mc_admin import McAdmin
+from tests.support.programs.other_stores import OtherStore, minio
+from tests.support.remote_tiers import (
+    BODIES,
+    OPTIONS,
+    Tier,
+    delete_all,
+    expire_restores,
+    fill,
+    is_remote,
+    is_restored,
+    read_all,
+    rest,
+    wait_until_remote,
+)
+from tests.support.requests import replication
+from tests.support.s3_node import S3Node, refusal
+from tests.support.waiting import wait_until
+
+__all__ = ["minio"]
+
+
+@pytest.fixture(scope="module")
+def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[DriveNode]:
+    """A node that does not encrypt at rest, which shows that the tier still gets only ciphertext."""
+    with drive_node(tmp_path_factory.mktemp("tiers"), 3, OPTIONS | {"ENCRYPT_AT_REST": "false"}) as started:
+        started.start()
+        yield started
+
+
+@pytest.fixture
+def s3(node: DriveNode) -> Any:
+    return node.app.s3()
+
+
+@pytest.fixture
+def bucket(s3: Any) -> Iterator[str]:
+    s3.create_bucket(Bucket=(name := f"data-{secrets.token_hex(4)}"))
+    yield name
+    delete_all(s3, name)
+
+
+def test_mc_moves_objects_to_a_tier_and_deleting_them_empties_it(
+    node: DriveNode, minio: OtherStore, s3: Any, bucket: str, tmp_path: Path
+) -> None:
+    tier, mc = Tier(node, minio), McAdmin(node.app, tmp_path, "ilm")
+    fill(s3, bucket)
+    wait_until_packed(node.databases.regional_url)
+    before = s3.list_objects_v2(Bucket=bucket)["Contents"]
+    rule = ("rule", "add", f"s/{bucket}", "--transition-days", "0", "--transition-tier", tier.name)
+    assert "mc ilm tier add" in mc.run(*rule)
+    keys = ("--access-key", minio.access_key, "--secret-key", minio.secret_key)
+    assert "Added" in mc.run(
+        "tier", "add", "minio", "s", tier.name, "--endpoint", minio.url, "--bucket", tier.bucket, *keys
+    )
+    assert "rule added" in mc.run(*rule)
+    wait_until(lambda: not snapshots.object_files(node.paths), "the local shards are gone")
+
+    assert s3.list_objects_v2(Bucket=bucket)["Contents"] == [each | {"StorageClass": tier.name} for each in before]
+    assert read_all(s3, bucket) == BODIES
+    choices = random.Random(52)
+    for key, body in [*BODIES.items()] * 5:
+        start, end = sorted(choices.sample(range(len(body)), 2))
+        assert (
+            s3.get_object(Bucket=bucket, Key=key, Range=f"bytes={start}-{end}")["Body"].read() == body[start : end + 1]
+        )
+    assert not any(b"walrus" in tier.read(key) for key in tier.object_keys())
+    listed = mc.run("tier", "ls", "s", "--json")
+    assert tier.bucket in listed and minio.secret_key not in listed
+    wait_until(lambda: '"numVersions":4' in mc.run("tier", "info", "s", "--json"), "the statistics count the objects")
+    assert json.loads(mc.run("tier", "update", "s", tier.name, *keys, "--json"))["status"] == "success"
+    assert json.loads(mc.run("tier", "check", "s", tier.name, "--json"))["status"] == "success"
+
+    s3.put_object(Bucket=bucket, Key="new", Body=b"new")
+    assert s3.head_object(Bucket=bucket, Key="new")["StorageClass"] == tier.name
+    assert bucket in mc.run("tier", "rm", "s", tier.name)
+    s3.delete_bucket_lifecycle(Bucket=bucket)
+    assert "it holds" in mc.run("tier", "rm", "s", tier.name, "--force", "--dangerous")
+    delete_all(s3, bucket)
+    tier.wait_until_empty()
+    assert json.loads(mc.run("tier", "rm", "s", tier.name, "--json"))["status"] == "success"
+    assert refusal(s3.put_object, Bucket=bucket, Key="key", StorageClass=tier.name) == (400, "InvalidStorageClass")
+    assert_consistent(node.databases.regional_url)
+
+
+def test_shared_data_is_local_while_one_of_its_objects_is(
+    node: DriveNode, minio: OtherStore, s3: Any, bucket: str
+) -> None:
+    tier, body = Tier(node, minio).create(), BODIES["large"]
+    s3.put_object(Bucket=bucket, Key="cold", Body=body, StorageClass=tier.name)
+    wait_until_remote(node)
+    s3.copy_object(Bucket=bucket, Key="hot", CopySource=f"{bucket}/cold")
+    tier.wait_until_empty()
+    assert read_all(s3, bucket) == {"cold": body, "hot": body}
+    s3.delete_object(Bucket=bucket, Key="hot")
+    wait_until_remote(node)
+
+    colder = Tier(node, minio).create()
+    s3.copy_object(Bucket=bucket, Key="cold", CopySource=f"{bucket}/cold", StorageClass=colder.name)
+    tier.wait_until_empty()
+    wait_until_remote(node)
+    assert len(colder.object_keys()) == 1 and read_all(s3, bucket) == {"cold": body}
+
+
+def test_a_restore_keeps_a_local_copy_which_replaces_a_damaged_one(
+    node: DriveNode, minio: OtherStore, s3: Any, bucket: str
+) -> None:
+    tier = Tier(node, minio).create()
+    fill(s3, bucket, StorageClass=tier.name, ServerSideEncryption="aws:kms")
+    wait_until_remote(node)
+    for key in BODIES:
+        s3.restore_object(Bucket=bucket, Key=key, RestoreRequest={"Days": 1})
+    wait_until(lambda: all(is_restored(s3, bucket, key) for key in BODIES), "all objects are restored")
+    for key in tier.object_keys():
+        tier.remote.put_object(Bucket=tier.bucket, Key=key, Body=tier.read(key)[::-1])
+    assert read_all(s3, bucket) == BODIES
+    expire_restores(node)
+    wait_until_remote(node)
+    assert read_all(s3, bucket) == BODIES
+
+
+def test_a_tier_in_use_moves_only_with_its_data(node: DriveNode, minio: OtherStore, s3: Any, bucket: str) -> None:
+    tier, other = Tier(node, minio).create(), Tier(node, minio)
+    s3.put_object(Bucket=bucket, Key="first", Body=BODIES["large"], StorageClass=tier.name)
+    wait_until_remote(node)
+    assert "pause it" in tier.request("PATCH", bucket=other.bucket).text
+    assert tier.request("PATCH", paused=True).status_code == 200
+    s3.put_object(Bucket=bucket, Key="second", Body=BODIES["parts"], StorageClass=tier.name)
+    waiting = "SELECT FROM task WHERE last_error LIKE '%%is paused%%'"
+    wait_until(lambda: rows(node.databases.regional_url, waiting), "the upload waits")
+    assert "Copy all its objects" in tier.request("PATCH", bucket=other.bucket).text
+    assert "SignatureDoesNotMatch" in tier.request("PATCH", secret_key="wrong").text
+    [key] = tier.object_keys()
+    other.remote.put_object(Bucket=other.bucket, Key=key, Body=tier.read(key))
+    assert tier.request("PATCH", bucket=other.bucket, paused=False).status_code == 200
+    wait_until_remote(node)
+    tier.remote.delete_object(Bucket=tier.bucket, Key=key)
+    assert read_all(s3, bucket) == {"first": BODIES["large"], "second": BODIES["parts"]}
+
+
+def test_unsuitable_tiers_are_refused_with_the_cause(node: DriveNode, minio: OtherStore) -> None:
+    tier, versioned = Tier(node, minio), Tier(node, minio)
+    tier.remote.put_bucket_versioning(Bucket=versioned.bucket, VersioningConfiguration={"Status": "Enabled"})
+    for change, cause in (
+        ({"name": "cold"}, "capital letters"),
+        ({"name": "STANDARD"}, "always local"),
+        ({"bucket": "absent"}, "NoSuchBucket"),
+        ({"bucket": f"{tier.bucket}/folder"}, "belongs in the prefix"),
+        ({"bucket": versioned.bucket}, "versioning"),
+        ({"prefix": "../other"}, "must be a folder"),
+        ({"remote_class": "GLACIER"}, "without a restore"),
+        ({"access_key": "unknown"}, "InvalidAccessKeyId"),
+    ):
+        reply = rest(node, "POST", "tiers/", **tier.settings | change)
+        assert reply.status_code == 400 and cause in reply.text, reply.text
+    assert tier.create().object_keys() == []
+    assert rest(node, "POST", "tiers/", **tier.settings).status_code == 409
+
+
+def test_only_permitted_users_of_the_operator_manage_tiers(node: DriveNode, s3_node: S3Node) -> None:
+    reader = add_user(node.app, {"Effect": "Allow", "Action": ["admin:ListTier"]})
+    denied = add_user(
+        node.app, {"Effect": "Allow", "Action": ["admin:*"]}, {"Effect": "Deny", "Action": ["admin:ListTier"]}
+    )
+    callers = (node.app, reader, denied, s3_node.other, s3_node.main)  # s3_node has two tenants, and no operator.
+    assert [each.raw("GET", "/minio/admin/v3/tier").status for each in callers] == [200, 200, 403, 403, 403]
+    assert [each.raw("DELETE", "/minio/admin/v3/tier/COLD").status for each in callers] == [404, 403, 404, 403, 403]
+
+
+@pytest.mark.long
+def test_compaction_deletes_small_objects_from_a_tier(node: DriveNode, minio: OtherStore, s3: Any, bucket: str) -> None:
+    tier, bodies = Tier(node, minio).create(), {str(number): secrets.token_bytes(20_000) for number in range(20)}
+    for key, body in bodies.items():
+        s3.put_object(Bucket=bucket, Key=key, Body=body, StorageClass=tier.name)
+    wait_until_remote(node)
+    for key in bodies.keys() - {"3", "4"}:
+        s3.delete_object(Bucket=bucket, Key=key)
+    wait_until(lambda: tier.request("GET").json()["usage"]["bytes"] == 40_000 and is_remote(node), "the packs shrink")
+    assert read_all(s3, bucket) == {key: bodies[key] for key in "34"}
+
+
+def test_the_replica_of_a_tiered_object_is_local(node: DriveNode, minio: OtherStore, s3: Any, bucket: str) -> None:
+    s3.create_bucket(Bucket="replicas")
+    for name in (bucket, "replicas"):
+        s3.put_bucket_versioning(Bucket=name, VersioningConfiguration={"Status": "Enabled"})
+    fill(s3, bucket, StorageClass=Tier(node, minio).create().name)
+    wait_until_remote(node)
+    replication.replicate(s3, bucket, replication.rule("replicas", ExistingObjectReplication={"Status": "Enabled"}))
+    replication.wait_for(s3, bucket, "COMPLETED", *BODIES)
+    assert {each["StorageClass"] for each in s3.list_objects_v2(Bucket="replicas")["Contents"]} == {"STANDARD"}
+    assert read_all(s3, "replicas") == BODIES
+    delete_all(s3, "replicas")
+
+
+def test_compressed_objects_stay_compressed_on_a_tier(node: DriveNode, minio: OtherStore, s3: Any, bucket: str) -> None:
+    tier = Tier(node, minio).create()
+    assert rest(node, "PATCH", f"buckets/{bucket}/", compression=True).status_code == 200
+    bodies = {key: BODIES[key] for key in ("small", "large")}
+    for key, body in bodies.items():
+        s3.put_object(Bucket=bucket, Key=key, Body=body, StorageClass=tier.name)
+    wait_until_remote(node)
+    assert sum(len(tier.read(key)) for key in tier.object_keys()) < len(bodies["small"])
+    assert read_all(s3, bucket) == bodies
+    assert (
+        s3.get_object(Bucket=bucket, Key="large", Range="bytes=1500000-")["Body"].read() == bodies["large"][1_500_000:]
+    )
