@@ -17,6 +17,7 @@ import sys
 import tempfile
 import venv
 from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from textwrap import dedent, wrap
 
@@ -34,9 +35,12 @@ from tests.conformance.s3tests.extras import write_extras
 from tests.conformance.s3tests.issuer import ISSUER, issuer
 from tests.conformance.s3tests.recorder import RECORD_FILE
 from tests.support.node_process import ROOT, RunningNode, running_node
+from tests.support.programs.other_stores import OtherStore
 
 VENV = ROOT / ".venv-s3tests"
-CASE_SECONDS = 180
+CASE_SECONDS = 600
+LIFECYCLE_PROCESSES = 6
+"""The lifecycle cases mostly sleep, some for minutes, so they run side by side."""
 OPTIONS = {
     "LIFECYCLE_DAY_SECONDS": "10",
     "ACCOUNTLESS_TENANT": "s3alt",
@@ -99,6 +103,31 @@ def make_users(node: RunningNode) -> configparser.ConfigParser:
     return configuration
 
 
+def add_tiers(node: RunningNode, remote: RunningNode, configuration: configparser.ConfigParser, folder: Path) -> None:
+    """Give the node tiers in a second node, for the suite's transition and restore cases."""
+    OtherStore(remote.url, remote.access_key, remote.secret_key).s3().create_bucket(Bucket="cold")
+    (folder / "secret").write_text(remote.secret_key)
+    keys = ("--access-key", remote.access_key, "--secret-key-file", str(folder / "secret"))
+    for name in ("WARM", "COOL", "COLD"):
+        node.manage("tiers_create", "--name", name, "--url", remote.url, "--bucket", "cold", *keys)
+    configuration["s3 main"].update(
+        storage_classes="WARM, COOL",
+        rgw_restore_debug_interval="5",
+        rgw_restore_processor_period="5",
+    )
+    configuration["s3 cloud"] = {
+        "port": str(remote.port),
+        "access_key": remote.access_key,
+        "secret_key": remote.secret_key,
+        "cloud_storage_class": "COLD",
+        "storage_class": "WARM",
+        "target_path": "cold",
+        "retain_head_object": "true",
+        "allow_read_through": "true",
+        "read_through_restore_days": "1",
+    }
+
+
 class Suite:
     """The checkout, run by its own Python; its configuration, record and lists of cases lie in `folder`."""
 
@@ -142,12 +171,18 @@ class Suite:
         return {area: found[area] for area in sorted(found, key=ALONE.__contains__)}
 
     def run(self, area: str, node_ids: list[str]) -> None:
-        names = self._folder / "cases.txt"
-        for batch in [[one] for one in node_ids] if area in ALONE else [node_ids]:
-            names.write_text("".join(f"{one}\n" for one in batch))
+        processes = min(LIFECYCLE_PROCESSES, len(node_ids)) if area == "lifecycle" else 1
+        count = len(node_ids) if area in ALONE else processes
+
+        def run_batch(number: int) -> None:
+            names = self._folder / f"cases-{number}.txt"
+            names.write_text("".join(f"{one}\n" for one in node_ids[number::count]))
             self._pytest(
                 "--tb=no", "-p", "tests.conformance.s3tests.recorder", f"--timeout={CASE_SECONDS}", f"@{names}"
             )
+
+        with ThreadPoolExecutor(processes) as pool:
+            list(pool.map(run_batch, range(count)))
 
     def cases(self) -> list[Case]:
         return merge(json.loads(line) for line in self._record.read_text(encoding="utf-8").splitlines())
@@ -185,7 +220,7 @@ def document(cases: list[Case], commit: str, select: str) -> str:
             make conformance S3TESTS=/path/to/s3-tests{f' ARGS="--select {shlex.quote(select)}"' if select else ""}
 
         Results of [ceph/s3-tests](https://github.com/ceph/s3-tests), commit {commit}, against a fresh node with default
-        options, except that a day of a lifecycle rule lasts ten seconds.
+        options, except that a day of a lifecycle rule lasts ten seconds. A second node holds its remote tiers.
 
         """).splitlines()
     lines += table(("area", "cases", *OUTCOMES), rows)
@@ -221,9 +256,14 @@ def main() -> int:
     )
     with tempfile.TemporaryDirectory(prefix="anvil-s3tests-") as made:
         folder = Path(made)
-        with issuer() as vouched, running_node(folder / "node", stores=options.stores, options=OPTIONS) as node:
+        with (
+            issuer() as vouched,
+            running_node(folder / "node", stores=options.stores, options=OPTIONS) as node,
+            running_node(folder / "remote", workers=1) as remote,
+        ):
             configuration = make_users(node)
             configuration["webidentity"] = vouched
+            add_tiers(node, remote, configuration, folder)
             suite = Suite(python, checkout, folder, configuration)
             for area, node_ids in suite.collect(options.select).items():
                 print(f"{area}: {len(node_ids)} cases", flush=True)
