@@ -212,7 +212,7 @@ def test_the_replica_of_a_tiered_object_is_local(node: DriveNode, minio: OtherSt
 
 def test_compressed_objects_stay_compressed_on_a_tier(node: DriveNode, minio: OtherStore, s3: Any, bucket: str) -> None:
     tier = Tier(node, minio).create()
-    assert rest(node, "PATCH", f"buckets/{bucket}/", compression=True).status_code == 200
+    assert rest(node, "PATCH", f"buckets/{bucket}/", compression="on").status_code == 200
     bodies = {key: BODIES[key] for key in ("small", "large")}
     for key, body in bodies.items():
         s3.put_object(Bucket=bucket, Key=key, Body=body, StorageClass=tier.name)
