@@ -39,6 +39,7 @@ from tests.support.programs.other_stores import OtherStore
 
 VENV = ROOT / ".venv-s3tests"
 CASE_SECONDS = 600
+TIERS = ("WARM", "COOL", "COLD")
 LIFECYCLE_PROCESSES = 6
 """The lifecycle cases mostly sleep, some for minutes, so they run side by side."""
 OPTIONS = {
@@ -108,7 +109,7 @@ def add_tiers(node: RunningNode, remote: RunningNode, configuration: configparse
     OtherStore(remote.url, remote.access_key, remote.secret_key).s3().create_bucket(Bucket="cold")
     (folder / "secret").write_text(remote.secret_key)
     keys = ("--access-key", remote.access_key, "--secret-key-file", str(folder / "secret"))
-    for name in ("WARM", "COOL", "COLD"):
+    for name in TIERS:
         node.manage("tiers_create", "--name", name, "--url", remote.url, "--bucket", "cold", *keys)
     configuration["s3 main"].update(
         storage_classes="WARM, COOL",
@@ -167,7 +168,10 @@ class Suite:
         found: dict[str, list[str]] = {}
         for node_id in (line for line in listed.splitlines() if "::" in line):
             path, _, name = node_id.partition("::")
-            found.setdefault(area_of(Path(path).name, name), []).append(node_id)
+            area = area_of(Path(path).name, name)
+            # The suite repeats its copy cases for every pair of classes, which would outnumber all other cases.
+            if area == "lifecycle" or not any(tier in name for tier in TIERS):
+                found.setdefault(area, []).append(node_id)
         return {area: found[area] for area in sorted(found, key=ALONE.__contains__)}
 
     def run(self, area: str, node_ids: list[str]) -> None:
