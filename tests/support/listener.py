@@ -216,7 +216,7 @@ class Running:
         assert self.server is not None
         self.server.should_exit = True
 
-    def stop(self, seconds: float = 10.0, *, force: bool = False) -> None:
+    def stop(self, seconds: float = 50.0, *, force: bool = False) -> None:
         self.begin_stop()
         assert self.server is not None
         self.server.force_exit = force

@@ -52,7 +52,7 @@ def test_our_shutdown_completes_what_is_in_flight() -> None:
         stopping = _stop_in_thread(server)
         client.wait(lambda: client.goaways, "GOAWAY")
         assert client.goaways[0][:2] == (UNKNOWN_LAST_STREAM, 0)
-        assert bytes(client.reply(large, 30).body) == pattern(60_000_000)
+        assert bytes(client.reply(large).body) == pattern(60_000_000)
         server.probe.gate("/gate/held").set()
         assert bytes(client.reply(held).body) == b"through"
         client.wait_closed()

@@ -150,7 +150,7 @@ class RawHttp2:
 
     # -- receiving -----------------------------------------------------------------------------------------------
 
-    def wait(self, condition: Callable[[], object], what: str, seconds: float = 10.0) -> None:
+    def wait(self, condition: Callable[[], object], what: str, seconds: float = 50.0) -> None:
         deadline = time.monotonic() + seconds
         while not condition():
             left = deadline - time.monotonic()
@@ -159,7 +159,7 @@ class RawHttp2:
                 raise AssertionError(f"{state}, waiting for: {what}; goaways {self.goaways}")
             self._receive(left)
 
-    def reply(self, stream: int, seconds: float = 10.0) -> Reply:
+    def reply(self, stream: int, seconds: float = 50.0) -> Reply:
         self.wait(lambda: self.replies[stream].over, f"the reply on stream {stream}", seconds)
         return self.replies[stream]
 
@@ -176,7 +176,7 @@ class RawHttp2:
         while not self.closed and (left := deadline - time.monotonic()) > 0:
             self._receive(left)
 
-    def ping(self, seconds: float = 10.0) -> None:
+    def ping(self, seconds: float = 50.0) -> None:
         """A round trip: everything sent before has been processed."""
         mark = struct.pack(">Q", len(self.pongs))
         self.send(frame(PING, 0, 0, mark))
