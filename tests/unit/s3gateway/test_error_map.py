@@ -43,7 +43,7 @@ def sample(kind: type[errors.DomainError]) -> errors.DomainError:
 
 
 def test_nothing_is_missing_and_nothing_is_left_over() -> None:
-    assert set(TRANSLATIONS) == set(LEAVES)
+    assert set(TRANSLATIONS) == {*LEAVES, errors.TierUnavailable}  # It is raised itself, and also has a subclass.
 
 
 @pytest.mark.parametrize("kind", LEAVES, ids=lambda kind: kind.__name__)
