@@ -9,7 +9,7 @@ from xml.etree.ElementTree import Element, SubElement
 from anvil_cli.s3_import.documents import element, xml_text
 from dataplane.contracts.objects import STORAGE_CLASSES
 
-_TRANSITIONS: Final = ("Transition", "NoncurrentVersionTransition")
+_TRANSITIONS: Final = {"Transition": "Days", "NoncurrentVersionTransition": "NoncurrentDays"}
 _ACTIONS: Final = (
     "Expiration",
     "NoncurrentVersionExpiration",
@@ -25,7 +25,7 @@ class LifecycleTranslation:
     left_out: list[str] = field(default_factory=list)
 
 
-def translate_rules(root: Element | None) -> LifecycleTranslation:
+def translate_rules(root: Element | None, *, keep_tiers: bool = False) -> LifecycleTranslation:
     """Translate a lifecycle configuration, recording what was omitted.
 
     Unknown elements are preserved so that the target rejects the rule, because they might restrict what it deletes.
@@ -33,8 +33,9 @@ def translate_rules(root: Element | None) -> LifecycleTranslation:
     result = LifecycleTranslation()
     for rule in () if root is None else root.findall("Rule"):
         name = rule_name(rule)
-        result.left_out += [f"{name}: {what}" for what in _remove_unsupported(rule)]
+        result.left_out += [f"{name}: {what}" for what in _remove_unsupported(rule, keep_tiers=keep_tiers)]
         _normalize_filter(rule)
+        _add_omitted_days(rule)
         if any(child.tag in _ACTIONS for child in rule):
             result.rules.append(rule)
     return result
@@ -48,13 +49,14 @@ def lifecycle_text(rules: list[Element]) -> str | None:
     return xml_text(element("LifecycleConfiguration", *rules)) if rules else None
 
 
-def _remove_unsupported(rule: Element) -> list[str]:
+def _remove_unsupported(rule: Element, *, keep_tiers: bool) -> list[str]:
     """Remove elements without effect and transitions to tiers, and describe the latter."""
     removed = []
     for action in list(rule):
         if (flag := action.find("ExpiredObjectAllVersions")) is not None and flag.text == "false":
             action.remove(flag)
-        if action.tag in _TRANSITIONS and (tier := action.findtext("StorageClass")) not in STORAGE_CLASSES:
+        tier = action.findtext("StorageClass")
+        if action.tag in _TRANSITIONS and tier not in STORAGE_CLASSES and not keep_tiers:
             rule.remove(action)
             removed.append(
                 f"<{action.tag}> to the tier {tier!r} is not imported; create the tier here and add the rule again"
@@ -62,6 +64,14 @@ def _remove_unsupported(rule: Element) -> list[str]:
         elif action.tag in _ACTIONS and not len(action):
             rule.remove(action)
     return removed
+
+
+def _add_omitted_days(rule: Element) -> None:
+    """Write out a transition's count of 0 days, which MinIO omits."""
+    for name, days in _TRANSITIONS.items():
+        for action in rule.findall(name):
+            if action.find(days) is None and action.find("Date") is None:
+                SubElement(action, days).text = "0"
 
 
 def _normalize_filter(rule: Element) -> None:

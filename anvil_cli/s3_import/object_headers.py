@@ -65,7 +65,7 @@ def stored_headers(reply: BufferedResponse, size: int, changes: list[str]) -> di
     if storage_class in STORAGE_CLASSES:
         headers["x-amz-storage-class"] = storage_class
     elif storage_class:
-        changes.append(f"its storage class is STANDARD instead of {storage_class}, so its data is on the local drives")
+        changes.append(f"it was imported as STANDARD instead of {storage_class}; the target's lifecycle rules apply")
     return headers
 
 

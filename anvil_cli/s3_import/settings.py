@@ -49,7 +49,8 @@ class SettingsSync:
             status = root.findtext("Status")
             return xml_text(element(root.tag, Status=status)) if status in ("Enabled", "Suspended") else None
         if name == "lifecycle":
-            return lifecycle_text(translate_rules(root).rules)
+            # A transition to one of the target's tiers is a change at the target, which must not be overwritten.
+            return lifecycle_text(translate_rules(root, keep_tiers=store is self._context.target).rules)
         return default_encryption_xml(root) if name == "encryption" else xml_text(root)
 
     def write(self, name: str, text: str | None) -> None:

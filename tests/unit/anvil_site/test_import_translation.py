@@ -50,6 +50,11 @@ def test_a_condition_is_never_dropped_from_a_rule(given: str) -> None:
         imported_rule(given + EXPIRE)
 
 
+def test_a_rule_survives_minios_omission_of_zero_days() -> None:
+    rule, left_out = imported_rule(f"<Transition><StorageClass>GLACIER</StorageClass></Transition>{EXPIRE}")
+    assert ([each.days for each in rule.transitions], left_out) == ([0], [])
+
+
 def test_a_transition_to_a_tier_is_left_out() -> None:
     rule, [left_out] = imported_rule(
         f"<Transition><Days>1</Days><StorageClass>WARM</StorageClass></Transition>{EXPIRE}"
