@@ -42,16 +42,20 @@ from control.bucket_settings.fields import (
 )
 from control.bucket_settings.quotas import parse_quota
 from control.bucket_settings.tabs import POLICY, QUOTA, TABS
+from control.deployment import get_deployment
 from control.models import Webhook
 from control.object_access import audit_trail
 from control.object_access.client import GatewayError
 from control.services.accounts.limits import QUOTA_FIELDS
 from control.services.buckets import buckets
 from control.services.buckets.table_lifecycle import lifecycle_warnings
+from control.services.tiers import RESERVED_NAMES
 from dataplane.access.policy.parse import parse_policy
 from dataplane.access.policy.version_gaps import version_gap_warnings
 from dataplane.contracts.buckets import DocumentKind
+from dataplane.contracts.objects import STORAGE_CLASSES
 from dataplane.errors import DomainError
+from dataplane.metadata.models import TierRow
 
 FORM: Final = "form"
 DELETION: Final = "deletion"
@@ -225,6 +229,11 @@ class SettingsView(BucketView):
                 return [
                     (row.minio_arn if ":" in row.lookup_name else prefix + row.name, row.redacted_url) for row in rows
                 ]
+            case "classes":
+                is_local = self.bucket.region.name == get_deployment().regional.region
+                tiers = TierRow.objects.values_list("name", flat=True)[:MAX_SUGGESTED] if is_local else ()
+                classes = [name for name in STORAGE_CLASSES if name not in (*RESERVED_NAMES, *tiers)]
+                return [(name, "remote tier") for name in tiers] + [(name, "") for name in classes]
             case "keys":
                 names = tenant.encryption_keys.values_list("name", flat=True)[:MAX_SUGGESTED]
                 return [(f"alias/{name}", "") for name in names]

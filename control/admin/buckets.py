@@ -176,7 +176,7 @@ class BucketAdmin(ConsoleAdmin):
     list_filter = ("state", "region", "tenant")
     list_select_related = ("tenant", "region")
     search_fields = ("name", "tenant__name")
-    readonly_fields = ("name", "tenant", "region", "access", "lock", "state", "created_at")
+    readonly_fields = ("name", "tenant", "region", "access", "lock", "compression", "state", "created_at")
     add_form_class = BucketAddForm
     change_form_class = BucketChangeForm
     removable = True

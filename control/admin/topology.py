@@ -122,7 +122,7 @@ class StoreAdmin(ConsoleAdmin):
     list_select_related = ("region", "node")
     readonly_fields = (
         "number", "store_id", "region", "node", "storage_path", "condition", "problem", "weight", "free", "capacity",
-        "latency", "busy", "errors", "detected_type", "last_seen_at", "created_at",
+        "latency", "busy", "errors", "detected_type", "drive_type", "last_seen_at", "created_at",
     )  # fmt: skip
     change_form_class = StoreChangeForm
 

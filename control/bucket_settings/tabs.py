@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from typing import Final
-from xml.etree.ElementTree import Element
+from xml.etree.ElementTree import Element, SubElement
 
 from control.bucket_settings.fields import RuleGroup, SettingField, SettingKind, SettingsTab
 from control.bucket_settings.policies import read_policy, write_policy
@@ -34,14 +34,25 @@ VERSIONING: Final = SettingsTab(
     ),
 )
 
+
+def _require_transition_days(root: Element) -> None:
+    """Make the gateway refuse a transition whose days were left empty. For a tier, it would otherwise assume 0."""
+    for name, days in (("Transition", "Days"), ("NoncurrentVersionTransition", "NoncurrentDays")):
+        for transition in root.iter(name):
+            if transition.find(days) is None and transition.find("Date") is None:
+                SubElement(transition, days)
+
+
 LIFECYCLE: Final = SettingsTab(
     name="lifecycle",
     title="Lifecycle",
-    about="Lifecycle rules delete objects, old versions and incomplete uploads after a number of days. New and "
-    "changed rules are applied within an hour. Objects become due at midnight UTC.",
+    about="Lifecycle rules delete objects, old versions and incomplete uploads after a number of days, or move "
+    "objects to another storage class or a tier. New and changed rules are applied within an hour. "
+    "Objects become due at midnight UTC.",
     parameter="lifecycle",
     operation="PutBucketLifecycleConfiguration",
     empty="<LifecycleConfiguration/>",
+    tidy=_require_transition_days,
     example="<LifecycleConfiguration><Rule><Filter><Prefix>logs/</Prefix></Filter><Status>Enabled</Status>"
     "<Expiration><Days>30</Days></Expiration></Rule></LifecycleConfiguration>",
     rules=RuleGroup(
@@ -86,6 +97,26 @@ LIFECYCLE: Final = SettingsTab(
                 SettingKind.CHOICE,
                 {"": "No", "true": "Yes"},
                 help="Cannot be combined with “Delete objects after”.",
+            ),
+            SettingField("transition-days", "Move objects after (days)", ("Transition/Days",), SettingKind.NUMBER),
+            SettingField(
+                "transition-class",
+                "Move objects to",
+                ("Transition/StorageClass",),
+                suggests="classes",
+                help="A storage class or a tier.",
+            ),
+            SettingField(
+                "noncurrent-transition-days",
+                "Move old versions after (days)",
+                ("NoncurrentVersionTransition/NoncurrentDays",),
+                SettingKind.NUMBER,
+            ),
+            SettingField(
+                "noncurrent-transition-class",
+                "Move old versions to",
+                ("NoncurrentVersionTransition/StorageClass",),
+                suggests="classes",
             ),
         ),
     ),

@@ -45,7 +45,7 @@ _MAX_CHARACTERS: Final = {
 FIELDS: Final = tuple(_MAX_CHARACTERS)
 _LOCATION: Final = ("url", "bucket", "prefix")
 _AUDITED: Final = ("name", *_LOCATION, "region", "remote_class", "access_key", "paused")
-_RESERVED_NAMES: Final = ("STANDARD", "REDUCED_REDUNDANCY")
+RESERVED_NAMES: Final = ("STANDARD", "REDUCED_REDUNDANCY")
 _SAMPLED_COPIES: Final = 5
 _CHECK_SECONDS: Final = 30
 
@@ -87,7 +87,7 @@ def create(name: str, given: Mapping[str, str], *, origin: AuditOrigin, minio_ty
     """
     if not CLASS_NAME.fullmatch(name):
         raise InvalidArgument("name", name, "use up to 63 capital letters, digits, and . _ -, such as COLD.")
-    if name in _RESERVED_NAMES:
+    if name in RESERVED_NAMES:
         raise InvalidArgument("name", name, "objects of this class are always local. Choose another name.")
     if TierRow.objects.filter(name=name).exists():
         raise AlreadyExists("tier", name)

@@ -62,11 +62,26 @@ def test_what_no_field_shows_stays() -> None:
     )
     tab = TABS["lifecycle"]
     (rule,) = rule_inputs(tab, tab.read(document))
-    assert rule.others == ["Filter (And)", "Transition"]
+    assert rule.others == ["Filter (And)"]
     changed = squeezed(filled("lifecycle", document, r0_prefix="b/", r0_days="40"))
     assert changed == squeezed(
         f"<LifecycleConfiguration>{RULE.replace('a/<', 'b/<').replace('30', '40')}</LifecycleConfiguration>"
     )
+
+
+def test_a_transition_is_added_and_removed_without_changing_a_second_one() -> None:
+    first = "<Transition><Days>0</Days><StorageClass>COLD</StorageClass></Transition>"
+    second = "<Transition><Days>9</Days><StorageClass>GLACIER</StorageClass></Transition>"
+    document = squeezed(filled("lifecycle", new_transition_days="0", new_transition_class="COLD"))
+    assert first in document
+    changed = filled(
+        "lifecycle", document.replace(first, first + second), r0_transition_days="", r0_transition_class=""
+    )
+    assert squeezed(changed) == document.replace(first, second)
+
+
+def test_empty_days_of_a_transition_do_not_mean_zero() -> None:
+    assert "<Days />" in filled("lifecycle", new_transition_class="COLD")
 
 
 def test_rule_whose_prefix_was_taken_away_is_about_everything() -> None:
