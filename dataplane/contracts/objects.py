@@ -37,13 +37,13 @@ ARCHIVE_CLASSES = frozenset(("GLACIER", "DEEP_ARCHIVE"))
 
 
 def is_restorable(storage_class: str) -> bool:
-    """Return whether RestoreObject applies to a class: an archive class, or a tier with a name of its own."""
+    """Return whether a class is an archive class or a tier with a name of its own. RestoreObject accepts both."""
     return storage_class in ARCHIVE_CLASSES or storage_class not in STORAGE_CLASSES
 
 
-def restore_expiry(moment: datetime, storage_class: str, until: datetime | None) -> datetime | None:
-    """Return the expiry of an object's restore, or None if it is not archived or not restored at `moment`."""
-    return until if until is not None and until > moment and is_restorable(storage_class) else None
+def restore_expiry(moment: datetime, until: datetime | None) -> datetime | None:
+    """Return the expiry of an object's restore, or None if it is not restored at `moment`."""
+    return until if until is not None and until > moment else None
 
 
 @dataclass(frozen=True, slots=True)

@@ -118,10 +118,11 @@ class MultipartService:
         start: int,
         stop: int,
         seal: ObjectSeal | None,
+        share: bool,
     ) -> PartRecord:
         """Store the bytes [start, stop) of `source` as a part.
 
-        If the range is exactly one blob, that blob is verified and shared. Otherwise the data is copied. SSE-C and
+        With `share`, a range that is exactly one blob is verified and shared. Other data is copied. SSE-C and
         SSE-KMS data is always copied, because all parts of an upload use one object key. So is unencrypted data if the
         node now encrypts at rest, and data that the destination's setting compresses or decompresses.
         """
@@ -129,7 +130,7 @@ class MultipartService:
         upload = await self._metadata.upload(bucket, key, upload_id)
         sealed = source.seal is not None or upload.attributes.seal is not None
         becomes_encrypted = self._settings.encrypt_at_rest and is_unencrypted(source)
-        whole = None if sealed or becomes_encrypted else _whole_blob(source, start, stop)
+        whole = None if sealed or becomes_encrypted or not share else _whole_blob(source, start, stop)
         compress = await self._compression.compresses(bucket, key, upload.attributes)
         if whole is None or await self._reread.needs_conversion(source, start, stop, compress=compress):
             body = self._reread.body(source, start, stop, upload.checksum_algorithm)

@@ -131,7 +131,8 @@ class ObjectStore(ObjectReader):
         """Copy the opened version `source` to another key or the same one. Without `share`, it gets its own shards.
 
         An SSE-C or SSE-KMS source must first be passed to `seals.unlock`. Its data is shared if the copy has the same
-        object key (see the `like` argument of `seals.make`).
+        object key (see the `like` argument of `seals.make`). Tenants never share data, because the storage class of a
+        copy would change the drives, the tier and the redundancy of its source.
         """
         if source.bucket_id != source_bucket.id:
             raise ValueError(f"the version of {source.key!r} is not of the bucket {source_bucket.name!r}")
@@ -144,7 +145,7 @@ class ObjectStore(ObjectReader):
                 attributes,
                 conditions=conditions,
                 checksum_algorithm=checksum_algorithm,
-                share=share,
+                share=share and source_bucket.tenant_id == bucket.tenant_id,
             )
 
     async def delete(self, bucket: BucketRecord, items: Sequence[DeleteItem]) -> list[DeleteResult | DomainError]:
@@ -250,12 +251,17 @@ class ObjectStore(ObjectReader):
         start: int,
         stop: int,
         seal: ObjectSeal | None = None,
+        *,
+        share: bool = True,
     ) -> PartRecord:
-        """Store the bytes [start, stop) of the opened version `source` as a part, sharing a whole blob if possible."""
+        """Store the bytes [start, stop) of the opened version `source` as a part, sharing a whole blob if possible.
+
+        `share` must be false if the source belongs to another tenant; see `copy`.
+        """
         await self._require_space()
         async with self.reserve_quota(bucket, size=stop - start):
             return await self._multipart.copy_part(
-                bucket, key, upload_id, number, source=source, start=start, stop=stop, seal=seal
+                bucket, key, upload_id, number, source=source, start=start, stop=stop, seal=seal, share=share
             )
 
     async def complete_upload(

@@ -29,8 +29,9 @@ _MIN_SIZE_HEADER: Final = b"x-amz-transition-default-minimum-object-size"
 
 async def put_bucket_lifecycle_configuration(call: Call) -> Response:
     """Replace all lifecycle rules of the bucket."""
-    configuration = parse_lifecycle(await call.xml_body(), call.request.header(_MIN_SIZE_HEADER), new_rule_id)
-    require_known_classes(configuration, await call.objects.tier_names())
+    root, tiers = await call.xml_body(), await call.objects.tier_names()
+    configuration = parse_lifecycle(root, call.request.header(_MIN_SIZE_HEADER), new_rule_id, tiers)
+    require_known_classes(configuration, tiers)
     await call.store_document(DocumentKind.LIFECYCLE, write_configuration(configuration).encode())
     return Response(200, _min_size_headers(configuration))
 

@@ -35,8 +35,9 @@ async def upload_part_copy(call: Call) -> Response:
         return source.headers() + encryption_headers(seal, encrypts=call.settings.encrypts_at_rest)
 
     async def work() -> Response:
+        share = source.bucket.tenant_id == call.bucket.tenant_id
         part = await call.objects.upload_part_copy(
-            call.bucket, call.key, upload.upload_id, number, source.version, start, stop, seal
+            call.bucket, call.key, upload.upload_id, number, source.version, start, stop, seal, share=share
         )
         moment = part.last_modified or datetime.now(UTC)
         document = copy_document("CopyPartResult", part.etag, moment, part.checksum, typed=False)

@@ -95,7 +95,7 @@ def object_headers(version: ObjectVersion, *, encrypts: bool, named: bool = Fals
 
 def restore_headers(version: ObjectVersion, now: datetime, *, is_remote: bool = False) -> list[Header]:
     """Return the x-amz-restore header if the version is archived and currently restored."""
-    until = restore_expiry(now, version.storage_class, version.restored_until)
+    until = restore_expiry(now, version.restored_until)
     if until is None:
         return []
     if is_remote:

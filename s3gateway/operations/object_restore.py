@@ -24,7 +24,7 @@ def require_restored(settings: GatewaySettings, version: ObjectVersion, message:
     """
     if not settings.archives_need_restore or version.storage_class not in ARCHIVE_CLASSES:
         return
-    if restore_expiry(datetime.now(UTC), version.storage_class, version.restored_until) is None:
+    if restore_expiry(datetime.now(UTC), version.restored_until) is None:
         raise S3Error("InvalidObjectState", message, fields={"StorageClass": version.storage_class})
 
 
@@ -36,11 +36,12 @@ def require_restored_source(settings: GatewaySettings, version: ObjectVersion) -
 async def restore_object(call: Call) -> Response:
     """Restore an archived object and respond with 202.
 
-    If it is already restored, the period restarts and the status is 200. An object that is not archived gets 403.
+    If it is already restored, the period restarts and the status is 200. An object that is neither archived nor in
+    the class of a tier gets 403.
     """
     days = parse_restore(await call.xml_body())
     version = await call.find_object()
-    if not is_restorable(version.storage_class):
+    if not is_restorable(version.storage_class) and version.storage_class not in await call.objects.tier_names():
         raise S3Error(
             "InvalidObjectState",
             "Restore is not allowed for the object's current storage class",
@@ -48,4 +49,4 @@ async def restore_object(call: Call) -> Response:
         )
     now = datetime.now(UTC)
     await call.objects.restore(call.bucket, version, REAL_DAYS.after(now, days))
-    return Response(202 if restore_expiry(now, version.storage_class, version.restored_until) is None else 200)
+    return Response(202 if restore_expiry(now, version.restored_until) is None else 200)

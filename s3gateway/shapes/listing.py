@@ -70,7 +70,7 @@ def _checksum(checksum: Checksum | None) -> str:
 
 
 def _restore(item: ListedObject | ListedVersion, moment: datetime | None) -> str:
-    until = None if moment is None else restore_expiry(moment, item.storage_class, item.restored_until)
+    until = None if moment is None else restore_expiry(moment, item.restored_until)
     if until is None:
         return ""
     return (

@@ -44,14 +44,16 @@ _TARGETS: Final = {
 _PREDICATES: Final = ("Prefix", "ObjectSizeGreaterThan", "ObjectSizeLessThan")
 
 
-def parse_lifecycle(root: Element, transition_minimum: str | None, new_id: Callable[[], str]) -> LifecycleConfig:
+def parse_lifecycle(
+    root: Element, transition_minimum: str | None, new_id: Callable[[], str], tiers: Collection[str] = ()
+) -> LifecycleConfig:
     """Parse and validate a `LifecycleConfiguration`. `new_id` generates IDs for rules that have none."""
     minimum = transition_minimum or TRANSITION_MINIMUMS[0]
     if minimum not in TRANSITION_MINIMUMS:
         raise S3Error("InvalidRequest", f"Invalid TransitionDefaultMinimumObjectSize found: {minimum}")
     if root.name != "LifecycleConfiguration" or not 1 <= len(root.children) <= MAX_RULES:
         raise root.malformed(f"must be a <LifecycleConfiguration> with 1 to {MAX_RULES} rules")
-    rules = tuple(_rule(element, new_id) for element in root.children)
+    rules = tuple(_rule(element, new_id, tiers) for element in root.children)
     _check_consistency(rules)
     return LifecycleConfig(rules, minimum)
 
@@ -84,7 +86,7 @@ def _check_consistency(rules: Iterable[LifecycleRule]) -> None:
         old_form = rule.old_form
 
 
-def _rule(element: Element, new_id: Callable[[], str]) -> LifecycleRule:
+def _rule(element: Element, new_id: Callable[[], str], tiers: Collection[str]) -> LifecycleRule:
     if element.name != "Rule":
         raise element.malformed("is not a <Rule>")
     fields = children_by_name(element, ("ID", "Status", "Prefix", "Filter", *_ACTIONS), repeated=_TRANSITIONS)
@@ -110,8 +112,8 @@ def _rule(element: Element, new_id: Callable[[], str]) -> LifecycleRule:
         if "NoncurrentVersionExpiration" in fields
         else None,
         _action_days(fields.get("AbortIncompleteMultipartUpload"), "DaysAfterInitiation", rule_filter),
-        _transitions(element, "Transition", old_form),
-        _transitions(element, "NoncurrentVersionTransition", old_form),
+        _transitions(element, "Transition", old_form, tiers),
+        _transitions(element, "NoncurrentVersionTransition", old_form, tiers),
         _action_days(fields.get("DelMarkerExpiration"), "Days", rule_filter),
     )
     _check_order(rule)
@@ -256,29 +258,28 @@ def _action_days(action: Element | None, name: str, rule_filter: RuleFilter) -> 
     return _positive(fields[name], action.name)
 
 
-def _transitions(rule: Element, name: str, old_form: bool) -> tuple[Transition, ...]:
-    found = tuple(_transition(element, old_form) for element in rule.all(name))
+def _transitions(rule: Element, name: str, old_form: bool, tiers: Collection[str]) -> tuple[Transition, ...]:
+    found = tuple(_transition(element, old_form, tiers) for element in rule.all(name))
     if len({each.storage_class for each in found}) < len(found):
         raise S3Error("InvalidRequest", f"'StorageClass' must be different for '{name}' actions in same 'Rule'")
     return found
 
 
-def _transition(element: Element, old_form: bool) -> Transition:
+def _transition(element: Element, old_form: bool, tiers: Collection[str]) -> Transition:
     noncurrent = element.name == "NoncurrentVersionTransition"
     days_name = "NoncurrentDays" if noncurrent else "Days"
     fields = children_by_name(element, ("StorageClass", days_name, "NewerNoncurrentVersions" if noncurrent else "Date"))
     date = _midnight(fields["Date"]) if "Date" in fields else None
     storage_class = fields["StorageClass"].text.strip() if "StorageClass" in fields else ""
-    if storage_class and storage_class not in STORAGE_CLASSES and days_name not in fields and date is None:
-        # MinIO's clients omit a count of 0 days.
-        return Transition(storage_class, 0, newer_versions=_newer_versions(fields, element.name, old_form))
-    if not storage_class or (days_name in fields) == (date is not None):
+    is_tier = storage_class in tiers or storage_class not in STORAGE_CLASSES
+    omits_zero = is_tier and days_name not in fields  # MinIO's clients omit a count of 0 days.
+    if not storage_class or ((days_name in fields) == (date is not None) and not omits_zero):
         raise element.malformed(f"needs <StorageClass> and <{days_name}>" + ("" if noncurrent else " or <Date>"))
     if storage_class in STORAGE_CLASSES and storage_class not in _TARGETS:
         raise invalid_argument("StorageClass", storage_class, "Invalid target Storage class for Transition action")
     if date is not None:
         return Transition(storage_class, date=date)
-    days, minimum = _count(fields[days_name]), _TARGETS.get(storage_class, 0)
+    days, minimum = 0 if omits_zero else _count(fields[days_name]), _TARGETS.get(storage_class, 0)
     if days < minimum:
         message = f"'{days_name}' in {element.name} action must be greater than or equal to {minimum} for storageClass "
         raise invalid_argument(days_name, str(days), f"{message}'{storage_class}'")
