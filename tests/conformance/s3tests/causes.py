@@ -39,8 +39,18 @@ _LOG_RECORDS = "The suite's check of the log records. Not analysed."
 _MALFORMED_CHECKSUM = "400 `BadDigest` for a checksum that is not valid base64. Here 400 `InvalidRequest`."
 _BUFFERED_RECORDS = "A recreated log bucket gets no earlier records. Here it gets those of the last 0.2 seconds."
 _CEPH_WORDS = "The text of Ceph's error message."
+_EMPTY_STUB = "An object on a tier has the size 0 unless it is restored. AWS: it keeps its size."
+_PLAINTEXT_ON_TIER = "The remote bucket holds each object under its name, in plaintext. Here it gets only ciphertext."
 
 REMARKS: dict[str, str] = {
+    "test_lifecycle_cloud_transition": _PLAINTEXT_ON_TIER,
+    "test_lifecycle_cloud_transition_large_obj": _PLAINTEXT_ON_TIER,
+    "test_lifecycle_cloud_multiple_transition": "Objects that expire after 9 days still exist after 11.",
+    "test_lifecycle_transition_encrypted": "A transition to STANDARD. AWS: rules only lead to colder classes.",
+    "test_read_through": _EMPTY_STUB,
+    "test_restore_noncur_obj": _EMPTY_STUB,
+    "test_restore_object_permanent": "A restore without `Days` is permanent, which only Ceph has.",
+    "test_restore_object_temporary": _EMPTY_STUB,
     **dict.fromkeys(
         (
             "test_object_create_bad_authorization_incorrect_aws2",
