@@ -96,6 +96,7 @@ nav:
       - operate/nodes.md
       - operate/tolerance.md
       - operate/packs.md
+      - operate/tiers.md
       - operate/repair.md
       - operate/quotas.md
       - operate/limits.md
@@ -159,6 +160,7 @@ nav:
           - decisions/wide-stripes.md
           - decisions/compression.md
           - decisions/packs.md
+          - decisions/tiers.md
           - decisions/iceberg.md
           - decisions/cli-transport.md
           - decisions/launcher.md
