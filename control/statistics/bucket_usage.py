@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from django.db import DatabaseError, InterfaceError
 from django.db.models import Count
 
-from control.deployment import get_deployment
+from control.deployment import get_deployment, get_deployment_or_none
 from control.models import Bucket
 from dataplane.contracts.buckets import Versioning
 from dataplane.metadata.models import BucketStateRow, BucketUsageRow, CompressionSavingRow, ObjectVersionRow
@@ -54,7 +54,9 @@ def usage_of(row: Bucket) -> BucketUsageRow | None:
 
 def attach_savings(rows: Iterable[Bucket]) -> None:
     """Attach the bytes that compression saves, with one regional query. Buckets in other regions are skipped."""
-    local = {row.pk: row for row in rows if row.region.name == get_deployment().regional.region}
+    if (deployment := get_deployment_or_none()) is None:
+        return
+    local = {row.pk: row for row in rows if row.region.name == deployment.regional.region}
     try:
         saved = dict(CompressionSavingRow.objects.filter(pk__in=local).values_list("pk", "saved_bytes"))
     except (DatabaseError, InterfaceError):

@@ -236,7 +236,7 @@ def test_buckets_show_what_they_hold_asked_for_once(
     assert {"0", "0 bytes", "1 byte"} <= set(shown)
     assert not {"8,765", "5.0 MiB"} & set(shown)
 
-    with django_assert_num_queries(4, using="regional"):  # Versioning and the charts take one more each.
+    with django_assert_num_queries(5, using="regional"):  # Versioning, the charts and compression add one each.
         shown = cells(client.get(page("bucket_overview", full.pk)).content.decode())
     assert {"4,321", "3.0 MiB"} <= set(shown)
     assert not {"8,765", "5.0 MiB"} & set(cells(client.get(page("bucket_overview", abroad.pk)).content.decode()))
