@@ -216,6 +216,12 @@ class MinioDifference(enum.Enum):
         "Handle `AccessDenied`, as for AWS.",
         "use/object-lock.md",
     )
+    UNKNOWN_TIER = Difference(
+        ("mc ilm rule add --transition-tier",),
+        "A rule for a tier that does not exist fails with `MalformedXML` instead of `InvalidStorageClass`.",
+        "Add the tier first.",
+        "operate/tiers.md",
+    )
     QUOTA_ERROR = Difference(
         ("mc cp",),
         "An upload beyond a quota fails with `QuotaExceeded` instead of `XMinioAdminBucketQuotaExceeded`.",

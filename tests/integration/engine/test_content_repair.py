@@ -19,9 +19,10 @@ from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.maintenance.coded_content import write_content
 from dataplane.shards.reading.coded_segments import read_content
 from dataplane.shards.writing.store_selection import WriteSettings
+from dataplane.tiers.store import TierStore
 from dataplane.transport.base import ShardFailure
 from tests.support.crashes.damage import flip, shard_file
-from tests.support.engine import MemoryBody
+from tests.support.engine import RING, MemoryBody
 from tests.support.metadata import rows, take_lease
 from tests.support.postgres import Databases
 from tests.support.store_passes import pass_bench
@@ -51,7 +52,8 @@ async def test_a_blob_keeps_its_old_shards_if_a_new_one_is_corrupt(databases: Da
             flip(shard_file(stores, blob, blob.profile.shards - 1), 5000)
             return blob
 
-        cluster, report = ClusterStores(bench.metadata.pool, stores.transport), BucketRestoreReport(print)
+        cluster = ClusterStores(bench.metadata.pool, stores.transport, TierStore(bench.metadata.pool, RING))
+        report = BucketRestoreReport(print)
         lease = take_lease(bench.url, "restore/1")
         with psycopg.connect(bench.url, autocommit=True) as connection:
             connection.execute("CREATE TEMPORARY TABLE backup_content AS SELECT id FROM blob")

@@ -22,6 +22,7 @@ FIELDS: dict[MinioDifference, str] = {
     MinioDifference.REGION: r"^status: MinIO 0|^result|Anvil None",
     MinioDifference.VERSION_IDS: r"/folder/|(?i:version-?id): .*Anvil 'null'",
     MinioDifference.LOCK_ERRORS: r"Anvil 'Access ?Denied|^status: MinIO 400, Anvil 403",
+    MinioDifference.UNKNOWN_TIER: r"MinIO 'InvalidStorageClass', Anvil 'MalformedXML'",
     MinioDifference.QUOTA_ERROR: r"Anvil 'QuotaExceeded'",
     MinioDifference.FORM_TYPE: r"content-type: .*Anvil 'binary/octet-stream'",
     MinioDifference.WATCH_RECORDS: (
