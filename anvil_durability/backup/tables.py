@@ -73,7 +73,7 @@ BLOB_LIST: Final = f"""
     SELECT id, size + CASE WHEN encryption_key_id IS NULL THEN 0 ELSE ceil(size::numeric / segment_bytes) * 16 END
     FROM {BLOB} WHERE refs > 0 ORDER BY id
     """
-"""The query for the id and content length of each live blob. The length is as defined by `coded_content`."""
+"""The query for the id and content length of each live blob. The length is `StripeLayout.content_bytes`."""
 
 
 def tables_of(alias: str) -> list[str]:

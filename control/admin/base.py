@@ -21,6 +21,7 @@ from django.utils.text import capfirst
 from django.views.decorators.csrf import csrf_protect
 from unfold.admin import ModelAdmin
 from unfold.decorators import display
+from unfold.widgets import UnfoldAdminPasswordWidget
 
 from control.admin.confirmation import (
     ConfirmationRequired,
@@ -57,6 +58,12 @@ def error_text(error: DomainError) -> str:
         return str(error)
     value = "" if error.value in ("", None, "(hidden)") else f" “{error.value}”"
     return f"{capfirst(error.name.replace('_', ' '))}{value}: {error.reason}"
+
+
+def secret_key_field(help_text: str, *, required: bool) -> forms.CharField:
+    """Return a form field for the secret key of another object store."""
+    widget = UnfoldAdminPasswordWidget(attrs={"autocomplete": "new-password"})
+    return forms.CharField(max_length=256, required=required, widget=widget, help_text=help_text)
 
 
 def count_label(number: int, what: str) -> str:

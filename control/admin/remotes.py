@@ -4,11 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from django import forms
 from django.contrib import admin
-from unfold.widgets import UnfoldAdminPasswordWidget
 
-from control.admin.base import ConsoleAdmin, ServiceForm
+from control.admin.base import ConsoleAdmin, ServiceForm, secret_key_field
 from control.deployment import get_deployment
 from control.models import Remote
 from control.services.accounts import remotes
@@ -16,11 +14,7 @@ from control.services.origin import AuditOrigin
 
 
 class RemoteAddForm(ServiceForm):
-    secret_key = forms.CharField(
-        max_length=256,
-        widget=UnfoldAdminPasswordWidget(attrs={"autocomplete": "new-password"}),
-        help_text="The secret key is stored encrypted.",
-    )
+    secret_key = secret_key_field("The secret key is stored encrypted.", required=True)
 
     class Meta:
         model = Remote
@@ -37,11 +31,8 @@ class RemoteAddForm(ServiceForm):
 
 
 class RemoteChangeForm(ServiceForm):
-    secret_key = forms.CharField(
-        max_length=256,
-        required=False,
-        widget=UnfoldAdminPasswordWidget(attrs={"autocomplete": "new-password"}),
-        help_text="Leave empty to keep the current secret key. A URL of another server needs it again.",
+    secret_key = secret_key_field(
+        "Leave empty to keep the current secret key. A URL of another server needs it again.", required=False
     )
 
     class Meta:

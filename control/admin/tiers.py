@@ -4,11 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from django import forms
 from django.contrib import admin
-from unfold.widgets import UnfoldAdminPasswordWidget
 
-from control.admin.base import ConsoleAdmin, ServiceForm, count_label, label_column
+from control.admin.base import ConsoleAdmin, ServiceForm, count_label, label_column, secret_key_field
 from control.services import tiers
 from control.services.accounts.remotes import DEFAULT_REGION
 from control.services.origin import AuditOrigin
@@ -27,13 +25,8 @@ _HELP = {
 }
 
 
-def _secret_field(help_text: str, *, required: bool) -> forms.CharField:
-    widget = UnfoldAdminPasswordWidget(attrs={"autocomplete": "new-password"})
-    return forms.CharField(max_length=256, required=required, widget=widget, help_text=help_text)
-
-
 class TierAddForm(ServiceForm):
-    secret_key = _secret_field("The secret key is stored encrypted.", required=True)
+    secret_key = secret_key_field("The secret key is stored encrypted.", required=True)
 
     class Meta:
         model = TierRow
@@ -45,7 +38,7 @@ class TierAddForm(ServiceForm):
 
 
 class TierChangeForm(ServiceForm):
-    secret_key = _secret_field("Leave empty to keep the current secret key.", required=False)
+    secret_key = secret_key_field("Leave empty to keep the current secret key.", required=False)
 
     class Meta:
         model = TierRow

@@ -1,4 +1,4 @@
-"""The settings and keys of a remote tier."""
+"""Encrypts and decrypts the secrets of a remote tier."""
 
 from __future__ import annotations
 

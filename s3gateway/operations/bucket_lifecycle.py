@@ -21,7 +21,7 @@ from s3gateway.http.errors import S3Error
 from s3gateway.http.headers import http_date, safe_header_value
 from s3gateway.http.response import Headers, Response, xml_response
 from s3gateway.operations.call import Call
-from s3gateway.shapes.rules.lifecycle import parse_lifecycle, require_known_classes
+from s3gateway.shapes.rules.lifecycle import parse_lifecycle
 from s3gateway.shapes.rules.lifecycle_document import lifecycle_document
 
 _MIN_SIZE_HEADER: Final = b"x-amz-transition-default-minimum-object-size"
@@ -31,7 +31,6 @@ async def put_bucket_lifecycle_configuration(call: Call) -> Response:
     """Replace all lifecycle rules of the bucket."""
     root, tiers = await call.xml_body(), await call.objects.tier_names()
     configuration = parse_lifecycle(root, call.request.header(_MIN_SIZE_HEADER), new_rule_id, tiers)
-    require_known_classes(configuration, tiers)
     await call.store_document(DocumentKind.LIFECYCLE, write_configuration(configuration).encode())
     return Response(200, _min_size_headers(configuration))
 

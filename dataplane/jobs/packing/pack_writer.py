@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Iterator, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import dataclass, field, replace
 
@@ -28,7 +28,7 @@ from dataplane.errors import (
 from dataplane.metadata.packs.moves import LoadedVersion, PackEntry, PackMoves
 from dataplane.metadata.records.rows import storage_class_or_none
 from dataplane.runtime.failpoints import hit
-from dataplane.runtime.piece_buffer import PieceBuffer
+from dataplane.runtime.piece_buffer import in_blocks
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.maintenance.coded_content import verify_or_delete, write_content
 from dataplane.shards.reading.packed import entry_checksum, read_packed, read_together
@@ -178,7 +178,7 @@ class PackWriter:
         settings = self._settings()
         blob = BlobRecord(new_blob_id(), sum(map(len, pieces)), ErasureProfile(1, 0), settings.segment_bytes, (), None)
         blob = replace(blob, wanted_profile=wanted, storage_class=storage_class_or_none(storage_class))
-        segments = _segments(pieces, settings.segment_bytes)
+        segments = in_blocks(_as_stream(pieces), settings.segment_bytes)
         try:
             blob = await write_content(self._transport, blob, segments, settings, is_new=True)
             await verify_or_delete(self._transport, blob)
@@ -195,11 +195,6 @@ def _is_suitable(loaded: LoadedVersion) -> bool:
     return MAX_UNPACKED_BYTES < version.size <= MAX_PACKED_BYTES and not version.part_count and not loaded.shares_blob
 
 
-async def _segments(pieces: Iterable[bytes], segment_bytes: int) -> AsyncIterator[bytes]:
-    buffer = PieceBuffer()
+async def _as_stream(pieces: Iterable[bytes]) -> AsyncGenerator[bytes, None]:
     for piece in pieces:
-        buffer.add(piece)
-        while buffer.size >= segment_bytes:
-            yield buffer.pop(segment_bytes)
-    if buffer.size:
-        yield buffer.pop_all()
+        yield piece

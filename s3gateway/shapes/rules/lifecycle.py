@@ -55,10 +55,12 @@ def parse_lifecycle(
         raise root.malformed(f"must be a <LifecycleConfiguration> with 1 to {MAX_RULES} rules")
     rules = tuple(_rule(element, new_id, tiers) for element in root.children)
     _check_consistency(rules)
-    return LifecycleConfig(rules, minimum)
+    configuration = LifecycleConfig(rules, minimum)
+    _require_known_classes(configuration, tiers)
+    return configuration
 
 
-def require_known_classes(configuration: LifecycleConfig, tiers: Collection[str]) -> None:
+def _require_known_classes(configuration: LifecycleConfig, tiers: Collection[str]) -> None:
     """Raise an error if a transition names neither one of S3's storage classes nor one of the `tiers`."""
     known = dict.fromkeys((*_TARGETS, *sorted(tiers)))
     for name in sorted(configuration.target_classes.difference(known)):

@@ -8,7 +8,7 @@ import pytest
 
 from dataplane.lifecycle.rules import LifecycleConfig, RuleFilter
 from s3gateway.http.errors import S3Error
-from s3gateway.shapes.rules.lifecycle import parse_lifecycle, require_known_classes
+from s3gateway.shapes.rules.lifecycle import parse_lifecycle
 from s3gateway.shapes.rules.lifecycle_document import lifecycle_document
 from s3gateway.xml.reader import parse
 
@@ -34,9 +34,7 @@ def read(rules: str, minimum: str | None = None) -> LifecycleConfig:
     document = (
         f'<LifecycleConfiguration xmlns="http://s3.amazonaws.com/doc/2006-03-01/">{rules}</LifecycleConfiguration>'
     )
-    configuration = parse_lifecycle(parse(document.encode()), minimum, lambda: next(names))
-    require_known_classes(configuration, tiers=())
-    return configuration
+    return parse_lifecycle(parse(document.encode()), minimum, lambda: next(names))
 
 
 @pytest.mark.parametrize(
