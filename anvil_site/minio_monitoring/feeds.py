@@ -18,7 +18,8 @@ from anvil_site.minio_monitoring.series import API_NAMES
 from control.deployment import get_deployment
 from control.iam.minio.cluster import region_nodes, server_names
 from control.management.output import printable
-from control.models import Bucket, Tenant
+from control.models import Bucket
+from control.services.accounts.tenants import has_always_been_alone
 from control.statistics.tracing import poll_trace, start_trace, stop_trace
 from dataplane.contracts.minio_admin import unsupported_route
 from dataplane.errors import AccessDenied, InvalidArgument
@@ -152,4 +153,4 @@ def _parse_milliseconds(duration: str) -> int:
 
 
 def _hides_tenants(tenant: str) -> bool:
-    return bool(tenant) and Tenant.objects.exclude(name=tenant).exists()
+    return bool(tenant) and not has_always_been_alone(tenant)

@@ -13,9 +13,11 @@ import pytest
 import requests
 import yaml
 
+from tests.support.crashes.drive_node import drive_node
 from tests.support.identities import allow, document, new_user
-from tests.support.minio_admin import add_user, admin
+from tests.support.minio_admin import add_user, admin, attempt
 from tests.support.programs.mc_admin import McAdmin, following
+from tests.support.remote_tiers import rest
 from tests.support.s3_node import App, S3Node
 from tests.support.waiting import wait_until
 
@@ -105,3 +107,14 @@ def test_anvil_trace_finds_an_app_whose_signature_is_wrong(s3_node: S3Node) -> N
             until_traced(output, path, s3_node.main, user)
         expected = f"SignatureDoesNotMatch  client=127.0.0.1  app=default/{user.access_key}  key={user.access_key}"
         assert all(expected in line for line in output().splitlines() if "/bucket/" in line)
+
+
+@pytest.mark.long
+def test_deleting_the_other_tenants_opens_neither_logs_nor_tiers(tmp_path: Path) -> None:
+    with drive_node(tmp_path / "node", 1, {}) as node:
+        node.start()
+        assert attempt(node.app, "tier")[0] == 200
+        assert rest(node, "POST", "tenants/", name="customer").status_code == 201
+        assert rest(node, "DELETE", "tenants/customer/").status_code == 204
+        assert attempt(node.app, "tier")[0] == 403
+        assert "The logs concern all tenants" in McAdmin(node.app, tmp_path).run("logs", "s")

@@ -8,8 +8,8 @@ from typing import Any, Final
 from control.deployment import get_deployment
 from control.iam.minio.call import AdminCall, without_empty
 from control.iam.minio.fields import BodyFields
-from control.models import Tenant
 from control.services import tiers
+from control.services.accounts.tenants import has_always_been_alone
 from control.services.provisioning import DEFAULT_TENANT
 from dataplane.contracts.minio_admin import MinioAdminError
 from dataplane.contracts.minio_differences import MinioDifference
@@ -92,9 +92,13 @@ def _named_tier(call: AdminCall) -> TierRow:
 def _authorize(call: AdminCall) -> None:
     """A tier can take over any tenant's data, so a tenant that no operator has named must be the only one."""
     name, operator = call.principal.tenant_name, get_deployment().operator_tenant
-    if name != (operator or DEFAULT_TENANT) or (not operator and Tenant.objects.exclude(name=name).exists()):
+    if name != (operator or DEFAULT_TENANT):
         raise AccessDenied("Access Denied. Only the tenant that OPERATOR_TENANT names may manage tiers.")
     call.require()
+    if not operator and not has_always_been_alone(name):
+        raise AccessDenied(
+            f"Tiers concern all tenants. Use `anvil admin tiers`, or set OPERATOR_TENANT={name} on all nodes."
+        )
 
 
 def _unsupported() -> MinioAdminError:

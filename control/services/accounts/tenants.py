@@ -11,7 +11,7 @@ from django.db import IntegrityError, connection, transaction
 from django.db.models import Q
 
 from control.deployment import get_deployment_or_none
-from control.models import Tenant
+from control.models import AuditEntry, Tenant
 from control.models.tenant import DEFAULT_BUCKET_LIMIT
 from control.naming import validate_name
 from control.services import audit
@@ -41,6 +41,13 @@ def find(names: Collection[str]) -> dict[str, str]:
         if email in by_email:
             found[by_email[email]] = name
     return found
+
+
+def has_always_been_alone(name: str) -> bool:
+    """Return whether no other tenant exists or has existed, not even an earlier one with the same name."""
+    return not (
+        Tenant.objects.exclude(name=name).exists() or AuditEntry.objects.filter(action="tenant.delete").exists()
+    )
 
 
 def create(name: str, *, origin: AuditOrigin, bucket_limit: int = DEFAULT_BUCKET_LIMIT, email: str = "") -> Tenant:
