@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Final
+from urllib.parse import urlsplit
 
 from django.db import IntegrityError, transaction
 from django.db.models import Count, Exists, OuterRef, Q, Sum
@@ -214,6 +215,8 @@ def _apply(tier: TierRow, given: Mapping[str, str], secrets: TierSecrets) -> Non
         if len(value.encode(errors="replace")) > _MAX_CHARACTERS[name]:
             raise InvalidArgument(name, "(hidden)", f"it must not be longer than {_MAX_CHARACTERS[name]} bytes.")
     validate_endpoint({name: value for name, value in given.items() if name not in ("prefix", "remote_class")})
+    if urlsplit(given.get("url", "")).path.strip("/"):
+        raise InvalidArgument("url", given["url"], "remove its path, and give the bucket and the prefix separately.")
     for name in given.keys() - {"secret_key"}:
         setattr(tier, name, given[name])
     folder = tier.prefix.strip("/")

@@ -184,6 +184,10 @@ def _response_error(reply: aiohttp.ClientResponse, body: bytes) -> RemoteRespons
 def _cause(error: Exception) -> str:
     """Describe a failed request. Most of aiohttp's messages have its URL, and so the key or a proxy's password."""
     if isinstance(error, aiohttp.ClientConnectorError):
+        if getattr(error.__cause__, "reason", "") == "WRONG_VERSION_NUMBER":
+            return f"{error.host}:{error.port} does not use TLS; try http://"
+        if isinstance(error.__cause__, ConnectionRefusedError):
+            return f"{error.host}:{error.port} refused the connection"
         return str(error)
     if isinstance(error, aiohttp.ClientHttpProxyError):
         return f"the proxy answered with the status {error.status}"

@@ -115,6 +115,7 @@ def test_a_tier_that_hangs_affects_only_its_own_objects(tmp_path: Path) -> None:
             s3.restore_object(Bucket="data", Key="parts", RestoreRequest={"Days": 1})
             assert not is_restored(s3, "data", "parts")
             assert f"The tier {tier.name} is unavailable" in node.command("cluster_status", check=False).stdout
+            assert "do not delete" in node.command("verify", check=False).stdout
         finally:
             os.kill(store.pid, signal.SIGCONT)
         wait_until(lambda: is_restored(s3, "data", "parts") and is_remote(node, "large"), "the waiting work is done")

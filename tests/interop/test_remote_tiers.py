@@ -165,6 +165,8 @@ def test_unsuitable_tiers_are_refused_with_the_cause(node: DriveNode, minio: Oth
         ({"bucket": "absent"}, "NoSuchBucket"),
         ({"bucket": f"{tier.bucket}/folder"}, "belongs in the prefix"),
         ({"bucket": versioned.bucket}, "versioning"),
+        ({"url": f"{minio.url}/{versioned.bucket}"}, "remove its path"),
+        ({"url": minio.url.replace("http", "https")}, "try http://"),
         ({"prefix": "../other"}, "must be a folder"),
         ({"remote_class": "GLACIER"}, "without a restore"),
         ({"access_key": "unknown"}, "InvalidAccessKeyId"),

@@ -8,7 +8,7 @@ from contextlib import aclosing
 from dataclasses import replace
 
 from dataplane.contracts.storage import BlobRecord
-from dataplane.errors import EncryptionKeyMissing, ObjectDamaged, TierUnavailable
+from dataplane.errors import EncryptionKeyMissing, ObjectDamaged, TierCopyDamaged, TierUnavailable
 from dataplane.jobs.verify.verdicts import VerifyDepth, VerifyTotals
 from dataplane.objects.digests import DigestFeed
 from dataplane.ports import Digest
@@ -44,8 +44,10 @@ class TierCheck:
                 await self._read(replace(blob, stores=()), digests)
             else:
                 await bucket.verify_presence(layout_of(blob))
+        except TierCopyDamaged as damage:
+            return damage.detail
         except TierUnavailable as error:
-            return error.detail
+            return f"{error.detail} The data may be intact, so do not delete the object."
         except (ObjectDamaged, EncryptionKeyMissing) as error:
             return f"decryption failed: {error}"
         return ""
