@@ -20,6 +20,7 @@ from control.admin.base import count_label, origin_of
 from control.deployment import get_deployment
 from control.management.repair_rows import scan_progress
 from control.models import AdminUser, Role
+from control.services import tiers
 from control.services.repair import repair, repair_status
 from control.services.repair.protection import Protection, current_protection
 from control.services.repair.repair_status import format_blob_count
@@ -102,6 +103,7 @@ def repair_card() -> dict[str, Any]:
     try:
         summary = repair_status.summarize(get_deployment().regional.region)
         protection = current_protection(get_deployment().regional.region)
+        tier_problems = " ".join(tiers.problems())
     except (DatabaseError, InterfaceError):
         return {"kind": "danger", "url": url, "text": "The regional database is unreachable."}
     idle = "Objects may have less redundancy." if summary.lost else "No objects need repair."
@@ -125,6 +127,12 @@ def repair_card() -> dict[str, Any]:
         if summary.waiting or summary.lost or summary.full or summary.paused or not protection.overall.drives
         else "success"
     )
+    if tier_problems:
+        if summary.lost or summary.waiting:
+            text = f"{tier_problems} {text}"
+        else:
+            text, url = f"{tier_problems} {text.removesuffix(idle)}", reverse("admin:metadata_tierrow_changelist")
+        kind = "danger"
     return {"kind": kind, "url": url, "text": text, "protection": protection, "lost": summary.lost}
 
 

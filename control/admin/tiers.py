@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from django.contrib import admin
+from django.contrib import admin, messages
 
 from control.admin.base import ConsoleAdmin, ServiceForm, count_label, label_column, secret_key_field
 from control.services import tiers
@@ -53,7 +53,7 @@ class TierChangeForm(ServiceForm):
 @admin.register(TierRow)
 class TierAdmin(ConsoleAdmin):
     list_display = ("name", "state", "url", "bucket", "content")
-    readonly_fields = ("name", *_SETTINGS, "paused", "content", "problem", "created_at")
+    readonly_fields = ("name", *_SETTINGS, "paused", "content", "created_at")
     add_form_class = TierAddForm
     change_form_class = TierChangeForm
     removable = True
@@ -61,6 +61,11 @@ class TierAdmin(ConsoleAdmin):
 
     def get_changeform_initial_data(self, request: Any) -> dict[str, Any]:
         return {"region": DEFAULT_REGION}
+
+    def render_change_form(self, request: Any, context: dict[str, Any], *args: Any, **kwargs: Any) -> Any:
+        if (tier := context["original"]) is not None and tier.problem:
+            messages.error(request, tier.problem)
+        return super().render_change_form(request, context, *args, **kwargs)
 
     @label_column("State", {"available": "success", "paused": "info", "unavailable": "danger"})
     def state(self, tier: TierRow) -> str:

@@ -116,13 +116,14 @@ class StoreChangeForm(ServiceForm):
 @admin.register(Store)
 class StoreAdmin(ConsoleAdmin):
     list_display = (
-        "number", "condition", "storage_path", "free", "capacity", "latency", "busy", "errors", "host", "region",
+        "number", "condition", "storage_path", "drive_type", "free", "capacity", "latency", "busy", "errors", "host",
+        "region",
     )  # fmt: skip
     list_filter = ("region", "state", "read_only")
     list_select_related = ("region", "node")
     readonly_fields = (
-        "number", "store_id", "region", "node", "storage_path", "condition", "problem", "weight", "free", "capacity",
-        "latency", "busy", "errors", "detected_type", "drive_type", "last_seen_at", "created_at",
+        "number", "store_id", "region", "node", "storage_path", "condition", "problem", "rounded_weight", "free",
+        "capacity", "latency", "busy", "errors", "detected_type", "drive_type", "last_seen_at", "created_at",
     )  # fmt: skip
     change_form_class = StoreChangeForm
 
@@ -150,6 +151,10 @@ class StoreAdmin(ConsoleAdmin):
     )
     def condition(self, store: Store) -> str:
         return getattr(store, "label", "") or StoreHealth().label(store)
+
+    @admin.display(description="Weight")
+    def rounded_weight(self, store: Store) -> str:
+        return f"{store.weight:.4g}"
 
     @admin.display(description="Read latency", ordering="read_latency_seconds")
     def latency(self, store: Store) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import urllib.error
 import urllib.parse
 import urllib.request
@@ -135,6 +136,12 @@ def test_metadata_that_only_looks_encoded_is_shown_as_it_is(
     s3.put_object(Bucket=bucket, Key="odd", Metadata={"m": value})
     status, page = admin.get(f"{PAGES}object/?key=odd")
     assert (status, f'value="{value}"' in page) == (200, True)
+
+
+def test_the_end_of_a_restore_is_shown_as_a_time(admin: ConsolePerson, s3: Any, bucket: str) -> None:
+    s3.put_object(Bucket=bucket, Key="cold", StorageClass="GLACIER")
+    s3.restore_object(Bucket=bucket, Key="cold", RestoreRequest={"Days": 1})
+    assert re.search(r"Restore</dt>\s*<dd>until \d{4}-\d\d-\d\d ", admin.get(f"{PAGES}object/?key=cold")[1])
 
 
 def test_saving_and_restoring_keep_acls_and_links(node: RunningNode, admin: ConsolePerson, s3: Any) -> None:

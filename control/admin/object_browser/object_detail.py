@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from datetime import datetime
+from email.utils import parsedate_to_datetime
 from typing import Any, NamedTuple
 
 from django.contrib import messages
@@ -244,13 +246,17 @@ def _properties(found: ObjectDetails) -> list[tuple[str, str]]:
         "Version": "" if version == "null" else version,
         "Encryption": headers.get("x-amz-server-side-encryption", ""),
         "Legal hold": headers.get("x-amz-object-lock-legal-hold", ""),
-        "Restored": headers.get("x-amz-restore", ""),
     }
+    if restore := headers.get("x-amz-restore"):
+        expiry = restore.partition("expiry-date=")[2].strip('"')
+        shown["Restore"] = f"until {_local_time(parsedate_to_datetime(expiry))}" if expiry else "in progress"
     if until := parse_lock_headers(headers).until:
-        shown["Locked until"] = (
-            f"{timezone.localtime(until):%Y-%m-%d %H:%M:%S %Z} ({headers.get('x-amz-object-lock-mode', '')})"
-        )
+        shown["Locked until"] = f"{_local_time(until)} ({headers.get('x-amz-object-lock-mode', '')})"
     return [(label, value) for label, value in shown.items() if value]
+
+
+def _local_time(moment: datetime) -> str:
+    return f"{timezone.localtime(moment):%Y-%m-%d %H:%M:%S %Z}"
 
 
 def _pairs(request: HttpRequest, field: str) -> list[tuple[str, str]]:

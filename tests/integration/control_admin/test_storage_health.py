@@ -22,6 +22,7 @@ from control.services.topology import store_faults, stores
 from control.services.topology.lost_stores import find_lost, lost_stores
 from control.services.topology.nodes import register_node, register_store
 from dataplane.contracts.storage import StoreRecord
+from dataplane.metadata.models import TierRow
 from dataplane.shards.store.store_health import FaultReason, StoreFault
 from dataplane.transport.base import StoreSpace
 from tests.support.console import ORIGIN
@@ -146,3 +147,11 @@ def test_mirrors_are_shown_and_only_their_problems_affect_health(
     replace(MIRRORED, problems=("The mirror in /d2 is full.",)).write(layout)
     assert rest.get("/api/v1/cluster/").json()["troubles"] == ["The mirror in /d2 is full."]
     assert "The mirror in /d2 is full." in page(client, "index")
+
+
+def test_an_unavailable_tier_is_reported_on_the_overview(client: Client) -> None:
+    tier = TierRow.objects.create(name="COLD", problem="The tier COLD is unavailable: <b>no answer.")
+    for name in ("index", "control_cluster"):
+        assert "The tier COLD is unavailable: &lt;b&gt;no answer." in page(client, name)
+    assert "No objects need repair" not in page(client, "index")
+    assert b"&lt;b&gt;no answer." in client.get(reverse("admin:metadata_tierrow_change", args=[tier.pk])).content

@@ -29,9 +29,14 @@ export async function showText(box) {
     if (reply.ok) {
       const bytes = new Uint8Array(await reply.arrayBuffer());
       box.append(...textPreview(bytes.subarray(0, limit), kind, name, bytes.length > limit));
-    } else box.append(reasonOf(await reply.text(), reply.status));
+    } else showFailure(box, reasonOf(await reply.text(), reply.status));
   } catch {
-    box.append('The preview could not be loaded.');
+    showFailure(box, '');
   }
   box.removeAttribute('aria-busy');
+}
+
+function showFailure(box, reason) {
+  box.append(`The preview could not be loaded. ${reason}`);
+  box.nextElementSibling?.remove(); // The note that only the beginning is shown.
 }
