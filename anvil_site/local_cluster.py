@@ -46,6 +46,7 @@ _CONNECTIONS_PER_NODE = 100
 """The number of database connections allowed for a node with one worker."""
 _POLL_SECONDS = 0.1
 _LOG_LINES = 5
+_ADDED_OPTIONS = b"# Each start rewrites the lines above. Add your own options below."
 _ANVIL = (sys.executable, "-m", "anvil_site")
 
 
@@ -96,7 +97,9 @@ class LocalClusterNode:
             "WORKERS": "1",
             **extra,
         }
-        write_private(self.env_file, "".join(f"{name}={value}\n" for name, value in options.items()).encode())
+        generated = "".join(f"{name}={value}\n" for name, value in options.items()).encode()
+        added = self.env_file.read_bytes().partition(_ADDED_OPTIONS)[2] if self.env_file.exists() else b""
+        write_private(self.env_file, generated + _ADDED_OPTIONS + (added or b"\n"))
 
     def run_cluster_command(self, verb: str, *arguments: str, stdin: str = "") -> str:
         """Run `anvil cluster VERB` with the node's options and return its output. Raises `ClusterStartFailed`."""

@@ -12,7 +12,8 @@ from anvil_durability.cluster.certificates import remaining_validity
 from anvil_durability.cluster.database.requirements import missing_programs
 from anvil_durability.cluster.membership import ClusterFiles
 from anvil_durability.storage_layout import StorageLayout
-from anvil_site.local_cluster import SharedDatabaseCluster, choose_cluster
+from anvil_site.configuration.option_sources import load_options
+from anvil_site.local_cluster import LocalClusterNode, SharedDatabaseCluster, choose_cluster
 from tests.support.cluster.enrollment import EXPIRED, app_at, reissue, s3_client
 from tests.support.node_process import PRESENT, is_alive, node_environment
 from tests.support.programs.local_cluster import free_port_block, local_cluster
@@ -95,6 +96,15 @@ def test_a_replicated_cluster_restarts_and_grows_after_all_certificates_have_exp
             "the provisional certificates are replaced",
             pause_seconds=0.5,
         )
+
+
+def test_added_options_survive_the_next_start(tmp_path: Path) -> None:
+    node = LocalClusterNode("anvil1", tmp_path, (1, 2, 3))
+    node.write_options({"CELL": "old"})
+    node.env_file.write_text(node.env_file.read_text() + "OPERATOR_TENANT=ops\nWORKERS=3\n")
+    node.write_options({"CELL": "new"})
+    options = load_options({"ENV_FILE": str(node.env_file)})
+    assert (options.cell, options.operator_tenant, options.workers) == ("new", "ops", 3)
 
 
 def traced_put(app: App, receiver: Receiver) -> str:
