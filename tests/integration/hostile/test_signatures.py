@@ -68,7 +68,6 @@ def test_a_forged_signature(victim: Victim, name: str) -> None:
 CHANGES = {
     "another method": ("DELETE", {}),
     "another header value": ("PUT", {"x-amz-meta-a": "2"}),
-    "another date": ("PUT", {"X-Amz-Date": time.strftime("%Y%m%dT000001Z", time.gmtime())}),
     "another body hash": ("PUT", {"X-Amz-Content-SHA256": hashlib.sha256(b"").hexdigest()}),
     "another host": ("PUT", {"Host": "evil.example.com"}),
 }
@@ -80,8 +79,16 @@ def test_a_signed_request_changed_on_its_way(victim: Victim, name: str) -> None:
     lines = victim.signed("PUT", f"/{BUCKET}/large", body=BODY, x_amz_meta_a="1") | {"Content-Length": str(len(BODY))}
     with victim.unharmed():
         reply = victim.send(f"{method} /{BUCKET}/large", lines | changes, BODY)
-        assert reply.status == 403
-        assert code_of(reply) in ("SignatureDoesNotMatch", "RequestTimeTooSkewed")
+        assert (reply.status, code_of(reply)) == (403, "SignatureDoesNotMatch")
+
+
+def test_a_request_whose_time_was_changed_is_refused(victim: Victim) -> None:
+    lines = victim.signed("PUT", f"/{BUCKET}/large", body=BODY) | {"Content-Length": str(len(BODY))}
+    signed_at = lines["X-Amz-Date"]
+    lines["X-Amz-Date"] = f"{signed_at[:-2]}{9 - int(signed_at[-2])}Z"  # Another second of the same day.
+    with victim.unharmed():
+        reply = victim.send(f"PUT /{BUCKET}/large", lines, BODY)
+        assert (reply.status, code_of(reply)) == (403, "SignatureDoesNotMatch")
 
 
 def test_a_header_that_nobody_signed(victim: Victim) -> None:

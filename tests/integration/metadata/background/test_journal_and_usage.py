@@ -72,16 +72,17 @@ async def test_partitions_are_made_ahead_and_dropped_past_retention(
     now = datetime.now(UTC)
     kept, gone = hour_of(now - timedelta(days=7) + HOUR), hour_of(now - timedelta(days=7) - 2 * HOUR)
     old_day = Period(*(datetime(now.year, now.month, now.day, tzinfo=UTC) - timedelta(days=ago) for ago in (9, 8)))
-    for period in (kept, gone, old_day):
+    too_wide = Period(old_day.end + timedelta(days=8), old_day.end + timedelta(days=10))
+    drop_partitions(regional_url)  # The schema's own partitions depend on the day on which it was created.
+    for period in (kept, gone, old_day, too_wide):
         make_partition(regional_url, period)
     journal, lease = Journal(store.pool), take_lease(regional_url, "journal")
     await asyncio.gather(journal.maintain(lease), Journal(other_store.pool).maintain(lease))
     await journal.maintain(lease)
     ahead = {hour_of(now + HOUR * number).name for number in range(PERIODS_AHEAD)}
-    # The days that the schema came with held nothing and gave way.
     assert partitions(regional_url) >= {"journal_rest", kept.name} | ahead
-    assert len(partitions(regional_url) - ahead) <= 3
-    assert not partitions(regional_url) & {gone.name, old_day.name}
+    assert len(partitions(regional_url) - ahead) <= 4  # One more period may have begun meanwhile.
+    assert not partitions(regional_url) & {gone.name, old_day.name, too_wide.name}
     bucket = make_bucket(regional_url)
     await store.put(bucket, make_inline(bucket, "k"))
     [(where,)] = rows(regional_url, "SELECT tableoid::regclass::text FROM journal WHERE bucket_id = %s", [bucket.id])
