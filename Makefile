@@ -424,7 +424,7 @@ upload-proof: $(DEV_STAMP) system-packages ## Upload 2 GiB from Chromium with th
 	@$(BIN)/pytest -q -s tests/browser/proof_of_upload.py $(ARGS)
 
 .PHONY: undelete-proof
-undelete-proof: $(DEV_STAMP) system-packages ## Delete and restore a folder of 100,000 objects in Chromium
+undelete-proof: $(DEV_STAMP) $(NPM_STAMP) system-packages ## Delete and restore a folder of 100,000 objects in Chromium
 	@$(BIN)/pytest -q -s tests/browser/proof_of_undelete.py $(ARGS)
 
 .PHONY: native-proofs
