@@ -11,6 +11,8 @@ import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 
+from tests.support.node_process import BYTECODE
+
 ROOT = Path(__file__).resolve().parents[3]
 VENV = ROOT / ".venv-interop"
 PROGRAMS = ROOT / "tests" / "interop" / "programs"
@@ -46,7 +48,7 @@ class Clients:
             "HOME": str(self.home),
             "LANG": "C.UTF-8",
             "AWS_EC2_METADATA_DISABLED": "true",
-            "PYTHONDONTWRITEBYTECODE": "1",
+            "PYTHONPYCACHEPREFIX": str(BYTECODE),  # CI installs the clients without compiling them.
             **RCLONE_ENVIRONMENT,
         }
         prelude = 'set -a; . "$0"; set +a; export RCLONE_CONFIG_ANVIL_ENDPOINT=$AWS_ENDPOINT_URL\nset -euo pipefail\n'
