@@ -106,8 +106,9 @@ def test_another_tenant_sees_and_changes_nothing(s3_node: S3Node, entities: Enti
 
 
 @pytest.mark.long
-@every_route
+@pytest.mark.parametrize("path", [path for path in BY_PATH if not path.startswith("tier")])
 def test_the_listed_rights_are_sufficient(s3_node: S3Node, entities: Entities, path: str) -> None:
+    """No right opens the tiers of this node, which has two tenants. tests/interop/test_remote_tiers.py covers them."""
     route, root = BY_PATH[path], s3_node.main
     rights = [[action.value] for action in route.actions] + [[f"iam:{each}" for each in route.iam_operations]]
     for actions in filter(None, rights):

@@ -177,6 +177,24 @@ def test_unsuitable_tiers_are_refused_with_the_cause(node: DriveNode, minio: Oth
     assert rest(node, "POST", "tiers/", **tier.settings).status_code == 409
 
 
+def test_list_tier_reads_tiers_and_set_tier_changes_them(node: DriveNode, minio: OtherStore, tmp_path: Path) -> None:
+    tier, keys = Tier(node, minio), ("--access-key", minio.access_key, "--secret-key", minio.secret_key)
+    reader, writer = (
+        McAdmin(add_user(node.app, {"Effect": "Allow", "Action": [action]}), tmp_path, "ilm")
+        for action in ("admin:ListTier", "admin:SetTier")
+    )
+    for refused, permitted, command in (
+        (reader, writer, ("add", "minio", "s", tier.name, "--endpoint", minio.url, "--bucket", tier.bucket, *keys)),
+        (reader, writer, ("update", "s", tier.name, *keys)),
+        (writer, reader, ("ls", "s")),
+        (writer, reader, ("info", "s")),
+        (writer, reader, ("check", "s", tier.name)),
+        (reader, writer, ("rm", "s", tier.name)),
+    ):
+        assert "Access Denied" in refused.run("tier", *command, "--json"), command
+        assert json.loads(permitted.run("tier", *command, "--json"))["status"] == "success", command
+
+
 def test_only_permitted_users_of_the_operator_manage_tiers(node: DriveNode, s3_node: S3Node) -> None:
     reader = add_user(node.app, {"Effect": "Allow", "Action": ["admin:ListTier"]})
     denied = add_user(
