@@ -1,6 +1,6 @@
-/* Does only the unavoidable work of large PUTs and GETs at 4+2, and prints the CPU time of each stage.
+/* Does only the unavoidable work of large PUTs and GETs and prints the CPU time of each stage.
  *
- * usage: native_floor LOCAL_SHARDS
+ * Define K and M (the profile), LOCAL_SHARDS and TLS (0 or 1) when compiling. TLS is modelled by its cipher alone.
  * Each transfer has a thread and one reused buffer. The other shards go over TCP to threads that stand for peers.
  * The files are written to the current directory. The clients' CPU time is not counted.
  */
@@ -17,11 +17,11 @@
 
 #define REQUIRE(condition) ((condition) ? (void)0 : err(1, "%s", #condition))
 
-enum { K = 4, M = 2, CLIENTS = 16, OBJECTS = 3, SEGMENTS = 16, SEGMENT = 1 << 20, TAG = 16 };
+enum { CLIENTS = 16, OBJECTS = 3, SEGMENTS = 16, SEGMENT = 1 << 20, RECORD = 16 << 10, TAG = 16 };
 enum { FRAGMENT = (SEGMENT + TAG) / K };
-enum stage { CLIENT_SOCKET, MD5, SHA256, CIPHER, PARITY, CHECKSUMS, PEER_SOCKETS, FILES, STAGES };
+enum stage { CLIENT_SOCKET, RECORDS, MD5, SHA256, CIPHER, PARITY, CHECKSUMS, PEER_SOCKETS, FILES, STAGES };
 static const char *const STAGE_NAMES[] = {
-    "client's socket", "MD5", "SHA-256", "AES-GCM", "parity", "shard checksums", "peers' sockets", "files"};
+    "client's socket", "TLS", "MD5", "SHA-256", "AES-GCM", "parity", "shard checksums", "peers' sockets", "files"};
 
 typedef unsigned char byte;
 void gf_gen_cauchy1_matrix(byte *matrix, int rows, int k);
@@ -31,7 +31,6 @@ unsigned __int128 XXH3_128bits(const void *data, size_t length);
 
 static const byte KEY[32], NONCE[12]; /* The data is not secret. */
 static byte tables[32 * K * M];
-static int local_shards;
 static bool is_put;
 static atomic_long nanoseconds[STAGES];
 
@@ -116,10 +115,22 @@ static void apply_cipher(EVP_CIPHER_CTX *cipher, byte *data) {
     charge(CIPHER);
 }
 
+/* Applies AES-GCM to a segment in records of 16 KiB, which costs the same in both directions. */
+static void apply_tls(EVP_CIPHER_CTX *cipher, byte *data) {
+    int size;
+    REQUIRE(EVP_EncryptInit_ex(cipher, EVP_aes_256_gcm(), NULL, KEY, NULL));
+    for (byte *record = data; record < data + SEGMENT; record += RECORD) {
+        REQUIRE(EVP_EncryptInit_ex(cipher, NULL, NULL, NULL, NONCE));
+        REQUIRE(EVP_EncryptUpdate(cipher, record, &size, record, RECORD) && EVP_EncryptFinal_ex(cipher, record, &size));
+    }
+    charge(RECORDS);
+}
+
 static void put_segment(int socket, const int *shards, EVP_CIPHER_CTX *cipher, byte *data) {
     byte digest[EVP_MAX_MD_SIZE], *fragments[K + M];
     receive(socket, data, SEGMENT);
     charge(CLIENT_SOCKET);
+    if (TLS) apply_tls(cipher, data);
     REQUIRE(EVP_Digest(data, SEGMENT, digest, NULL, EVP_md5(), NULL));
     charge(MD5);
     REQUIRE(EVP_Digest(data, SEGMENT, digest, NULL, EVP_sha256(), NULL));
@@ -132,17 +143,18 @@ static void put_segment(int socket, const int *shards, EVP_CIPHER_CTX *cipher, b
         XXH3_128bits(fragments[shard], FRAGMENT);
         charge(CHECKSUMS);
         write_all(shards[shard], fragments[shard], FRAGMENT);
-        charge(shard < local_shards ? FILES : PEER_SOCKETS);
+        charge(shard < LOCAL_SHARDS ? FILES : PEER_SOCKETS);
     }
 }
 
 static void get_segment(int socket, const int *shards, EVP_CIPHER_CTX *cipher, byte *data) {
     for (int shard = 0; shard < K; shard++) {
-        if (shard < local_shards) REQUIRE(read(shards[shard], data + shard * FRAGMENT, FRAGMENT) == FRAGMENT);
+        if (shard < LOCAL_SHARDS) REQUIRE(read(shards[shard], data + shard * FRAGMENT, FRAGMENT) == FRAGMENT);
         else receive(shards[shard], data + shard * FRAGMENT, FRAGMENT);
-        charge(shard < local_shards ? FILES : PEER_SOCKETS);
+        charge(shard < LOCAL_SHARDS ? FILES : PEER_SOCKETS);
     }
     apply_cipher(cipher, data);
+    if (TLS) apply_tls(cipher, data);
     write_all(socket, data, SEGMENT);
     charge(CLIENT_SOCKET);
 }
@@ -155,17 +167,17 @@ static void *transfer(void *number) {
     start(&to_client, client);
     for (int shard = 0; shard < count; shard++) {
         links[shard] = (struct link){.transfer = (long)number, .shard = shard};
-        if (shard >= local_shards) start(&links[shard], peer);
+        if (shard >= LOCAL_SHARDS) start(&links[shard], peer);
     }
     for (int object = 0; object < OBJECTS; object++) {
         for (int shard = 0; shard < count; shard++)
-            shards[shard] = shard < local_shards ? open_shard(&links[shard], object) : links[shard].near_end;
+            shards[shard] = shard < LOCAL_SHARDS ? open_shard(&links[shard], object) : links[shard].near_end;
         charge(FILES);
         for (int segment = 0; segment < SEGMENTS; segment++)
             (is_put ? put_segment : get_segment)(to_client.near_end, shards, cipher, data);
-        for (int shard = 0; shard < count && shard < local_shards; shard++) close_shard(shards[shard]);
+        for (int shard = 0; shard < count && shard < LOCAL_SHARDS; shard++) close_shard(shards[shard]);
     }
-    for (int shard = local_shards; shard < count; shard++) pthread_join(links[shard].thread, NULL);
+    for (int shard = LOCAL_SHARDS; shard < count; shard++) pthread_join(links[shard].thread, NULL);
     pthread_join(to_client.thread, NULL);
     EVP_CIPHER_CTX_free(cipher);
     return NULL;
@@ -183,10 +195,8 @@ static void measure(bool put) {
     }
 }
 
-int main(int count, char **arguments) {
+int main(void) {
     byte matrix[(K + M) * K];
-    if (count != 2) errx(2, "usage: native_floor LOCAL_SHARDS");
-    local_shards = atoi(arguments[1]);
     gf_gen_cauchy1_matrix(matrix, K + M, K);
     ec_init_tables(K, M, matrix + K * K, tables);
     measure(true);

@@ -19,13 +19,17 @@ import pyeclib
 
 from dataplane.runtime.libcrypto import candidate_libraries
 
-LOCAL_SHARDS = {"one node": 6, "six nodes": 1}
+LAYOUTS = {
+    "one node": {"K": 4, "M": 2, "LOCAL_SHARDS": 6, "TLS": 0},
+    "three nodes": {"K": 8, "M": 4, "LOCAL_SHARDS": 4, "TLS": 1},
+}
 ROUNDS = 3
 
 
-def build(program: Path) -> None:
+def build(program: Path, macros: dict[str, int]) -> None:
     [isal] = Path(pyeclib.__file__).parent.parent.glob("pyeclib.libs/libisal*")
     command = ["cc", "-O2", "-Wall", "-Werror", "-pthread", "-o", program, Path(__file__).with_suffix(".c")]
+    command += [f"-D{name}={value}" for name, value in macros.items()]
     for library in (isal, Path(next(candidate_libraries()))):
         command += [f"-L{library.parent}", f"-l:{library.name}", f"-Wl,-rpath,{library.parent}"]
     subprocess.run([*command, "-l:libxxhash.so.0"], check=True)
@@ -34,10 +38,11 @@ def build(program: Path) -> None:
 def main() -> None:
     samples: dict[str, dict[str, list[float]]] = defaultdict(lambda: defaultdict(list))
     with tempfile.TemporaryDirectory(prefix="anvil-floor-") as directory:
-        build(program := Path(directory) / "native_floor")
-        for layout, local_shards in [*LOCAL_SHARDS.items()] * ROUNDS:
+        for layout, macros in LAYOUTS.items():
+            build(Path(directory, layout), macros)
+        for layout in [*LAYOUTS] * ROUNDS:
             with tempfile.TemporaryDirectory(dir=directory) as store:
-                output = subprocess.check_output([program, str(local_shards)], cwd=store, text=True)
+                output = subprocess.check_output([Path(directory, layout)], cwd=store, text=True)
             for method, stage, milliseconds in csv.reader(output.splitlines()):
                 samples[stage][f"{method}, {layout}"].append(float(milliseconds))
     columns = list(samples["files"])

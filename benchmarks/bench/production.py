@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -23,7 +23,7 @@ NODES, DRIVES, PARITY = 3, 4, 4
 
 
 @contextlib.contextmanager
-def running_cluster(folder: Path, software: Software) -> Iterator[Target]:
+def running_cluster(folder: Path, software: Software, options: Mapping[str, str] | None = None) -> Iterator[Target]:
     """Run a cluster that `cluster init` made. Its resource usage includes PostgreSQL, Patroni and etcd."""
     authority, port = Authority(folder), free_port_block(NODES)
     authority.issue(folder / "tls")
@@ -32,7 +32,7 @@ def running_cluster(folder: Path, software: Software) -> Iterator[Target]:
     commands = [["init", *tokens], *(["join", token] for token in tokens)]
     with contextlib.ExitStack() as running:
         for machine, command in zip(machines, commands, strict=True):
-            machine.environment |= node_environment(software)
+            machine.environment |= {**node_environment(software), **(options or {})}
             machine.start("cluster", *command, *machine.flags, f"--tls-directory={folder}/tls", software=software)
             running.callback(machine.stop)
         for machine in machines:

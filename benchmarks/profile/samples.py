@@ -33,7 +33,12 @@ def sampling(folder: Path) -> Iterator[dict[str, float]]:
             seconds[name] += nanoseconds / 1e9
 
 
+def loop_waits(folder: Path) -> list[float]:
+    """Return the CPU milliseconds for which each sample's callback waited in an event loop. Call after `sampling`."""
+    return [nanoseconds / 1e6 for file in folder.glob("*.waits") for nanoseconds in json.loads(file.read_text())]
+
+
 def _unwritten(folder: Path) -> list[Path]:
-    return [
-        here for here in folder.glob("*.here") if is_alive(int(here.stem)) and not here.with_suffix(".json").exists()
-    ]
+    """Skip processes that never began to sample, such as launchers that have replaced themselves with a program."""
+    started = folder.glob("*.started")
+    return [file for file in started if is_alive(int(file.stem)) and not file.with_suffix(".json").exists()]

@@ -7,6 +7,8 @@ imports this module, so it must use only the standard library.
 
 from __future__ import annotations
 
+import asyncio
+import contextlib
 import json
 import os
 import signal
@@ -28,6 +30,8 @@ LOOK_SECONDS = 0.05
 spent: Counter[str] = Counter()
 """The CPU nanoseconds attributed to each function."""
 clocks: dict[int, int] = {}
+waits: list[int] = []
+"""The CPU nanoseconds that the event loop used between each sample and a callback that the sample scheduled."""
 
 
 def _name_of(frame: FrameType) -> str:
@@ -43,14 +47,19 @@ def _name_of(frame: FrameType) -> str:
 
 
 def _sample(_signal: int, here: FrameType | None) -> None:
-    own = threading.get_ident()
-    for thread, current in sys._current_frames().items():
-        frame = here if thread == own else current
+    # Referring to this function's own frame would form a cycle that keeps the interrupted code's buffers alive.
+    for thread, frame in (sys._current_frames() | {threading.get_ident(): here}).items():
         now = time.clock_gettime_ns(time.pthread_getcpuclockid(thread))
         used = now - clocks.get(thread, now)
         clocks[thread] = now
         if used and frame is not None and not (name := _name_of(frame)).endswith(IDLE):
             spent[name] += used
+    with contextlib.suppress(RuntimeError):  # The main thread runs no event loop.
+        asyncio.get_running_loop().call_soon_threadsafe(_record_wait, time.thread_time_ns())
+
+
+def _record_wait(scheduled_at: int) -> None:
+    waits.append(time.thread_time_ns() - scheduled_at)
 
 
 def _serve(folder: Path) -> None:
@@ -59,10 +68,12 @@ def _serve(folder: Path) -> None:
     flag = folder / "sampling"
     while folder.exists():
         if flag.exists():
+            here.with_suffix(".started").touch()
             signal.setitimer(signal.ITIMER_PROF, CPU_SECONDS, CPU_SECONDS)
             while flag.exists():
                 time.sleep(LOOK_SECONDS)
             signal.setitimer(signal.ITIMER_PROF, 0)
+            here.with_suffix(".waits").write_text(json.dumps(waits))
             written = here.with_suffix(".written")
             written.write_text(json.dumps(dict(spent)))
             written.rename(here.with_suffix(".json"))
