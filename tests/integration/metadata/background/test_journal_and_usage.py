@@ -81,7 +81,9 @@ async def test_partitions_are_made_ahead_and_dropped_past_retention(
     await journal.maintain(lease)
     ahead = {hour_of(now + HOUR * number).name for number in range(PERIODS_AHEAD)}
     assert partitions(regional_url) >= {"journal_rest", kept.name} | ahead
-    assert len(partitions(regional_url) - ahead) <= 4  # One more period may have begun meanwhile.
+    if hour_of(datetime.now(UTC)) != hour_of(now):  # A new hour has begun, which adds a partition.
+        ahead.add(hour_of(now + HOUR * (PERIODS_AHEAD + 1)).name)
+    assert len(partitions(regional_url) - ahead) <= 3
     assert not partitions(regional_url) & {gone.name, old_day.name, too_wide.name}
     bucket = make_bucket(regional_url)
     await store.put(bucket, make_inline(bucket, "k"))
