@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import io
-import os
 import re
 from collections.abc import Mapping
 from concurrent.futures import Executor
@@ -16,7 +15,7 @@ from yarl import URL
 
 from dataplane.net.outbound import select_proxy
 from dataplane.net.resolver import SystemResolver
-from dataplane.net.sessions import create_session, read_body
+from dataplane.net.sessions import create_session, describe_failure, read_body
 from dataplane.net.trust_store import client_context
 
 _MAX_HEADER_BYTES: Final = 64 << 10
@@ -53,15 +52,4 @@ async def send_request(
         ):
             return response.status, await read_body(response, max_bytes)
     except (OSError, aiohttp.ClientError, HttpProcessingError, ValueError) as error:
-        raise RequestFailed(_describe(error)) from None  # A logged cause would show the URL.
-
-
-def _describe(error: BaseException) -> str:
-    """Describe a failure without aiohttp's own message, which may contain the URL or the request's credentials."""
-    if isinstance(error, aiohttp.ClientHttpProxyError):
-        return f"the proxy answered with the status {error.status}"
-    if isinstance(error, aiohttp.ClientConnectorError):
-        error = error.__cause__ or error
-    if isinstance(error, ConnectionError) and error.errno:
-        error = OSError(error.errno, os.strerror(error.errno))
-    return type(error).__name__ if isinstance(error, (aiohttp.ClientError, HttpProcessingError)) else repr(error)
+        raise RequestFailed(describe_failure(error)) from None  # A logged cause would show the URL.

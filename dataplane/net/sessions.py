@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import os
 from typing import Any, Final
 
 import aiohttp
+from aiohttp.http import HttpProcessingError
 
 _AUTOMATIC_HEADERS: Final = ("Accept", "Accept-Encoding", "Content-Type", "User-Agent")
 
@@ -37,3 +39,19 @@ async def read_body(response: aiohttp.ClientResponse, max_bytes: int) -> bytes:
     while len(body) < max_bytes and (chunk := await response.content.readany()):
         body += chunk[: max_bytes - len(body)]
     return bytes(body)
+
+
+def describe_failure(error: BaseException) -> str:
+    """Describe a failed request without aiohttp's own message, which may contain the URL or credentials."""
+    if isinstance(error, aiohttp.ClientHttpProxyError):
+        return f"the proxy answered with the status {error.status}"
+    if isinstance(error, aiohttp.ClientConnectorError) and error.__cause__:
+        prefix = "cannot connect to the proxy: " if isinstance(error, aiohttp.ClientProxyConnectionError) else ""
+        return prefix + describe_failure(error.__cause__)
+    if getattr(error, "reason", "") == "WRONG_VERSION_NUMBER":
+        return "the server does not use TLS on this port; try http://"
+    if isinstance(error, ConnectionError) and error.errno:
+        return os.strerror(error.errno)
+    if isinstance(error, (aiohttp.ClientError, HttpProcessingError)):
+        return type(error).__name__
+    return str(error) or type(error).__name__

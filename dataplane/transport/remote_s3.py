@@ -18,7 +18,7 @@ from anvil.s3.protocol import build_request, is_error_document, read_error
 from anvil.s3.request_signing import UNSIGNED_PAYLOAD, Credential, encoded_path, encoded_query
 from dataplane.errors import DomainError
 from dataplane.net.resolver import CachingResolver
-from dataplane.net.sessions import create_session, read_body
+from dataplane.net.sessions import create_session, describe_failure, read_body
 from dataplane.runtime.tracebacks import drop_tracebacks
 
 CONNECT_SECONDS: Final = 5.0
@@ -119,7 +119,7 @@ class RemoteS3Client:
                 if isinstance(sent.failure, DomainError):  # Other errors are bugs, whose tracebacks are needed.
                     drop_tracebacks(sent.failure)
                 raise sent.failure from error
-            raise RemoteUnreachable(f"{endpoint.url} does not answer: {_cause(error)}") from error
+            raise RemoteUnreachable(f"{endpoint.url} does not answer: {describe_failure(error)}") from error
         if reply.status >= 300 or is_error_document(response.body):
             raise _response_error(reply, response.body)
         return response
@@ -151,7 +151,7 @@ class RemoteS3Client:
                     missing -= len(piece)
                     yield piece
         except (aiohttp.ClientError, OSError, TimeoutError) as error:
-            raise RemoteUnreachable(f"{endpoint.url} does not answer: {_cause(error)}") from error
+            raise RemoteUnreachable(f"{endpoint.url} does not answer: {describe_failure(error)}") from error
 
 
 def _sign(
@@ -179,19 +179,6 @@ def _sign(
 def _response_error(reply: aiohttp.ClientResponse, body: bytes) -> RemoteResponseError:
     failure = read_error(reply.status, body)
     return RemoteResponseError(reply.status, failure.code or f"{reply.status} {reply.reason}", failure.message)
-
-
-def _cause(error: Exception) -> str:
-    """Describe a failed request. Most of aiohttp's messages have its URL, and so the key or a proxy's password."""
-    if isinstance(error, aiohttp.ClientConnectorError):
-        if getattr(error.__cause__, "reason", "") == "WRONG_VERSION_NUMBER":
-            return f"{error.host}:{error.port} does not use TLS; try http://"
-        if isinstance(error.__cause__, ConnectionRefusedError):
-            return f"{error.host}:{error.port} refused the connection"
-        return str(error)
-    if isinstance(error, aiohttp.ClientHttpProxyError):
-        return f"the proxy answered with the status {error.status}"
-    return type(error).__name__
 
 
 class _RequestBody:

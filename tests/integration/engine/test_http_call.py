@@ -57,3 +57,14 @@ async def test_the_reason_for_a_failure_is_reported(path: str, reason: str) -> N
         unused.bind(("127.0.0.1", 0))
         with pytest.raises(ServerUnreachableError, match=reason):
             await call(f"http://127.0.0.1:{unused.getsockname()[1]}{path}")
+
+
+async def test_https_to_a_server_without_tls_names_the_cause() -> None:
+    async def respond(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with closing(writer):
+            await reader.read(1 << 16)
+            writer.write(b"HTTP/1.1 400 Bad Request\r\n\r\n")
+
+    async with await asyncio.start_server(respond, "127.0.0.1", 0) as server:
+        with pytest.raises(ServerUnreachableError, match="does not use TLS"):
+            await call(f"https://127.0.0.1:{server.sockets[0].getsockname()[1]}/")
