@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import signal
 from collections.abc import Callable, Iterator
@@ -115,7 +116,9 @@ def test_a_tier_that_hangs_affects_only_its_own_objects(tmp_path: Path) -> None:
             s3.restore_object(Bucket="data", Key="parts", RestoreRequest={"Days": 1})
             assert not is_restored(s3, "data", "parts")
             assert f"The tier {tier.name} is unavailable" in node.command("cluster_status", check=False).stdout
-            assert "do not delete" in node.command("verify", check=False).stdout
+            findings = json.loads(node.command("verify", "--format", "json", check=False).stdout)["findings"]
+            warned = {each["key"] for each in findings if "do not delete" in each["detail"]}
+            assert warned >= {"small", "medium", "parts"}
         finally:
             os.kill(store.pid, signal.SIGCONT)
         wait_until(lambda: is_restored(s3, "data", "parts") and is_remote(node, "large"), "the waiting work is done")

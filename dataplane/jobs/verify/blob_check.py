@@ -20,7 +20,7 @@ from dataplane.erasure.codec import codec_for
 from dataplane.erasure.frames import BadFrame, open_frame, shard_seed
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.errors import EncryptionKeyMissing, ObjectDamaged, TierUnavailable
-from dataplane.jobs.verify.tier_check import TierCheck
+from dataplane.jobs.verify.tier_check import TierCheck, describe_tier_error
 from dataplane.jobs.verify.verdicts import HEALTHY, BadShard, Redundancy, VerifyDepth, VerifyResult, VerifyTotals
 from dataplane.objects.digests import ContentHash, DigestFeed
 from dataplane.ports import Digest
@@ -102,7 +102,7 @@ class BlobVerifier:
         try:
             content = await read_packed(self._reader, body)
         except TierUnavailable as error:
-            return VerifyResult(Redundancy.LOST, detail=error.detail), None
+            return VerifyResult(Redundancy.LOST, detail=describe_tier_error(error)), None
         except ObjectDamaged:
             return VerifyResult(Redundancy.LOST, verdict.shards, detail="its bytes cannot be read from its pack"), None
         if verdict.state is Redundancy.LOST:

@@ -17,6 +17,12 @@ from dataplane.shards.reading.reader import ShardReader
 from dataplane.tiers.store import layout_of
 
 
+def describe_tier_error(error: TierUnavailable) -> str:
+    if isinstance(error, TierCopyDamaged):
+        return error.detail
+    return f"{error.detail} The data may be intact, so do not delete the object."
+
+
 class TierCheck:
     """Downloads often cost money, so only the depth READ fetches the content. The others check that it is there."""
 
@@ -44,10 +50,8 @@ class TierCheck:
                 await self._read(replace(blob, stores=()), digests)
             else:
                 await bucket.verify_presence(layout_of(blob))
-        except TierCopyDamaged as damage:
-            return damage.detail
         except TierUnavailable as error:
-            return f"{error.detail} The data may be intact, so do not delete the object."
+            return describe_tier_error(error)
         except (ObjectDamaged, EncryptionKeyMissing) as error:
             return f"decryption failed: {error}"
         return ""
