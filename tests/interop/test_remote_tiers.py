@@ -121,14 +121,13 @@ def test_shared_data_is_local_while_one_of_its_objects_is(
 
 
 def test_a_restore_keeps_a_local_copy_which_replaces_a_damaged_one(
-    node: DriveNode, minio: OtherStore, s3: Any, bucket: str
+    node: DriveNode, minio: OtherStore, s3: Any, bucket: str, tmp_path: Path
 ) -> None:
     tier = Tier(node, minio).create()
     fill(s3, bucket, StorageClass=tier.name, ServerSideEncryption="aws:kms")
     wait_until_remote(node)
-    for key in BODIES:
-        s3.restore_object(Bucket=bucket, Key=key, RestoreRequest={"Days": 1})
-    wait_until(lambda: all(is_restored(s3, bucket, key) for key in BODIES), "all objects are restored")
+    McAdmin(node.app, tmp_path, "ilm").run("restore", "--recursive", f"s/{bucket}")
+    assert all(is_restored(s3, bucket, key) for key in BODIES)
     for key in tier.object_keys():
         tier.remote.put_object(Bucket=tier.bucket, Key=key, Body=tier.read(key)[::-1])
     assert read_all(s3, bucket) == BODIES

@@ -44,8 +44,8 @@ _BY_REASON = {
     "Every command without --no-color runs with it.": ("mc --json",),
     "It waits forever on a single node. test_minio_start.py checks the route.": ("mc ready --maintenance",),
     "Only MinIO's commercial server supports it.": ("client.prompt_object",),
-    "MinIO restores only from a remote tier, and Anvil has none.": ("mc ilm restore",),
     "They need a remote store. tests/interop/test_remote_tiers.py runs them against Anvil.": (
+        "mc ilm restore",
         "mc ilm tier add --access-key",
         "mc ilm tier add --secret-key",
         *(f"mc ilm tier {command}" for command in ("check", "info", "remove", "update")),
