@@ -43,9 +43,9 @@ def arguments() -> argparse.ArgumentParser:
     parser.add_argument("--operation", choices=OPERATIONS, default="put", help="default: put")
     parser.add_argument("--size", type=parse_size, default="1m", help="of an object (default 1m)")
     parser.add_argument("--clients", type=int, default=1, help="default: 1")
-    parser.add_argument("--stores", type=int, default=1, help="default: 1; 6 makes 4+2")
+    parser.add_argument("--stores", type=int, help="default: 1; 6 makes 4+2")
     parser.add_argument("--production", action="store_true", help="a cluster of three nodes with four drives and TLS")
-    parser.add_argument("--workers", type=int, default=2, help="default: 2")
+    parser.add_argument("--workers", type=int, help="default: 2")
     parser.add_argument("--seconds", type=float, default=10, help="default: 10")
     parser.add_argument("--functions", type=int, default=25, help="how many to show (default 25)")
     return parser
@@ -95,7 +95,7 @@ def running_target(options: argparse.Namespace, folder: Path) -> Iterator[Target
             yield replace(target, disposable=True)
     else:
         with running_node(
-            folder / "node", stores=options.stores, workers=options.workers, options=injected(folder)
+            folder / "node", stores=options.stores or 1, workers=options.workers or 2, options=injected(folder)
         ) as node:
             yield target_of(node, "anvil", disposable=True)
 
@@ -115,7 +115,10 @@ def measure(options: argparse.Namespace, folder: Path, scratch: Path) -> tuple[S
 
 
 def main() -> int:
-    options = arguments().parse_args()
+    parser = arguments()
+    options = parser.parse_args()
+    if options.production and (options.stores, options.workers) != (None, None):
+        parser.error("--stores and --workers apply only to a single node; remove them or --production")
     with (
         tempfile.TemporaryDirectory(prefix="anvil-profile-") as made,
         tempfile.TemporaryDirectory(dir=ram()) as ramdisk,
@@ -129,7 +132,7 @@ def main() -> int:
     if not requests or sample.outcome.errors:
         print(f"profile: {sample.outcome.errors} requests failed: {sample.outcome.excerpt}", file=sys.stderr)
         return 1
-    shape = "three nodes" if options.production else f"{options.stores} store(s)"
+    shape = "three nodes" if options.production else f"{options.stores or 1} store(s)"
     print(
         f"{options.operation} {show_size(options.size)}, {options.clients} client(s), {shape}: "
         f"{requests} requests, {show_number(sample.outcome.requests_per_second)}/s, "

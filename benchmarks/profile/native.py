@@ -23,9 +23,10 @@ KERNEL_STAGES = {
 }
 """The functions on a kernel stack that identify each stage. The first match counts."""
 LIBRARY_STAGES = {
-    "hashes, encryption and TLS": "libcrypto|libssl|_rust|lanes|blake3",
-    "parity and shard checksums": "isal|xxhash|erasurecode",
+    "hashes, encryption and TLS": "libcrypto|libssl|_rust|lanes|blake3|awscrt",
+    "parity and shard checksums": "isal|xxhash|erasurecode|_coder",
     "copies and the rest of libc": r"libc\.",
+    "Python": "python",
 }
 _FRAME = re.compile(r"^\s+[0-9a-f]+ (.*) \((.*)\)$", re.MULTILINE)
 
@@ -73,7 +74,7 @@ def _stage_of(sample: str, library: str) -> str:
         return "PostgreSQL and etcd"
     if library.startswith("[kernel"):
         return _first_match(KERNEL_STAGES, sample) or "wake-ups and the rest of the kernel"
-    return _first_match(LIBRARY_STAGES, library) or "Python"
+    return _first_match(LIBRARY_STAGES, library) or "other libraries"
 
 
 def _first_match(stages: dict[str, str], text: str) -> str | None:
