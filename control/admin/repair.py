@@ -106,12 +106,17 @@ def repair_card() -> dict[str, Any]:
         tier_problems = " ".join(tiers.problems())
     except (DatabaseError, InterfaceError):
         return {"kind": "danger", "url": url, "text": "The regional database is unreachable."}
-    idle = "Objects may have less redundancy." if summary.lost else "No objects need repair."
-    text = f"{_SINGLE_STORE} {_MORE_STORES}" if summary.single_store else idle
+    text = ""
     if summary.waiting == repair_status.SUMMARY_LIMIT:
         text = f"{summary.waiting:,} or more objects or parts need repair."
     elif summary.waiting:
         text = f"{format_blob_count(summary.waiting)} {_pluralize(summary.waiting, 'needs', 'need')} repair."
+    elif summary.single_store:
+        text = f"{_SINGLE_STORE} {_MORE_STORES}"
+    elif summary.lost:
+        text = "Objects may have less redundancy."
+    elif not tier_problems:
+        text = "No objects need repair."
     if summary.unreadable:
         text = f"Some objects cannot be read. {text}"
     if summary.lost:
@@ -128,11 +133,9 @@ def repair_card() -> dict[str, Any]:
         else "success"
     )
     if tier_problems:
-        if summary.lost or summary.waiting:
-            text = f"{tier_problems} {text}"
-        else:
-            text, url = f"{tier_problems} {text.removesuffix(idle)}", reverse("admin:metadata_tierrow_changelist")
-        kind = "danger"
+        kind, text = "danger", f"{tier_problems} {text}"
+        if not (summary.lost or summary.waiting):
+            url = reverse("admin:metadata_tierrow_changelist")
     return {"kind": kind, "url": url, "text": text, "protection": protection, "lost": summary.lost}
 
 
