@@ -95,7 +95,7 @@ def running_target(options: argparse.Namespace, folder: Path) -> Iterator[Target
             yield replace(target, disposable=True)
     else:
         with running_node(
-            folder / "node", stores=options.stores or 1, workers=options.workers or 2, options=injected(folder)
+            folder / "node", stores=options.stores, workers=options.workers, options=injected(folder)
         ) as node:
             yield target_of(node, "anvil", disposable=True)
 
@@ -119,6 +119,8 @@ def main() -> int:
     options = parser.parse_args()
     if options.production and (options.stores, options.workers) != (None, None):
         parser.error("--stores and --workers apply only to a single node; remove them or --production")
+    parser.set_defaults(stores=1, workers=2)
+    options = parser.parse_args()
     with (
         tempfile.TemporaryDirectory(prefix="anvil-profile-") as made,
         tempfile.TemporaryDirectory(dir=ram()) as ramdisk,
@@ -132,7 +134,7 @@ def main() -> int:
     if not requests or sample.outcome.errors:
         print(f"profile: {sample.outcome.errors} requests failed: {sample.outcome.excerpt}", file=sys.stderr)
         return 1
-    shape = "three nodes" if options.production else f"{options.stores or 1} store(s)"
+    shape = "three nodes" if options.production else f"{options.stores} store(s)"
     print(
         f"{options.operation} {show_size(options.size)}, {options.clients} client(s), {shape}: "
         f"{requests} requests, {show_number(sample.outcome.requests_per_second)}/s, "
