@@ -80,7 +80,10 @@ class MemberAgent:
 
     def _register(self, record: MembershipRecord) -> None:
         node, key = record.node, key_fingerprint(load_key(self._files.key).public_key())
-        others = [MemberDetails(each.name, each.address, each.port) for each in record.database_members]
+        # A round saves the revocations before the record, so the record may still list a removed member.
+        removed = Revocations.load(self._files).removed
+        listed = [each for each in record.database_members if each.name not in removed]
+        others = [MemberDetails(each.name, each.address, each.port) for each in listed]
         details = MemberDetails(node.name, node.address, node.port, key)
         try:
             cluster_members.register_member(details, self._node_id, others, origin=self._origin)
