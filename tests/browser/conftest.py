@@ -124,8 +124,9 @@ def browser(request: pytest.FixtureRequest, chromium: Callable[[str], WebDriver]
 def console(browser: WebDriver, node: RunningNode) -> WebDriver:
     """Signed in with the credentials of the first start, on the first page."""
     browser.get(node.credentials["ANVIL_ADMIN_URL"])
-    browser.find_element(By.NAME, "username").send_keys(node.credentials["ANVIL_ADMIN_USER"])
-    browser.find_element(By.NAME, "password").send_keys(node.credentials["ANVIL_ADMIN_PASSWORD"])
+    for name, variable in (("username", "ANVIL_ADMIN_USER"), ("password", "ANVIL_ADMIN_PASSWORD")):
+        field = browser.find_element(By.NAME, name)  # Typing would redraw the page for each character.
+        browser.execute_script("arguments[0].value = arguments[1]", field, node.credentials[variable])
     browser.find_element(By.CSS_SELECTOR, "button[type=submit]").click()
     page_wait(browser).until(lambda page: "Last changes" in page.page_source)
     return browser

@@ -11,10 +11,12 @@ from collections.abc import Iterable
 from pathlib import Path
 
 import pytest
+from xdist.remote import Producer
+from xdist.scheduler import LoadFileScheduling
 
 QUICK_TIERS = ("conformance", "property", "tidy", "unit")
 """The directories of quick tests. The Makefile lists them too, and a tidy test compares the two lists."""
-SLICES = 16
+SLICES = 32
 _QUICK_DIRECTORIES = tuple(Path(__file__).parents[1] / tier for tier in QUICK_TIERS)
 
 
@@ -28,7 +30,7 @@ def _slice_number(text: str) -> int:
         return int(text, 16) % SLICES
     except ValueError:
         raise argparse.ArgumentTypeError(
-            f"{text!r} is not hexadecimal. Give a commit hash or a digit from 0 to f."
+            f"{text!r} is not hexadecimal. Give a commit hash or a number from 0 to {SLICES - 1:x}."
         ) from None
 
 
@@ -64,3 +66,15 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     # Parallel processes take the files in order. If the last ones are short, neither waits long for the other.
     first = {item.path for item in items if item.get_closest_marker("long") or "upgrade" in item.path.parts}
     items.sort(key=lambda item: item.path not in first)
+
+
+class _BrowserTestsTogether(LoadFileScheduling):
+    """Gives all browser tests to one process. Each process would otherwise keep a node and Chromium running."""
+
+    def _split_scope(self, nodeid: str) -> str:
+        return "tests/browser" if nodeid.startswith("tests/browser/") else super()._split_scope(nodeid)
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> LoadFileScheduling | None:
+    return _BrowserTestsTogether(config, log) if config.getoption("dist") == "loadfile" else None

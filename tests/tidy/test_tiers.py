@@ -26,7 +26,7 @@ import pytest
 from hypothesis import given, strategies
 
 @pytest.mark.long
-@pytest.mark.parametrize("number", range(40))
+@pytest.mark.parametrize("number", range(80))
 def test_long(number): pass
 
 def test_short(): pass
