@@ -7,6 +7,7 @@ them. A file named `proof_of_*.py` has its own make target, and only its tests t
 from __future__ import annotations
 
 import argparse
+import re
 from collections.abc import Iterable
 from pathlib import Path
 
@@ -17,6 +18,7 @@ from xdist.scheduler import LoadFileScheduling
 QUICK_TIERS = ("conformance", "property", "tidy", "unit")
 """The directories of quick tests. The Makefile lists them too, and a tidy test compares the two lists."""
 SLICES = 32
+_SHORTEST_HASH = 7
 _QUICK_DIRECTORIES = tuple(Path(__file__).parents[1] / tier for tier in QUICK_TIERS)
 
 
@@ -26,12 +28,11 @@ def slice_of(tests: Iterable[str], number: int) -> list[str]:
 
 
 def _slice_number(text: str) -> int:
-    try:
+    if re.fullmatch(r"[0-9a-fA-F]+", text) and (int(text, 16) < SLICES or len(text) >= _SHORTEST_HASH):
         return int(text, 16) % SLICES
-    except ValueError:
-        raise argparse.ArgumentTypeError(
-            f"{text!r} is not hexadecimal. Give a commit hash or a number from 0 to {SLICES - 1:x}."
-        ) from None
+    raise argparse.ArgumentTypeError(
+        f"{text!r} is not a slice. Give a commit hash or a hexadecimal number from 0 to {SLICES - 1:x}."
+    )
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -62,6 +62,10 @@ def test_a_commit_selects_some_long_tests_and_all_others(tmp_path: Path) -> None
     assert selected == ["test_long", "test_long", "test_short", "test_random", "test_property"]
 
 
+def test_a_number_beyond_the_last_slice_is_refused(tmp_path: Path) -> None:
+    assert "'31' is not a slice" in run_sample(tmp_path, "--collect-only", "--slice", "31")
+
+
 def test_the_printed_command_repeats_the_random_values_of_a_failed_run(tmp_path: Path) -> None:
     def values(output: str) -> list[str]:
         return re.findall(r"(?:assert|drew) (-?[\d.]+)", output)
