@@ -17,10 +17,11 @@ pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
 
 
 def restore_one_bucket(machine: Machine, app: App, day: str) -> None:
-    newest, into, dated = shell_block("operate/back-up.md", "--into photos-old", {"2026-12-30": day}).splitlines()
+    commands = shell_block("operate/back-up.md", "--into photos-old", {"2026-12-30": day}).splitlines()
     s3 = app.s3()
     s3.create_bucket(Bucket="photos-old")
-    for command, bucket in ((newest, "photos"), (into, "photos-old"), (dated, "photos")):
+    for command in commands:
+        bucket = "photos-old" if "--into" in command else "photos"
         s3.delete_object(Bucket=bucket, Key=PHOTO_KEY)
         machine.run(command)
         assert has_photo(machine, app, bucket)
