@@ -417,7 +417,7 @@ def test_scheduled_backups_to_a_bucket_run_and_old_ones_are_pruned(node: Node, t
     # Neither a changed setting nor a lost object causes an extra backup, which would push an old one out.
     node.command("backup_schedule", place, "--verify-every", "never")
     good, incomplete, failed = shown(node, "backup_schedule")
-    assert "lacks 1 blobs" in incomplete["last_error"]
+    assert "It lacks unreadable objects" in incomplete["last_error"]
     soon = datetime.now(UTC) + timedelta(hours=2)
     assert [datetime.fromisoformat(each["due"]) < soon for each in (good, incomplete, failed)] == [False, False, True]
     node.command("backup_schedule", folder, "--remove")
