@@ -58,8 +58,9 @@ class MemberAgent:
     def start(self) -> None:
         """Register the member and start the threads. Raises `ClusterError`, OSError or a database error."""
         record = require_membership(self._layout)
-        self._register(record)
-        self._restore_removals()
+        revocations = Revocations.load(self._files)
+        self._register(record, revocations)
+        self._restore_removals(revocations)
         synchronize_secrets(self._layout, self._policy.configured_secrets)
         self._store_initial_tokens()
         endpoint = record.listen_host, record.node.enrollment_port
@@ -78,11 +79,10 @@ class MemberAgent:
             self._server.stop()
             self._server = None
 
-    def _register(self, record: MembershipRecord) -> None:
+    def _register(self, record: MembershipRecord, revocations: Revocations) -> None:
         node, key = record.node, key_fingerprint(load_key(self._files.key).public_key())
         # A round saves the revocations before the record, so the record may still list a removed member.
-        removed = Revocations.load(self._files).removed
-        listed = [each for each in record.database_members if each.name not in removed]
+        listed = [each for each in record.database_members if each.name not in revocations.removed]
         others = [MemberDetails(each.name, each.address, each.port) for each in listed]
         details = MemberDetails(node.name, node.address, node.port, key)
         try:
@@ -90,10 +90,10 @@ class MemberAgent:
         except AccessDenied as error:
             raise ClusterError(str(error)) from error
 
-    def _restore_removals(self) -> None:
+    def _restore_removals(self, revocations: Revocations) -> None:
         """Record the removals that a recovered database lacks, before this node's list is replaced with its own."""
         has_recovered = DatabaseState.load(self._layout).pending == PendingStep.RESET_MEMBERS
-        for name, each in Revocations.load(self._files).removed.items():
+        for name, each in revocations.removed.items():
             details = MemberDetails(name, each.address, each.port, each.public_key)
             certificates = dict.fromkeys(each.serials, time.time() + LIFETIME.total_seconds())
             cluster_members.restore_removed_member(details, each.node_id, certificates, origin=self._origin)
