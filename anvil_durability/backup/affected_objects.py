@@ -7,7 +7,7 @@ from itertools import islice
 from typing import Final
 
 from anvil_durability.backup.manifest import Manifest
-from anvil_durability.backup.saved_tables import SavedTables
+from anvil_durability.backup.rows.saved_tables import SavedTables
 from anvil_durability.backup.targets.base import BackupFailed, FileSource
 from anvil_durability.options import DurabilityOptions
 from dataplane.crypto.envelope import Envelope

@@ -15,8 +15,9 @@ from typing import Final
 from psycopg import sql
 
 from anvil_durability.backup.affected_objects import describe_affected_objects
-from anvil_durability.backup.blob_copy import copy_missing_blobs
 from anvil_durability.backup.cluster_stores import BackupSource
+from anvil_durability.backup.content.blob_copy import copy_missing_blobs
+from anvil_durability.backup.content.stored_blobs import StoredBlob, stored_blobs
 from anvil_durability.backup.deployment import DeploymentIdentity
 from anvil_durability.backup.manifest import (
     Manifest,
@@ -31,10 +32,9 @@ from anvil_durability.backup.ownership import claim
 from anvil_durability.backup.progress import BackupProgress
 from anvil_durability.backup.repair import BackupRepairResult, check_and_repair, hold_content, release_content
 from anvil_durability.backup.retention import PruneResult, prune_backups
-from anvil_durability.backup.snapshot import consistent_snapshot
-from anvil_durability.backup.stored_blobs import StoredBlob, stored_blobs
-from anvil_durability.backup.table_files import write_lines, write_tables
-from anvil_durability.backup.tables import BLOB_LIST, DATABASES, dump_query, tables_of
+from anvil_durability.backup.rows.snapshot import consistent_snapshot
+from anvil_durability.backup.rows.table_files import write_lines, write_tables
+from anvil_durability.backup.rows.tables import BLOB_LIST, DATABASES, dump_query, tables_of
 from anvil_durability.backup.targets.base import BackupFailed, BackupTarget
 from anvil_durability.backup.targets.lock import run_exclusively
 from anvil_durability.backup.vault_keys import find_vault_dependencies

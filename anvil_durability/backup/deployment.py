@@ -14,9 +14,9 @@ from typing import Final
 from uuid import UUID, uuid5
 
 from anvil_durability.backup.manifest import read_deployment, read_manifest
-from anvil_durability.backup.saved_tables import SavedTables
-from anvil_durability.backup.snapshot import open_connection
-from anvil_durability.backup.tables import DEPLOYMENT_LEASE, RESTORE_LEASE
+from anvil_durability.backup.rows.saved_tables import SavedTables
+from anvil_durability.backup.rows.snapshot import open_connection
+from anvil_durability.backup.rows.tables import DEPLOYMENT_LEASE, RESTORE_LEASE
 from anvil_durability.backup.targets.base import BackupFailed, BackupTarget, DamagedFile
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS

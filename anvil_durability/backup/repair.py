@@ -6,13 +6,13 @@ import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from anvil_durability.backup.blob_copy import copy_missing_blobs
 from anvil_durability.backup.cluster_stores import BackupSource
+from anvil_durability.backup.content.blob_copy import copy_missing_blobs
+from anvil_durability.backup.content.stored_blobs import StoredBlob, stored_blobs
 from anvil_durability.backup.deployment import DeploymentIdentity
 from anvil_durability.backup.manifest import Manifest, blob_file
 from anvil_durability.backup.ownership import claim
 from anvil_durability.backup.progress import BackupProgress
-from anvil_durability.backup.stored_blobs import StoredBlob, stored_blobs
 from anvil_durability.backup.targets.base import BackupFailed, BackupTarget
 from anvil_durability.backup.targets.lock import run_exclusively
 from anvil_durability.backup.verify import find_damage, verify_content, verify_metadata

@@ -19,16 +19,16 @@ from uuid import UUID, uuid4
 
 from django.db import connections, transaction
 
-from anvil_durability.backup.blob_files import read_blob
 from anvil_durability.backup.cluster_stores import ClusterStores, RestoreDestination
-from anvil_durability.backup.data_migrations import replay_data_migrations
+from anvil_durability.backup.content.blob_files import read_blob
 from anvil_durability.backup.manifest import Manifest, ManifestFile, complete_backups
 from anvil_durability.backup.progress import BackupProgress
-from anvil_durability.backup.replace_rows import load_global, load_regional_with_tasks_held, release_tasks
-from anvil_durability.backup.saved_tables import SavedTables
+from anvil_durability.backup.rows.data_migrations import replay_data_migrations
+from anvil_durability.backup.rows.replace_rows import load_global, load_regional_with_tasks_held, release_tasks
+from anvil_durability.backup.rows.saved_tables import SavedTables
+from anvil_durability.backup.rows.snapshot import Connection, disable_timeouts, open_connection
+from anvil_durability.backup.rows.tables import DATABASES, RESTORE_LEASE, advance_sequences, decode_copy_field, load
 from anvil_durability.backup.server_keys import require_keys
-from anvil_durability.backup.snapshot import Connection, disable_timeouts, open_connection
-from anvil_durability.backup.tables import DATABASES, RESTORE_LEASE, advance_sequences, decode_copy_field, load
 from anvil_durability.backup.targets.base import BackupFailed, BackupTarget, DamagedFile
 from anvil_durability.backup.targets.lock import run_exclusively
 from anvil_durability.backup.targets.packed_files import lines, read_unpacked

@@ -7,6 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from heapq import merge
 
+from anvil_durability.backup.content.stored_blobs import blob_id_of, listed_blobs
 from anvil_durability.backup.manifest import (
     BACKUPS,
     BLOBS,
@@ -16,7 +17,6 @@ from anvil_durability.backup.manifest import (
     manifest_file,
     read_manifest,
 )
-from anvil_durability.backup.stored_blobs import blob_id_of, listed_blobs
 from anvil_durability.backup.targets.base import BackupFailed, BackupTarget, DamagedFile
 from anvil_durability.backup.verify import find_damage
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from anvil_durability.backup.manifest import VaultDependency
-from anvil_durability.backup.snapshot import Connection
+from anvil_durability.backup.rows.snapshot import Connection
 from anvil_durability.options import DurabilityOptions
 from dataplane.crypto.vault import transit_version
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from anvil_durability.backup.blob_files import verified_content
+from anvil_durability.backup.content.blob_files import verified_content
+from anvil_durability.backup.content.stored_blobs import StoredBlob, mark_damaged, stored_blobs
 from anvil_durability.backup.manifest import Manifest, ManifestFile, read_deployment, read_vault_dependencies
 from anvil_durability.backup.progress import BackupProgress
-from anvil_durability.backup.stored_blobs import StoredBlob, mark_damaged, stored_blobs
 from anvil_durability.backup.targets.base import BackupFailed, BackupTarget
 from anvil_durability.backup.targets.packed_files import read_verified
 

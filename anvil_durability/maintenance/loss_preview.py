@@ -13,7 +13,7 @@ from typing import Any
 
 import psycopg
 
-from anvil_durability.backup.snapshot import Connection
+from anvil_durability.backup.rows.snapshot import Connection
 from anvil_durability.cluster.database.command_access import run_query
 from anvil_durability.cluster.database.copies import DatabaseCopy
 from anvil_durability.cluster.database.detach import restore_mirror

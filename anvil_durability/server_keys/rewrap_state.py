@@ -9,7 +9,7 @@ from typing import Final
 
 from django.db import connections
 
-from anvil_durability.backup.tables import RESTORE_LEASE
+from anvil_durability.backup.rows.tables import RESTORE_LEASE
 from anvil_durability.databases.db_router import REGIONAL_ALIAS
 from anvil_durability.server_keys.node_keys import DeploymentKeys, read_deployment_keys
 from dataplane.metadata.database.tables import LEASE

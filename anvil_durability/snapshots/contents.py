@@ -9,7 +9,7 @@ from typing import Final
 
 from django.db import connections
 
-from anvil_durability.backup.tables import TOPOLOGY_TABLES, tables_of
+from anvil_durability.backup.rows.tables import TOPOLOGY_TABLES, tables_of
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from dataplane.metadata.database.tables import (
     ACCESS_LOG,

@@ -13,8 +13,8 @@ from typing import Final
 from anvil_durability.backup.deployment import regional_database_id
 from anvil_durability.backup.manifest import Manifest
 from anvil_durability.backup.progress import BackupProgress
-from anvil_durability.backup.snapshot import consistent_snapshot
-from anvil_durability.backup.table_files import write_tables
+from anvil_durability.backup.rows.snapshot import consistent_snapshot
+from anvil_durability.backup.rows.table_files import write_tables
 from anvil_durability.backup.targets.base import BackupFailed
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import GLOBAL_ALIAS

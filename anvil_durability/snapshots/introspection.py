@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from psycopg import sql
 
-from anvil_durability.backup.snapshot import Connection
+from anvil_durability.backup.rows.snapshot import Connection
 
 
 def has_table(connection: Connection, table: str) -> bool:

@@ -10,7 +10,7 @@ from collections.abc import Callable
 import psycopg
 from django import db
 
-from anvil_durability.backup.snapshot import open_connection
+from anvil_durability.backup.rows.snapshot import open_connection
 from anvil_durability.backup.targets.base import BackupFailed
 from anvil_durability.cluster.agent import MemberAgent
 from anvil_durability.cluster.database.requirements import missing_programs

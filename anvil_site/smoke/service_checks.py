@@ -15,8 +15,8 @@ from django.db.models.functions import Now
 from anvil.s3.errors import NotFoundError, S3ResponseError
 from anvil_cli.s3.client import ObjectPath, S3Client
 from anvil_cli.s3.watch import WatchEvent, WatchRefused, follow_events
-from anvil_durability.backup.snapshot import consistent_snapshot
-from anvil_durability.backup.tables import tables_of
+from anvil_durability.backup.rows.snapshot import consistent_snapshot
+from anvil_durability.backup.rows.tables import tables_of
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import GLOBAL_ALIAS
 from anvil_site.configuration.option_sources import load_options

@@ -10,15 +10,12 @@ from control.admin import (
     encryption_keys,
     identity,
     personaldb,
-    remotes,
-    tasks,
     tenants,
-    tiers,
-    topology,
     users,
-    webhooks,
 )
+from control.admin.destinations import remotes, tiers, webhooks
 from control.admin.monitoring import audit
+from control.admin.operations import tasks, topology
 
 __all__ = [
     "apps",

@@ -13,7 +13,7 @@ from django.urls import reverse
 from control.admin.base import count_label
 from control.admin.charts import charts_of, region_charts
 from control.admin.getting_started import SETUP_COLLAPSE_VERSIONS, setup_context
-from control.admin.repair import repair_card
+from control.admin.operations.repair import repair_card
 from control.admin.tenancy import tenant_of
 from control.deployment import get_deployment
 from control.models import App, AuditEntry, Bucket, Credential, Store, Tenant

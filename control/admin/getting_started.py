@@ -8,8 +8,7 @@ from django.http import HttpRequest
 from django.urls import reverse
 
 from control.admin.object_browser.views import store_endpoint
-from control.admin.repair import is_super_admin
-from control.admin.tenancy import tenant_of
+from control.admin.tenancy import is_super_admin, tenant_of
 from control.client_setup import SnippetSettings, setup_snippets
 from control.deployment import get_deployment_or_none
 from control.models import App

@@ -6,8 +6,7 @@ from typing import Any
 
 from django.http import HttpRequest
 
-from control.admin.repair import is_super_admin
-from control.admin.tenancy import is_in_menu
+from control.admin.tenancy import is_in_menu, is_super_admin
 from control.menu import ADMIN_MENU, MEMBER_MENU, MenuEntry, MenuPage
 from control.models import AdminUser, Role
 

@@ -14,7 +14,7 @@ from django.db.models import ForeignKey, Model, Q, QuerySet
 from django.db.models.constants import LOOKUP_SEP
 from django.http import HttpRequest
 
-from control.models import AdminUser
+from control.models import AdminUser, Role
 from control.models.admin_user import TENANT_ROLES
 
 _NO_TENANT: Final = 0
@@ -29,6 +29,10 @@ def tenant_of(request: HttpRequest) -> int | None:
     if not isinstance(user, AdminUser) or user.role not in TENANT_ROLES:
         return None
     return _NO_TENANT if user.is_member else user.tenant_id or _NO_TENANT  # A member administers nothing.
+
+
+def is_super_admin(request: HttpRequest) -> bool:
+    return isinstance(request.user, AdminUser) and request.user.role == Role.SUPER_ADMIN
 
 
 def is_in_menu(request: HttpRequest, url_name: str) -> bool:

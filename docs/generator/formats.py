@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import struct
 
-from anvil_durability.backup import blob_files, manifest, ownership, stored_blobs
+from anvil_durability.backup import manifest, ownership
+from anvil_durability.backup.content import blob_files, stored_blobs
 from anvil_durability.backup.targets import packed_files
 from anvil_durability.databases.mirrors.directory import MIRROR_DIRECTORY
 from anvil_durability.node_state import record

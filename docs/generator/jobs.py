@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from anvil_durability.backup.tables import DEPLOYMENT_LEASE, RESTORE_LEASE
+from anvil_durability.backup.rows.tables import DEPLOYMENT_LEASE, RESTORE_LEASE
 from anvil_durability.server_keys.rewrap_state import LEASE_NAME as KEY_REWRAP
 from anvil_durability.snapshots.catalog import LEASE_NAME as METADATA_SNAPSHOT
 from control.services.repair.repair_rate import NAME as REPAIR_RATE

@@ -9,7 +9,7 @@ import shlex
 from collections.abc import Iterator
 from typing import Final
 
-from anvil_durability.backup.saved_tables import Row, SavedTables
+from anvil_durability.backup.rows.saved_tables import Row, SavedTables
 from anvil_durability.backup.targets.base import BackupFailed
 from control.models import Role
 

@@ -15,7 +15,7 @@ from uuid import UUID
 
 from anvil_durability.backup.bucket.objects import PARTS, VERSIONS, BucketRestoreReport
 from anvil_durability.backup.cluster_stores import ClusterStores
-from anvil_durability.backup.snapshot import Connection
+from anvil_durability.backup.rows.snapshot import Connection
 from anvil_durability.backup.targets.base import DamagedFile
 from dataplane.contracts.storage import BlobRecord
 from dataplane.errors import TierUnavailable

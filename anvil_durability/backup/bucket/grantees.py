@@ -13,8 +13,8 @@ from datetime import datetime
 
 from anvil_durability.backup.bucket.objects import VERSIONS
 from anvil_durability.backup.bucket.rows import TENANT, SavedBucket
-from anvil_durability.backup.saved_tables import SavedTables
-from anvil_durability.backup.snapshot import Connection
+from anvil_durability.backup.rows.saved_tables import SavedTables
+from anvil_durability.backup.rows.snapshot import Connection
 from control.models import Bucket, Tenant
 from dataplane.access.acl import read_acl
 from dataplane.access.policy.parse import parse_policy

@@ -12,8 +12,8 @@ from uuid import UUID
 from psycopg import sql
 from psycopg.errors import UniqueViolation
 
-from anvil_durability.backup.snapshot import Connection
-from anvil_durability.backup.tables import columns_of
+from anvil_durability.backup.rows.snapshot import Connection
+from anvil_durability.backup.rows.tables import columns_of
 from anvil_durability.backup.targets.base import BackupFailed
 from dataplane.contracts.packs import PACK_WEIGHT_SQL
 from dataplane.contracts.storage import BlobRecord

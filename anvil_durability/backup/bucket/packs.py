@@ -12,7 +12,7 @@ from typing import Final
 from uuid import UUID
 
 from anvil_durability.backup.bucket.objects import BLOBS, PACK_COPIES, VERSIONS
-from anvil_durability.backup.snapshot import Connection
+from anvil_durability.backup.rows.snapshot import Connection
 from dataplane.contracts.storage import BlobRecord
 from dataplane.metadata.database.tables import PACK, columns
 from dataplane.metadata.models import BlobRow

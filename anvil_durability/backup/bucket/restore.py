@@ -15,7 +15,6 @@ from uuid import UUID
 
 from django.db import transaction
 
-from anvil_durability.backup.blob_files import read_blob
 from anvil_durability.backup.bucket import objects, packs
 from anvil_durability.backup.bucket.access_entries import access_entry_notices
 from anvil_durability.backup.bucket.content_repair import LIST_CONTENT, repair_content
@@ -31,13 +30,14 @@ from anvil_durability.backup.bucket.rows import (
 )
 from anvil_durability.backup.bucket.rules import BucketRules
 from anvil_durability.backup.cluster_stores import ClusterStores, RestoreDestination
+from anvil_durability.backup.content.blob_files import read_blob
 from anvil_durability.backup.deployment import DeploymentIdentity
 from anvil_durability.backup.manifest import Manifest
 from anvil_durability.backup.progress import BackupProgress
 from anvil_durability.backup.restore import require_compatible, require_format_support, require_intact
-from anvil_durability.backup.saved_tables import SavedTables
-from anvil_durability.backup.snapshot import Connection, disable_timeouts, open_connection
-from anvil_durability.backup.tables import load
+from anvil_durability.backup.rows.saved_tables import SavedTables
+from anvil_durability.backup.rows.snapshot import Connection, disable_timeouts, open_connection
+from anvil_durability.backup.rows.tables import load
 from anvil_durability.backup.targets.base import BackupFailed, BackupTarget, DamagedFile
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import REGIONAL_ALIAS

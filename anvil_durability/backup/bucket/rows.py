@@ -17,9 +17,9 @@ from django.db import connections, transaction
 from psycopg import sql
 from psycopg.errors import UniqueViolation
 
-from anvil_durability.backup.saved_tables import Row, SavedTables
-from anvil_durability.backup.snapshot import Connection, open_connection
-from anvil_durability.backup.tables import advance_sequences, sequence_values
+from anvil_durability.backup.rows.saved_tables import Row, SavedTables
+from anvil_durability.backup.rows.snapshot import Connection, open_connection
+from anvil_durability.backup.rows.tables import advance_sequences, sequence_values
 from anvil_durability.backup.targets.base import BackupFailed
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS

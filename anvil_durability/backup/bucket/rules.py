@@ -14,7 +14,7 @@ from typing import Final
 
 from anvil_durability.backup.bucket.objects import VERSIONS, BucketRestoreReport, exclude_versions
 from anvil_durability.backup.bucket.rows import SavedBucket
-from anvil_durability.backup.snapshot import Connection
+from anvil_durability.backup.rows.snapshot import Connection
 from anvil_durability.backup.targets.base import BackupFailed
 from control.models import Bucket, EncryptionKey
 from control.services.buckets import bucket_documents

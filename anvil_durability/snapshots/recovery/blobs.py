@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 from uuid import UUID
 
-from anvil_durability.backup.snapshot import Connection
+from anvil_durability.backup.rows.snapshot import Connection
 from anvil_durability.snapshots.recovery.placement import ReportedShard, ShardEncoding, recover_placement
 from anvil_durability.snapshots.recovery.staging import SUFFIX_CHARACTERS
 from dataplane.contracts.storage import StoreRecord

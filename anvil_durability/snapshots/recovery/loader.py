@@ -12,9 +12,9 @@ from typing import Any, Final
 
 from psycopg.types.json import Jsonb
 
-from anvil_durability.backup.replace_rows import TableDumps, load_regional, replace_rows
-from anvil_durability.backup.snapshot import Connection
-from anvil_durability.backup.tables import advance_sequences
+from anvil_durability.backup.rows.replace_rows import TableDumps, load_regional, replace_rows
+from anvil_durability.backup.rows.snapshot import Connection
+from anvil_durability.backup.rows.tables import advance_sequences
 from anvil_durability.backup.targets.packed_files import read_unpacked
 from anvil_durability.snapshots.catalog import LEASE_NAME, SnapshotCatalog
 from anvil_durability.snapshots.descriptor import SnapshotContents

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from anvil_durability.backup.snapshot import Connection
+from anvil_durability.backup.rows.snapshot import Connection
 from anvil_durability.backup.targets.base import BackupFailed
 from anvil_durability.snapshots.introspection import has_table, tables_with_rows
 from dataplane.metadata.database.tables import BLOB, BUCKET_STATE, LEASE, OBJECT_VERSION, VECTOR_BUCKET

@@ -14,7 +14,7 @@ from datetime import datetime
 
 from psycopg import IsolationLevel
 
-from anvil_durability.backup.snapshot import Connection, disable_timeouts, open_connection
+from anvil_durability.backup.rows.snapshot import Connection, disable_timeouts, open_connection
 from anvil_durability.backup.targets.base import BackupFailed
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS

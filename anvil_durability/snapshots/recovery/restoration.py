@@ -11,9 +11,9 @@ from typing import Any, Final
 from django.db import transaction
 from psycopg.types.json import Jsonb
 
-from anvil_durability.backup.data_migrations import replay_data_migrations
 from anvil_durability.backup.restore import lacks_pgvector, make_missing_bucket_states
-from anvil_durability.backup.snapshot import disable_timeouts, open_connection
+from anvil_durability.backup.rows.data_migrations import replay_data_migrations
+from anvil_durability.backup.rows.snapshot import disable_timeouts, open_connection
 from anvil_durability.backup.targets.base import BackupFailed
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from anvil_durability.backup.snapshot import Connection
+from anvil_durability.backup.rows.snapshot import Connection
 from anvil_durability.snapshots.introspection import has_table
 from anvil_durability.snapshots.local_files import StorePath, shards_in
 from anvil_durability.snapshots.reader import ShardFiles

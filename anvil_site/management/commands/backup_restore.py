@@ -94,7 +94,7 @@ class Command(BackupCommand):
         from anvil_durability.backup.bucket.objects import BucketRestoreReport
         from anvil_durability.backup.bucket.restore import BucketRestore
         from anvil_durability.backup.bucket.rows import BucketRestoreRequest
-        from anvil_durability.backup.tables import RESTORE_LEASE
+        from anvil_durability.backup.rows.tables import RESTORE_LEASE
         from anvil_durability.backup.targets.lock import run_shared
         from anvil_site.management.local_node import require_local_node
         from anvil_site.node.features.storage.backups import restore_destination

@@ -13,7 +13,7 @@ from django.template.response import TemplateResponse
 from django.urls import URLPattern, path
 from django.views.generic import View
 
-from control.admin.repair import is_super_admin
+from control.admin.tenancy import is_super_admin
 from control.models import Node
 from control.statistics.log_lines import LEVELS, level_name, log_lines
 from dataplane.errors import DomainError

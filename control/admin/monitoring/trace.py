@@ -16,7 +16,7 @@ from django.utils.decorators import method_decorator
 from django.views.decorators.csrf import csrf_protect
 from django.views.generic import View
 
-from control.admin.repair import is_super_admin
+from control.admin.tenancy import is_super_admin
 from control.statistics.busiest import busiest_buckets, busiest_clients
 from control.statistics.tracing import parse_filter, poll_trace, start_trace
 from dataplane.errors import DomainError

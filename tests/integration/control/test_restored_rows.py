@@ -8,9 +8,9 @@ from uuid import uuid4
 import pytest
 from django.db import connections
 
-from anvil_durability.backup.data_migrations import replay_data_migrations
 from anvil_durability.backup.manifest import Manifest
-from anvil_durability.backup.tables import DATABASES
+from anvil_durability.backup.rows.data_migrations import replay_data_migrations
+from anvil_durability.backup.rows.tables import DATABASES
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_durability.databases.migration_state import expected_migrations
 from control.models import Bucket, BucketDocument, Region, Tenant

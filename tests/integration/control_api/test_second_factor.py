@@ -21,8 +21,8 @@ from django.test import Client
 from django.utils import timezone
 from rest_framework.test import APIClient
 
-from anvil_durability.backup import tables
-from anvil_durability.backup.replace_rows import replace_rows
+from anvil_durability.backup.rows import tables
+from anvil_durability.backup.rows.replace_rows import replace_rows
 from control import deployment
 from control.models import AdminUser, AuditEntry, Role
 from control.services.accounts import admin_users, apps, tenants

@@ -10,7 +10,7 @@ from dataclasses import replace
 import psycopg
 import pytest
 
-from anvil_durability.backup.replace_rows import load_regional
+from anvil_durability.backup.rows.replace_rows import load_regional
 from dataplane.errors import NoSuchResource
 from dataplane.metadata.journal.usage_rows import UsageRows
 from dataplane.metadata.listings.key_ranges import KeyRange

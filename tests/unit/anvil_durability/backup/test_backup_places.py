@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
+from anvil_durability.backup.content.stored_blobs import stored_blobs
 from anvil_durability.backup.manifest import blob_file, complete_backups
 from anvil_durability.backup.ownership import OWNER_FILE, BackupsByOwner, ForeignTargetError, claim, require_usable
 from anvil_durability.backup.progress import BackupProgress
 from anvil_durability.backup.retention import prune_backups
-from anvil_durability.backup.stored_blobs import stored_blobs
 from anvil_durability.backup.targets.base import BackupTarget, FolderTarget, TargetEntry, write_file
 from anvil_durability.backup.verify import verify
 from tests.support.backup_places import add_backup, blob_id, flip

@@ -17,9 +17,9 @@ from django.views.decorators.csrf import csrf_protect
 from django.views.generic import View
 
 from control.admin.base import count_label, origin_of
+from control.admin.tenancy import is_super_admin
 from control.deployment import get_deployment
 from control.management.repair_rows import scan_progress
-from control.models import AdminUser, Role
 from control.services import tiers
 from control.services.repair import repair, repair_status
 from control.services.repair.protection import Protection, current_protection
@@ -193,10 +193,6 @@ def _describe_stores(count: int, state: str) -> str:
 
 def _pluralize(count: int, one: str, more: str) -> str:
     return one if count == 1 else more
-
-
-def is_super_admin(request: HttpRequest) -> bool:
-    return isinstance(request.user, AdminUser) and request.user.role == Role.SUPER_ADMIN
 
 
 def _scrub_text(scrub: repair_status.ScanStatus) -> str:

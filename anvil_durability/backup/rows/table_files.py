@@ -6,9 +6,9 @@ from collections.abc import Generator, Mapping, Sequence
 
 from anvil_durability.backup.manifest import Manifest, ManifestFile, backup_folder
 from anvil_durability.backup.progress import BackupProgress
+from anvil_durability.backup.rows.snapshot import Connection, Snapshot
+from anvil_durability.backup.rows.tables import DATABASES, columns_of, dump_table, sequence_values
 from anvil_durability.backup.server_keys import key_check_values
-from anvil_durability.backup.snapshot import Connection, Snapshot
-from anvil_durability.backup.tables import DATABASES, columns_of, dump_table, sequence_values
 from anvil_durability.backup.targets.base import FileSink
 from anvil_durability.backup.targets.packed_files import PackedFile
 from anvil_durability.databases.migration_state import APPLIED_QUERY

@@ -12,14 +12,14 @@ from unfold.widgets import UnfoldAdminSelectWidget
 
 from control.admin.base import ConsoleAdmin, ServiceForm, label_column
 from control.admin.charts import ChartedAdmin
-from control.admin.cluster import cluster_urls
 from control.admin.confirmation import (
     Confirmation,
     require_confirmation,
 )
 from control.admin.monitoring.log_lines import log_urls
 from control.admin.monitoring.trace import trace_urls
-from control.admin.repair import repair_urls
+from control.admin.operations.cluster import cluster_urls
+from control.admin.operations.repair import repair_urls
 from control.management.store_rows import StoreHealth, performance_cells
 from control.models import Cell, Node, Region, Store
 from control.services.origin import AuditOrigin

@@ -12,7 +12,7 @@ from django.db import connections, migrations
 from django.db.migrations.loader import MigrationLoader
 
 from anvil_durability.backup.manifest import Manifest
-from anvil_durability.backup.tables import DATABASES
+from anvil_durability.backup.rows.tables import DATABASES
 from anvil_durability.databases.migration_state import expected_migrations
 
 

@@ -14,7 +14,7 @@ from typing import Any, Final
 from django.apps import apps
 from psycopg import sql
 
-from anvil_durability.backup.snapshot import Connection
+from anvil_durability.backup.rows.snapshot import Connection
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS, alias_of
 from dataplane.jobs.key_usage import NAME as KEY_USES
 from dataplane.metadata.database.tables import (

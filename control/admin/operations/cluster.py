@@ -21,7 +21,7 @@ from control.admin.confirmation import (
     confirmation_page,
     is_confirmed,
 )
-from control.admin.repair import is_super_admin
+from control.admin.tenancy import is_super_admin
 from control.deployment import get_deployment
 from control.management.cluster_rows import healing_row, redundancy_row, striping_row, striping_table
 from control.services import cluster_status

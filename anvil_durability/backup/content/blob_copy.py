@@ -9,10 +9,10 @@ from itertools import islice
 from typing import Final
 from uuid import UUID
 
-from anvil_durability.backup.blob_files import write_blob
 from anvil_durability.backup.cluster_stores import BackupSource, ClusterStores
+from anvil_durability.backup.content.blob_files import write_blob
+from anvil_durability.backup.content.stored_blobs import StoredBlob, remove_mark
 from anvil_durability.backup.progress import BackupProgress
-from anvil_durability.backup.stored_blobs import StoredBlob, remove_mark
 from anvil_durability.backup.targets.base import BackupFailed, BackupTarget
 from dataplane.errors import TierUnavailable
 from dataplane.metadata.redundancy.backup_rows import BackupRows

@@ -12,8 +12,8 @@ from typing import Any, Final
 
 from psycopg import sql
 
-from anvil_durability.backup.snapshot import Connection
-from anvil_durability.backup.tables import SCHEDULE, TOPOLOGY_TABLES, load
+from anvil_durability.backup.rows.snapshot import Connection
+from anvil_durability.backup.rows.tables import SCHEDULE, TOPOLOGY_TABLES, load
 from dataplane.metadata.database.tables import JOURNAL, PACK_STATE, TASK, TEXT_INDEX, TIER, VECTOR_INDEX
 from dataplane.metadata.journal.restored_journal import REQUEST_RECOUNT
 

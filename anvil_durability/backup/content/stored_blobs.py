@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from anvil_durability.backup.blob_files import OVERHEAD_BYTES
+from anvil_durability.backup.content.blob_files import OVERHEAD_BYTES
 from anvil_durability.backup.manifest import BLOBS, ManifestFile, blob_file
 from anvil_durability.backup.targets.base import BackupTarget, write_file
 from anvil_durability.backup.targets.packed_files import lines, read_unpacked

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from anvil_durability.backup.manifest import Manifest
-from anvil_durability.backup.tables import decode_copy_field
+from anvil_durability.backup.rows.tables import decode_copy_field
 from anvil_durability.backup.targets.base import FileSource
 from anvil_durability.backup.targets.packed_files import lines, read_unpacked
 from dataplane.crypto.envelope import Envelope

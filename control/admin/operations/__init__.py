@@ -1,0 +1,1 @@
+"""Console pages for the cluster's health, topology, repairs and background tasks."""
