@@ -34,9 +34,8 @@ from anvil.personaldb.format import entries, layout, schema
 from tests.support.doubles.memory_group import AnswerLost, MemoryGroup
 from tests.support.histories.notes import Notes
 from tests.support.histories.shop import Shop
+from tests.support.temporary_files import MEMORY
 
-MEMORY = Path("/dev/shm")
-"""A kill loses nothing that was written, so waiting for a drive would show nothing."""
 TOLD_EVERY = 100
 WORKLOADS = ("notes", "shop")
 

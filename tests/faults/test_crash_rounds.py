@@ -7,7 +7,9 @@ from pathlib import Path
 import pytest
 
 from tests.faults.crash_rounds import CrashRounds, run, store_paths
+from tests.support.temporary_files import tmp_path_on_a_drive
 
+__all__ = ["tmp_path_on_a_drive"]  # Flushes must take time, so that kills can interrupt them.
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1200)]
 
 

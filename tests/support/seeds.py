@@ -24,7 +24,8 @@ def run_seed() -> str:
 
 
 def repeat_command(item: pytest.Item) -> str:
-    return f"{SEED_VARIABLE}={shlex.quote(run_seed())} .venv/bin/pytest {shlex.quote(item.nodeid)}"
+    directory = f" TMPDIR={shlex.quote(os.environ['TMPDIR'])}" if os.environ.get("TMPDIR") else ""
+    return f"{SEED_VARIABLE}={shlex.quote(run_seed())}{directory} .venv/bin/pytest {shlex.quote(item.nodeid)}"
 
 
 @pytest.fixture

@@ -45,6 +45,7 @@ def run_sample(folder: Path, *arguments: str, seed: str = "") -> str:
     (folder / "test_sample.py").write_text(SAMPLE)
     plugins = ["-p", "_hypothesis_pytestplugin", "-p", "tests.support.seeds", "-p", "tests.support.tiers"]
     environment = {"PYTHONPATH": str(repository.ROOT), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", SEED_VARIABLE: seed}
+    environment["TMPDIR"] = str(folder)
     command = [sys.executable, "-m", "pytest", "-q", "-W", "ignore", *plugins, *arguments]
     done = subprocess.run(
         command, cwd=folder, env=os.environ | environment, capture_output=True, text=True, check=False
@@ -71,7 +72,8 @@ def test_the_printed_command_repeats_the_random_values_of_a_failed_run(tmp_path:
         return re.findall(r"(?:assert|drew) (-?[\d.]+)", output)
 
     first = run_sample(tmp_path, "-s", "-m", "not long")
-    [seed] = re.findall(r"^TEST_SEED=(\w+) .venv/bin/pytest test_sample.py::test_random$", first, re.MULTILINE)
+    command = re.escape(f"TMPDIR={tmp_path} .venv/bin/pytest test_sample.py::test_random")
+    [seed] = re.findall(rf"^TEST_SEED=(\w+) {command}$", first, re.MULTILINE)
     assert len(values(first)) > 50
     assert values(run_sample(tmp_path, "-s", "-m", "not long", seed=seed)) == values(first)
     assert values(run_sample(tmp_path, "-s", "-m", "not long")) != values(first)
