@@ -124,12 +124,11 @@ def is_clean_end(segments: Mapping[int, Path], end: int) -> bool:
     if len(content) != len(numbers) * SEGMENT_BYTES:
         return False
     origin = numbers.start * SEGMENT_BYTES
-    written_end = origin + len(content.rstrip(b"\0"))
     record = end + _header_bytes(end)
-    if written_end <= record:
+    if _is_zero_from(content, record - origin):
         return True
     (length,) = struct.unpack_from("=I", content, record - origin)
-    if written_end > _last_page_of(record, length):
+    if not _is_zero_from(content, _last_page_of(record, length) - origin):
         return False
     # A damaged length can reach beyond everything that was written, but the next record still points back here.
     return content.find(struct.pack("=Q", record), record - origin + _PAGE_HEADER_BYTES) < 0
@@ -141,6 +140,10 @@ def last_segment_differs(ours: Mapping[int, Path], theirs: Mapping[int, Path], e
     if number not in ours or number not in theirs:
         return False
     return ours[number].read_bytes()[:length] != theirs[number].read_bytes()[:length]
+
+
+def _is_zero_from(content: bytes, offset: int) -> bool:
+    return content.endswith(bytes(max(0, len(content) - offset)))
 
 
 def _header_bytes(position: int) -> int:
