@@ -11,8 +11,9 @@ from pathlib import Path
 from random import Random
 
 LARGE = os.environ.get("INTEROP_SIZE") == "large"
-BIG_BYTES = 1 << (30 if LARGE else 27)
-TREE_FILES = 2000 if LARGE else 250
+BIG_BYTES = (1024 if LARGE else 48) << 20
+TREE_FILES = 2000 if LARGE else 150
+"""Every tenth file has an awkward name, so 150 files include all of them."""
 MANY_KEYS = 1100
 """More than a page of a listing."""
 BLOCK_BYTES = 16 << 20

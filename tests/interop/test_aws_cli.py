@@ -50,30 +50,26 @@ def test_objects(clients: Clients, tmp_path: Path) -> None:
     clients.shell("aws s3 rm --recursive s3://awscli-objects; aws s3api delete-bucket --bucket awscli-objects")
 
 
-def test_a_write_that_must_not_replace(clients: Clients, tmp_path: Path) -> None:
+def test_a_conditional_write_does_not_replace_an_object(clients: Clients, bucket: str, tmp_path: Path) -> None:
     (tmp_path / "one").write_bytes(b"1")
-    put = "aws s3api put-object --bucket awscli-once --key k --body one --if-none-match '*'"
-    clients.shell(f"aws s3 mb s3://awscli-once; {put} >/dev/null", cwd=tmp_path)
-    refused = clients.shell(f"! {put} 2>&1", cwd=tmp_path)
-    assert "PreconditionFailed" in refused
-    clients.shell("aws s3 rb --force s3://awscli-once")
+    put = f"aws s3api put-object --bucket {bucket} --key k --body one --if-none-match '*'"
+    assert "PreconditionFailed" in clients.shell(f"{put} >/dev/null; ! {put} 2>&1", cwd=tmp_path)
 
 
-def test_an_archived_object_comes_once_it_was_restored(clients: Clients, tmp_path: Path) -> None:
+def test_an_archived_object_is_readable_only_after_a_restore(clients: Clients, bucket: str, tmp_path: Path) -> None:
     (tmp_path / "old").write_bytes(b"cold")
-    copy = "aws s3 cp --no-progress s3://awscli-archive/old back"
-    put = "aws s3 cp --no-progress --storage-class GLACIER old s3://awscli-archive"
-    clients.shell(f"aws s3 mb s3://awscli-archive; {put}; ! {copy}", cwd=tmp_path)
+    copy = f"aws s3 cp --no-progress s3://{bucket}/old back"
+    clients.shell(f"aws s3 cp --no-progress --storage-class GLACIER old s3://{bucket}; ! {copy}", cwd=tmp_path)
     assert not (tmp_path / "back").exists()
-    restore = "aws s3api restore-object --bucket awscli-archive --key old --restore-request Days=1"
-    clients.shell(f"{restore}; {copy}; aws s3 rb --force s3://awscli-archive", cwd=tmp_path)
+    restore = f"aws s3api restore-object --bucket {bucket} --key old --restore-request Days=1"
+    clients.shell(f"{restore}; {copy}", cwd=tmp_path)
     assert (tmp_path / "back").read_bytes() == b"cold"
 
 
-def test_a_copy_in_parts(clients: Clients, big_object: str, big_file: BigFile, tmp_path: Path) -> None:
+def test_a_copy_in_parts(clients: Clients, big_object: str, big_file: BigFile, bucket: str, tmp_path: Path) -> None:
     clients.shell(
-        f"aws s3 mb s3://awscli-copy; aws s3 cp --no-progress 's3://{big_object}' s3://awscli-copy/copy\n"
-        "aws s3 cp --no-progress s3://awscli-copy/copy back; aws s3 rb --force s3://awscli-copy",
+        f"aws s3 cp --no-progress 's3://{big_object}' s3://{bucket}/copy\n"
+        f"aws s3 cp --no-progress s3://{bucket}/copy back",
         cwd=tmp_path,
     )
     assert sha256_of(tmp_path / "back") == big_file.sha256

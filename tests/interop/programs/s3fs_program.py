@@ -46,7 +46,7 @@ def pieces(path: str) -> Iterator[bytes]:
 
 def copy(source: str, sha256: str) -> None:
     fs.mkdir("s3fs-copy")
-    fs.copy(source, "s3fs-copy/copy", managed_copy_threshold=64 << 20)
+    fs.copy(source, "s3fs-copy/copy", preserve_etag=True)  # Otherwise s3fs uses parts only above 150 MiB.
     expect(fs.info("s3fs-copy/copy")["size"], fs.info(source)["size"], "size of the copy")
     expect("-" in fs.info("s3fs-copy/copy")["ETag"], True, "copied in parts")
     expect(digest(pieces("s3fs-copy/copy")), sha256, "bytes of the copy")
