@@ -29,6 +29,17 @@ MAX_MIB = 300
 UNSIGNED = "UNSIGNED-PAYLOAD"
 
 
+@pytest.fixture(scope="module")
+def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
+    """A node with one worker and the default limits."""
+    started = Node(tmp_path_factory.mktemp("overload") / "a", {"WORKERS": "1"})
+    try:
+        started.wait_ready()
+        yield started
+    finally:
+        started.kill()
+
+
 def prepared(node: Node, bucket: str) -> Target:
     node.wait_ready()
     target = target_of(node, bucket)
@@ -65,15 +76,11 @@ def test_large_transfers_keep_every_process_small(start_node: StartNode, tmp_pat
     assert max(peaks.values()) < MAX_MIB, peaks
 
 
-def test_cancelled_native_uploads_do_not_accumulate_memory(
-    start_node: StartNode, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_cancelled_native_uploads_do_not_accumulate_memory(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     def cancel(done: int, _total: int | None) -> None:
         if done > 6 * MIB:
             raise ValueError("cancelled")
 
-    node = start_node(environ={"WORKERS": "1"})
-    node.wait_ready()
     for name, value in node.credentials.items():
         monkeypatch.setenv(name, value)
     memory = NodeMemory(node.process.pid)
@@ -87,8 +94,7 @@ def test_cancelled_native_uploads_do_not_accumulate_memory(
     assert memory.peaks_mib()["anvil-worker-1"] < before + 60
 
 
-def test_idle_and_stalled_connections_are_not_in_the_way(start_node: StartNode) -> None:
-    node = start_node()
+def test_idle_and_stalled_connections_do_not_block_requests(node: Node) -> None:
     target = prepared(node, "crowded")
     assert target.call("PUT", "large", body=bytes(32 * MIB))[0] == 200
     memory = NodeMemory(node.process.pid)
@@ -102,7 +108,7 @@ def test_idle_and_stalled_connections_are_not_in_the_way(start_node: StartNode) 
     assert max(memory.peaks_mib().values()) < MAX_MIB
 
 
-def test_who_stands_still_is_given_up(start_node: StartNode) -> None:
+def test_stalled_and_idle_connections_time_out(start_node: StartNode) -> None:
     environ = {"STALL_TIMEOUT_SECONDS": "1", "HEADER_TIMEOUT_SECONDS": "1", "IDLE_TIMEOUT_SECONDS": "2"}
     node = start_node(environ=environ)
     target = prepared(node, "patience")
@@ -215,9 +221,7 @@ def test_connections_beyond_the_limit_are_told_to_slow_down(start_node: StartNod
     wait_until(has_room, "room again")
 
 
-def test_the_console_has_a_limit_of_its_own(start_node: StartNode) -> None:
-    node = start_node(environ={"WORKERS": "1"})
-    node.wait_ready()
+def test_the_console_has_a_limit_of_its_own(node: Node) -> None:
     host, _, port = node.description["admin_address"].rpartition(":")
     with ExitStack() as stack:
         for _ in range(256):
