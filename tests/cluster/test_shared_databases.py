@@ -155,7 +155,8 @@ def held_shards_counted(cluster: Cluster) -> bool:
     return any(stores for (stores,) in rows)
 
 
-def test_the_others_go_on_when_a_node_dies(cluster: Cluster) -> None:
+@pytest.mark.long
+def test_the_other_nodes_serve_and_take_over_the_leases_of_a_dead_node(cluster: Cluster) -> None:
     victim, *others = cluster.members
     assert victim.app.raw("PUT", "/survives").status == 200
     assert victim.app.raw("PUT", "/survives/small", body=b"kept").status == 200

@@ -38,7 +38,7 @@ def steward(node: Node, *, other_than: int = 0) -> int:
     return pid
 
 
-def test_a_deleted_bucket_frees_its_uploads_whoever_dies(nodes: Callable[..., Node]) -> None:
+def test_a_deleted_bucket_frees_its_uploads_although_the_steward_is_killed(nodes: Callable[..., Node]) -> None:
     node = nodes(ABANDONED_UPLOAD_SECONDS="0")
     try:
         s3 = node.s3()
@@ -60,6 +60,7 @@ def test_a_deleted_bucket_frees_its_uploads_whoever_dies(nodes: Callable[..., No
         assert node.stop() == 0
 
 
+@pytest.mark.long
 def test_abandoned_uploads_free_their_space(nodes: Callable[..., Node]) -> None:
     node = nodes(ABANDONED_UPLOAD_SECONDS="3")
     try:

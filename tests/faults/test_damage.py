@@ -74,7 +74,7 @@ DAMAGES: dict[str, tuple[Callable[[list[Path]], None], tuple[int, int]]] = {
 @pytest.mark.parametrize(
     "damage", [pytest.param(name, marks=() if name == "bits flipped" else pytest.mark.long) for name in DAMAGES]
 )
-def test_two_damaged_stores_are_never_noticed_and_mended(node: DamagedNode, damage: str) -> None:
+def test_two_damaged_stores_fail_no_read_and_are_repaired(node: DamagedNode, damage: str) -> None:
     hurt, stores = DAMAGES[damage]
     repaired_before = node.metric("anvil_repair_shards_total")
     with node.read_throughout():
@@ -92,7 +92,7 @@ def test_two_damaged_stores_are_never_noticed_and_mended(node: DamagedNode, dama
     assert node.metric("anvil_task_queue_length", kind="RepairBlob", state="dead") == 0
 
 
-def test_damage_shows_in_the_metrics_and_goes_from_them(node: DamagedNode) -> None:
+def test_metrics_report_damage_until_it_is_repaired(node: DamagedNode) -> None:
     store = 2
     scrubbed_before = node.metric("anvil_scrub_shards_total", store=str(store), state="corrupt")
     victims = node.shards(store)[:5]
@@ -105,7 +105,7 @@ def test_damage_shows_in_the_metrics_and_goes_from_them(node: DamagedNode) -> No
 
 
 @pytest.mark.long
-def test_three_stores_gone_is_a_clean_refusal_and_back_all_is_well(node: DamagedNode) -> None:
+def test_reads_fail_quickly_without_three_stores_and_work_when_they_return(node: DamagedNode) -> None:
     node.read_all()
     gone = [node.store(number) for number in (2, 4, 6)]
     away = [path.with_name(f"{path.name}-away") for path in gone]
@@ -192,7 +192,8 @@ def _make_read_only(node: DamagedNode) -> None:
         subprocess.run(["mount", "-o", "remount,rw", str(path)], check=True)
 
 
-def test_a_shard_that_found_no_room_is_made_up_for(tmp_path: Path) -> None:
+@pytest.mark.long
+def test_a_shard_that_a_full_drive_refused_is_rebuilt(tmp_path: Path) -> None:
     """For those who may not mount: the system says that the drive is full, once, in the middle of a write."""
     with damaged_node(tmp_path / "node", options={"ANVIL_FAILPOINTS": "shards.appended=error:28@3"}) as node:
         with node.unrepaired():

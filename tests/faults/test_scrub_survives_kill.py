@@ -40,6 +40,7 @@ def steward(node: DamagedNode) -> int:
         return 0
 
 
+@pytest.mark.long
 def test_a_killed_scrub_resumes_from_its_cursor(tmp_path: Path) -> None:
     # Some four files a second: the pass takes long enough to be killed.
     options = {"SCRUB_BYTES_PER_SECOND": "512KiB", "SCRUB_INTERVAL_SECONDS": "86400"}

@@ -111,7 +111,7 @@ def test_a_replaced_drive_refills_when_the_operator_says_so(node: DamagedNode) -
     shutil.rmtree(old)
 
 
-def test_a_removed_store_empties_and_is_done_with(node: DamagedNode) -> None:
+def test_a_removed_store_is_drained_and_no_longer_needed(node: DamagedNode) -> None:
     moved_before = node.metric("anvil_repair_shards_total", outcome="moved")
     on_it = len(node.shards(3))
     assert on_it
@@ -153,7 +153,7 @@ def test_without_a_spare_store_a_removal_waits_for_one(node: DamagedNode) -> Non
     admin(node, "remove", "--number", "4", "--cancel")
 
 
-def test_a_store_that_stays_away_is_made_up_for_and_welcome_back(node: DamagedNode) -> None:
+def test_an_absent_store_is_rebuilt_elsewhere_and_can_return(node: DamagedNode) -> None:
     with node.read_throughout():
         with taken_away(node.store(6)):
             wait_until(lambda: node.verified("--quick")["totals"]["short"] == 0, "all is elsewhere", LONG_SECONDS)
@@ -164,7 +164,7 @@ def test_a_store_that_stays_away_is_made_up_for_and_welcome_back(node: DamagedNo
     wait_until(lambda: node.metric("anvil_store_up", store="6") == 1, "the store is back")
 
 
-def test_a_steward_killed_while_it_repairs_goes_on_after(node: DamagedNode) -> None:
+def test_repairs_finish_after_the_steward_is_killed(node: DamagedNode) -> None:
     files = node.shards(7)
     assert files
     for file in files:
@@ -202,7 +202,7 @@ def test_a_read_only_store_keeps_what_it_has_and_gets_nothing_new(node: DamagedN
     admin(node, "set-read-only", "--number", "1", "--off")
 
 
-def test_most_stores_gone_is_a_clean_refusal_and_writes_make_do(node: DamagedNode) -> None:
+def test_without_most_stores_reads_fail_quickly_and_writes_use_the_rest(node: DamagedNode) -> None:
     """Four of seven: what was spread over six cannot be read, what is written now lies on the three that are left."""
     sharded = [name for name in node.expected if name[1].startswith("key-")][:4]
     gone = [node.store(number) for number in (2, 4, 5, 7)]
@@ -228,7 +228,8 @@ def test_most_stores_gone_is_a_clean_refusal_and_writes_make_do(node: DamagedNod
 
 
 @pytest.mark.skipif(not can_mount(), reason="needs to mount file systems: run as root")
-def test_an_empty_drive_mounted_where_one_was_is_taken_by_itself(tmp_path: Path) -> None:
+@pytest.mark.long
+def test_an_empty_drive_at_a_known_mount_point_is_adopted_and_refilled(tmp_path: Path) -> None:
     directory = tmp_path / "node"
     place = directory / "d6"
     with small_drive(place, mib=128), node_of(directory, 6, objects=6) as node:
