@@ -18,6 +18,8 @@ from benchmarks.bench.storage import Guarantees, Storage
 from benchmarks.bench.target import Target, TargetRefused
 
 PROBE_BYTES = 4 << 20
+_MIN_CHUNK_BYTES = 64 << 10
+"""A shared file that has grown by less holds no part of the probe."""
 EXPANSION_TOLERANCE = 0.05
 METADATA_PATH = re.compile(r"postgres|mirror|meta|filerldb|probe")
 """Matches the files of databases and health checks. Syncing them does not make object data durable."""
@@ -56,6 +58,8 @@ def observe(target: Target, storage: Storage) -> Guarantees:
     settle(target.pids, timeout=2, interval=0.3)  # A server may respond before it has written the last copy.
     growth = {path: size - before.get(path, 0) for path, size in storage.files().items() if size > before.get(path, 0)}
     has_plaintext = any(body[1000:1032] in path.read_bytes() for path in growth)
+    if storage.shared_files:  # The server may be creating and syncing further volumes in the background.
+        synced = [path for path in synced if growth.get(storage.folder / path, 0) > _MIN_CHUNK_BYTES]
     data_synced = any(not METADATA_PATH.search(path) and not (storage.folder / path).is_dir() for path in synced)
     return Guarantees(
         encrypted="x-amz-server-side-encryption" in headers and not has_plaintext,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -12,6 +13,7 @@ from benchmarks.bench.cells import LARGE_BYTES, Bench, Body, Limits
 from benchmarks.bench.loadgen import Driver, binary
 from benchmarks.bench.peers import PEERS, running_peer
 from benchmarks.bench.storage import Guarantees
+from benchmarks.bench.target import Target
 from tests.support.cluster.network import why_not_isolated
 from tests.support.node_process import ROOT
 from tests.support.programs.other_stores import program
@@ -42,3 +44,20 @@ def test_a_peer_keeps_its_guarantees_and_no_large_objects(tmp_path: Path, name: 
         put, get = Bench([target], driver, body, Limits(30, 2, 1 << 30), 2).run(["put", "get"], [LARGE_BYTES], [2])
         assert report.failures(put) + report.failures(get) == []
         assert sum(target.storage.files().values()) < before + LARGE_BYTES
+
+
+@pytest.mark.long
+def test_a_new_volume_does_not_count_as_synced_data(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """SeaweedFS adds volumes in the background. The first write to a bucket makes it do so during the probe."""
+    exchange = Target.exchange
+
+    def with_a_new_volume(target: Target, method: str, key: str, *arguments: Any, **options: Any) -> Any:
+        if key == "guarantees":
+            other = replace(target, bucket="other")
+            other.make_bucket()
+            assert other.call("PUT", "first", body=bytes(4096))[0] == 200
+        return exchange(target, method, key, *arguments, **options)
+
+    with running_peer(PEERS["seaweedfs"], program("weed"), tmp_path / "peer") as target:
+        monkeypatch.setattr(Target, "exchange", with_a_new_volume)
+        assert guarantees.verify([target])[1] == []
