@@ -16,7 +16,7 @@ import pytest
 
 MEMORY = Path("/dev/shm")
 DRIVE = Path("/var/tmp")
-REQUIRED_FREE_BYTES = 12 << 30
+REQUIRED_FREE_BYTES = 10 << 30
 
 
 def fastest_directory() -> Path:
