@@ -10,6 +10,7 @@ import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
@@ -49,6 +50,7 @@ class ClusterMachine:
         self._environment = {
             "PATH": f"{root}/bin:{Path(sys.executable).parent}:{os.environ['PATH']}",
             "HOME": str(root),
+            "TMPDIR": tempfile.gettempdir(),  # Tests look for the database's socket there.
             "LANG": "C.UTF-8",
             "WORKERS": "1",
             "DELETE_GRACE_SECONDS": "1",  # A shard that is deleted wrongly must be gone before the test reads it.
