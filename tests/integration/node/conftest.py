@@ -184,3 +184,14 @@ def start_node(tmp_path: Path) -> Iterator[StartNode]:
     yield start
     for node in nodes:
         node.kill()
+
+
+@pytest.fixture(scope="module")
+def module_node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
+    """A ready node with one worker and the default options, shared by the tests of a module."""
+    started = Node(tmp_path_factory.mktemp("node") / "a", {"WORKERS": "1"})
+    try:
+        started.wait_ready()
+        yield started
+    finally:
+        started.kill()

@@ -29,17 +29,6 @@ MAX_MIB = 300
 UNSIGNED = "UNSIGNED-PAYLOAD"
 
 
-@pytest.fixture(scope="module")
-def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
-    """A node with one worker and the default limits."""
-    started = Node(tmp_path_factory.mktemp("overload") / "a", {"WORKERS": "1"})
-    try:
-        started.wait_ready()
-        yield started
-    finally:
-        started.kill()
-
-
 def prepared(node: Node, bucket: str) -> Target:
     node.wait_ready()
     target = target_of(node, bucket)
@@ -76,14 +65,14 @@ def test_large_transfers_keep_every_process_small(start_node: StartNode, tmp_pat
     assert max(peaks.values()) < MAX_MIB, peaks
 
 
-def test_cancelled_native_uploads_do_not_accumulate_memory(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_cancelled_native_uploads_do_not_accumulate_memory(module_node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     def cancel(done: int, _total: int | None) -> None:
         if done > 6 * MIB:
             raise ValueError("cancelled")
 
-    for name, value in node.credentials.items():
+    for name, value in module_node.credentials.items():
         monkeypatch.setenv(name, value)
-    memory = NodeMemory(node.process.pid)
+    memory = NodeMemory(module_node.process.pid)
     with Client() as client:
         bucket = client.create_bucket("cancelled")
         bucket.put("complete", bytes(16 * MIB))
@@ -94,12 +83,12 @@ def test_cancelled_native_uploads_do_not_accumulate_memory(node: Node, monkeypat
     assert memory.peaks_mib()["anvil-worker-1"] < before + 60
 
 
-def test_idle_and_stalled_connections_do_not_block_requests(node: Node) -> None:
-    target = prepared(node, "crowded")
+def test_idle_and_stalled_connections_do_not_block_requests(module_node: Node) -> None:
+    target = prepared(module_node, "crowded")
     assert target.call("PUT", "large", body=bytes(32 * MIB))[0] == 200
-    memory = NodeMemory(node.process.pid)
+    memory = NodeMemory(module_node.process.pid)
     with crowd(target, idle=300, stalled=50) as present:
-        wait_until(lambda: metric(node, "anvil_listener_connections") >= 225, "the crowd to be inside")
+        wait_until(lambda: metric(module_node, "anvil_listener_connections") >= 225, "the crowd to be inside")
         for number in range(50):
             assert target.call("PUT", f"small/{number}", body=b"x" * 1000)[0] == 200
             assert target.call("GET", f"small/{number}") == (200, b"x" * 1000)
@@ -221,16 +210,16 @@ def test_connections_beyond_the_limit_are_told_to_slow_down(start_node: StartNod
     wait_until(has_room, "room again")
 
 
-def test_the_console_has_a_limit_of_its_own(node: Node) -> None:
-    host, _, port = node.description["admin_address"].rpartition(":")
+def test_the_console_has_a_limit_of_its_own(module_node: Node) -> None:
+    host, _, port = module_node.description["admin_address"].rpartition(":")
     with ExitStack() as stack:
         for _ in range(256):
             stack.enter_context(socket.create_connection((host, int(port)), timeout=60))
         dropped = stack.enter_context(socket.create_connection((host, int(port)), timeout=60))
         assert dropped.recv(1) == b""
-        assert node.get("/ready")[0] == 200, "the API does not mind"
+        assert module_node.get("/ready")[0] == 200, "the API does not mind"
 
     def serves() -> bool:
-        return node.get("/admin/login/", url=f"http://{host}:{port}")[0] == 200
+        return module_node.get("/admin/login/", url=f"http://{host}:{port}")[0] == 200
 
     wait_until(serves, "the console is there again")

@@ -94,16 +94,6 @@ def test_invalid_arguments_are_refused(module_node: Node, typed: str, code: int,
     assert said in done[2]
 
 
-@pytest.fixture(scope="module")
-def module_node(tmp_path_factory: pytest.TempPathFactory) -> Any:
-    started = Node(tmp_path_factory.mktemp("node") / "a", {"WORKERS": "1"})
-    try:
-        started.wait_ready()
-        yield started
-    finally:
-        started.kill()
-
-
 def test_repair_run_rebuilds_a_shard_and_repair_status_reports_it(node: Node) -> None:
     code, out, _ = run(node, "repair", "run", "--store", "2", "--format", "json")
     assert code == 0
