@@ -167,7 +167,7 @@ class MemberAgent:
         name = require_membership(self._layout).node.name
         if remaining_validity(self._files.certificate):
             record_certificate(name, self._files.certificate.read_bytes(), AuthorityState.load(self._files).revision)
-        active = cluster_members.active_members()
+        active, removed_rows = cluster_members.active_and_removed_members()
         revision = max((row.authority_revision for row in active if row.role == Role.DATABASE), default=None)
         if revision != self._revision:
             self._revision, self._refresh_at = revision, 0.0
@@ -180,7 +180,7 @@ class MemberAgent:
                 row.port,
                 row.public_key,
             )
-            for row in cluster_members.removed_members()
+            for row in removed_rows
         }
         # A node that was mistaken for lost may be the primary or a needed voter, so it first hands over its role.
         exempt = [name, *(host.name for host in DatabaseState.load(self._layout).hosts)]

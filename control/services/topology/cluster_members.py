@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 
 from django.db import connection, transaction
-from django.db.models import Q
+from django.db.models import BooleanField, ExpressionWrapper, Q
 from django.utils import timezone
 
 from control.models import ClusterMember, ClusterToken, MemberRole, Node, NodeState
@@ -42,6 +42,12 @@ def active_members() -> list[ClusterMember]:
 def removed_members() -> list[ClusterMember]:
     """Return the members that `active_members` omits."""
     return list(ClusterMember.objects.filter(_has_left()))
+
+
+def active_and_removed_members() -> tuple[list[ClusterMember], list[ClusterMember]]:
+    """Return both lists from one query, so that a member is in exactly one of them even while it is being removed."""
+    rows = list(ClusterMember.objects.annotate(has_left=ExpressionWrapper(_has_left(), BooleanField())))
+    return [row for row in rows if not row.has_left], [row for row in rows if row.has_left]
 
 
 def record_certificate(name: str, serial: int, expires_at: datetime, authority_revision: int) -> None:

@@ -153,7 +153,7 @@ async def assert_ends(stream: Stream) -> None:
 
 @pytest.mark.filterwarnings("ignore::ResourceWarning")
 def test_only_the_tunnels_of_members_stay_open(machines: Machines, files: list[ClusterFiles]) -> None:
-    machines.agents[0].stop()
+    machines.stop(0)
     server, *clients = map(TlsContexts, files)
     node, keys = require_membership(files[0].layout).node, [key_fingerprint(load_key(files[1].key).public_key())]
 

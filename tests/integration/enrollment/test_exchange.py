@@ -7,6 +7,7 @@ import io
 import json
 import secrets
 import socket
+import threading
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -63,7 +64,7 @@ class Machines:
     """Numbered machines that all have the host name `node`. Machine 0 creates the cluster."""
 
     def __init__(self, directory: Path) -> None:
-        self.agents: dict[int, MemberAgent] = {}
+        self._running: dict[int, tuple[MemberAgent, threading.Thread]] = {}
         self._directory = directory
         self._first_port = free_port_block(6)
 
@@ -94,8 +95,21 @@ class Machines:
 
     def start(self, number: int, **environ: str) -> None:
         layout = self.files(number).layout
-        self.agents[number] = MemberAgent(layout, join_policy(self.options(number, **environ), layout), f"id{number}")
-        self.agents[number].start()
+        agent = MemberAgent(layout, join_policy(self.options(number, **environ), layout), f"id{number}")
+        earlier = set(threading.enumerate())
+        agent.start()
+        [thread] = [each for each in set(threading.enumerate()) - earlier if each.name == "member-agent"]
+        self._running[number] = agent, thread
+
+    def stop(self, number: int) -> None:
+        """Stop a machine and wait for its last round, which on a real machine ends with the process."""
+        agent, thread = self._running.pop(number)
+        agent.stop()
+        thread.join()
+
+    def stop_all(self) -> None:
+        for number in list(self._running):
+            self.stop(number)
 
     def token(self, number: int = 0, lifetime: timedelta = HOUR) -> JoinToken:
         token = new_token(self.files(number), require_membership(self.files(number).layout))
@@ -125,8 +139,7 @@ def machines(tmp_path: Path, databases: Databases, django_db_blocker: DjangoDbBl
     with django_db_blocker.unblock(), django_connected_to(databases):
         machines = Machines(tmp_path)
         yield machines
-        for agent in machines.agents.values():
-            agent.stop()
+        machines.stop_all()
 
 
 def test_simultaneous_joins_get_the_secrets_unique_names_and_three_database_roles(machines: Machines) -> None:
@@ -224,7 +237,7 @@ def test_an_interrupted_join_is_resumed_with_the_same_token(machines: Machines) 
 def test_the_first_machine_can_be_replaced_through_another_one(machines: Machines) -> None:
     machines.join(1, machines.init()[0])
     machines.start(1)
-    machines.agents[0].stop()
+    machines.stop(0)
     token = machines.token(1)
     cluster_members.remove_member("node", origin=ORIGIN)
     record = join(dataclasses.replace(machines.candidate(2), member=machines.candidate(0).member), token)
@@ -279,7 +292,7 @@ def test_expired_certificates_are_renewed_unless_the_node_was_removed(machines: 
 
 def test_a_database_node_starts_with_a_provisional_certificate_after_a_long_outage(machines: Machines) -> None:
     machines.init()
-    machines.agents[0].stop()
+    machines.stop(0)
     files = machines.files(0)
     reissue(files, files, EXPIRED)
     refresh_before_start(files.layout)
@@ -362,7 +375,7 @@ def test_no_secret_is_sent_despite_clock_skew_or_a_wrong_server_certificate(
 def test_a_member_follows_changes_in_one_round_even_after_losing_its_connection(machines: Machines) -> None:
     machines.init()
     name, files = machines.join(1).node.name, machines.files(0)
-    machines.agents[0].stop()
+    machines.stop(0)
     agent = MemberAgent(files.layout, join_policy(machines.options(0), files.layout), "id0")
 
     def rests() -> bool:

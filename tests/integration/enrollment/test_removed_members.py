@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import dataclasses
-import threading
-from collections.abc import Iterable
+import itertools
+from collections.abc import Callable, Iterable
 
 import pytest
+from django.db import connection
+from django.db.models.functions import Now
 
+from anvil_durability.cluster.agent import MemberAgent
 from anvil_durability.cluster.certificates import load_certificate, split_pem
 from anvil_durability.cluster.database.command_access import find_router
 from anvil_durability.cluster.database.report import AgentReport
@@ -20,6 +23,7 @@ from anvil_durability.cluster.revocations import Revocations
 from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site.cluster import authority_rotation
 from anvil_site.cluster.removed_members import find_running
+from anvil_site.cluster.shared_options import join_policy
 from anvil_site.node.state import majority_loss
 from control.models import ClusterMember, Node
 from control.services.topology import cluster_members, node_lifecycle, regions
@@ -34,8 +38,7 @@ def remove_second_and_stop(machines: Machines) -> None:
     ClusterMember.objects.filter(name="node-2").update(node_id="id1")
     cluster_members.remove_member("node-2", origin=ORIGIN)
     wait_until(lambda: Revocations.load(machines.files(0)).removed, "the first node lists the removal")
-    machines.agents[0].stop()
-    wait_until(lambda: all(each.name != "member-agent" for each in threading.enumerate()), "its agent has ended")
+    machines.stop(0)
 
 
 @pytest.mark.parametrize("source", ["snapshot", "older copy"])
@@ -64,6 +67,41 @@ def test_a_removal_survives_a_recovery_and_can_be_undone(
     refresh(files[1].layout)
 
 
+def run_with_change(action: Callable[[], object], change: Callable[[], object], *, before_query: int) -> bool:
+    """Run `change` before one of the queries of `action`. Return False if `action` has too few queries for that."""
+    numbers = itertools.count()
+
+    def intercept(execute: Callable[..., object], *arguments: object) -> object:
+        if next(numbers) == before_query:
+            change()
+        return execute(*arguments)
+
+    with connection.execute_wrapper(intercept):
+        action()
+    return next(numbers) > before_query
+
+
+@pytest.mark.parametrize("change", ["removal", "readmission"])
+def test_a_change_during_a_round_is_saved_completely_or_not_at_all(
+    machines: Machines, files: list[ClusterFiles], change: str
+) -> None:
+    machines.stop(0)
+    policy, row = join_policy(machines.options(0), files[0].layout), ClusterMember.objects.filter(name="node-2")
+    before, after = (None, Now()) if change == "removal" else (Now(), None)
+    outcomes = set()
+    for position in itertools.count():
+        row.update(node_id="id1", removed_at=before)
+        agent = MemberAgent(files[0].layout, policy, "id0")
+        was_changed = run_with_change(agent._round, lambda: row.update(removed_at=after), before_query=position)
+        saved = Revocations.load(files[0])
+        outcomes.add(
+            ("node-2" in saved.removed, "id1" in saved.node_ids, row.get().public_key not in saved.member_keys)
+        )
+        if not was_changed:
+            break
+    assert outcomes == {(True, True, True), (False, False, False)}
+
+
 def test_a_node_that_missed_a_readmission_does_not_undo_it(machines: Machines, files: list[ClusterFiles]) -> None:
     remove_second_and_stop(machines)
     ClusterMember.objects.update(removed_at=None)
@@ -80,7 +118,7 @@ def test_a_removed_node_is_found_until_it_stops(
     assert find_running(cluster_id) == []
     cluster_members.remove_member("node-4", origin=ORIGIN)
     assert find_running(cluster_id) == ["node-4"]
-    machines.agents[3].stop()
+    machines.stop(3)
     assert find_running(cluster_id) == []
     join(dataclasses.replace(machines.candidate(3), layout=machines.files(4).layout), machines.token())
     machines.start(4)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import secrets
 import socket
-import threading
 from collections.abc import Iterator
 from typing import Any
 
@@ -44,13 +43,10 @@ def cluster(machines: Machines, monkeypatch: pytest.MonkeyPatch) -> Iterator[Mac
     machines.join(1)
     machines.start(1)
     machines.join(2)
-    earlier = set(threading.enumerate())
     machines.start(2)
-    machines.agents[2].stop()
-    for thread in set(threading.enumerate()) - earlier:
-        if thread.name == "member-agent":
-            thread.join()  # Its last round must not see the rotation.
+    machines.stop(2)
     yield machines
+    machines.stop_all()
     deployment.install(None)
 
 
