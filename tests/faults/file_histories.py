@@ -34,7 +34,7 @@ from anvil.personaldb.format import entries, layout, schema
 from tests.support.doubles.memory_group import AnswerLost, MemoryGroup
 from tests.support.histories.notes import Notes
 from tests.support.histories.shop import Shop
-from tests.support.temporary_files import MEMORY
+from tests.support.temporary_files import fastest_directory
 
 TOLD_EVERY = 100
 WORKLOADS = ("notes", "shop")
@@ -184,7 +184,7 @@ def main() -> int:
     failed, seen = [], Counter[str]()
     for done, seed in enumerate(range(options.first, options.first + options.histories), 1):
         for name in [options.workload] if options.workload else WORKLOADS:
-            with tempfile.TemporaryDirectory(dir=MEMORY if MEMORY.is_dir() else None) as folder:
+            with tempfile.TemporaryDirectory(dir=fastest_directory()) as folder:
                 try:
                     seen += live_through(name, seed, Path(folder))
                 except Exception:  # whatever a sync raises is a finding

@@ -19,19 +19,9 @@ PAGES = [f"extensions/{name}" for name in ("coordination.md", "append-streams.md
 WRITERS, CHANGES = 6, 5
 
 
-@pytest.fixture(scope="module")
-def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
-    running = Node(tmp_path_factory.mktemp("coordination") / "data", {"WORKERS": "1"})
-    try:
-        running.wait_ready()
-        yield running
-    finally:
-        running.kill()
-
-
 @pytest.fixture
-def client(node: Node) -> Iterator[Client]:
-    with Client(*access(node)) as connected:
+def client(module_node: Node) -> Iterator[Client]:
+    with Client(*access(module_node)) as connected:
         yield connected
 
 
@@ -40,10 +30,10 @@ def access(node: Node) -> tuple[str, str, str]:
     return node.description["api_url"], given["AWS_ACCESS_KEY_ID"], given["AWS_SECRET_ACCESS_KEY"]
 
 
-def test_the_examples_of_the_manual(node: Node) -> None:
+def test_the_examples_of_the_manual(module_node: Node) -> None:
     examples = [block for page in PAGES for block in code_blocks(page, "python")]
     assert examples
-    environment = {**os.environ, **node.credentials, "PYTHONPATH": str(ROOT / "client")}
+    environment = {**os.environ, **module_node.credentials, "PYTHONPATH": str(ROOT / "client")}
     printed = ""
     for example in examples:
         done = subprocess.run(
@@ -56,7 +46,7 @@ def test_the_examples_of_the_manual(node: Node) -> None:
         assert expected in printed
 
 
-def test_only_the_holder_writes(client: Client, node: Node) -> None:
+def test_only_the_holder_writes(client: Client, module_node: Node) -> None:
     bucket = client.create_bucket("leases")
     first = bucket.acquire_lease("jobs/a", owner="first")
     with pytest.raises(LeaseHeld, match="first"):
@@ -77,7 +67,7 @@ def test_only_the_holder_writes(client: Client, node: Node) -> None:
     for write in late:
         with pytest.raises(LeaseLost):
             write()
-    assert node.s3().get_object(Bucket="leases", Key="result")["Body"].read() == b"1"
+    assert module_node.s3().get_object(Bucket="leases", Key="result")["Body"].read() == b"1"
     assert [found.key for found in bucket.list()] == ["result"]
     bucket.copy("result", "copy", lease=second)
     bucket.delete("result", lease=second)
@@ -85,7 +75,7 @@ def test_only_the_holder_writes(client: Client, node: Node) -> None:
 
 
 @pytest.mark.parametrize("versioning", [False, True])
-def test_no_change_of_a_document_is_lost(client: Client, node: Node, versioning: bool) -> None:
+def test_no_change_of_a_document_is_lost(client: Client, module_node: Node, versioning: bool) -> None:
     bucket = client.create_bucket(f"documents-{versioning}".lower(), versioning=versioning)
 
     def count(_: int) -> None:
@@ -94,13 +84,13 @@ def test_no_change_of_a_document_is_lost(client: Client, node: Node, versioning:
 
     with ThreadPoolExecutor(WRITERS) as writers:
         list(writers.map(count, range(WRITERS)))
-    found = node.s3().get_object(Bucket=bucket.name, Key="count")
+    found = module_node.s3().get_object(Bucket=bucket.name, Key="count")
     assert (found["Body"].read(), found["ContentType"]) == (str(WRITERS * CHANGES).encode(), "text/plain")
     with pytest.raises(ValueError, match="at most 1048576"):
         bucket.update_manifest("count", lambda _: b"x" * 1_048_577)
 
 
-def test_writers_append_while_others_read(client: Client, node: Node) -> None:
+def test_writers_append_while_others_read(client: Client, module_node: Node) -> None:
     bucket = client.create_bucket("logs", exist_ok=True)
     lines = [[f"{writer} {number}\n".encode() for number in range(CHANGES)] for writer in range(WRITERS)]
     bucket.append("all", b"first\n", idempotency_key="once")
@@ -113,7 +103,7 @@ def test_writers_append_while_others_read(client: Client, node: Node) -> None:
             followed = b"".join(record.data for record in following.result())
         except StreamSealed:  # it was slower than the seal
             followed = b""
-    data = node.s3().get_object(Bucket="logs", Key="all")["Body"].read()
+    data = module_node.s3().get_object(Bucket="logs", Key="all")["Body"].read()
     assert sealed.size == len(data)
     assert followed in (data, b"")
     assert sorted(data.splitlines(keepends=True)) == sorted([b"first\n", *(line for some in lines for line in some)])
@@ -121,9 +111,9 @@ def test_writers_append_while_others_read(client: Client, node: Node) -> None:
         assert [line for line in data.splitlines(keepends=True) if line.startswith(b"%d " % writer)] == some
 
 
-def test_versions_and_encryption_make_no_difference(client: Client, node: Node) -> None:
+def test_versions_and_encryption_make_no_difference(client: Client, module_node: Node) -> None:
     """To streams and links: what they are made of is encrypted and kept as anything else, and no version is left."""
-    bucket, s3 = client.create_bucket("sealed", versioning=True), node.s3()
+    bucket, s3 = client.create_bucket("sealed", versioning=True), module_node.s3()
     rule = {"ApplyServerSideEncryptionByDefault": {"SSEAlgorithm": "aws:kms"}}
     s3.put_bucket_encryption(Bucket="sealed", ServerSideEncryptionConfiguration={"Rules": [rule]})
     records = [bytes([number]) * 400_000 for number in range(5)]
@@ -141,8 +131,8 @@ def test_versions_and_encryption_make_no_difference(client: Client, node: Node) 
     assert [found["Key"] for found in there["Versions"]] == ["latest", "log", "log.records/0002000000-000005"]
 
 
-async def test_a_change_may_wait_for_something(node: Node) -> None:
-    async with AsyncClient(*access(node)) as client:
+async def test_a_change_may_wait_for_something(module_node: Node) -> None:
+    async with AsyncClient(*access(module_node)) as client:
         bucket = await client.create_bucket("documents-async")
         await bucket.put("other", b"from elsewhere")
 

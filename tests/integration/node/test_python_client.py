@@ -32,28 +32,20 @@ from tests.support.waiting import wait_until
 LARGE = os.urandom(5_000_000)
 
 
-@pytest.fixture(scope="module")
-def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
-    running = Node(tmp_path_factory.mktemp("client") / "data", {"WORKERS": "1"})
-    try:
-        running.wait_ready()
-        yield running
-    finally:
-        running.kill()
-
-
 @pytest.fixture
-def client(node: Node) -> Iterator[Client]:
-    given = node.credentials
-    with Client(node.description["api_url"], given["AWS_ACCESS_KEY_ID"], given["AWS_SECRET_ACCESS_KEY"]) as connected:
+def client(module_node: Node) -> Iterator[Client]:
+    given = module_node.credentials
+    with Client(
+        module_node.description["api_url"], given["AWS_ACCESS_KEY_ID"], given["AWS_SECRET_ACCESS_KEY"]
+    ) as connected:
         yield connected
 
 
-def test_the_examples_of_the_manual(node: Node, tmp_path: Path) -> None:
+def test_the_examples_of_the_manual(module_node: Node, tmp_path: Path) -> None:
     examples = code_blocks("use/python-client.md", "python")
     whole = [example for example in examples if "import" in example]
     assert len(whole) == 3
-    environment = {**os.environ, **node.credentials, "PYTHONPATH": str(ROOT / "client")}
+    environment = {**os.environ, **module_node.credentials, "PYTHONPATH": str(ROOT / "client")}
     printed = ""
     for example in whole:
         done = subprocess.run(
@@ -65,9 +57,9 @@ def test_the_examples_of_the_manual(node: Node, tmp_path: Path) -> None:
         assert expected in printed
 
 
-def test_objects_are_those_of_s3(client: Client, node: Node) -> None:
+def test_objects_are_those_of_s3(client: Client, module_node: Node) -> None:
     photos = client.create_bucket("shared")
-    s3 = node.s3()
+    s3 = module_node.s3()
     photos.put("a", LARGE, content_type="image/png", metadata={"by": "ann"}, tags={"kind": "cat"}, if_absent=True)
     there = s3.get_object(Bucket="shared", Key="a")
     assert there["Body"].read() == LARGE
@@ -89,17 +81,17 @@ def test_objects_are_those_of_s3(client: Client, node: Node) -> None:
         photos.info()
 
 
-def test_a_large_body_is_one_object(client: Client, node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_large_body_is_one_object(client: Client, module_node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(multipart, "PART_BYTES", 5 << 20)
     monkeypatch.setattr(multipart, "MULTIPART_THRESHOLD_BYTES", 10 << 20)
     photos, body = client.create_bucket("photos", exist_ok=True), LARGE * 3
     photos.put("large", body, metadata={"by": "ann"}, if_absent=True, sha256=hashlib.sha256(body).digest())
     with pytest.raises(PreconditionFailed):
         photos.put("large", body, if_absent=True)
-    there = node.s3().get_object(Bucket="photos", Key="large")
+    there = module_node.s3().get_object(Bucket="photos", Key="large")
     assert (there["Body"].read(), there["Metadata"]) == (body, {"by": "ann"})
     assert there["ETag"].endswith('-3"')
-    assert "Uploads" not in node.s3().list_multipart_uploads(Bucket="photos")
+    assert "Uploads" not in module_node.s3().list_multipart_uploads(Bucket="photos")
 
 
 def test_a_put_is_repeated_once_it_was_done(client: Client) -> None:
@@ -111,24 +103,24 @@ def test_a_put_is_repeated_once_it_was_done(client: Client) -> None:
     assert photos.get("a").read() == b"2"
 
 
-def test_less_than_everything(client: Client, node: Node) -> None:
+def test_less_than_everything(client: Client, module_node: Node) -> None:
     photos = client.create_bucket("scoped", exist_ok=True)
     photos.put("open/a", b"1")
     token = client.access_token(["object:read|scoped/open/*"]).value
-    with Client(node.description["api_url"], token=token) as reader:
+    with Client(module_node.description["api_url"], token=token) as reader:
         assert reader.bucket("scoped").get("open/a").read() == b"1"
         with pytest.raises(PermissionDenied):
             reader.bucket("scoped").put("open/a", b"2")
-    with Client(node.description["api_url"], "app", "wrong") as stranger, pytest.raises(Unauthenticated):
+    with Client(module_node.description["api_url"], "app", "wrong") as stranger, pytest.raises(Unauthenticated):
         stranger.bucket("scoped").head("open/a")
 
 
-def test_a_watch_sees_what_s3_clients_do(client: Client, node: Node) -> None:
+def test_a_watch_sees_what_s3_clients_do(client: Client, module_node: Node) -> None:
     photos = client.create_bucket("watched", exist_ok=True)
     photos.put("2026/a", b"1")
     with photos.watch("2026/", initial=True) as watch:
         assert (next(watch).event, watch.token) == ("existing", "")
-        node.s3().put_object(Bucket="watched", Key="2026/b", Body=b"22")
+        module_node.s3().put_object(Bucket="watched", Key="2026/b", Body=b"22")
         while (change := next(watch)).key != "2026/b":
             pass
         assert (change.event, change.size) == ("s3:ObjectCreated:Put", 2)
@@ -138,7 +130,7 @@ def test_a_watch_sees_what_s3_clients_do(client: Client, node: Node) -> None:
         assert next(later).removed
 
 
-def test_documents_are_found(client: Client, node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_documents_are_found(client: Client, module_node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(searches, "MAX_HITS", 2)
     docs = client.create_bucket("docs", exist_ok=True)
     for number in range(5):
@@ -166,7 +158,7 @@ def test_documents_are_found(client: Client, node: Node, monkeypatch: pytest.Mon
     change = wait_until(lambda: docs.delete("new.txt").change, "each worker learns of a new index in a second")
     assert [*client.search("docs", "overdue", after=change)] == []
     token = client.access_token(["bucket:list|docs", "object:read|docs/open/1*"]).value
-    with Client(node.description["api_url"], token=token) as reader:
+    with Client(module_node.description["api_url"], token=token) as reader:
         assert [hit.key for hit in reader.search("docs", "late")] == ["open/1.txt"]
         with pytest.raises(PermissionDenied):
             reader.indexes.delete("docs")
@@ -177,11 +169,11 @@ def test_documents_are_found(client: Client, node: Node, monkeypatch: pytest.Mon
         client.indexes.get("docs")
 
 
-async def test_documents_are_found_by_tasks(client: Client, node: Node) -> None:
+async def test_documents_are_found_by_tasks(client: Client, module_node: Node) -> None:
     client.create_bucket("notes", exist_ok=True).put("a.txt", "今日の天気".encode())
-    given = node.credentials
+    given = module_node.credentials
     async with AsyncClient(
-        node.description["api_url"], given["AWS_ACCESS_KEY_ID"], given["AWS_SECRET_ACCESS_KEY"]
+        module_node.description["api_url"], given["AWS_ACCESS_KEY_ID"], given["AWS_SECRET_ACCESS_KEY"]
     ) as anvil:
         await anvil.indexes.create("notes")
         await asyncio.to_thread(wait_until, lambda: client.indexes.get("notes").ready, "the text index")
