@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import dataclasses
-import itertools
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 
 import pytest
-from django.db import connection
 from django.db.models.functions import Now
 
 from anvil_durability.cluster.agent import MemberAgent
@@ -31,6 +29,7 @@ from tests.integration.enrollment.test_authority import files as files  # noqa: 
 from tests.integration.enrollment.test_authority import rotate
 from tests.integration.enrollment.test_exchange import ORIGIN, Machines, join
 from tests.integration.enrollment.test_exchange import machines as machines  # noqa: PLC0414
+from tests.support.interleaving import interleavings
 from tests.support.waiting import wait_until
 
 
@@ -67,20 +66,6 @@ def test_a_removal_survives_a_recovery_and_can_be_undone(
     refresh(files[1].layout)
 
 
-def run_with_change(action: Callable[[], object], change: Callable[[], object], *, before_query: int) -> bool:
-    """Run `change` before one of the queries of `action`. Return False if `action` has too few queries for that."""
-    numbers = itertools.count()
-
-    def intercept(execute: Callable[..., object], *arguments: object) -> object:
-        if next(numbers) == before_query:
-            change()
-        return execute(*arguments)
-
-    with connection.execute_wrapper(intercept):
-        action()
-    return next(numbers) > before_query
-
-
 @pytest.mark.parametrize("change", ["removal", "readmission"])
 def test_a_change_during_a_round_is_saved_completely_or_not_at_all(
     machines: Machines, files: list[ClusterFiles], change: str
@@ -89,16 +74,13 @@ def test_a_change_during_a_round_is_saved_completely_or_not_at_all(
     policy, row = join_policy(machines.options(0), files[0].layout), ClusterMember.objects.filter(name="node-2")
     before, after = (None, Now()) if change == "removal" else (Now(), None)
     outcomes = set()
-    for position in itertools.count():
-        row.update(node_id="id1", removed_at=before)
-        agent = MemberAgent(files[0].layout, policy, "id0")
-        was_changed = run_with_change(agent._round, lambda: row.update(removed_at=after), before_query=position)
-        saved = Revocations.load(files[0])
-        outcomes.add(
-            ("node-2" in saved.removed, "id1" in saved.node_ids, row.get().public_key not in saved.member_keys)
-        )
-        if not was_changed:
-            break
+    for _ in interleavings(
+        lambda: MemberAgent(files[0].layout, policy, "id0")._round(),
+        lambda: row.update(removed_at=after),
+        prepare=lambda: row.update(node_id="id1", removed_at=before),
+    ):
+        saved, key = Revocations.load(files[0]), row.get().public_key
+        outcomes.add(("node-2" in saved.removed, "id1" in saved.node_ids, key not in saved.member_keys))
     assert outcomes == {(True, True, True), (False, False, False)}
 
 
