@@ -5,6 +5,7 @@ Only this module uses django-unfold's `ModelAdmin`, so that falling back to the 
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Callable
 from typing import Any, TypeVar, cast
@@ -15,6 +16,7 @@ from django.contrib.admin import ModelAdmin as StockModelAdmin
 from django.db import models
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
+from django.utils.crypto import salted_hmac
 from django.utils.decorators import method_decorator
 from django.utils.html import format_html
 from django.utils.text import capfirst
@@ -118,6 +120,9 @@ class ServiceForm(forms.ModelForm):  # type: ignore[type-arg]
     """A form that calls a service as its last validation step, so that service errors appear next to the input.
 
     `is_valid()` therefore writes to the database. The admin calls it once per POST.
+
+    A change form saves all of its fields, so it could undo a change that was made after it was opened. To detect this,
+    the page submits a digest of the initial values in the hidden input `seen`.
     """
 
     request: HttpRequest
@@ -127,6 +132,37 @@ class ServiceForm(forms.ModelForm):  # type: ignore[type-arg]
 
     def change(self, row: Any, given: dict[str, Any], origin: AuditOrigin) -> models.Model:
         raise PermissionError(f"{self._meta.model.__name__} rows cannot be changed manually")
+
+    def seen_digest(self) -> str:
+        """Return the digest for the page. A redisplayed form keeps its digest, because it also keeps its old values."""
+        return "" if self.instance._state.adding else self.data.get("seen") or self._initial_digest()
+
+    def check_conflict(self, locked_row: models.Model | None = None) -> None:
+        """Raise `ValidationError` if saving would overwrite a change that was made after the form was opened.
+
+        This takes no lock, because each service has its own lock order and some commit in several steps. To detect a
+        change during the request too, `change` can take its service's lock and repeat the check with `locked_row`.
+        """
+        current = self if locked_row is None else type(self)(self.data, instance=locked_row)
+        seen = self.data.get("seen")
+        # Submitting the stored values, as the second request of a double click does, overwrites nothing.
+        if seen and seen != current._initial_digest() and current.has_changed():
+            message = format_html(
+                "Your changes were not saved, because this {} was changed after you opened this form. "
+                '<a class="underline" href="{}">Load the current values</a> and make your changes again.',
+                self.instance._meta.verbose_name,
+                self.request.get_full_path(),
+            )
+            raise forms.ValidationError(message, code="conflict")
+
+    def _initial_digest(self) -> str:
+        """Return a digest of the stored editable values. It is keyed, because a webhook's URL can contain a token."""
+        values = {}
+        for name, field in self.fields.items():
+            if not field.disabled and not isinstance(field.widget, forms.PasswordInput):
+                value = self.initial.get(name)
+                values[name] = sorted(map(str, value)) if isinstance(value, list) else value
+        return salted_hmac("console form", json.dumps(values, default=str), algorithm="sha256").hexdigest()
 
     def full_clean(self) -> None:
         """Ask for optional secrets again after an error. The page omits them, so a retry would silently lose them."""
@@ -138,15 +174,18 @@ class ServiceForm(forms.ModelForm):  # type: ignore[type-arg]
 
     def _post_clean(self) -> None:
         # Skip super(), because the service checks names, uniqueness and limits with better messages.
-        if self.errors:
-            return
         try:
+            self.check_conflict()
+            if self.errors:
+                return
             if self.instance._state.adding:  # An unsaved row may already have a primary key.
                 self.instance = self.create(self.cleaned_data, origin_of(self.request))
             else:
                 self.instance = self.change(self.instance, self.cleaned_data, origin_of(self.request))
         except DomainError as error:
             self.add_error(None, error_text(error))
+        except forms.ValidationError as error:
+            self.add_error(None, error)
 
     def save(self, commit: bool = True) -> Any:
         return self.instance
@@ -167,6 +206,7 @@ class ConsoleAdmin(TenantScopedAdmin, ModelAdmin, _NonAtomicAdmin):  # type: ign
     removable = False
     deletion_warning = ""
     """The consequences of deleting a row, shown on the confirmation page."""
+    change_form_before_template = "control/admin/form_digest.html"
     delete_confirmation_template = "control/admin/delete_confirmation.html"
     actions = None  # Bulk actions are disabled, because each change needs its own service call and audit entry.
     list_per_page = 50

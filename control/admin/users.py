@@ -66,6 +66,7 @@ class UserChangeForm(ServiceForm):
 
     @transaction.atomic
     def change(self, row: AdminUser, given: dict[str, Any], origin: AuditOrigin) -> AdminUser:
+        self.check_conflict(admin_users.lock(row))
         if given["reset_otp"]:
             second_factors.reset(row, origin=origin)
         if given["new_password"]:
