@@ -114,7 +114,6 @@ def test_confirmation_keeps_the_original_digest(client: Client) -> None:
     assert CONFLICT in page.text
 
 
-@pytest.mark.slow
 @pytest.mark.django_db(transaction=True, databases=["default", "regional"])
 def test_deactivation_during_the_request_is_kept(client: Client, user: AdminUser) -> None:
     page = EditPage(client, user)
