@@ -61,10 +61,11 @@ class SecondFactorUser(AbstractUser):
 
     def check_password(self, raw_password: str | None) -> bool:
         """Check only the password. To sign someone in, use `control.sign_in.credentials`."""
-        if not self.password.startswith(PASSWORD_MARKER):
-            return super().check_password(raw_password)
         return hashers.check_password(raw_password, self.password.removeprefix(PASSWORD_MARKER), self._upgrade_hash)
 
     def _upgrade_hash(self, raw_password: str) -> None:
-        self.password = PASSWORD_MARKER + hashers.make_password(raw_password)
-        self.save(update_fields=["password"])
+        """Replace the hash unless it has changed. In that case, a session for this stale instance is invalid."""
+        marker = PASSWORD_MARKER if self.password.startswith(PASSWORD_MARKER) else ""
+        upgraded = marker + hashers.make_password(raw_password)
+        if type(self)._default_manager.filter(pk=self.pk, password=self.password).update(password=upgraded):
+            self.password = upgraded

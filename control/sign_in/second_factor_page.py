@@ -56,7 +56,7 @@ def _apply(request: HttpRequest, user: AdminUser, form: ConfirmationForm) -> Htt
     if user.has_second_factor:
         check_code(request, user, code)
         if request.POST["action"] == "disable":
-            update_session_auth_hash(request, second_factors.reset(user, origin=origin))
+            update_session_auth_hash(request, second_factors.disable(user, origin=origin))
             messages.success(request, "The second factor is turned off. You can delete its entry from your app.")
             return HttpResponseRedirect(request.path)
         codes = second_factors.renew_recovery_codes(user, origin=origin)

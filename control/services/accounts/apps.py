@@ -53,9 +53,9 @@ def insert(tenant: Tenant, name: str, *, origin: AuditOrigin) -> App:
 
 def set_enabled(app: App, *, enabled: bool, origin: AuditOrigin) -> App:
     with transaction.atomic():
+        row = _locked(app)
         if not enabled:  # The provider must not enable the app again by lifting a suspension.
             app.console_users.filter(suspended=True).update(suspended=False)
-        row = _locked(app)
         if row.enabled != enabled:
             before = audit.snapshot(row, *_AUDITED)
             row.enabled = enabled
@@ -105,6 +105,8 @@ def delete(app: App, *, origin: AuditOrigin) -> None:
 
 
 def _locked(app: App) -> App:
+    """Lock the person who owns the app, if any, and then the app. `admin_users` takes these locks in the same order."""
+    list(app.console_users.filter(credential=None).select_for_update(no_key=True))
     row = App.objects.select_for_update(of=("self",)).select_related("tenant").filter(pk=app.pk).first()
     if row is None:
         raise NoSuchResource("app", app.name)

@@ -94,6 +94,12 @@ def renew_recovery_codes(user: AdminUser, *, origin: AuditOrigin) -> list[str]:
     return codes
 
 
+def disable(user: AdminUser, *, origin: AuditOrigin) -> AdminUser:
+    """Remove the second factor at the user's own request. Raises `AccessDenied` as `lock_unchanged` does."""
+    with transaction.atomic():
+        return reset(lock_unchanged(user), origin=origin)
+
+
 def reset(user: AdminUser, *, origin: AuditOrigin) -> AdminUser:
     """Remove the second factor, if there is one, and with it the user's sessions and REST token."""
     with transaction.atomic():
@@ -115,8 +121,13 @@ def reset(user: AdminUser, *, origin: AuditOrigin) -> AdminUser:
 
 
 def lock_unchanged(user: AdminUser) -> AdminUser:
-    """Lock the user's row. Raises `AccessDenied` if the password or second factor changed since `user` was loaded."""
-    row = AdminUser.objects.select_for_update().filter(pk=user.pk, password=user.password).first()
+    """Lock the user's row and return it.
+
+    Raises `AccessDenied` if the account is inactive, or if its sessions were revoked since `user` was loaded. A change
+    of the password or second factor revokes them too.
+    """
+    unchanged = AdminUser.objects.filter(pk=user.pk, is_active=True, password=user.password, generation=user.generation)
+    row = unchanged.select_for_update().first()
     if row is None:
         raise AccessDenied("The account was changed in the meantime. Sign in again.")
     return row
