@@ -11,7 +11,7 @@ from django.http import HttpRequest
 from control.deployment import get_deployment
 from control.models import AdminUser, Credential, Role
 from control.request_ids import request_id_of
-from control.services.accounts import credentials
+from control.services.accounts import credentials, external_users
 from control.sign_in.provider_accounts import admit, current_config
 
 _GENERATED_KEY = re.compile(r"app_[0-9a-f]{32}|AKIA[A-Z2-7]{16}")
@@ -30,10 +30,12 @@ class LdapBackend(BaseBackend):
             return None
         from control.sign_in import ldap_directory  # noqa: PLC0415 - python-ldap is optional
 
+        known_suspension = external_users.latest_suspension()
         person = ldap_directory.authenticate(config.ldap, username, password)
         if person is None:
             return None
-        return admit(person, ldap_directory.find_rule(config.roles, person), request_id_of(request) if request else "")
+        rule = ldap_directory.find_rule(config.roles, person)
+        return admit(person, rule, request_id_of(request) if request else "", known_suspension=known_suspension)
 
     def get_user(self, user_id: Any) -> Any:
         return ModelBackend().get_user(user_id) if current_config().ldap else None

@@ -9,7 +9,7 @@ from control.iam.call import IamCall, IamResult
 from control.iam.session_tags import SessionAttributes
 from control.models import IamRole, Role
 from control.services.accounts import external_identities
-from control.services.accounts.external_users import ExternalPerson, end_access
+from control.services.accounts.external_users import ExternalPerson, end_access, latest_suspension
 from control.sign_in import ldap_directory
 from control.sign_in.attempts import TooManyAttempts, attempt_from
 from control.sign_in.provider_accounts import SESSION_LIFETIME, admit, describe_groups, provider_origin
@@ -29,6 +29,7 @@ def assume(config: SignInConfig, call: IamCall) -> IamResult:
     for name, advice in _UNSUPPORTED.items():
         if value := call.find(name):
             raise InvalidArgument(name, value[:64], advice)
+    known_suspension = latest_suspension()
     person = _authenticate(config.ldap, call)
     rule, sts_rule = (ldap_directory.find_rule(rules, person) for rules in (config.roles, config.ldap.sts_roles))
     tenant = next((each.tenant for each in (sts_rule, rule) if each is not None), "")
@@ -36,12 +37,13 @@ def assume(config: SignInConfig, call: IamCall) -> IamResult:
     origin = provider_origin(person, rule, call.request_id)
     if rule is None:
         end_access(person, origin=origin)
-    external_identities.set_ldap_role(person.subject, sts_rule, origin=replace(origin, reason="LDAP_STS_ROLES"))
-    source = SessionSource(person=external_identities.session_stamp(person.issuer, person.subject))
+    stamp = external_identities.ldap_session_stamp(
+        person.subject, sts_rule, origin=replace(origin, reason="LDAP_STS_ROLES")
+    )
     if sts_rule is not None:
-        return _role_session(call, person, sts_rule, source)
+        return _role_session(call, person, sts_rule, SessionSource(person=stamp))
     if rule is not None and rule.role == Role.MEMBER:
-        member = admit(person, rule, call.request_id)
+        member = admit(person, rule, call.request_id, known_suspension=known_suspension)
         return sts.member_session(call, member, max_seconds=int(SESSION_LIFETIME.total_seconds()))
     raise AccessDenied(
         f"{person.username} is in no group that may get S3 credentials ({describe_groups(person)}). "

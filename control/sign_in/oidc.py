@@ -15,6 +15,7 @@ from django.views.decorators.cache import never_cache
 from django.views.decorators.http import require_GET
 
 from control.request_ids import request_id_of
+from control.services.accounts import external_users
 from control.sign_in import oidc_grants
 from control.sign_in.audit_events import report_failure
 from control.sign_in.provider_accounts import admit, current_config, limit_pending_session
@@ -63,12 +64,13 @@ def callback(request: HttpRequest) -> HttpResponse:
     config, next_url = _require_config(), reverse("admin:index")
     from control.sign_in import oidc_client  # noqa: PLC0415 - Authlib is loaded only if it is used
 
+    known_suspension = external_users.latest_suspension()
     try:
         person, next_url, grant, needs_consent = oidc_client.verify_callback(request, config)
         rule = first_match(current_config().roles, lambda group: group in person.groups)
         if rule is not None and needs_consent:
             return HttpResponseRedirect(oidc_client.authorization_url(request, config, next_url, consent=True))
-        user = admit(person, rule, request_id_of(request))
+        user = admit(person, rule, request_id_of(request), known_suspension=known_suspension)
         oidc_grants.store(person, grant)
     except DomainError as error:
         return _back_to_form(request, error, next_url)

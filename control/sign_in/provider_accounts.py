@@ -29,10 +29,13 @@ def current_config() -> SignInConfig:
     return SignInConfig() if deployment is None else deployment.sign_in
 
 
-def admit(person: ExternalPerson, rule: RoleRule | None, request_id: str, *, create: bool = True) -> AdminUser:
+def admit(
+    person: ExternalPerson, rule: RoleRule | None, request_id: str, *, known_suspension: int, create: bool = True
+) -> AdminUser:
     """Return the person's account, updated to the rule's role.
 
     Raises `AccessDenied` if there is no rule or it cannot be applied, and then also suspends the account.
+    `known_suspension` is the result of `external_users.latest_suspension` from before the provider was asked.
     """
     origin = provider_origin(person, rule, request_id)
     try:
@@ -46,9 +49,11 @@ def admit(person: ExternalPerson, rule: RoleRule | None, request_id: str, *, cre
         external_users.end_access(person, origin=origin)
         raise
     try:
-        return external_users.sync_account(person, role=Role(rule.role), tenant=tenant, origin=origin, create=create)
+        return external_users.sync_account(
+            person, role=Role(rule.role), tenant=tenant, origin=origin, create=create, known_suspension=known_suspension
+        )
     except AccessDenied:
-        raise  # An administrator has disabled the account, its app or its tenant, and can enable it again.
+        raise  # The account is already suspended, or an administrator has disabled it, its app or its tenant.
     except DomainError as error:
         external_users.end_access(person, origin=origin)
         raise AccessDenied(str(error)) from error

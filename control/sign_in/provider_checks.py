@@ -88,6 +88,7 @@ class LdapCheck(ProviderCheck):
         from control.sign_in import ldap_directory  # noqa: PLC0415 - python-ldap is optional
 
         assert self._config.ldap is not None
+        known_suspension = external_users.latest_suspension()
         person = ldap_directory.look_up(self._config.ldap, identity.subject)
         if identity.ldap_role:
             rule = ldap_directory.find_rule(self._config.ldap.sts_roles, person) if person else None
@@ -95,7 +96,7 @@ class LdapCheck(ProviderCheck):
         if person is None:
             _suspend(identity, "The directory entry is deleted, disabled or outside LDAP_USER_FILTER.")
         else:
-            _update(person, ldap_directory.find_rule(self._config.roles, person))
+            _update(person, ldap_directory.find_rule(self._config.roles, person), known_suspension)
 
 
 class OidcCheck(ProviderCheck):
@@ -108,6 +109,7 @@ class OidcCheck(ProviderCheck):
         from control.sign_in import oidc_client  # noqa: PLC0415 - Authlib is loaded only if it is used
 
         assert self._config.oidc is not None
+        known_suspension = external_users.latest_suspension()
         person = oidc_client.look_up(self._config.oidc, identity)
         if person is None:
             _suspend(identity, "The provider has revoked the refresh token.")
@@ -115,7 +117,7 @@ class OidcCheck(ProviderCheck):
         # A refreshed ID token may omit the email address.
         emails = AdminUser.objects.filter(issuer=person.issuer, subject=person.subject).values_list("email", flat=True)
         rule = first_match(self._config.roles, lambda group: group in person.groups)
-        _update(replace(person, email=person.email or emails.first() or ""), rule)
+        _update(replace(person, email=person.email or emails.first() or ""), rule, known_suspension)
 
 
 def configured_checks(config: SignInConfig, interval: timedelta) -> list[ProviderCheck]:
@@ -123,9 +125,9 @@ def configured_checks(config: SignInConfig, interval: timedelta) -> list[Provide
     return [check for provider, check in checks if provider is not None]
 
 
-def _update(person: ExternalPerson, rule: RoleRule | None) -> None:
+def _update(person: ExternalPerson, rule: RoleRule | None, known_suspension: int) -> None:
     with suppress(AccessDenied):  # The refusal has already been applied to the account.
-        admit(person, rule, "", create=False)
+        admit(person, rule, "", known_suspension=known_suspension, create=False)
 
 
 def _suspend(identity: ExternalIdentity, reason: str) -> None:

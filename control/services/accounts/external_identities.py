@@ -54,18 +54,30 @@ def revoke_sessions(issuer: str, subject: str, *, keep_grant: bool = True) -> No
 
 
 def set_ldap_role(subject: str, rule: RoleRule | None, *, origin: AuditOrigin) -> None:
-    """Record the role that LDAP_STS_ROLES gives to a person, and revoke their sessions if they had another."""
+    """Record the role that LDAP_STS_ROLES gives to a person, and revoke their sessions if they had another.
+
+    The identity stays locked until the caller's transaction ends, even if the role is the same.
+    """
     role = f"{rule.tenant}/{rule.role.lower()}" if rule else ""
     row = ensure(LDAP_ISSUER, subject) if role else find(LDAP_ISSUER, subject)
-    if row is None or row.ldap_role == role:
+    if row is None:
         return
     with transaction.atomic():
         previous = ExternalIdentity.objects.select_for_update().get(pk=row.pk).ldap_role
+        if previous == role:
+            return
         ExternalIdentity.objects.filter(pk=row.pk).update(ldap_role=role)
-        if previous not in ("", role):
+        if previous:
             revoke_sessions(LDAP_ISSUER, subject)
             tenant = previous.partition("/")[0]
             audit.record(origin, "role.revoke_sessions", previous, tenant=tenant, before={"subject": subject})
+
+
+def ldap_session_stamp(subject: str, rule: RoleRule | None, *, origin: AuditOrigin) -> str:
+    """Record the person's role and return the stamp for a session, without letting a revocation come in between."""
+    with transaction.atomic():
+        set_ldap_role(subject, rule, origin=origin)
+        return session_stamp(LDAP_ISSUER, subject)
 
 
 def _digest(issuer: str, subject: str) -> str:

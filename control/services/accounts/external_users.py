@@ -17,7 +17,7 @@ from django.core.exceptions import ValidationError
 from django.core.validators import validate_email
 from django.db import connection, transaction
 
-from control.models import AdminUser, Credential, Role, Tenant
+from control.models import AdminUser, AuditEntry, Credential, Role, Tenant
 from control.services.accounts import admin_users, credentials
 from control.services.origin import AuditOrigin
 from dataplane.crypto.keys import KeyRing
@@ -42,14 +42,28 @@ class ExternalPerson:
     groups: Collection[str]
 
 
+def latest_suspension() -> int:
+    """Return the audit ID of the latest suspension of any account, or 0.
+
+    Read it before asking a provider, when the person may still be unknown. Unlike a time, it is free of clock skew.
+    """
+    return AuditEntry.objects.filter(action="user.suspend").order_by("-id").values_list("id", flat=True).first() or 0
+
+
 def sync_account(
-    person: ExternalPerson, *, role: Role, tenant: Tenant | None, origin: AuditOrigin, create: bool = True
+    person: ExternalPerson,
+    *,
+    role: Role,
+    tenant: Tenant | None,
+    origin: AuditOrigin,
+    create: bool = True,
+    known_suspension: int | None = None,
 ) -> AdminUser:
     """Create or update the person's account, including the groups through which a member has access to buckets.
 
-    This lifts a suspension. A user name that is taken gets a suffix. Raises `AccessDenied` if the account is disabled
-    or may not be created, and another `DomainError` if the provider's values are invalid or the change would demote
-    the last super admin.
+    This lifts a suspension, unless it is later than `known_suspension` (see `latest_suspension`). A user name that is
+    taken gets a suffix. Raises `AccessDenied` if the account stays disabled or may not be created, and another
+    `DomainError` if the provider's values are invalid or the change would demote the last super admin.
     """
     for name, value in (("issuer", person.issuer), ("subject", person.subject)):
         if not value or _UNSTORABLE.search(value):
@@ -68,6 +82,8 @@ def sync_account(
             user.email, user.provider_groups = email, groups
             _insert(user, person.username, origin)
         elif (user := admin_users.lock(user)).is_active or user.suspended:
+            if user.suspended and known_suspension is not None and _was_suspended_after(user, known_suspension):
+                raise AccessDenied(f"The account {user.username!r} was suspended in the meantime. Sign in again.")
             user = admin_users.update(
                 user, role=role, tenant=tenant, email=email, provider_groups=groups, is_active=True, origin=origin
             )
@@ -112,6 +128,10 @@ def member_for_access_key(
             user.app, user.credential = app, credential
             _insert(user, f"{app.name}@{app.tenant.name}", origin)
     return user if user.can_sign_in else None
+
+
+def _was_suspended_after(user: AdminUser, audit_id: int) -> bool:
+    return AuditEntry.objects.filter(action="user.suspend", target=user.username, id__gt=audit_id).exists()
 
 
 def _serialize_sign_ins() -> None:
