@@ -34,7 +34,7 @@ def set_enabled(bucket: Bucket, *, on: bool, origin: AuditOrigin) -> Bucket:
     Enabling installs the built-in schema if the tenant has none. The change reaches all workers within a second.
     """
     if on and not schemas.read(bucket.tenant_id):
-        schemas.write(bucket.tenant, DEFAULT_SCHEMA, origin=origin)
+        schemas.write(bucket.tenant, DEFAULT_SCHEMA, origin=origin, overwrite=False)
     return bucket_documents.put(bucket, DocumentKind.RELATIONS, _ON if on else None, origin=origin)
 
 

@@ -63,8 +63,8 @@ def lock(tenant_id: int, *, alone: bool) -> Schema:
     return schema if changed_at == (row and row[0]) else reload(tenant_id)[1]
 
 
-def write(tenant: Tenant, text: str, *, origin: AuditOrigin) -> Schema:
-    """Validate and store a tenant's schema.
+def write(tenant: Tenant, text: str, *, origin: AuditOrigin, overwrite: bool = True) -> Schema:
+    """Validate and store a tenant's schema. Without `overwrite`, an existing schema is kept and returned.
 
     Raises `InvalidArgument` if it is invalid, and `SchemaInUse` if it no longer allows some existing relationships.
     """
@@ -76,6 +76,8 @@ def write(tenant: Tenant, text: str, *, origin: AuditOrigin) -> Schema:
             raise NoSuchResource("tenant", tenant.name)
         row = RelationSchema.objects.select_for_update().filter(tenant_id=tenant.pk).first()
         before = parse_schema(row.text) if row else EMPTY
+        if row and row.text and not overwrite:
+            return before
         # Purge expired rows, which ordinary deletes no longer match.
         Relation.objects.filter(tenant_id=tenant.pk, expires__lte=Now()).delete()
         for what, relations in _removed_kinds(before, schema):
