@@ -1,4 +1,7 @@
-"""Converts app and role rows to the data plane's principals, including their policies."""
+"""Converts app and role rows to the data plane's principals, including their policies.
+
+A principal that authorizes requests must be read from one snapshot, or it could get a new Allow without its Deny.
+"""
 
 from __future__ import annotations
 
@@ -11,6 +14,7 @@ from control.services.accounts import bucket_access, external_identities
 from control.services.accounts.limits import rates_of
 from control.services.iam import managed_policies
 from control.services.iam.policy_sources import policies_of
+from control.services.snapshot import read_snapshot
 from dataplane.access.policy.identity import IdentityPolicies, merge_policies, read_stored_policy
 from dataplane.access.sessions import limited_policies
 from dataplane.contracts.identity import PrincipalKind, ServiceAccount
@@ -66,12 +70,14 @@ def role_principal(role: IamRole, *, accountless_tenant: str) -> Principal:
     )
 
 
+@read_snapshot()
 def load_app(app_id: int, accountless_tenant: str) -> Principal | None:
     rows = App.objects.select_related("tenant", "boundary").filter(pk=app_id, enabled=True, tenant__enabled=True)
     row = rows.first()
     return None if row is None else app_principal(row, "", accountless_tenant=accountless_tenant)
 
 
+@read_snapshot()
 def load_role(role_id: str, accountless_tenant: str) -> Principal | None:
     row = IamRole.objects.select_related("tenant", "boundary").filter(pk=role_id, tenant__enabled=True).first()
     return None if row is None else role_principal(row, accountless_tenant=accountless_tenant)

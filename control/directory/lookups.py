@@ -38,6 +38,7 @@ from control.services.accounts.limits import quotas_of, rates_of
 from control.services.buckets import bucket_documents, buckets
 from control.services.invalidations import InvalidationKind
 from control.services.origin import AuditOrigin
+from control.services.snapshot import read_snapshot
 from dataplane.contracts.buckets import EMPTY_DOCUMENTS, BucketRecord, DocumentKind
 from dataplane.contracts.identity import SessionSource
 from dataplane.contracts.principals import Credential, Principal
@@ -360,6 +361,7 @@ def _unless_expired(credential: Credential) -> Credential | None:
     return credential if expires is None or time.time() < expires else None
 
 
+@read_snapshot()
 def _load_credential(access_key: str, key_ring: KeyRing, accountless_tenant: str) -> Credential | None:
     row = (
         CredentialRow.objects.select_related("app__tenant", "app__boundary")

@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import contextmanager
 from datetime import datetime
 from typing import Any, Final, TypeAlias
-
-from django.db import connection, transaction
 
 from control.relations import schemas
 from control.relations.bucket_relations import inherited_from
 from control.relations.caveat_checks import caveat_evaluator
 from control.relations.fact_rows import load_facts
 from control.relations.reachability import reachable_objects, reachable_relationships
+from control.services.snapshot import read_snapshot
 from dataplane.errors import DomainError, InvalidArgument, OperationAborted, OverLimit
 from dataplane.relations import ELLIPSIS
 from dataplane.relations.api_types import CheckRequest, FoundSubject, NotDefined
@@ -124,7 +122,7 @@ def _evaluate(
             continue
         conditions = conditions_of(schema)
         if schema.has_computed_sets:
-            with _one_snapshot():
+            with read_snapshot():
                 found_at, results = _evaluate_iteratively(
                     tenant_id, PermissionChecker(schema, RelationshipSet(), subject, conditions), questions
                 )
@@ -225,7 +223,7 @@ def lookup_subjects(tenant_id: int, question: CheckRequest) -> list[FoundSubject
     """
     ref, name = question.thing, question.name
     type_name, relation = question.subject.type, question.subject.relation
-    with _one_snapshot():
+    with read_snapshot():
         schema = schemas.reload(tenant_id)[1]
         _require_defined(schema, ref.type, name)
         _require_defined(schema, type_name, relation)
@@ -248,7 +246,7 @@ def lookup_subjects(tenant_id: int, question: CheckRequest) -> list[FoundSubject
 
 def expand_permission(tenant_id: int, ref: ObjectRef, name: str) -> ExpansionTree:
     """Return the expansion tree of a permission, including the subjects of its relations."""
-    with _one_snapshot():
+    with read_snapshot():
         schema = schemas.reload(tenant_id)[1]
         _require_defined(schema, ref.type, name)
         refs = _with_containers(tenant_id, schema, ref, name)
@@ -304,12 +302,3 @@ def _conditions_without_context(schema: Schema) -> CaveatEvaluator:
             return PermissionResult(None)
 
     return certain
-
-
-@contextmanager
-def _one_snapshot() -> Iterator[None]:
-    """Open a read-only transaction in which all statements see the same snapshot."""
-    with transaction.atomic():
-        with connection.cursor() as cursor:
-            cursor.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY")
-        yield
