@@ -9,12 +9,12 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
-from functools import cached_property
 from typing import Any, TypeVar
 
 from django.db import models
 from django.db.models import Q, QuerySet
 from django.db.models.functions import Lower
+from django.utils.functional import cached_property
 
 from control.iam.resource_types import IamResourceType
 from control.models import App, IamGroup, IamPolicy, IamRole, Tenant

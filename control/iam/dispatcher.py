@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from django.db import transaction
+
 from control.directory.orm_threads import OrmThreadPool
 from control.iam import web_identity
 from control.iam.call import IamCall, IamConfig, IamResult
@@ -16,6 +18,7 @@ from control.iam.resource_types import IamResourceType
 from control.iam.resources import resource_arns
 from control.iam.table import OPERATIONS, IamOperation
 from control.iam.unsupported_parameters import reject_unsupported
+from control.services.iam import entities
 from control.services.invalidations import InvalidationKind
 from dataplane.access.decide import decide_administration, is_unrestricted
 from dataplane.access.policy.principals import caller_arn
@@ -84,7 +87,7 @@ class DjangoAccounts:
             raise UnknownAction(action, call.service)
         if call.principal is None:
             raise InvalidCredential("")
-        is_change = call.service == "iam" and not action.startswith(_READ_ONLY_PREFIXES)
+        is_change = _is_change(call)
         if is_change:
             require_unlimited(call.principal, aws_api=True)
         try:
@@ -95,9 +98,18 @@ class DjangoAccounts:
 
     def _perform(self, operation: IamOperation, request: AccountCall) -> IamResult | None:
         call = IamCall(request, operation.subject, self._deployment)
-        if not operation.free:
-            _authorize(call, f"{request.service}:{request.parameters['Action']}")
-        return operation.handler(call)
+        action = f"{request.service}:{request.parameters['Action']}"
+        if _is_change(request):
+            # The lock keeps the target unchanged from its authorization until the handler has written it back.
+            with transaction.atomic():
+                entities.lock_tenant(call.principal.tenant_id)
+                _authorize(call, operation, action)
+                return operation.handler(call)
+        _authorize(call, operation, action)
+        result = operation.handler(call)
+        if request.service == "iam":  # A read takes no lock, so its target may have been created since the first check.
+            _authorize(call, operation, action)
+        return result
 
     async def _assume_with_web_identity(self, request: AccountCall) -> IamResult:
         call = IamCall(request, IamResourceType.ROLE, self._deployment)
@@ -114,13 +126,17 @@ class DjangoAccounts:
         return await self._ldap_threads.submit(self._ldap_identity, call)
 
 
-def _authorize(call: IamCall, action: str) -> None:
+def _is_change(call: AccountCall) -> bool:
+    return call.service == "iam" and not call.parameters["Action"].startswith(_READ_ONLY_PREFIXES)
+
+
+def _authorize(call: IamCall, operation: IamOperation, action: str) -> None:
     principal = call.principal
-    if is_unrestricted(principal):
+    if operation.free or is_unrestricted(principal):
         return
-    operation = action.partition(":")[2]
-    for arn in resource_arns(call, operation):
-        decision = decide_administration(principal, action, arn, call_values(call, operation))
+    name = action.partition(":")[2]
+    for arn in resource_arns(call, name):
+        decision = decide_administration(principal, action, arn, call_values(call, name))
         if not decision.allowed:
             raise AccessDenied(
                 f"User: {caller_arn(principal)} is not authorized to perform: {action} on resource: {arn} because "

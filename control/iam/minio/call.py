@@ -6,10 +6,10 @@ import hashlib
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from functools import cached_property
 from typing import Any, Final
 
 from django.db.models import QuerySet
+from django.utils.functional import cached_property
 
 from control.iam.call import IamCall, IamConfig, Row
 from control.iam.condition_values import call_values

@@ -6,9 +6,10 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from functools import cached_property
 from typing import Any, Final
 from urllib.parse import quote, urlsplit
+
+from django.utils.functional import cached_property
 
 from control.deployment import get_deployment
 from control.models import Node, NodeState, Store

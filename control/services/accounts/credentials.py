@@ -73,7 +73,7 @@ def issue(
     _apply_settings(credential, service_account or {})
     _set_secret(credential, secret_key, key_ring)
     with transaction.atomic():
-        owner = App.objects.select_for_update().select_related("tenant").filter(pk=app.pk).first()
+        owner = App.objects.select_for_update(of=("self",)).select_related("tenant").filter(pk=app.pk).first()
         if owner is None:
             raise NoSuchResource("app", app.name)
         count = owner.credentials.filter(service_account=credential.service_account).count()

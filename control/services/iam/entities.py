@@ -10,6 +10,7 @@ import re
 from collections.abc import Mapping
 from typing import Any, TypeVar
 
+from django.core.exceptions import ObjectDoesNotExist
 from django.db import models, transaction
 from django.db.models import QuerySet
 
@@ -35,6 +36,15 @@ def lock_tenant(tenant_id: int) -> Tenant:
     if tenant is None:
         raise NoSuchResource("tenant", str(tenant_id))
     return tenant
+
+
+def lock_and_reload(row: PolicyOwner, *fields: str) -> None:
+    """Lock the tenant and reload fields, so that saving them cannot undo another change. Raises `NoSuchResource`."""
+    lock_tenant(row.tenant_id)
+    try:
+        row.refresh_from_db(fields=fields)
+    except ObjectDoesNotExist:
+        raise NoSuchResource(str(row._meta.verbose_name), row.name) from None
 
 
 def get_by_name(rows: QuerySet[Row], kind: str, name: str) -> Row:
@@ -110,7 +120,7 @@ def rename(
 ) -> None:
     """Change the name or path of a user or group, preserving its ID."""
     with transaction.atomic():
-        lock_tenant(row.tenant_id)
+        lock_and_reload(row, "name", "path")
         before = {"name": row.name, "path": row.path}
         if name is not None:
             check_name(name, f"new {kind} name", limit)

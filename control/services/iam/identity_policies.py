@@ -86,6 +86,7 @@ def detach(owner: PolicyOwner, policy: IamPolicy, *, origin: AuditOrigin) -> Non
 
 def set_boundary(owner: App | IamRole, policy: IamPolicy | None, *, origin: AuditOrigin) -> None:
     with transaction.atomic():
+        entities.lock_and_reload(owner, "boundary")
         before = None if owner.boundary is None else entities.label(owner.boundary)
         owner.boundary = policy
         owner.save(update_fields=["boundary"])

@@ -56,7 +56,7 @@ def update(
     thumbprints: Sequence[str] | None = None,
     tags: Mapping[str, str] | None = None,
 ) -> None:
-    """Update the given fields of a provider."""
+    """Update the given fields of a provider, which the caller must have read while holding its tenant's lock."""
     with transaction.atomic():
         before = audit.snapshot(provider, *_AUDITED)
         if client_ids is not None:

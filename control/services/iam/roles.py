@@ -68,6 +68,7 @@ def update(
 ) -> IamRole:
     """Update the given fields of a role."""
     with transaction.atomic():
+        entities.lock_and_reload(role, *_AUDITED)
         before = audit.snapshot(role, *_AUDITED)
         if description is not None:
             role.description = _check_description(description)

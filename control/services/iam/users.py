@@ -40,6 +40,7 @@ def update(app: App, *, name: str | None, path: str | None, origin: AuditOrigin)
 
 def set_tags(app: App, tags: Mapping[str, str], *, origin: AuditOrigin) -> None:
     with transaction.atomic():
+        entities.lock_and_reload(app, "tags")
         before, app.tags = app.tags, entities.check_tags(tags)
         app.save(update_fields=["tags"])
         entities.record(origin, "app.update", app, before={"tags": before}, after={"tags": app.tags})
