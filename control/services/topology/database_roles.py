@@ -70,11 +70,12 @@ def release_role(
 
 def remove_with_node(node: Node, *, origin: AuditOrigin) -> None:
     """Remove the node's member, if it has one. Raises `InvalidArgument` if it still has the database role."""
-    for member in ClusterMember.objects.filter(node_id=node.node_id, removed_at=None):
-        if member.role == MemberRole.DATABASE:
-            advice = f"it runs the cluster's database. Use `anvil cluster remove {member.name}`."
-            raise InvalidArgument("node", node.node_id, advice)
-        remove_member(member.name, origin=origin)
+    with membership_lock():
+        for member in ClusterMember.objects.filter(node_id=node.node_id, removed_at=None):
+            if member.role == MemberRole.DATABASE:
+                advice = f"it runs the cluster's database. Use `anvil cluster remove {member.name}`."
+                raise InvalidArgument("node", node.node_id, advice)
+            remove_member(member.name, origin=origin)
 
 
 def readmit_with_node(node: Node, *, origin: AuditOrigin) -> None:

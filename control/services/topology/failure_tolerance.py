@@ -26,6 +26,8 @@ def stripe_policy(
     region: str, floor: ErasureProfile | None, class_drives: tuple[tuple[str, str], ...] = ()
 ) -> StripePolicy:
     """Return the policy for the region's active stores. The other arguments are options of the node."""
+    # The upgrade of the last old node can also save a tolerance, which must therefore be read after the versions.
+    has_old_nodes = bool(old_nodes(region))
     rows = Store.objects.select_related("region", "node__cell").filter(region__name=region, state=StoreState.ACTIVE)
     stores = list(rows.order_by("number"))
     configured = configured_tolerance(stores[0].region) if stores else None
@@ -33,7 +35,7 @@ def stripe_policy(
         tuple(map(record_of, stores)),
         configured,
         floor,
-        has_old_nodes=bool(old_nodes(region)),
+        has_old_nodes=has_old_nodes,
         class_drives=class_drives,
     )
 

@@ -113,7 +113,7 @@ def register_store(
         region = Region.objects.select_for_update(no_key=True).filter(pk=node.region_id).first()
         if region is None:
             raise NoSuchResource("region", str(node.region_id))
-        store = Store.objects.select_related("region").filter(store_id=store_id).first()
+        store = Store.objects.select_for_update(of=("self",)).select_related("region").filter(store_id=store_id).first()
         if store is None:
             store = Store.objects.create(
                 store_id=store_id,

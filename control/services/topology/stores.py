@@ -166,7 +166,7 @@ def cancel_removal(store: Store, *, origin: AuditOrigin) -> Store:
 def end_removal(number: int, *, region: str, origin: AuditOrigin) -> bool:
     """Mark an emptied store as removed. Return False if it is not in the leaving state."""
     with transaction.atomic():
-        store = Store.objects.select_for_update().filter(region__name=region, number=number).first()
+        store = Store.objects.select_for_update(of=("self",)).filter(region__name=region, number=number).first()
         if store is None or store.state != StoreState.LEAVING:
             return False
         _change(store, "store.removed", origin, state=StoreState.REMOVED.value)
@@ -242,7 +242,8 @@ def _lock_active(region: Region) -> list[StoreRecord]:
 def _change(store: Store, action: str, origin: AuditOrigin, **values: object) -> Store:
     """Update a store's fields and write an audit entry, unless no audited field changes."""
     with transaction.atomic():
-        locked = Store.objects.select_for_update().filter(pk=store.pk).first()
+        # The default ordering joins the region, which must not be locked after the store.
+        locked = Store.objects.select_for_update(of=("self",)).filter(pk=store.pk).first()
         if locked is None:
             raise NoSuchResource("store", str(store.number))
         before = audit.snapshot(locked, *_AUDITED)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Iterable
+from contextlib import suppress
 
 import pytest
 from django.db.models.functions import Now
@@ -24,7 +25,8 @@ from anvil_site.cluster.removed_members import find_running
 from anvil_site.cluster.shared_options import join_policy
 from anvil_site.node.state import majority_loss
 from control.models import ClusterMember, Node
-from control.services.topology import cluster_members, node_lifecycle, regions
+from control.services.topology import cluster_members, database_roles, node_lifecycle, regions
+from dataplane.errors import InvalidArgument
 from tests.integration.enrollment.test_authority import files as files  # noqa: PLC0414
 from tests.integration.enrollment.test_authority import rotate
 from tests.integration.enrollment.test_exchange import ORIGIN, Machines, join
@@ -82,6 +84,24 @@ def test_a_change_during_a_round_is_saved_completely_or_not_at_all(
         saved, key = Revocations.load(files[0]), row.get().public_key
         outcomes.add(("node-2" in saved.removed, "id1" in saved.node_ids, key not in saved.member_keys))
     assert outcomes == {(True, True, True), (False, False, False)}
+
+
+@pytest.mark.usefixtures("files")
+def test_a_member_is_not_removed_with_its_node_while_it_receives_the_database_role() -> None:
+    node = Node.objects.create(node_id="id3", region=regions.create("us-east-1", origin=ORIGIN))
+    row = ClusterMember.objects.filter(name="node-4")
+
+    def remove() -> None:
+        with suppress(InvalidArgument):
+            database_roles.remove_with_node(node, origin=ORIGIN)
+
+    runs = interleavings(
+        remove,
+        lambda: database_roles.fill_vacancy("node-4", 5, origin=ORIGIN),
+        prepare=lambda: row.update(node_id="id3", role=Role.STORAGE, removed_at=None),
+    )
+    outcomes = {(row.get().role, cluster_members.is_removed(row.get())) for _ in runs}
+    assert outcomes == {(Role.DATABASE, False), (Role.STORAGE, True)}
 
 
 def test_a_node_that_missed_a_readmission_does_not_undo_it(machines: Machines, files: list[ClusterFiles]) -> None:

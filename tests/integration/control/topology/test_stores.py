@@ -19,6 +19,7 @@ from control.services.topology.nodes import register_node, register_store, store
 from dataplane.contracts.storage import StoreState
 from dataplane.errors import InvalidArgument, NoSuchResource
 from dataplane.transport.base import StoreSpace
+from tests.support.interleaving import interleavings
 
 
 @pytest.fixture
@@ -156,3 +157,13 @@ def test_a_number_may_need_its_region(make_stores: Any, origin: AuditOrigin) -> 
     assert stores.get_store(1, region="eu-west-1").store_id == "store-elsewhere"
     with pytest.raises(NoSuchResource):
         stores.get_store(2, region="eu-west-1")
+
+
+def test_a_starting_node_does_not_resume_a_canceled_removal(make_stores: Any, origin: AuditOrigin) -> None:
+    [store] = make_stores(1)
+    for _ in interleavings(
+        lambda: register_store(store.store_id, node=store.node, origin=origin),
+        lambda: stores.cancel_removal(store, origin=origin),
+        prepare=lambda: Store.objects.update(state=StoreState.LEAVING),
+    ):
+        assert Store.objects.get().state == StoreState.ACTIVE

@@ -25,11 +25,13 @@ from control.services import cluster_status
 from control.services.origin import AuditOrigin
 from control.services.topology import node_lifecycle, shard_counts, stores
 from control.services.topology.erasure_profiles import validate_profile
+from control.services.topology.failure_tolerance import current_policy
 from control.services.topology.nodes import register_node, register_store
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidArgument
 from dataplane.metadata.models import BlobRow, TaskRow
 from dataplane.transport.base import StoreSpace
+from tests.support.interleaving import interleavings
 
 Build = Callable[..., None]
 
@@ -136,6 +138,20 @@ def test_an_upgrade_widens_stripes_last_and_survives_as_many_machines(
     assert run("cluster_set_tolerance --default")["profile"] == "8+4"
     register("node-0", [], region=region.name, api_url="", origin=origin)
     assert status()["striping"]["is_default"]
+
+
+def test_the_tolerance_holds_while_the_last_node_is_upgraded(build: Build, region: Region, origin: AuditOrigin) -> None:
+    def downgrade() -> None:
+        Region.objects.update(tolerated_nodes=None)
+        Node.objects.filter(node_id="node-0").update(version="0.1.0")
+
+    build(3, 3, 3, 3)
+    policies = interleavings(
+        lambda: current_policy(region.name),
+        lambda: register("node-0", [], region=region.name, api_url="", origin=origin),
+        prepare=downgrade,
+    )
+    assert {str(policy.target.profile) for policy in policies} == {"2+2", "4+4"}
 
 
 def test_a_tolerance_is_audited_once_and_guards_drains(build: Build, origin: AuditOrigin) -> None:
