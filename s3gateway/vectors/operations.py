@@ -118,8 +118,7 @@ async def put_vector_bucket_logging(call: VectorCall) -> Result:
 
 
 async def _change_bucket(call: VectorCall, bucket: VectorBucket, **changes: Any) -> None:
-    new = replace(bucket, **changes)
-    await call.store.buckets.change_bucket(bucket, policy=new.policy, tags=new.tags, index_mode=new.index_mode)
+    await call.store.buckets.change_bucket(bucket, lambda current: replace(current, **changes))
 
 
 def _bucket(call: VectorCall, bucket: VectorBucket) -> Result:
@@ -185,7 +184,7 @@ async def delete_index(call: VectorCall) -> Result:
 async def update_index_mode(call: VectorCall) -> Result:
     mode = call.parameters.choice("indexMode", VectorIndexMode)
     index = await call.index()
-    await call.store.buckets.change_index(index, tags=index.tags, mode=mode)
+    await call.store.buckets.change_index(index, lambda current: replace(current, mode=mode))
     return {}
 
 
@@ -313,16 +312,13 @@ async def list_tags_for_resource(call: VectorCall) -> Result:
 
 async def tag_resource(call: VectorCall) -> Result:
     new = call.parameters.tags()
-    found = await _find_resource(call)
-    tags = VectorParameters({"tags": {**found.tags, **new}}).tags()
-    await _set_tags(call, found, tags)
+    await _change_tags(call, lambda tags: VectorParameters({"tags": {**tags, **new}}).tags())
     return {}
 
 
 async def untag_resource(call: VectorCall) -> Result:
     removed = call.parameters.value("tagKeys") or []
-    found = await _find_resource(call)
-    await _set_tags(call, found, {key: text for key, text in found.tags.items() if key not in removed})
+    await _change_tags(call, lambda tags: {key: text for key, text in tags.items() if key not in removed})
     return {}
 
 
@@ -333,11 +329,12 @@ async def _find_resource(call: VectorCall) -> VectorBucket | VectorIndex:
     return await (call.index() if index else call.bucket())
 
 
-async def _set_tags(call: VectorCall, found: VectorBucket | VectorIndex, tags: Mapping[str, str]) -> None:
+async def _change_tags(call: VectorCall, change: Callable[[Mapping[str, str]], Mapping[str, str]]) -> None:
+    found = await _find_resource(call)
     if isinstance(found, VectorIndex):
-        await call.store.buckets.change_index(found, tags=tags, mode=found.mode)
+        await call.store.buckets.change_index(found, lambda index: replace(index, tags=change(index.tags)))
     else:
-        await _change_bucket(call, found, tags=tags)
+        await call.store.buckets.change_bucket(found, lambda bucket: replace(bucket, tags=change(bucket.tags)))
 
 
 # Shared

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import random
 from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
@@ -220,6 +221,24 @@ def test_a_policy_of_the_bucket_allows_and_denies(s3_node: S3Node, vectors: Any,
     for wrong in (document(allow("s3:GetObject")), document(unsupported)):
         refused = refusal(vectors.put_vector_bucket_policy, vectorBucketName=bucket, policy=wrong)
         assert refused == (400, "ValidationException")
+
+
+@pytest.mark.parametrize("suffix", ["", "/index/movies"], ids=["bucket", "index"])
+def test_concurrent_changes_of_settings_are_all_kept(vectors: Any, index: dict[str, str], suffix: str) -> None:
+    bucket = {"vectorBucketName": index["vectorBucketName"]}
+    arn = vectors.get_vector_bucket(**bucket)["vectorBucket"]["vectorBucketArn"] + suffix
+    policy = document(allow("s3vectors:GetVectors", Effect="Deny", Principal="*"))
+    tags = {f"tag-{number}": "set" for number in range(40)}
+    with ThreadPoolExecutor(8) as pool:
+        calls = [pool.submit(vectors.tag_resource, resourceArn=arn, tags={key: "set"}) for key in tags]
+        vectors.put_vector_bucket_policy(**bucket, policy=policy)
+        vectors.update_index_mode(**index, indexMode="ENHANCED")
+    assert not any(call.exception() for call in calls)
+    too_many = {f"more-{number}": "set" for number in range(11)}
+    assert refusal(vectors.tag_resource, resourceArn=arn, tags=too_many) == (400, "ValidationException")
+    assert vectors.list_tags_for_resource(resourceArn=arn)["tags"] == tags
+    assert vectors.get_vector_bucket_policy(**bucket)["policy"] == policy
+    assert vectors.get_index(**index)["index"]["indexMode"] == "ENHANCED"
 
 
 def test_a_name_is_free_at_once_and_empty(vectors: Any, index: dict[str, str]) -> None:

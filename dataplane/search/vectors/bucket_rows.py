@@ -7,13 +7,13 @@ immediately. A bucket's row cannot be deleted while an index refers to it.
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
 from psycopg import errors as pg
 
 from dataplane.errors import AlreadyExists, InUse, NoSuchResource, QuotaExceeded
-from dataplane.metadata.database.pool import MetadataPool
+from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import VECTOR_BUCKET, VECTOR_INDEX, statement
 from dataplane.metadata.listings.keyspace import BEYOND_ANY_KEY, prefix_end
 from dataplane.search.vectors.values import (
@@ -54,6 +54,7 @@ LIST_BUCKETS = statement(
     ORDER BY name LIMIT %(limit)s::bigint
     """
 )
+LOCK_BUCKET = statement(f"SELECT {_BUCKET} FROM {VECTOR_BUCKET} WHERE id = %(id)s::bigint FOR NO KEY UPDATE")
 CHANGE_BUCKET = statement(
     f"""
     UPDATE {VECTOR_BUCKET}
@@ -106,6 +107,12 @@ LIST_INDEXES = statement(
     ORDER BY i.name LIMIT %(limit)s::bigint
     """
 )
+LOCK_INDEX = statement(
+    f"""
+    SELECT {_INDEX} FROM {VECTOR_BUCKET} b JOIN {VECTOR_INDEX} i ON i.bucket_id = b.id
+    WHERE i.id = %(id)s::bigint FOR NO KEY UPDATE OF i
+    """
+)
 CHANGE_INDEX = statement(
     f"UPDATE {VECTOR_INDEX} SET tags = %(tags)s::text::jsonb, mode = %(mode)s::text WHERE id = %(id)s::bigint"
 )
@@ -139,12 +146,18 @@ class VectorBucketRows:
         named = _page_parameters(prefix, after, limit)
         return [_bucket(row) for row in await self._pool.read(LIST_BUCKETS, {"tenant_id": tenant_id, **named})]
 
-    async def change_bucket(
-        self, bucket: VectorBucket, *, policy: str | None, tags: Mapping[str, str], index_mode: VectorIndexMode
-    ) -> None:
-        values = {"id": bucket.id, "policy": policy, "tags": json.dumps(tags), "index_mode": index_mode.value}
-        if not await self._pool.execute(CHANGE_BUCKET, values):
-            raise NoSuchResource("vector bucket", bucket.name)
+    async def change_bucket(self, bucket: VectorBucket, change: Callable[[VectorBucket], VectorBucket]) -> None:
+        """Save the policy, tags and index mode that `change` returns for the current, locked row."""
+
+        async def work(connection: Connection) -> None:
+            row = await (await connection.execute(LOCK_BUCKET, {"id": bucket.id})).fetchone()
+            if row is None:
+                raise NoSuchResource("vector bucket", bucket.name)
+            new = change(_bucket(row))
+            values = {"policy": new.policy, "tags": json.dumps(new.tags), "index_mode": new.index_mode.value}
+            await connection.execute(CHANGE_BUCKET, {"id": bucket.id, **values})
+
+        await self._pool.transaction(work, what="a vector bucket")
 
     async def delete_bucket(self, bucket: VectorBucket) -> None:
         try:
@@ -198,10 +211,18 @@ class VectorBucketRows:
         named = _page_parameters(prefix, after, limit)
         return [_index(row) for row in await self._pool.read(LIST_INDEXES, {"bucket_id": bucket.id, **named})]
 
-    async def change_index(self, index: VectorIndex, *, tags: Mapping[str, str], mode: VectorIndexMode) -> None:
-        values = {"id": index.id, "tags": json.dumps(tags), "mode": mode.value}
-        if not await self._pool.execute(CHANGE_INDEX, values):
-            raise NoSuchResource("vector index", index.name)
+    async def change_index(self, index: VectorIndex, change: Callable[[VectorIndex], VectorIndex]) -> None:
+        """Save the tags and mode that `change` returns for the current, locked row."""
+
+        async def work(connection: Connection) -> None:
+            row = await (await connection.execute(LOCK_INDEX, {"id": index.id})).fetchone()
+            if row is None:
+                raise NoSuchResource("vector index", index.name)
+            new = change(_index(row))
+            values = {"id": index.id, "tags": json.dumps(new.tags), "mode": new.mode.value}
+            await connection.execute(CHANGE_INDEX, values)
+
+        await self._pool.transaction(work, what="a vector index")
 
     async def delete_index(self, index: VectorIndex) -> None:
         await self._pool.execute(MARK_INDEX_DELETED, {"id": index.id})
