@@ -186,21 +186,22 @@ test-tools: $(SLOW_TEST_TOOLS) ## Install the clients and programs that the slow
 # Proofs have their own targets, except for their tests that are marked `long`.
 WITH_PROOFS := -o "python_files=test_*.py proof_of_*.py"
 # Each run of the slow tests includes one slice of the long tests: that of the commit, unless SLICE names another.
-SLICE ?= $(or $(shell git rev-parse HEAD 2>/dev/null),0)
+SLOW_SLICE = $(or $(SLICE),$(shell git rev-parse HEAD 2>/dev/null),0)
 # The slow tests keep their files in memory if there is room.
-SLOW_PYTEST := TMPDIR="$$($(BIN)/python -m tests.support.temporary_files)" $(BIN)/pytest
+SLOW_PYTEST := directory="$$($(BIN)/python -m tests.support.temporary_files)" && TMPDIR="$$directory" $(BIN)/pytest
 
 .PHONY: test-slow
 test-slow: $(DEV_STAMP) test-tools ## Run the slow tests and a slice of the long ones, after installing the programs that they need
 ifdef ARGS
+	$(if $(SLICE),$(error With ARGS, this target runs no long tests. Omit SLICE, or use `make test-long`))
 	$(SLOW_PYTEST) -m "slow and not long" $(ARGS)
 else
-	$(SLOW_PYTEST) $(SLOW_IN_PARALLEL) $(WITH_PROOFS) -m slow --slice $(SLICE) --durations=40 --durations-min=5
+	$(SLOW_PYTEST) $(SLOW_IN_PARALLEL) $(WITH_PROOFS) -m slow --slice $(SLOW_SLICE) --durations=40 --durations-min=5
 endif
 
 .PHONY: test-long
-test-long: $(DEV_STAMP) test-tools ## Run all long tests and short proofs, or one slice of them: ARGS="--slice 7"
-	$(SLOW_PYTEST) $(SLOW_IN_PARALLEL) $(WITH_PROOFS) -m long --durations=20 $(ARGS)
+test-long: $(DEV_STAMP) test-tools ## Run all long tests and short proofs, or one slice of them: SLICE=7
+	$(SLOW_PYTEST) $(SLOW_IN_PARALLEL) $(WITH_PROOFS) -m long $(if $(SLICE),--slice $(SLICE)) --durations=20 $(ARGS)
 
 COVERAGE := .cache/coverage
 

@@ -21,7 +21,10 @@ REQUIRED_FREE_BYTES = 10 << 30
 
 def fastest_directory() -> Path:
     """Return the directory in memory, unless the user has set `TMPDIR`, or it lacks room or forbids programs."""
-    if not os.environ.get("TMPDIR") and os.access(MEMORY, os.W_OK):
+    chosen = os.environ.get("TMPDIR")
+    if chosen and not (Path(chosen).is_dir() and os.access(chosen, os.W_OK)):
+        raise SystemExit(f"TMPDIR={chosen} is not a writable directory. Create it, or unset the variable.")
+    if not chosen and os.access(MEMORY, os.W_OK):
         status = os.statvfs(MEMORY)
         if status.f_bavail * status.f_frsize >= REQUIRED_FREE_BYTES and not status.f_flag & os.ST_NOEXEC:
             return MEMORY
