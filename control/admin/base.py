@@ -127,6 +127,13 @@ class ServiceForm(forms.ModelForm):  # type: ignore[type-arg]
 
     request: HttpRequest
 
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        super().__init__(*arguments, **options)
+        if not self.instance._state.adding:
+            # After Back, a browser would otherwise restore old values into a page that has the current digest.
+            for field in self.fields.values():
+                field.widget.attrs.setdefault("autocomplete", "off")
+
     def create(self, given: dict[str, Any], origin: AuditOrigin) -> models.Model:
         raise PermissionError(f"{self._meta.model.__name__} rows cannot be created manually")
 
