@@ -16,6 +16,7 @@ from anvil_site.configuration.option_sources import load_options
 from anvil_site.local_cluster import LocalClusterNode, SharedDatabaseCluster, choose_cluster
 from tests.support.cluster.enrollment import EXPIRED, app_at, reissue, s3_client
 from tests.support.node_process import PRESENT, is_alive, node_environment
+from tests.support.process_tree import children_of
 from tests.support.programs.local_cluster import free_port_block, local_cluster
 from tests.support.programs.otlp_spans import collector, endpoint, spans
 from tests.support.programs.webhook_receiver import Receiver
@@ -48,8 +49,7 @@ def test_every_node_serves_immediately_and_a_put_produces_one_trace(
             two.s3().put_object(Bucket="photos", Key="small", Body=b"seen by both")
             assert one.s3().get_object(Bucket="photos", Key="small")["Body"].read() == b"seen by both"
             trace = wait_until(lambda: traced_put(one, receiver), "a PUT writes to all nodes", pause_seconds=0.2)
-            pid = cluster.process.pid
-            started = list(map(int, Path(f"/proc/{pid}/task/{pid}/children").read_text().split()))
+            started = children_of(cluster.process.pid)
             assert cluster.interrupt() == 0
             assert len(started) == NODES + 1
             assert not any(map(is_alive, started)), "the nodes and their database"

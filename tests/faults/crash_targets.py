@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import enum
-import os
 import random
 import signal
 from collections.abc import Callable
-from pathlib import Path
 
 from tests.integration.node.conftest import Node
+from tests.support.process_tree import children_of, signal_all
 
 
 class Target(enum.Enum):
@@ -37,14 +36,7 @@ def kill(target: Target, node: Node, chance: random.Random) -> None:
     for find in _FINDERS[target]:
         pids = sorted(find(node))
         if pids:
-            _kill(chance.choice(pids))
-
-
-def _kill(pid: int) -> None:
-    try:
-        os.kill(pid, signal.SIGKILL)
-    except ProcessLookupError:
-        return
+            signal_all([chance.choice(pids)], signal.SIGKILL)
 
 
 def _children(node: Node, beginning: str) -> list[int]:
@@ -54,7 +46,7 @@ def _children(node: Node, beginning: str) -> list[int]:
 def _backends(node: Node) -> list[int]:
     found: list[int] = []
     for server in _children(node, "postgres"):
-        found += map(int, Path(f"/proc/{server}/task/{server}/children").read_text().split())
+        found += children_of(server)
     return found
 
 

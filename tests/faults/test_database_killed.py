@@ -9,12 +9,12 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from pathlib import Path
 
 import pytest
 
 from tests.integration.node.conftest import Node
 from tests.support.crashes.crash_load import content
+from tests.support.process_tree import children_of, signal_all
 from tests.support.s3_node import App, Reply
 from tests.support.waiting import wait_until
 
@@ -49,15 +49,7 @@ def app(node: Node) -> App:
 def server_processes(node: Node) -> list[int]:
     """The server's first process and all that it forked."""
     server = node.children()["postgres"]
-    return [server, *map(int, Path(f"/proc/{server}/task/{server}/children").read_text().split())]
-
-
-def send_all(pids: list[int], sign: signal.Signals) -> None:
-    for pid in pids:
-        try:
-            os.kill(pid, sign)
-        except ProcessLookupError:
-            continue
+    return [server, *children_of(server)]
 
 
 @contextmanager
@@ -65,7 +57,7 @@ def database_away(node: Node) -> Iterator[None]:
     """Killed, and nobody starts it again until the end of the block."""
     os.kill(node.process.pid, signal.SIGSTOP)
     try:
-        send_all(server_processes(node), signal.SIGKILL)
+        signal_all(server_processes(node), signal.SIGKILL)
         yield
     finally:
         os.kill(node.process.pid, signal.SIGCONT)
@@ -130,15 +122,15 @@ def test_a_commit_that_the_kill_met_is_not_acknowledged(node: Node, app: App, bo
     wait_until(lambda: app.raw("PUT", key, body=b"before").status == 200, "objects are stored again")
     replies: list[Reply] = []
     asking = threading.Thread(target=lambda: replies.append(app.raw("PUT", key, body=body)))
-    send_all([node.children()["postgres"]], signal.SIGSTOP)  # first, so that it forks none that is not stopped
+    signal_all([node.children()["postgres"]], signal.SIGSTOP)  # first, so that it forks none that is not stopped
     frozen = server_processes(node)
-    send_all(frozen, signal.SIGSTOP)
+    signal_all(frozen, signal.SIGSTOP)
     try:
         asking.start()
         asking.join(1.0)
         assert all(each.status == 503 for each in replies), "it was acknowledged without the database"
     finally:
-        send_all(frozen, signal.SIGKILL)
+        signal_all(frozen, signal.SIGKILL)
     asking.join(ANSWER_SECONDS)
     [reply] = replies
     wait_served(app)

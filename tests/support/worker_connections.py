@@ -5,11 +5,12 @@ from __future__ import annotations
 import http.client
 import os
 from collections import defaultdict
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import Final
 
 from tests.support.node_process import RunningNode
+from tests.support.process_tree import children_of
 
 MAX_CONNECTIONS: Final = 500
 """Opened until every worker has its share: who accepts one is chance."""
@@ -44,9 +45,10 @@ def _holder(node: RunningNode, connection: http.client.HTTPConnection) -> int | 
     ends = [f"0100007F:{port:04X}" for port in (node.port, connection.sock.getsockname()[1])]
     rows = map(str.split, Path("/proc/net/tcp").read_text().splitlines())
     sockets = {f"socket:[{row[9]}]" for row in rows if row[1:4] == [*ends, ESTABLISHED]}
-    for pid in Path(f"/proc/{node.pid}/task/{node.pid}/children").read_text().split():
-        if sockets.intersection(map(_open_file, Path(f"/proc/{pid}/fd").iterdir())):
-            return int(pid)
+    for pid in children_of(node.pid):
+        with suppress(FileNotFoundError, ProcessLookupError):  # The process has exited.
+            if sockets.intersection(map(_open_file, Path(f"/proc/{pid}/fd").iterdir())):
+                return pid
     return None
 
 

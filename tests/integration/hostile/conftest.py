@@ -11,7 +11,6 @@ import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any
 
 import psycopg
@@ -20,6 +19,7 @@ from psycopg import sql
 
 from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, running_socket_dir, socket_url
 from tests.support.node_process import RunningNode, running_node
+from tests.support.process_tree import children_of, name_of
 from tests.support.requests.raw_http1 import RawHttp1, Reply
 from tests.support.s3_node import App, signed_headers
 from tests.support.waiting import wait_until
@@ -47,7 +47,7 @@ class Victim:
     @property
     def children(self) -> list[int]:
         """Pids of all that the supervisor started: none has died and been started again."""
-        return sorted(map(int, Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children").read_text().split()))
+        return sorted(children_of(self.process.pid))
 
     # ------------------------------------------------------------ the state
 
@@ -152,12 +152,9 @@ def _without_request_id(document: bytes) -> bytes:
 
 def _wait_for_steward(process: RunningNode) -> None:
     """It comes last, after the node is ready."""
-    children = Path(f"/proc/{process.pid}/task/{process.pid}/children")
-
-    def names() -> list[str]:
-        return [Path(f"/proc/{pid}/comm").read_text().strip() for pid in children.read_text().split()]
-
-    wait_until(lambda: "anvil-steward" in names(), "the node has a steward", _SETTLE_SECONDS)
+    wait_until(
+        lambda: "anvil-steward" in map(name_of, children_of(process.pid)), "the node has a steward", _SETTLE_SECONDS
+    )
 
 
 @pytest.fixture(scope="package")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import signal
 import time
 from collections.abc import AsyncIterator, Iterator
@@ -21,6 +20,7 @@ from dataplane.metadata.store import MetadataStore
 from dataplane.telemetry import metrics
 from tests.support.metadata import make_bucket, make_inline
 from tests.support.postgres import TEST_SETTINGS
+from tests.support.process_tree import signal_all
 from tests.support.programs.pgbouncer import pgbouncer
 from tests.support.programs.server_pair import ServerPair, server_pair
 from tests.support.waiting import until
@@ -145,14 +145,12 @@ async def test_listings_fall_back_to_the_primary_when_the_replica_hangs(
         found = standby.execute("SELECT pid FROM pg_stat_activity WHERE datname = %s", [REGIONAL_DATABASE])
         stopped = [pair.standby.pid, *(pid for (pid,) in found)]
     monkeypatch.setattr(pool, "PRECHECK_TIMEOUT_SECONDS", 0.2)
-    for pid in stopped:
-        os.kill(pid, signal.SIGSTOP)
+    signal_all(stopped, signal.SIGSTOP)
     try:
         async with asyncio.timeout(direct_statements.CANCEL_SECONDS):
             assert await listed(store, bucket) == ["new"]
     finally:
-        for pid in stopped:
-            os.kill(pid, signal.SIGCONT)
+        signal_all(stopped, signal.SIGCONT)
     await answers(store, bucket)
 
 

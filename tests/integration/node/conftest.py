@@ -26,6 +26,7 @@ from tests.support.node_process import (
     node_environment,
     read_credentials,
 )
+from tests.support.process_tree import children_of, descendants_of, name_of
 from tests.support.waiting import wait_until
 
 START_SECONDS = 400.0
@@ -127,18 +128,10 @@ class Node:
 
     def children(self) -> dict[str, int]:
         """Pids by name; the database server's backends are not children of ours."""
-        pid = self.process.pid
-        pids = map(int, Path(f"/proc/{pid}/task/{pid}/children").read_text().split())
-        return {Path(f"/proc/{child}/comm").read_text().strip(): child for child in pids if is_alive(child)}
+        return {name: child for child in children_of(self.process.pid) if (name := name_of(child)) and is_alive(child)}
 
     def descendants(self) -> list[int]:
-        found, todo = [], [self.process.pid]
-        while todo:
-            pid = todo.pop()
-            children = [int(child) for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]
-            found += children
-            todo += children
-        return found
+        return descendants_of(self.process.pid)
 
     def command(self, *arguments: str, check: bool = True) -> subprocess.CompletedProcess[str]:
         return subprocess.run(

@@ -22,7 +22,6 @@ import urllib.parse
 import urllib.request
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import Any
 
 import grpc
@@ -34,6 +33,7 @@ from dataplane.native.v1 import auth_pb2, auth_pb2_grpc
 from tests.integration.node.conftest import Node, StartNode
 from tests.support.node_process import ROOT
 from tests.support.postgres import Cluster
+from tests.support.process_tree import command_line_of
 from tests.support.s3_node import App
 from tests.support.waiting import wait_until
 
@@ -76,10 +76,7 @@ class Processes:
 
     def _watch(self) -> None:
         while not self._stop.wait(0.05):
-            with contextlib.suppress(OSError):
-                for pid in [self._node.process.pid, *self._node.descendants()]:
-                    with contextlib.suppress(OSError):
-                        self.lines.add(Path(f"/proc/{pid}/cmdline").read_bytes().replace(b"\0", b" ").decode())
+            self.lines.update(map(command_line_of, [self._node.process.pid, *self._node.descendants()]))
 
     def __enter__(self) -> Processes:
         self._thread.start()

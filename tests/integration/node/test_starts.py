@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import os
 import re
 import signal
@@ -17,6 +16,7 @@ import pytest
 from anvil_durability.databases.binaries import find_binaries
 from tests.integration.node.conftest import Node, StartNode
 from tests.support.node_process import is_alive
+from tests.support.process_tree import command_line_of
 from tests.support.waiting import wait_until
 
 
@@ -171,11 +171,7 @@ def test_a_node_handles_a_signal_while_it_preloads_its_code(start_node: StartNod
     node = start_node(environ={"WORKERS": "1"})
 
     def find_preloader() -> int | None:
-        with contextlib.suppress(OSError):
-            for pid in node.children().values():
-                if "--prefork" in Path(f"/proc/{pid}/cmdline").read_text():
-                    return pid
-        return None
+        return next((pid for pid in node.children().values() if "--prefork" in command_line_of(pid)), None)
 
     preloader = wait_until(find_preloader, "the preloader runs", 120)
     if victim == "preloader":

@@ -17,6 +17,7 @@ from s3gateway.select.channel import FrameKind, QueryTask
 from s3gateway.select.engine import open_engine
 from s3gateway.select.queries import QueryLimits, QueryProcessError, QueryRunner
 from s3gateway.select.selection import CsvInput, CsvOutput, ParquetInput, SelectRequest
+from tests.support.process_tree import children_of, command_line_of
 from tests.support.waiting import until
 
 ENDLESS = 1 << 40
@@ -40,12 +41,8 @@ async def queries() -> AsyncIterator[QueryRunner]:
     await queries.close()
 
 
-def children(of: int) -> list[int]:
-    return [int(pid) for pid in Path(f"/proc/{of}/task/{of}/children").read_text().split()]
-
-
 def fork_server() -> int:
-    (found,) = [pid for pid in children(os.getpid()) if "fork_server" in Path(f"/proc/{pid}/cmdline").read_text()]
+    (found,) = [pid for pid in children_of(os.getpid()) if "fork_server" in command_line_of(pid)]
     return found
 
 
@@ -58,18 +55,18 @@ async def test_a_query_ends_with_its_request(queries: QueryRunner) -> None:
         while (await anext(frames))[0] is not FrameKind.RECORDS:
             pass
         home = fork_server()
-        assert len(children(home)) == 1
+        assert len(children_of(home)) == 1
         assert environment(home) == {"PYTHONPATH", "PATH", "LANG"}, "no secret of the node"
         with pytest.raises(Overloaded):
             await anext(queries.run(selection("SELECT 1 FROM S3Object"), 8, read))
-    await until(lambda: not children(home), "the query has ended")
+    await until(lambda: not children_of(home), "the query has ended")
 
 
 async def test_a_lost_query_takes_nobody_along(queries: QueryRunner) -> None:
     counting = selection("SELECT COUNT(*) FROM S3Object")
     with pytest.raises(QueryProcessError):
         async for _frame in queries.run(counting, ENDLESS, read):
-            os.kill(children(fork_server())[0], signal.SIGKILL)
+            os.kill(children_of(fork_server())[0], signal.SIGKILL)
     first = fork_server()
     os.kill(first, signal.SIGKILL)
     await until(lambda: Path(f"/proc/{first}/stat").read_text().split()[2] == "Z", "it is dead")

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import contextlib
 import json
-import os
 import shutil
 import signal
 import subprocess
@@ -24,6 +23,7 @@ from tests.integration.node.conftest import Node
 from tests.support.cluster.network import Host
 from tests.support.node_process import PRESENT, is_alive
 from tests.support.ports import free_ports
+from tests.support.process_tree import signal_all
 from tests.support.s3_node import App
 from tests.support.snapshots import object_files
 from tests.support.waiting import wait_until
@@ -96,9 +96,7 @@ class Member:
         """All its processes at once, as when the power goes."""
         node = self.node
         pids = [node.process.pid, *self._descendants()]
-        for pid in pids:
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(pid, signal.SIGKILL)
+        signal_all(pids, signal.SIGKILL)
         node.kill()
         wait_until(lambda: not any(map(is_alive, pids)), f"{self.host.name} is dead", END_SECONDS)
 
@@ -111,14 +109,11 @@ class Member:
     def paused(self) -> Iterator[None]:
         """None of its processes runs inside the block; its connections stay open."""
         pids = [self.node.process.pid, *self._descendants()]
-        for pid in pids:
-            os.kill(pid, signal.SIGSTOP)
+        signal_all(pids, signal.SIGSTOP)
         try:
             yield
         finally:
-            for pid in pids:
-                with contextlib.suppress(ProcessLookupError):
-                    os.kill(pid, signal.SIGCONT)
+            signal_all(pids, signal.SIGCONT)
 
     def _descendants(self) -> list[int]:
         with contextlib.suppress(OSError):  # it is over

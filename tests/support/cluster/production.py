@@ -28,6 +28,7 @@ from tests.support.cluster.network import Host, Network, why_not_isolated
 from tests.support.crashes.crashable_drive import CrashableDrive
 from tests.support.manual.blocks import shell_block
 from tests.support.node_process import READY_SECONDS, STOP_SECONDS, Software, compile_once, read_credentials
+from tests.support.process_tree import signal_all
 from tests.support.s3_node import App
 from tests.support.tls import Authority
 from tests.support.waiting import wait_until
@@ -142,9 +143,7 @@ class ClusterMachine:
         """Signal every process of the machine, including those that are forked meanwhile."""
         signalled: set[int] = set()
         while pids := set(self._namespace.processes()) - signalled:
-            for pid in pids:
-                with suppress(ProcessLookupError):
-                    os.kill(pid, number)
+            signal_all(pids, number)
             signalled |= pids
 
     def stop(self) -> None:

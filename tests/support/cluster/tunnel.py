@@ -24,6 +24,7 @@ from anvil_durability.cluster.database.state import SERVER_PORT, primary_url, so
 from anvil_durability.cluster.membership import ClusterFiles, Member
 from anvil_durability.databases.postgres import EmbeddedPostgres
 from anvil_durability.storage_layout import StorageLayout
+from tests.support.process_tree import command_line_of
 from tests.support.waiting import wait_until
 
 
@@ -46,8 +47,8 @@ class TunnelEnd(NamedTuple):
 
     def processes(self) -> list[psutil.Process]:
         wait_until(lambda: self.forwarders.are_ready, "the forwarders run")
-        children = [child for child in psutil.Process().children() if child.status() != psutil.STATUS_ZOMBIE]
-        return [child for child in children if f'"name": "{self.member.name}"' in " ".join(child.cmdline())]
+        name = f'"name": "{self.member.name}"'
+        return [child for child in psutil.Process().children() if name in command_line_of(child.pid)]
 
     def open_gate(self) -> None:
         self.gate.leader_revision, self.gate.open_until, self.gate.is_suspended = 1, math.inf, False

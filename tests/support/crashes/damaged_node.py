@@ -5,7 +5,6 @@ Tests damage files, drives and mounts while the node runs, and inspect it with i
 
 from __future__ import annotations
 
-import contextlib
 import hashlib
 import json
 import os
@@ -29,6 +28,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from anvil_durability.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
 from tests.support.node_process import ROOT, RunningNode, is_alive, running_node
+from tests.support.process_tree import children_of, name_of
 from tests.support.waiting import wait_until
 
 STORES = 6
@@ -218,11 +218,9 @@ class DamagedNode:
         """Wait for a living child of this name, and return its PID. A hung drive can keep a killed one listed."""
 
         def find() -> int:
-            pid = self.process.pid
-            for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split():
-                with contextlib.suppress(OSError):
-                    if Path(f"/proc/{child}/comm").read_text().startswith(f"anvil-{name}") and is_alive(int(child)):
-                        return int(child)
+            for child in children_of(self.process.pid):
+                if name_of(child).startswith(f"anvil-{name}") and is_alive(child):
+                    return child
             return 0
 
         return int(wait_until(find, f"the node has the child {name}"))

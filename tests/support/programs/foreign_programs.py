@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 
+from tests.support.process_tree import children_of, signal_all
 from tests.support.waiting import wait_until
 
 START_SECONDS = 120
@@ -57,9 +58,7 @@ class Program:
     def kill(self) -> None:
         """Nothing is finished before."""
         first = self._process.pid
-        children = Path(f"/proc/{first}/task/{first}/children").read_text().split()
-        for each in (first, *map(int, children)):
-            os.kill(each, signal.SIGKILL)
+        signal_all((first, *children_of(first)), signal.SIGKILL)
         self._process.wait(START_SECONDS)
 
     def start_again(self) -> None:

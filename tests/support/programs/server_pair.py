@@ -18,6 +18,7 @@ from anvil_durability.databases.postgres import EmbeddedPostgres, create_databas
 from tests.support.node_process import give_database, is_alive
 from tests.support.ports import free_ports
 from tests.support.postgres import TEST_SETTINGS
+from tests.support.process_tree import children_of, signal_all
 from tests.support.waiting import wait_until
 
 
@@ -46,22 +47,19 @@ class _Server(EmbeddedPostgres):
         """Stop all processes of the server inside the block. The kernel keeps its connections open."""
         assert self.pid is not None
         os.kill(self.pid, signal.SIGSTOP)
-        children = [int(pid) for pid in Path(f"/proc/{self.pid}/task/{self.pid}/children").read_text().split()]
-        for pid in children:
-            os.kill(pid, signal.SIGSTOP)
+        children = children_of(self.pid)
+        signal_all(children, signal.SIGSTOP)
         try:
             yield
         finally:
-            for pid in (*children, self.pid):
-                os.kill(pid, signal.SIGCONT)
+            signal_all((*children, self.pid), signal.SIGCONT)
 
     def kill(self) -> None:
         """With all its processes at once. It can be started again."""
         assert self.pid is not None
         os.kill(self.pid, signal.SIGSTOP)  # so that it makes no more of them
-        children = [int(pid) for pid in Path(f"/proc/{self.pid}/task/{self.pid}/children").read_text().split()]
-        for pid in (*children, self.pid):
-            os.kill(pid, signal.SIGKILL)
+        children = children_of(self.pid)
+        signal_all((*children, self.pid), signal.SIGKILL)
         wait_until(lambda: self.exit_code() is not None and not any(map(is_alive, children)), "the server is dead")
         self.stop()
 

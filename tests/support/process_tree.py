@@ -1,0 +1,39 @@
+"""Inspects and signals processes. One can exit at any moment, and then has no name, command line or children."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable
+from contextlib import suppress
+from pathlib import Path
+
+
+def name_of(pid: int) -> str:
+    return _read(pid, "comm").strip()
+
+
+def command_line_of(pid: int) -> str:
+    return _read(pid, "cmdline").replace("\0", " ")
+
+
+def children_of(pid: int) -> list[int]:
+    """Return the processes that the main thread has started."""
+    return [int(child) for child in _read(pid, f"task/{pid}/children").split()]
+
+
+def descendants_of(pid: int) -> list[int]:
+    return [each for child in children_of(pid) for each in (child, *descendants_of(child))]
+
+
+def signal_all(pids: Iterable[int], number: int) -> None:
+    """Send a signal to those of the processes that still exist."""
+    for pid in pids:
+        with suppress(ProcessLookupError):
+            os.kill(pid, number)
+
+
+def _read(pid: int, name: str) -> str:
+    try:
+        return Path(f"/proc/{pid}/{name}").read_text()
+    except (FileNotFoundError, ProcessLookupError):
+        return ""
