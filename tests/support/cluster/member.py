@@ -95,7 +95,7 @@ class Member:
     def kill(self) -> None:
         """All its processes at once, as when the power goes."""
         node = self.node
-        pids = [node.process.pid, *self._descendants()]
+        pids = [node.process.pid, *self.node.descendants()]
         signal_all(pids, signal.SIGKILL)
         node.kill()
         wait_until(lambda: not any(map(is_alive, pids)), f"{self.host.name} is dead", END_SECONDS)
@@ -108,17 +108,12 @@ class Member:
     @contextmanager
     def paused(self) -> Iterator[None]:
         """None of its processes runs inside the block; its connections stay open."""
-        pids = [self.node.process.pid, *self._descendants()]
+        pids = [self.node.process.pid, *self.node.descendants()]
         signal_all(pids, signal.SIGSTOP)
         try:
             yield
         finally:
             signal_all(pids, signal.SIGCONT)
-
-    def _descendants(self) -> list[int]:
-        with contextlib.suppress(OSError):  # it is over
-            return self.node.descendants()
-        return []
 
     def sees(self) -> dict[str, MemberView]:
         """The members of its cluster as it sees them, by node id."""
