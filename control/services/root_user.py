@@ -93,6 +93,7 @@ def _set_console_user(
         if previous is not None:
             admin_users.delete(previous, origin=origin)
     if not is_current:
+        user = admin_users.lock(user)  # The stored hash depends on whether the user has a second factor by now.
         if user.username != name:  # Renaming the account keeps its second factor.
             audit.record(origin, "user.update", name, before={"username": user.username}, after={"username": name})
         user.username = name
