@@ -146,6 +146,13 @@ class TaskWorker:
         if max_attempts is not None and task.tries > max_attempts:
             # The last attempt left no result: the task may be what crashes its workers.
             return await self._fail(kind, task, f"no result after {task.tries - 1} attempts: the worker exited or hung")
+        if (now := self._clock.monotonic()) >= lease.renew_at:
+            # The claim was slow, for example behind a paused worker's lock, so its lease may already have expired.
+            lease = TaskLease(now, kind.lease_seconds)
+            held = await self._queue.renew([task], kind.lease_seconds)
+            if task.id not in held or self._clock.monotonic() >= lease.stop_at:
+                logger.warning("Task lease lost before the task ran", extra={"kind": kind.name, "task": task.id})
+                return "lost"
         working = asyncio.ensure_future(kind.run(task.payload))
         renewing = asyncio.ensure_future(self._renew_lease(kind, task, lease))
         try:

@@ -10,7 +10,8 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from tests.support.crashes.background_process import KIND, BackgroundProcess, Work
+from dataplane.metadata.tasks.task_rows import LOCK_KIND
+from tests.support.crashes.background_process import KIND, LEASE_SECONDS, BackgroundProcess, Work
 from tests.support.metadata import rows
 from tests.support.postgres import Databases
 from tests.support.programs.pgbouncer import pgbouncer
@@ -154,6 +155,25 @@ def test_a_stopped_worker_loses_its_tasks_and_records_nothing(
     assert second.wait_for("done") == 0
     wait_until(lambda: rows(url, "SELECT count(*) FROM task") == [(0,)], "the task is done")
     assert not [line for line in first.has_said() if "done" in line]
+
+
+def test_a_claim_that_waited_longer_than_its_lease_runs_the_task_once(
+    databases: Databases, start: Start, tmp_path: Path
+) -> None:
+    url, go_on = databases.regional_url, tmp_path / "go-on"
+    _enqueue(url, 1)
+    overdue = f"""
+        SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'advisory'
+            AND clock_timestamp() - xact_start > interval '{LEASE_SECONDS} s'
+        """
+    with psycopg.connect(url) as stopped_worker:
+        stopped_worker.execute(LOCK_KIND, {"kind": KIND})
+        worker = start(Work("tasks", url, "waiting", go_on=str(go_on)))
+        wait_until(lambda: rows(url, overdue), "the claim has waited for a whole lease")
+    assert worker.wait_for("began") == 0
+    assert rows(url, "SELECT attempts, due > now() FROM task") == [(1, True)]
+    go_on.touch()
+    assert worker.wait_for("done") == 0
 
 
 def _enqueue(url: str, count: int) -> None:
