@@ -35,7 +35,7 @@ from dataplane.contracts.objects import (
 )
 from dataplane.contracts.pages import ObjectPage, PartPage, UploadPage, UsagePage, VersionPage
 from dataplane.contracts.storage import BlobRecord
-from dataplane.errors import DomainError, InvalidKey, OperationAborted, Overloaded
+from dataplane.errors import DomainError, InvalidKey, Overloaded
 from dataplane.metadata.buckets import bucket_rows
 from dataplane.metadata.database.batcher import DEFAULT_LIMITS, Batcher, BatchLimits
 from dataplane.metadata.database.pool import Connection, MetadataPool
@@ -59,8 +59,6 @@ from dataplane.telemetry import metrics
 
 Result = TypeVar("Result")
 
-MAX_LOOKUP_ATTEMPTS = 5
-"""The maximum number of lookups of a multipart version that keeps being replaced while its parts are read."""
 
 VERSIONED_CACHE_SIZE = 4096
 """The size of the cache of buckets known to be versioned. A miss costs one wasted statement."""
@@ -161,11 +159,7 @@ class MetadataStore:
         """Return the current version or delete marker, or None. `content=False` omits the inline body and parts."""
         if "\0" in key:
             return None
-        for _ in range(MAX_LOOKUP_ATTEMPTS):
-            found = await self._lookups.submit(KeyLookup(bucket.id, key, content))
-            if found is None or not content or lookup.has_all_parts(found):
-                return found
-        raise OperationAborted(f"the key {key!r}")
+        return await lookup.with_stable_parts(self._lookups.submit, KeyLookup(bucket.id, key, content))
 
     async def lookup_version(
         self, bucket: BucketRecord, key: str, version_id: str, *, content: bool = True
@@ -173,11 +167,9 @@ class MetadataStore:
         """Return the version with the given id, or None. The id "" denotes the null version."""
         if "\0" in key or "\0" in version_id:
             return None
-        for _ in range(MAX_LOOKUP_ATTEMPTS):
-            found = await lookup.version(self._current, KeyLookup(bucket.id, key, content), version_id)
-            if found is None or not content or lookup.has_all_parts(found):
-                return found
-        raise OperationAborted(f"the key {key!r}")
+        return await lookup.with_stable_parts(
+            lambda item: lookup.version(self._current, item, version_id), KeyLookup(bucket.id, key, content)
+        )
 
     async def lookup_range(
         self, bucket: BucketRecord, key: str, version_id: str | None, wanted: Portion

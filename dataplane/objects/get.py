@@ -116,13 +116,15 @@ class GetService:
             extra = {"bucket": version.bucket_id, "key": version.key, "reason": str(error)}
             logger.error("Decryption failed for an inline object", extra=extra)
             raise ObjectDamaged(f"in the row of {version.key!r}", 0, 1) from error
+        if len(data) != version.size:
+            raise _missing_content(version)
         return data if version.seal is None else require_object_key(version.seal, version.key).transform(blob_id)(data)
 
     async def read(self, version: ObjectVersion, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
         """Yield the verified plaintext bytes [start, stop) in pieces of at most one segment, block or packed body.
 
         Close the iterator if it is not read to the end. Raises `ObjectDamaged`, `EncryptionKeyMissing` or
-        `CustomerKeyNeeded`.
+        `CustomerKeyNeeded`. It never ends early without an error, so callers need not count the bytes.
         """
         if not 0 <= start <= stop <= version.size:
             raise ValueError(f"the range [{start}, {stop}) does not lie within {version.size} bytes")
@@ -138,6 +140,7 @@ class GetService:
                 data = self._decrypt(version, body, version.packed.original_blob_id)
                 del body
                 yield data[start:stop]
+                return
             for extent in extents(version, start, stop):
                 decrypt = None if key is None else key.transform(extent.blob.id, extent.start)
                 reader = self._shards if extent.blob.original_size is None else self._compressed
@@ -146,6 +149,8 @@ class GetService:
                         start += len(piece)
                         yield piece if decrypt is None else decrypt(piece)
                         del piece
+            if start != stop:
+                raise _missing_content(version)
         except DamagedBlockError as error:
             raise _damaged_block(version, error) from error
         except ObjectDamaged:
@@ -154,6 +159,18 @@ class GetService:
             yield b"".join([piece async for piece in self.read(moved, start, stop)])
         finally:
             self.under_way.end(read)
+
+
+def require_content(version: ObjectVersion) -> None:
+    """Raise `ObjectDamaged` if it is unknown where an opened version's bytes are, because a blob has no row."""
+    if version.size and not (version.inline or version.packed or version.blob or version.parts):
+        raise _missing_content(version)
+
+
+def _missing_content(version: ObjectVersion) -> ObjectDamaged:
+    metrics.BLOB_READS_DAMAGED.inc()
+    logger.error("An object has less content than its size", extra={"bucket": version.bucket_id, "key": version.key})
+    return ObjectDamaged(f"of {version.key!r}", 0, 1)
 
 
 def _damaged_block(version: ObjectVersion, error: DamagedBlockError) -> ObjectDamaged:

@@ -21,6 +21,7 @@ from dataplane.contracts.preconditions import require_for_rename, require_for_wr
 from dataplane.errors import NotFound, VersioningUnwanted
 from dataplane.objects.commit import Committer
 from dataplane.objects.compression.policy import CompressionPolicy
+from dataplane.objects.get import require_content
 from dataplane.objects.ingest import Ingest, StoredBody
 from dataplane.objects.metadata_port import MetadataPort
 from dataplane.objects.reread import StoredDataReader
@@ -114,6 +115,7 @@ class PutService:
 
         Raises `ObjectDamaged` if the source is unreadable, and `OperationAborted` if it was deleted concurrently.
         """
+        require_content(source)
         if source.packed and not source.packed.original_blob_id and source.size <= self._settings.inline_bytes:
             source = await self._reread.unpack(source)
         if source.inline is None:

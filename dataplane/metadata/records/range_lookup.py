@@ -64,6 +64,6 @@ async def version_of_range(
         return None
     found = read_row(item, rows[0][:_FIRST_PART])
     begins, number = rows[0][_FIRST_PART : _FIRST_PART + 2]
-    if number is None:
-        return found
+    if number is None or any(row[-len(BLOB_FIELDS)] is None for row in rows):
+        return found  # If a part's blob has no row, reading the range fails as for other damage.
     return replace(found, parts=tuple([read_part(row[_FIRST_PART + 1 :]) for row in rows]), parts_start=begins)

@@ -11,6 +11,7 @@ from dataclasses import replace
 
 from dataplane.contracts.storage import BlobRecord
 from dataplane.erasure.codec import codec_for
+from dataplane.errors import ObjectDamaged
 from dataplane.shards.maintenance.inspect import ShardState, inspect_shard
 from dataplane.shards.maintenance.rebuild import ShardSetWriter
 from dataplane.shards.writing.store_selection import WriteSettings, choose_stores
@@ -28,7 +29,8 @@ async def write_content(
     """Write the segments with a profile that suits the available stores, and return the updated blob record.
 
     Raises `ShardFailure`, `StorageFull`, `QuorumNotReached` or any error from `segments` unless all shards become
-    durable. Those that did are then removed if `is_new` says that no row can refer to them.
+    durable, and `ObjectDamaged` if `segments` ends early. The durable shards are then removed if `is_new` says that no
+    row can refer to them.
     """
     topology, stripe = await choose_stores(
         transport, blob.size, settings, blob.wanted_profile, storage_class=blob.storage_class
@@ -43,6 +45,8 @@ async def write_content(
             await writer.append(segment, dict(enumerate(codec.encode(coded))))
             writer.require_all()
             segment += 1
+        if segment != writer.stripes.segments:
+            raise ObjectDamaged(str(blob.id), 0, profile.k)
         if segment == 0:
             await writer.publish_empty()
             writer.require_all()
