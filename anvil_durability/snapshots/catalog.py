@@ -9,13 +9,17 @@ from __future__ import annotations
 
 import secrets
 from dataclasses import asdict, dataclass, field
+from math import inf
 from typing import Any, Final
 
 from anvil_durability.snapshots.layout import SnapshotLayout
+from dataplane.shards.snapshot_ids import snapshot_seconds
 
 LEASE_NAME: Final = "metadata-snapshot"
 KEPT_SNAPSHOTS: Final = 2
+NO_SNAPSHOTS: Final = (inf, -inf)
 _CHECK_SECONDS: Final = 60.0
+_CLOCK_TOLERANCE_SECONDS: Final = 5.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,6 +61,11 @@ class SnapshotCatalog:
     not_before: float = 0.0
     checked_at: float = 0.0
     scrubbed_at: float = 0.0
+    saved_at: float = 0.0
+    ahead_until: float = 0.0
+    """The latest time that the clock may have shown before it was set back."""
+    is_misdated: bool = False
+    """Whether the clock has been set back since the newest snapshot, so that the snapshots' names mislead."""
 
     @classmethod
     def from_cursor(cls, cursor: Any) -> SnapshotCatalog:
@@ -69,6 +78,25 @@ class SnapshotCatalog:
 
     def as_cursor(self) -> dict[str, Any]:
         return asdict(self)
+
+    def correct_clock(self, now: float) -> None:
+        """If the clock has been set back, stop waiting for future times and ask for a correctly dated snapshot."""
+        latest = max(self.saved_at, self.checked_at, self.scrubbed_at, self.started_at or 0, self.pending_since or 0)
+        if latest <= now + _CLOCK_TOLERANCE_SECONDS:
+            return
+        self.ahead_until = max(self.ahead_until, latest + 2 * _CHECK_SECONDS)
+        self.saved_at = self.checked_at = self.scrubbed_at = self.pending_since = self.not_before = now
+        self.started_at, self.damaged, self.is_misdated = None, True, True
+
+    def period(self, *, is_writing: bool) -> tuple[float, float]:
+        """Return two Unix times that enclose the instants of all snapshots that are kept or being written."""
+        if not self.kept:
+            return (-inf, inf) if is_writing else NO_SNAPSHOTS
+        if self.is_misdated:
+            return -inf, inf
+        # A snapshot counts as scrubbed when it is complete. A recovered catalog does not have that time.
+        has_end = not is_writing and self.scrubbed_at >= snapshot_seconds(self.kept[-1].prefix)
+        return float(snapshot_seconds(self.kept[0].prefix)), max(self.scrubbed_at, self.ahead_until) if has_end else inf
 
     def is_snapshot_due(self, now: float, schedule: SnapshotSchedule) -> bool:
         if self.pending_since is None or now < self.not_before:
@@ -89,8 +117,11 @@ class SnapshotCatalog:
             self.pending_since = since
 
     def add(self, snapshot: SnapshotLayout) -> None:
-        """Record a complete snapshot, and discard those that it makes unnecessary."""
-        kept = [*self.kept, snapshot]
-        others = [each for each in self.discarded if each.prefix != snapshot.prefix]
+        """Record a complete snapshot, and discard those that it makes unnecessary.
+
+        That includes snapshots with a later date, because a recovery would prefer them although they are older.
+        """
+        kept = [*(each for each in self.kept if each.prefix < snapshot.prefix), snapshot]
+        others = [each for each in (*self.discarded, *self.kept) if each not in kept and each.prefix != snapshot.prefix]
         self.kept, self.discarded = kept[-KEPT_SNAPSHOTS:], others + kept[:-KEPT_SNAPSHOTS]
-        self.pending_since, self.damaged = None, False
+        self.pending_since, self.damaged, self.is_misdated = None, False, False

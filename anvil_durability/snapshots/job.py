@@ -109,4 +109,6 @@ class SnapshotJob:
 
     async def _read_state(self) -> tuple[SnapshotCatalog, DatabaseState]:
         catalog = SnapshotCatalog.from_cursor(await self._rows.read_cursor(LEASE_NAME))
-        return catalog, await in_thread(read_state, self._options.secret_keys[1])
+        state = await in_thread(read_state, self._options.secret_keys[1])
+        catalog.correct_clock(state.now)
+        return catalog, state

@@ -158,7 +158,7 @@ class SnapshotMaintenance:
         return sorted(store.number for store in await self._transport.writable(0))
 
     async def _save(self) -> None:
-        lease = self._lease
+        lease, self._catalog.saved_at = self._lease, self._now()
         if not await self._rows.save_cursor(lease.name, lease.holder, lease.token, self._catalog.as_cursor()):
             raise LeaseLostError(f"the lease {lease.name!r} was lost")
 

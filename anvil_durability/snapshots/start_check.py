@@ -1,4 +1,4 @@
-"""Keeps a node from starting as an empty store when its databases were lost.
+"""Keeps a node from starting on databases that are empty or too old for its stores.
 
 The check runs before the migrations, so a refused start leaves the databases empty for `anvil recover`.
 """
@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import logging
 from collections.abc import Sequence
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final
 
@@ -26,14 +27,18 @@ from anvil_durability.storage_layout import StorageError
 from dataplane.contracts.storage import StoreRecord
 from dataplane.metadata.database.failover_connection import FailoverConnection
 from dataplane.metadata.database.tables import BUCKET_STATE, LEASE
+from dataplane.metadata.redundancy.removal_rows import KNOWN_RELEASES, RECORD_REACHED
+from dataplane.shards.store.sweep_mark import REMOVAL_MARK_FILE, read_mark
 
 logger = logging.getLogger(__name__)
 
 _GUIDE: Final = "docs/operate/recover.md"
 
 
-def refuse_lost_databases(options: DurabilityOptions, paths: Sequence[Path]) -> None:
+def refuse_lost_databases(options: DurabilityOptions, paths: Sequence[Path], *, accept_loss: bool = False) -> None:
     """Raise `StorageError` if the stores hold data and a database is empty, or if a recovery is unfinished.
+
+    Unless `accept_loss` is set, also refuse a database that may refer to data that the stores no longer have.
 
     Log an error if the databases are in use but do not know the data, as after the restore of an older dump.
     `paths` are the storage paths whose drives respond.
@@ -48,6 +53,8 @@ def refuse_lost_databases(options: DurabilityOptions, paths: Sequence[Path]) -> 
                     f"continues, or names the nodes that it waits for. To abandon it, use new databases ({_GUIDE})."
                 )
             _check_stores(options, stores, control, regional)
+            if not accept_loss:
+                _refuse_outdated_database(stores, regional)
             _warn_of_later_snapshot(stores, regional)
     except BackupFailed as error:
         raise StorageError(f"The databases cannot be compared with the stores: {error}") from error
@@ -87,6 +94,22 @@ def _has_data(store: StorePath) -> bool:
         return False  # A failed drive is reported by the node and must not keep it from starting.
 
 
+def _refuse_outdated_database(stores: Sequence[StorePath], regional: Connection) -> None:
+    removed = 0.0
+    for store in stores:
+        with contextlib.suppress(OSError):
+            removed = max(removed, read_mark(store.path, REMOVAL_MARK_FILE) or 0.0)
+    row = regional.execute(KNOWN_RELEASES).fetchone() if removed and has_table(regional, LEASE) else None
+    if row is not None and row[0] < removed:
+        moment = f"{datetime.fromtimestamp(removed, UTC):%Y-%m-%d %H:%M:%S} UTC"
+        raise StorageError(
+            f"The regional database is an older copy, from before {moment}. Data that was deleted or moved until then "
+            "has left the stores, so even objects that nobody changed may be unreadable with it. Use a later copy, "
+            "`anvil recover` or a backup. To start on this one, run `anvil serve --accept-data-loss` once. In future, "
+            "RECOVERY_WINDOW_SECONDS can keep such copies usable (docs/operate/older-database.md)."
+        )
+
+
 def _warn_of_later_snapshot(stores: Sequence[StorePath], regional: Connection) -> None:
     prefixes: list[str] = []
     for store in stores:
@@ -105,9 +128,10 @@ def _warn_of_later_snapshot(stores: Sequence[StorePath], regional: Connection) -
         )
 
 
-def hold_unknown_shards(regional_url: str, stores: Sequence[StoreRecord]) -> None:
-    """Protect unknown shards from deletion after an accepted data loss, because a newer database may still be found."""
+def accept_older_database(options: DurabilityOptions, stores: Sequence[StoreRecord]) -> None:
+    """Let all nodes start on this database, and keep the shards that it does not know in case a newer one is found."""
     from anvil_durability.snapshots.recovery import loader  # noqa: PLC0415 - needed in this case only
 
-    with FailoverConnection.connect(regional_url) as connection:
+    with FailoverConnection.connect(urls_by_alias(options)[REGIONAL_ALIAS]) as connection:
+        connection.execute(RECORD_REACHED, {"seconds": 0.0})
         loader.hold_unknown_shards(connection, [store.number for store in stores])

@@ -289,6 +289,14 @@ class Options(SignInOptions):
         "How long shards are kept after their object was deleted, for reads in progress; longer reads extend it.",
         unit="seconds",
     )
+    recovery_window_seconds: float = _option(
+        "RECOVERY_WINDOW_SECONDS",
+        kinds.seconds(0, 366 * 86400),
+        "0",
+        "How long deleted data and the previous locations of moved data are kept, so that a copy of the databases of "
+        "this age finds all its objects. Use the same value on all nodes.",
+        unit="seconds",
+    )
     abandoned_upload_seconds: float = _option(
         "ABANDONED_UPLOAD_SECONDS",
         kinds.seconds(0, 10 * 365 * 86400),

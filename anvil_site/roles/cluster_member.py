@@ -22,7 +22,7 @@ from anvil_durability.drive_calls import call_on_drive, call_on_drives, describe
 from anvil_durability.node_state.record import NodeRecord
 from anvil_durability.snapshots.introspection import tables_with_rows
 from anvil_durability.snapshots.recovery.staging import is_in_progress
-from anvil_durability.snapshots.start_check import hold_unknown_shards
+from anvil_durability.snapshots.start_check import accept_older_database
 from anvil_durability.storage_layout import StorageError
 from anvil_site.cluster.shared_options import join_policy
 from anvil_site.configuration.options import Options
@@ -54,6 +54,10 @@ class ClusterMemberStorage(MemberStorage):
     def provisions(self) -> bool:
         return self.membership.is_founder
 
+    @property
+    def has_accepted_loss(self) -> bool:
+        return DatabaseState.load(self.layout).pending == PendingStep.RESET_MEMBERS
+
     def when_available(self, register: Callable[[], RunningNode], wait: Callable[[float], bool]) -> RunningNode | None:
         self.start_agent()
         attempts = 0
@@ -75,7 +79,7 @@ class ClusterMemberStorage(MemberStorage):
         state = DatabaseState.load(self.layout)
         is_recovered = state.pending in (PendingStep.RESET_MEMBERS, PendingStep.AWAIT_SNAPSHOT)
         if state.pending == PendingStep.RESET_MEMBERS:
-            hold_unknown_shards(self.database_url(REGIONAL_DATABASE), list(nodes.stores_of(options.region)))
+            accept_older_database(options, list(nodes.stores_of(options.region)))
             database_roles.make_sole_database_node(name, origin=origin)
         self._member_agent = MemberAgent(self.layout, join_policy(options, self.layout), self.identity.node_id)
         self._member_agent.start()

@@ -53,7 +53,8 @@ from anvil_site.node.features.queries.tenant_vectors import tenant_vectors_job
 from anvil_site.node.features.replication.jobs import replication_jobs
 from anvil_site.node.features.replication.remote_copies import RemoteDestinations
 from anvil_site.node.features.storage.backups import backup_source
-from anvil_site.node.features.storage.packing import packing_jobs, recoverable_period
+from anvil_site.node.features.storage.packing import packing_jobs
+from anvil_site.node.features.storage.past_states import recoverable_period, recovery_window
 from anvil_site.node.features.storage.repairs import RepairJobs, open_repairs
 from anvil_site.node.features.storage.store_passes import open_store_passes
 from anvil_site.node.features.storage.tiering import tiering_jobs, tiering_tasks
@@ -63,6 +64,7 @@ from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.observability import logs
 from control.deployment import get_deployment
 from control.services.buckets import outbox
+from dataplane.jobs.cleanup.recovery_window import RecoveryWindow
 from dataplane.jobs.scans.passes import PassRunner
 from dataplane.jobs.steward_jobs import node_periodic_jobs, region_periodic_jobs, steward_tasks
 from dataplane.metadata.database.pool import MetadataPool
@@ -112,7 +114,8 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
         delegation = await stack.enter_async_context(open_delegation(options, engine, node.node_id))
         event_jobs, event_tasks = _event_jobs(options, engine, delegation.delegates, keeper, stack)
         uploads, journal = UploadCleanup(pool), _journal(options, pool)
-        tasks = _task_kinds(options, engine, uploads, repairs, event_tasks)
+        window = recovery_window(options, pool)
+        tasks = _task_kinds(options, engine, uploads, repairs, event_tasks, window=window)
         periodic = [
             *membership_jobs,
             *node_periodic_jobs(engine.own_stores, [Path(store.path) for store in node.stores]),
@@ -124,6 +127,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
                 abandoned_upload_seconds=options.abandoned_upload_seconds,
                 completed_upload_seconds=options.completed_upload_seconds,
             ),
+            window.periodic_job(options.delete_grace_seconds),
             *passes.periodic(),
             *repairs.periodic,
             *packing_jobs(options, engine, keeper),
@@ -145,7 +149,13 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
 
 
 def _task_kinds(
-    options: Options, engine: Engine, uploads: UploadCleanup, repairs: RepairJobs, others: Sequence[TaskDefinition]
+    options: Options,
+    engine: Engine,
+    uploads: UploadCleanup,
+    repairs: RepairJobs,
+    others: Sequence[TaskDefinition],
+    *,
+    window: RecoveryWindow,
 ) -> TaskRegistry:
     return steward_tasks(
         engine.metadata,
@@ -157,6 +167,7 @@ def _task_kinds(
         delete_grace_seconds=options.delete_grace_seconds,
         is_held=BackupRows(engine.metadata.pool).is_held,
         snapshot_period=partial(recoverable_period, options, engine.metadata.pool),
+        window=window,
     )
 
 

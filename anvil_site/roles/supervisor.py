@@ -37,7 +37,7 @@ from anvil_durability.durable_files import make_private_directory
 from anvil_durability.node_state.mirrored_server import MirroredServer
 from anvil_durability.node_state.primary_store import PRIMARY_STORE_VARIABLE
 from anvil_durability.node_state.record import NodeRecord
-from anvil_durability.snapshots.start_check import hold_unknown_shards, refuse_lost_databases
+from anvil_durability.snapshots.start_check import accept_older_database, refuse_lost_databases
 from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site import checks
 from anvil_site.configuration.option_checks import variables_with_comments
@@ -265,8 +265,8 @@ class Supervisor:
             cluster_addresses=cluster_addresses,
         )
         provisioning.apply_options(self._options, layout, origin)
-        if self._accept_loss and failure is None and storage.database is not None:
-            hold_unknown_shards(storage.database.server.url(REGIONAL_DATABASE), records)
+        if self._accept_loss and failure is None:
+            accept_older_database(self._options, records)
         self._lost_paths = provisioning.record_faults(identity.node_id, records, self._options.region)
         node = RunningNode(
             pid=os.getpid(),
@@ -333,7 +333,8 @@ class Supervisor:
         urls = urls_by_alias(self._options)
         if not storage.has_embedded_database:
             check_external_databases(urls)
-        refuse_lost_databases(self._options, [store.path for store in storage.stores if not store.fault])
+        paths = [store.path for store in storage.stores if not store.fault]
+        refuse_lost_databases(self._options, paths, accept_loss=self._accept_loss or storage.has_accepted_loss)
         configure_django_databases(urls)
         install_deployment(self._options)
         changed = migrate(urls)

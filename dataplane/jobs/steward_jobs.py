@@ -11,6 +11,7 @@ from dataplane.jobs.cleanup.completed_uploads import CompletedUploadsJob
 from dataplane.jobs.cleanup.delete_bucket import DeleteBucketHandler
 from dataplane.jobs.cleanup.delete_object import GRACE_SECONDS, DeleteObjectHandler, IsHeld
 from dataplane.jobs.cleanup.expire_spool import SpoolCleanupJob
+from dataplane.jobs.cleanup.recovery_window import RecoveryWindow
 from dataplane.jobs.packing.compaction import SnapshotPeriod
 from dataplane.jobs.redundancy.repair_blob import RepairHandler
 from dataplane.jobs.store_metrics import StoreMetricsJob
@@ -41,6 +42,7 @@ def steward_tasks(
     delete_grace_seconds: float = GRACE_SECONDS,
     is_held: IsHeld | None = None,
     snapshot_period: SnapshotPeriod | None = None,
+    window: RecoveryWindow | None = None,
 ) -> TaskRegistry:
     """Return the task kinds that this node handles. `others` are those with dependencies outside the engine."""
     return TaskRegistry(
@@ -51,6 +53,7 @@ def steward_tasks(
                 grace_seconds=delete_grace_seconds,
                 is_held=is_held,
                 snapshot_period=snapshot_period,
+                window=window,
             ).task_kind(),
             DeleteBucketHandler(uploads).task_kind(),
             repair.task_kind(),

@@ -9,9 +9,13 @@ import pytest
 
 from tests.faults.test_metadata_snapshots import Site
 from tests.support import postgres, snapshots
+from tests.support.crashes.crash_load import content
 from tests.support.first_app import app_of, first_app
 from tests.support.iceberg import ORDERS, Catalog, append, path_of
+from tests.support.metadata import rows
+from tests.support.packs import PACK_AT_ONCE, wait_until_packed
 from tests.support.postgres import Databases
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.timeout(900)
 
@@ -22,6 +26,10 @@ END_SESSION = """
         FOR EACH ROW EXECUTE FUNCTION end_session()
     """
 """Makes PostgreSQL end the session while it processes the COMMIT of a table."""
+NOT_YET_HELD = """
+    SELECT FROM task WHERE kind = 'DeleteObject' AND (last_error IS NULL OR due <= now() - interval '1 s')
+    UNION ALL SELECT FROM pack
+    """
 
 
 def test_a_lost_connection_during_the_commit_is_an_unknown_outcome(tmp_path: Path, databases: Databases) -> None:
@@ -37,6 +45,52 @@ def test_a_lost_connection_during_the_commit_is_an_unknown_outcome(tmp_path: Pat
         assert b"/metadata/00001-" in catalog.app.raw("GET", "/lake").body, "the row might have referred to this file"
         database.execute("DROP FUNCTION end_session CASCADE")
         assert len(catalog.call("POST", ORDERS, commit)["metadata"]["snapshots"]) == 1
+
+
+def test_files_that_a_warehouse_loses_after_a_snapshot_are_recovered(tmp_path: Path, databases: Databases) -> None:
+    site, url = Site(tmp_path, snapshots.snapshot_options() | PACK_AT_ONCE, {}), databases.regional_url
+    large, part = content("large", 1_100_000), content("part", 3000)
+    files = {"packed": content("packed", 5000), "deleted": large, "replaced": large, "batch": large, "shared": large}
+    with site.running(databases) as node:
+        issued = first_app(node)
+        catalog, s3 = Catalog(app_of(node, issued), "lake"), app_of(node, issued).s3()
+        for bucket in ("lake", "plain"):
+            s3.create_bucket(Bucket=bucket)
+        s3.put_object(Bucket="plain", Key="deleted", Body=large)
+        saved = catalog.call("POST", ORDERS, append(catalog.create()))
+        for key, body in files.items():
+            s3.put_object(Bucket="lake", Key=key, Body=body)
+        for key in ("parts-deleted", "parts-replaced"):
+            upload = {"Bucket": "lake", "Key": key}
+            upload["UploadId"] = s3.create_multipart_upload(**upload)["UploadId"]
+            parts = [{"PartNumber": 1, "ETag": s3.upload_part(**upload, PartNumber=1, Body=part)["ETag"]}]
+            s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": parts})
+            files[key] = part
+        wait_until_packed(url)
+        snapshots.wait_for_snapshot(databases)
+        snapshots.block_snapshots(databases)
+
+        s3.copy_object(Bucket="plain", Key="copy", CopySource="lake/shared")
+        for key in ("replaced", "parts-replaced"):
+            s3.put_object(Bucket="lake", Key=key, Body=b"new")
+        for key in ("deleted", "shared", "parts-deleted"):
+            s3.delete_object(Bucket="lake", Key=key)
+        rest = [{"Key": entry["Key"]} for entry in s3.list_objects_v2(Bucket="lake")["Contents"]]
+        s3.delete_objects(Bucket="lake", Delete={"Objects": rest})
+        wait_until(lambda: not rows(url, NOT_YET_HELD), "the deletions in the warehouse wait")
+        for key in ("deleted", "copy"):
+            s3.delete_object(Bucket="plain", Key=key)
+        wait_until(lambda: not rows(url, NOT_YET_HELD), "the other deletions have run")
+    with postgres.test_cluster().databases() as empty:
+        snapshots.recover(site.environ(empty), status=4)
+        with site.running(empty) as node:
+            app = app_of(node, issued)
+            assert Catalog(app, "lake").call("GET", ORDERS)["metadata"] == saved["metadata"]
+            assert {key: app.raw("GET", f"/lake/{key}").body for key in files} == files
+            assert app.raw("GET", "/plain/deleted").status == 503, "other buckets get their space back at once"
+            before = snapshots.object_files(tmp_path.iterdir())
+            app.raw("DELETE", "/lake/deleted")
+            wait_until(lambda: before - snapshots.object_files(tmp_path.iterdir()), "newer snapshots end the hold")
 
 
 @pytest.mark.long

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import psycopg
 import pytest
+from psycopg.types.json import Jsonb
 
 from anvil_durability.snapshots.catalog import LEASE_NAME
 from anvil_durability.snapshots.layout import SnapshotLayout
@@ -251,6 +252,19 @@ def test_a_kill_during_a_snapshot_loses_and_leaks_nothing(site: Site, databases:
     kept = read_catalog(databases).kept
     assert len(kept) == 2
     assert snapshot_files(site.stores) == sorted(f for each in kept for f in snapshot_files(site.stores, each.prefix))
+
+
+@pytest.mark.long
+def test_snapshots_continue_after_a_clock_that_was_ahead(site: Site, databases: Databases) -> None:
+    recover(site.environ(databases), status=0)
+    with site.running(databases):
+        catalog = snapshots.wait_for_snapshot(databases)
+        snapshots.block_snapshots(databases)
+        ahead = dict.fromkeys(("started_at", "not_before", "checked_at", "scrubbed_at"), catalog.checked_at + 86400)
+        shift = "UPDATE lease SET cursor = cursor || %s, holder = 'gone', expires = now() + interval '1 day'"
+        rows(databases.regional_url, f"{shift} WHERE name = %s RETURNING name", [Jsonb(ahead), LEASE_NAME])
+        blocked = read_catalog(databases).kept
+        wait_until(lambda: read_catalog(databases).kept != blocked, "a snapshot is made", pause_seconds=POLL_SECONDS)
 
 
 @pytest.mark.long

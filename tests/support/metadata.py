@@ -122,6 +122,7 @@ _BROKEN = {
     "a dead blob without exactly one task": """
         SELECT b.id, count(t.id) FROM blob b
         LEFT JOIN task t ON t.kind = 'DeleteObject' AND t.payload ->> 'blob_id' = b.id::text
+            AND (b.refs = 0 OR NOT t.payload ? 'in_use')
         GROUP BY b.id, b.refs HAVING count(t.id) <> CASE WHEN b.refs = 0 THEN 1 ELSE 0 END
         """,
     "a version whose parts are not all there": """

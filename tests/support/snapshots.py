@@ -21,6 +21,13 @@ from tests.support.postgres import Databases
 from tests.support.waiting import wait_until
 
 POLL_SECONDS = 0.1
+_KEEP_EXPIRY = """
+    CREATE OR REPLACE FUNCTION skip_update() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
+    CREATE OR REPLACE TRIGGER keep_expiry BEFORE UPDATE ON lease FOR EACH ROW
+        WHEN (OLD.holder = 'test' AND NEW.holder = 'test' AND NEW.expires < OLD.expires AND NEW.expires > now())
+        EXECUTE FUNCTION skip_update()
+    """
+"""Keeps nodes from shortening the test's lease, which stands for one that is renewed."""
 
 
 def snapshot_options() -> dict[str, str]:
@@ -65,6 +72,8 @@ def block_snapshots(databases: Databases) -> None:
         UPDATE lease SET holder = 'test', token = token + 1, expires = now() + interval '1 hour'
         WHERE name = %s AND expires <= now() RETURNING name
         """
+    with psycopg.connect(databases.regional_url) as connection:
+        connection.execute(_KEEP_EXPIRY)
     wait_until(lambda: rows(databases.regional_url, take, [LEASE_NAME]), "the lease is free")
 
 

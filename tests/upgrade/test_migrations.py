@@ -44,6 +44,12 @@ HARMLESS = {
     ("metadata.0045_storage_classes", "blob"): "adds a trigger, which reads no existing row",
     ("metadata.0045_storage_classes", "task"): "only the body of a function uses it",
     ("metadata.0045_storage_classes", "version_part"): "only the body of a function reads it",
+    ("metadata.0046_snapshot_holds", "blob"): "only the body of a function reads it",
+    ("metadata.0046_snapshot_holds", "object_version"): "adds triggers, which read no existing row",
+    ("metadata.0046_snapshot_holds", "task"): "only the body of a function uses it",
+    ("metadata.0046_snapshot_holds", "version_part"): "only the body of a function reads it",
+    ("metadata.0046_snapshot_holds", "iceberg_namespace"): "only the body of a function reads it",
+    ("metadata.0046_snapshot_holds", "pack"): "adds a trigger, which reads no existing row",
 }
 """Why a migration may do to a table what `dangers` objects to."""
 

@@ -71,6 +71,20 @@ BEGIN
     SELECT array_agg(blob_id) INTO ids FROM used;
     PERFORM class_queue_blobs(ids, v.restored_until > now());
 END $$;
+CREATE FUNCTION public.hold_for_snapshots(ids uuid[]) RETURNS void
+    LANGUAGE plpgsql
+    SET search_path TO '$user', 'public'
+    SET enable_seqscan TO 'off'
+    AS $$
+BEGIN
+    INSERT INTO task AS t (kind, payload, key, priority)
+    SELECT 'DeleteObject', jsonb_build_object(
+        'blob_id', id, 'in_use', ARRAY[extract(epoch FROM created), extract(epoch FROM clock_timestamp())]
+    ), id::text, 1
+    FROM blob WHERE id = ANY (ids) ORDER BY id
+    ON CONFLICT (kind, key) WHERE NOT dead AND key IS NOT NULL DO UPDATE
+    SET payload = excluded.payload, priority = excluded.priority, changed = t.changed + 1;
+END $$;
 CREATE FUNCTION public.pack_track_version() RETURNS trigger
     LANGUAGE plpgsql
     SET search_path TO '$user', 'public'
@@ -120,6 +134,21 @@ BEGIN
         UPDATE vector_index i SET stored_bytes = stored_bytes - (4 * d.vectors * i.dimension + d.text_bytes)
         FROM (SELECT index_id, count(*) AS vectors, sum(octet_length(key) + octet_length(metadata::text) + coalesce(octet_length(hidden::text), 0)) AS text_bytes FROM old_rows GROUP BY index_id) d
         WHERE i.id = d.index_id AND i.bucket_id IS NOT NULL;
+    END IF;
+    RETURN NULL;
+END $$;
+CREATE FUNCTION public.warehouse_track() RETURNS trigger
+    LANGUAGE plpgsql
+    SET search_path TO '$user', 'public'
+    SET enable_seqscan TO 'off'
+    AS $$
+BEGIN
+    IF NOT EXISTS (SELECT FROM iceberg_namespace WHERE bucket_id = OLD.bucket_id) THEN
+        RETURN NULL;
+    ELSIF TG_TABLE_NAME = 'pack' THEN
+        PERFORM hold_for_snapshots(ARRAY[OLD.id]);
+    ELSE
+        PERFORM hold_for_snapshots(ARRAY(SELECT blob_id FROM version_part WHERE version_row_id = OLD.id) || OLD.blob_id);
     END IF;
     RETURN NULL;
 END $$;
@@ -806,12 +835,13 @@ INSERT INTO public.django_migrations VALUES
 	(42, 'metadata', '0042_version_by_pack', now()),
 	(43, 'metadata', '0043_iceberg', now()),
 	(44, 'metadata', '0044_compression', now()),
-	(45, 'metadata', '0045_storage_classes', now());
+	(45, 'metadata', '0045_storage_classes', now()),
+	(46, 'metadata', '0046_snapshot_holds', now());
 INSERT INTO public.journal_cursor VALUES
 	('recount', '0', 0, now(), NULL);
 SELECT pg_catalog.setval('public.access_log_id_seq', 1, false);
 SELECT pg_catalog.setval('public.compression_change_id_seq', 1, false);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 45, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 46, true);
 SELECT pg_catalog.setval('public.iceberg_namespace_id_seq', 1, false);
 SELECT pg_catalog.setval('public.iceberg_table_id_seq', 1, false);
 SELECT pg_catalog.setval('public.journal_id_seq', 1, false);
@@ -1002,6 +1032,9 @@ CREATE TRIGGER pack_update AFTER UPDATE OF id, body, blob_id, pack_id ON public.
 CREATE TRIGGER track_delete AFTER DELETE ON public.vector_item REFERENCING OLD TABLE AS old_rows FOR EACH STATEMENT EXECUTE FUNCTION public.vector_track_usage();
 CREATE TRIGGER track_insert AFTER INSERT ON public.vector_item REFERENCING NEW TABLE AS new_rows FOR EACH STATEMENT EXECUTE FUNCTION public.vector_track_usage();
 CREATE TRIGGER track_update AFTER UPDATE ON public.vector_item REFERENCING OLD TABLE AS old_rows NEW TABLE AS new_rows FOR EACH STATEMENT EXECUTE FUNCTION public.vector_track_usage();
+CREATE TRIGGER warehouse_delete AFTER DELETE ON public.object_version FOR EACH ROW WHEN (((old.blob_id IS NOT NULL) OR (old.part_count > 0))) EXECUTE FUNCTION public.warehouse_track();
+CREATE TRIGGER warehouse_pack AFTER DELETE ON public.pack FOR EACH ROW EXECUTE FUNCTION public.warehouse_track();
+CREATE TRIGGER warehouse_update AFTER UPDATE OF blob_id ON public.object_version FOR EACH ROW WHEN ((((old.blob_id IS NOT NULL) OR (old.part_count > 0)) AND (new.pack_id IS NULL))) EXECUTE FUNCTION public.warehouse_track();
 ALTER TABLE ONLY public.vector_index
     ADD CONSTRAINT vector_index_bucket_id_c5dd08df_fk_vector_bucket_id FOREIGN KEY (bucket_id) REFERENCES public.vector_bucket(id) DEFERRABLE INITIALLY DEFERRED;
 DO $$ DECLARE day date; BEGIN

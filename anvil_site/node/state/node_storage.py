@@ -116,6 +116,11 @@ class NodeStorage:
         """Whether this node creates the first tenant and the console user."""
         return self.database is not None
 
+    @property
+    def has_accepted_loss(self) -> bool:
+        """Whether a command has chosen a database that may be out of date, and this start completes its work."""
+        return False
+
     def database_url(self, name: str) -> str:
         """Return the URL of a database that Anvil runs itself."""
         assert self.database is not None

@@ -7,7 +7,9 @@ from collections.abc import Awaitable, Callable
 from uuid import UUID
 
 from dataplane.contracts.storage import BlobRecord
+from dataplane.jobs.cleanup.recovery_window import RecoveryWindow
 from dataplane.jobs.packing.compaction import SnapshotPeriod
+from dataplane.metadata.redundancy.recode_rows import HELD_PRIORITY
 from dataplane.objects.metadata_port import ReleasedBlobs
 from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.failpoints import hit
@@ -43,6 +45,7 @@ class DeleteObjectHandler:
         grace_seconds: float = GRACE_SECONDS,
         is_held: IsHeld | None = None,
         snapshot_period: SnapshotPeriod | None = None,
+        window: RecoveryWindow | None = None,
     ) -> None:
         """Create the handler. `is_held` reports whether an unreferenced blob's shards are still needed."""
         self._blobs = blobs
@@ -50,6 +53,7 @@ class DeleteObjectHandler:
         self._grace_seconds = grace_seconds
         self._is_held = is_held
         self._snapshot_period = snapshot_period
+        self._window = window
 
     def task_kind(self) -> TaskDefinition:
         # Retry forever, because a store may be unavailable for a long time and giving up would leak its space.
@@ -63,13 +67,15 @@ class DeleteObjectHandler:
 
     async def run(self, payload: TaskPayload) -> None:
         """Delete the blob given by the payload {"blob_id": ...}. Raises `ShardDeletionError` or `TaskPostponed`."""
+        if "in_use" in payload:  # The hold must last even if the blob still has a reference.
+            await self._require_unused_by_snapshots(*payload["in_use"])
         blob = await self._blobs.released_blob(UUID(payload["blob_id"]))
         if blob is None:
             return
         if self._is_held is not None and await self._is_held(blob.id):
             raise TaskPostponed("a backup still reads the blob", HELD_SECONDS)
-        if "in_use" in payload:
-            await self._require_unused_by_snapshots(*payload["in_use"])
+        if self._window is not None:
+            await self._window.admit_removal(blob.id)
         await self._remove_shards(blob)
         hit("jobs.shards_removed")
         await self._blobs.delete_blob_row(blob.id)
@@ -80,10 +86,12 @@ class DeleteObjectHandler:
         if self._snapshot_period is None:
             return
         start, end = await self._snapshot_period()
-        if start <= moved + self._grace_seconds and created <= end:
+        # A blob that seems to have been created after it moved dates from a time when the clock was ahead.
+        if start <= moved + self._grace_seconds and (created <= end or (moved < created and start <= end)):
             # The delay grows with the wait, because the snapshots of a large region are hours apart.
             seconds = min(MAX_SNAPSHOT_WAIT_SECONDS, max(1.0, (time.time() - moved) / 4))
-            raise TaskPostponed("a metadata snapshot still refers to the blob's previous location", seconds)
+            reason = "a metadata snapshot still refers to the blob's previous location"
+            raise TaskPostponed(reason, seconds, priority=HELD_PRIORITY)
 
     async def _remove_shards(self, blob: BlobRecord) -> None:
         failures = await self._transport.delete(blob.shards_id, dict(enumerate(blob.stores)))

@@ -8,7 +8,8 @@ shard. These safeguards prevent a needed file from being removed:
   database before its file is removed (`metadata/redundancy/sweep_rows.py`). A late commit then fails. Copies and
   completed uploads refer only to blobs that already have rows.
 - If the row assigns the shard to another store, the file is removed only after that store's copy has been verified and
-  the row has been checked again.
+  the row has been checked again. If the blob is unreadable without the file, the row is pointed at it instead. An older
+  copy of the database finds the shards that have moved since in this way.
 - Files older than the store's registration are counted but never removed. They indicate a store from another
   deployment, or a database restored to a time before the store existed. A store from another region cannot register at
   all.
@@ -27,9 +28,11 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import replace
 from typing import Protocol, TypeVar
 from uuid import UUID
 
+from dataplane.contracts.storage import BlobRecord
 from dataplane.jobs.scans.findings import REPAIR_REASONS, BlobRows, DamageReporter, KnownBlob
 from dataplane.jobs.scans.orphan_rules import OrphanCandidates, OrphanRules
 from dataplane.jobs.scans.pass_names import REMOVE_ORPHANS, orphans_name
@@ -66,6 +69,10 @@ _ROLLED_BACK = "rolled_back"
 class OrphanRows(BlobRows, Protocol):
     async def bar(self, blob_ids: Sequence[UUID], *, keep_seconds: float) -> frozenset[UUID]:
         """Prevent blobs that have no row from being committed later, and return the IDs for which that succeeded."""
+        ...
+
+    async def move_shards(self, blob: BlobRecord, stores: Sequence[int]) -> bool:
+        """Record new stores for a blob's shards. Return False if the row has changed or is unreferenced."""
         ...
 
 
@@ -212,11 +219,33 @@ class OrphanSweep:
             for shard in shards
             if (row := known.get(shard.blob_id)) is None or not row.names(self._store.number, shard.index)
         ]
+        unassigned = [(shard, row) for shard, row in unassigned if not await self._adopt(shard, row)]
         changed = await self._changed(leaf, [shard.name for shard, _ in unassigned])
         candidates = self._rules.classify(unassigned, changed, self._passes.now())
         for kind, number in candidates.skipped.items():
             progress.count(kind, number)
         return candidates
+
+    async def _adopt(self, shard: FoundShard, row: KnownBlob | None) -> bool:
+        """Point the row of an unreadable blob at an intact shard on this store, and return whether it names it now."""
+        number = self._store.number
+        while row is not None and row.refs > 0 and shard.index < len(row.blob.stores):
+            if row.names(number, shard.index):
+                return True
+            blob = row.blob
+            here = replace(blob, stores=blob.stores_after({shard.index: number}))
+            if await self._is_good(blob, shard.index):
+                break
+            good = await asyncio.gather(*(self._is_good(blob, index) for index in range(len(blob.stores))))
+            if sum(good) >= blob.profile.k or not await self._is_good(here, shard.index, full=True):
+                break
+            if await self._rows.move_shards(blob, here.stores):
+                logger.info("Moved shard found", extra={"blob": str(blob.id), "shard": shard.index, "store": number})
+            row = (await self._rows.blobs([shard.blob_id])).get(shard.blob_id)
+        return False
+
+    async def _is_good(self, blob: BlobRecord, index: int, *, full: bool = False) -> bool:
+        return (await inspect_shard(self._transport, blob, index, full=full)).state is ShardState.GOOD
 
     async def _count(self, progress: PassProgress, _leaf: str, candidates: OrphanCandidates) -> None:
         progress.count("unknown", len(candidates.unknown))

@@ -85,7 +85,8 @@ RELEASE_RETIRED = statement(
             (SELECT id FROM {RETIRED_BLOBS} WHERE retired < least(now(), to_timestamp(%(start)s::float8)) - {_GRACE}
                 ORDER BY retired LIMIT 1),
             (SELECT id FROM {RETIRED_BLOBS}
-                WHERE first_created > to_timestamp(%(end)s::float8) AND retired < now() - {_GRACE}
+                WHERE first_created > to_timestamp(%(end)s::float8) AND first_created <= retired
+                    AND retired < now() - {_GRACE}
                 ORDER BY first_created LIMIT 1)
         )
         RETURNING blob_ids

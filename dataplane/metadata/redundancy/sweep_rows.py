@@ -19,6 +19,7 @@ from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import BLOB, TASK, columns, statement
 from dataplane.metadata.models import BlobRow
 from dataplane.metadata.records.rows import BLOB_FIELDS, read_blob
+from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.metadata.redundancy.store_blobs import BlobPage, BlobSelection, read_page
 from dataplane.metadata.tasks.kinds import TaskKind
 
@@ -124,6 +125,9 @@ class RepairScanRows:
         """
         rows = await self._pool.fetch(BAR_BLOBS, {"blob_ids": UuidArray(blob_ids), "keep_seconds": keep_seconds})
         return frozenset(row[0] for row in rows)
+
+    async def move_shards(self, blob: BlobRecord, stores: Sequence[int]) -> bool:
+        return await RepairRows(self._pool).move_shards(blob, stores)
 
     async def requeue_deletion(self, blob_ids: Sequence[UUID]) -> int:
         """Enqueue a DeleteObject task for each unreferenced blob that lacks one, and return the number added."""

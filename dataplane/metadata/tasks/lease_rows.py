@@ -51,6 +51,14 @@ ACQUIRE = statement(
     """
 )
 
+# No holder asks for that long, so the clock has been set back. A holder that is still alive renews the lease in time.
+LIMIT_EXPIRY = statement(
+    f"""
+    UPDATE {LEASE} SET expires = clock_timestamp() + make_interval(secs => %(ttl_seconds)s::float8)
+    WHERE name = %(name)s::text AND expires > clock_timestamp() + 2 * make_interval(secs => %(ttl_seconds)s::float8)
+    """
+)
+
 _HELD = """
     name = %(name)s::text AND holder = %(holder)s::text AND token = %(token)s::bigint AND expires > clock_timestamp()
     """
@@ -138,6 +146,8 @@ class LeaseRows:
             with self._alone(f"lease:{name}") as locked:
                 grace_seconds = 0.0 if locked else STUCK_LOCK_SECONDS
                 token = self._value(ACQUIRE, {**parameters, "grace_seconds": grace_seconds})
+                if token is None:
+                    self._update(LIMIT_EXPIRY, parameters)
         except OperationalError as error:
             # The holder is currently writing under the lease.
             if getattr(error.__cause__, "sqlstate", None) == _LOCK_NOT_AVAILABLE:

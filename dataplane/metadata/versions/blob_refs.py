@@ -51,7 +51,10 @@ def _occurrences(references: str) -> str:
 
 
 def release_ctes(references: str) -> str:
-    """Return CTEs that release one blob reference for each row of the relation `references`, by its `blob_id`."""
+    """Return CTEs that release one blob reference for each row of the relation `references`, by its `blob_id`.
+
+    A blob that is held for the snapshots has a task already. Its grace period then begins again.
+    """
     return f"""
         , {_occurrences(references)}
         , counted AS (
@@ -60,9 +63,11 @@ def release_ctes(references: str) -> str:
             RETURNING b.id, b.refs
         )
         , task AS (
-            INSERT INTO {TASK} (kind, payload, key)
+            INSERT INTO {TASK} AS t (kind, payload, key)
             SELECT '{TaskKind.DELETE_OBJECT}', jsonb_build_object('blob_id', id), id::text FROM counted WHERE refs = 0
-            ON CONFLICT DO NOTHING
+            ON CONFLICT (kind, key) WHERE NOT dead AND key IS NOT NULL DO UPDATE
+            SET changed = t.changed + 1, created = excluded.created,
+                due = CASE WHEN t.holder IS NULL THEN excluded.due ELSE t.due END
         )
         """
 

@@ -1,6 +1,6 @@
-"""Records on the store itself when it was last swept for orphan shard files, with blocking I/O.
+"""Records on the store itself how far the removal of files has advanced, with blocking I/O.
 
-This detects a database rollback, because a database that has no record of that sweep must be an outdated copy.
+This detects a database rollback, because a database that has no record of that progress must be an outdated copy.
 """
 
 from __future__ import annotations
@@ -12,12 +12,15 @@ from pathlib import Path
 from dataplane.shards.store.durable_directory import sync_directory
 
 MARK_FILE = "swept.json"
+"""The end of the last sweep for orphan shard files."""
+REMOVAL_MARK_FILE = "removed.json"
+"""The latest release of a blob whose shards the node has removed."""
 
 
-def read_mark(store: Path) -> float | None:
-    """Return the time of the last sweep in Unix seconds, or None if there is no valid mark. Raises OSError."""
+def read_mark(store: Path, name: str = MARK_FILE) -> float | None:
+    """Return the time of a mark in Unix seconds, or None if there is no valid mark. Raises OSError."""
     try:
-        document = json.loads((store / MARK_FILE).read_bytes())
+        document = json.loads((store / name).read_bytes())
         return float(document["ended"])
     except FileNotFoundError:
         return None
@@ -25,15 +28,15 @@ def read_mark(store: Path) -> float | None:
         return None
 
 
-def advance_mark(store: Path, ended: float) -> None:
-    """Durably record a sweep's end time, unless the existing mark is at least as recent. Raises OSError."""
-    known = read_mark(store)
+def advance_mark(store: Path, ended: float, name: str = MARK_FILE) -> None:
+    """Durably record a time, unless the existing mark is at least as recent. Raises OSError."""
+    known = read_mark(store, name)
     if known is not None and known >= ended:
         return
-    temporary = store / f"{MARK_FILE}.new"
+    temporary = store / f"{name}.new"
     with open(temporary, "wb") as file:
         file.write(json.dumps({"ended": ended}).encode() + b"\n")
         file.flush()
         os.fsync(file.fileno())
-    os.rename(temporary, store / MARK_FILE)
+    os.rename(temporary, store / name)
     sync_directory(store)

@@ -18,7 +18,7 @@ from prometheus_client import REGISTRY
 
 from dataplane.contracts.objects import DeleteItem
 from dataplane.contracts.storage import BlobRecord, RepairReason
-from dataplane.errors import OperationAborted
+from dataplane.errors import ObjectDamaged, OperationAborted
 from dataplane.jobs.scans import orphans as orphans_module
 from dataplane.jobs.scans.orphan_rules import OrphanRules
 from dataplane.jobs.scans.pass_names import REMOVE_ORPHANS
@@ -184,6 +184,17 @@ async def test_a_misplaced_shard_is_removed_only_if_the_recorded_copy_is_intact(
     await sweep.run()
     assert not left_behind.exists()
     assert metric("anvil_orphan_files", store=str(old_store), kind="misplaced") == 0
+    assert bench.files() == 6
+
+
+async def test_an_older_row_is_pointed_at_the_shards_that_have_moved_since(bench: PassBench) -> None:
+    blob = await bench.put("key")
+    body = await bench.engine.read_all(await bench.engine.objects.open(bench.bucket, "key"))
+    execute(bench.url, "UPDATE blob SET stores = %s WHERE id = %s", [*blob.stores[1:], blob.stores[0]], blob.id)
+    with pytest.raises(ObjectDamaged):
+        await bench.engine.read_all(await bench.engine.objects.open(bench.bucket, "key"))
+    await bench.sweep_orphans()
+    assert await bench.engine.read_all(await bench.engine.objects.open(bench.bucket, "key")) == body
     assert bench.files() == 6
 
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from functools import partial
 
 from anvil_durability.databases.in_thread import in_thread
-from anvil_durability.snapshots.period import NO_SNAPSHOTS, snapshot_period
 from anvil_site.configuration.options import Options
 from anvil_site.node.engine import Engine
+from anvil_site.node.features.storage.past_states import recoverable_period
 from control.models import Bucket
 from control.services.topology.node_versions import exclude_old_nodes, old_nodes
 from dataplane.contracts.storage import ErasureProfile
@@ -15,7 +15,6 @@ from dataplane.erasure.profile import parse_profile
 from dataplane.jobs.packing.compaction import Compactor
 from dataplane.jobs.packing.pack_writer import PackWriter
 from dataplane.jobs.packing.packer import NAME, NodeVersions, Packer, PackSettings
-from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.packs.garbage import GarbageRows
 from dataplane.metadata.packs.moves import PackMoves
 from dataplane.metadata.packs.staging import StagingRows
@@ -40,10 +39,6 @@ def packing_jobs(options: Options, engine: Engine, keeper: LeaseManager) -> list
         partial(in_thread, old_nodes, options.region), partial(in_thread, exclude_old_nodes, options.region)
     )
     return [*compaction, *Packer(staging, garbage, writer, keeper, nodes=nodes, settings=settings).periodic_jobs()]
-
-
-async def recoverable_period(options: Options, pool: MetadataPool) -> tuple[float, float]:
-    return await snapshot_period(pool) if options.metadata_snapshot_interval_seconds else NO_SNAPSHOTS
 
 
 def _bucket_profile(bucket_id: int) -> ErasureProfile | None:

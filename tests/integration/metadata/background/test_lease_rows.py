@@ -42,6 +42,18 @@ async def expire(regional_url: str, name: str) -> None:
         await connection.execute("UPDATE lease SET expires = clock_timestamp() WHERE name = %s", [name])
 
 
+async def test_a_lease_from_a_clock_that_was_ahead_ends_after_its_usual_time(
+    leases: tuple[LeaseRows, LeaseRows], regional_url: str, name: str
+) -> None:
+    async with await psycopg.AsyncConnection.connect(regional_url, autocommit=True) as connection:
+        await connection.execute("INSERT INTO lease VALUES (%s, 'a', 7, now() + interval '1 year')", [name])
+    assert await leases[0].acquire(name, "b", 0.2) is None, "its holder may still be running"
+    async with asyncio.timeout(60):
+        while (token := await leases[0].acquire(name, "b", 0.2)) is None:
+            pass
+    assert token == 8
+
+
 async def test_one_holds_it_until_it_runs_out(
     leases: tuple[LeaseRows, LeaseRows], regional_url: str, name: str
 ) -> None:

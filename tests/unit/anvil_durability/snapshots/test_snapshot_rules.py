@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 from uuid import UUID
 
 import pytest
@@ -53,6 +54,24 @@ def test_ids_carry_time_and_piece_and_are_never_orphans() -> None:
 def test_a_snapshot_becomes_due_at_the_expected_time(catalog: SnapshotCatalog, due_at: float) -> None:
     assert not catalog.is_snapshot_due(due_at - 1, SCHEDULE)
     assert catalog.is_snapshot_due(due_at, SCHEDULE)
+
+
+def test_snapshots_from_a_clock_that_was_ahead_protect_everything_until_they_are_replaced() -> None:
+    ahead, correct = [layout(90_000), layout(91_000)], layout(2000)
+    catalog = SnapshotCatalog(kept=ahead, started_at=91_000, not_before=91_060, checked_at=91_100, scrubbed_at=91_001)
+    catalog.correct_clock(91_200)
+    assert catalog.period(is_writing=False) == (90_000, 91_001)
+    catalog.correct_clock(2000)
+    assert catalog.is_snapshot_due(2000, SCHEDULE)
+    assert catalog.period(is_writing=False) == (-math.inf, math.inf)
+    catalog.add(correct)
+    assert (catalog.kept, catalog.discarded) == ([correct], ahead)
+    start, end = catalog.period(is_writing=False)
+    assert start == 2000 and end > 91_100, "the new snapshot has blobs whose creation is dated ahead"
+
+
+def test_a_recovered_catalog_protects_the_locations_of_its_snapshots() -> None:
+    assert SnapshotCatalog(kept=[layout(100)], damaged=True).period(is_writing=False) == (100, math.inf)
 
 
 def test_the_oldest_snapshot_is_discarded_only_by_a_complete_one() -> None:

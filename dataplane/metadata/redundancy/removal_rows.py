@@ -1,0 +1,82 @@
+"""Dates the release of blobs, and records up to which time the database knows all releases.
+
+A blob is released when its DeleteObject task is created. All times are Unix seconds by the database's clock.
+"""
+
+from __future__ import annotations
+
+from uuid import UUID
+
+from dataplane.metadata.database.pool import MetadataPool
+from dataplane.metadata.database.tables import LEASE, TASK, statement
+from dataplane.metadata.tasks.kinds import TaskKind
+
+LEASE_NAME = "removals"
+"""The name of a lease that is never acquired or backed up. Its cursor is a time that this database has reached."""
+WINDOW_PRIORITY = 2
+"""The priority of the DeleteObject tasks that wait for the end of the recovery window."""
+
+_DELETIONS = f"kind = '{TaskKind.DELETE_OBJECT}' AND NOT dead"
+_REACHED = f"(cursor ->> 'reached')::float8 FROM {LEASE} WHERE name = '{LEASE_NAME}'"
+
+RELEASE_TIME = statement(
+    f"""
+    SELECT extract(epoch FROM created)::float8, extract(epoch FROM clock_timestamp() - created)::float8,
+        (SELECT {_REACHED})
+    FROM {TASK} WHERE {_DELETIONS} AND key = %(blob_id)s::text AND key IS NOT NULL
+    """
+)
+REACHED = statement(f"SELECT {_REACHED}")
+RECORD_REACHED = statement(
+    f"""
+    INSERT INTO {LEASE} AS l (name, holder, token, expires, cursor)
+    VALUES ('{LEASE_NAME}', '', 1, now(), jsonb_build_object(
+        'reached', greatest(extract(epoch FROM clock_timestamp())::float8, %(seconds)s::float8)
+    ))
+    ON CONFLICT (name) DO UPDATE SET cursor = excluded.cursor WHERE l.cursor -> 'reached' < excluded.cursor -> 'reached'
+    """
+)
+KNOWN_RELEASES = f"""
+    SELECT greatest((cursor ->> 'reached')::float8, (
+        SELECT extract(epoch FROM max(created))::float8 FROM {TASK} WHERE kind = '{TaskKind.DELETE_OBJECT}'
+    ))
+    FROM {LEASE} WHERE name = '{LEASE_NAME}'
+    """
+"""The query for the time up to which the database knows all releases. A new or recovered database returns no row."""
+SHORTEN_WAITS = statement(
+    f"""
+    UPDATE {TASK} SET due = least(now(), created) + make_interval(secs => %(seconds)s::float8)
+    WHERE id = ANY (ARRAY(
+        SELECT id FROM {TASK} WHERE {_DELETIONS} AND priority = {WINDOW_PRIORITY} AND holder IS NULL
+            AND due > least(now(), created) + make_interval(secs => %(seconds)s::float8 + 1)
+        LIMIT %(limit)s::bigint FOR UPDATE SKIP LOCKED
+    ))
+    """
+)
+_BATCH_TASKS = 10_000
+
+
+class RemovalRows:
+    def __init__(self, pool: MetadataPool) -> None:
+        self._pool = pool
+
+    async def release_time(self, blob_id: UUID) -> tuple[float, float, float | None] | None:
+        """Return when a blob was released, how long ago that was, and the result of `reached`.
+
+        Return None if the blob has no task.
+        """
+        rows = await self._pool.read(RELEASE_TIME, {"blob_id": str(blob_id)})
+        return (rows[0][0], rows[0][1], rows[0][2]) if rows else None
+
+    async def reached(self) -> float | None:
+        rows = await self._pool.read(REACHED, {})
+        return float(rows[0][0]) if rows else None
+
+    async def record_reached(self, seconds: float) -> None:
+        """Record that the database has reached the present time, or `seconds` if that is later."""
+        await self._pool.execute(RECORD_REACHED, {"seconds": seconds})
+
+    async def shorten_waits(self, window_seconds: float) -> None:
+        """Advance the tasks that were postponed under a longer recovery window."""
+        while await self._pool.execute(SHORTEN_WAITS, {"seconds": window_seconds, "limit": _BATCH_TASKS}):
+            pass
