@@ -5,15 +5,21 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, Callable
 from contextlib import AbstractAsyncContextManager
 from dataclasses import dataclass
+from typing import Final
 
 from anvil_durability.options import DurabilityOptions
 from dataplane.contracts.storage import BlobRecord
+from dataplane.errors import ObjectDamaged, TierUnavailable
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.shards.reading.coded_segments import read_content
+from dataplane.shards.reading.fragments import TooFewFragmentsError
 from dataplane.shards.writing.store_selection import WriteSettings
 from dataplane.tiers.store import TierStore
 from dataplane.transport.base import ShardTransport
 from dataplane.usage.quotas import BucketsOf
+
+UNREADABLE: Final = (ObjectDamaged, TierUnavailable, TooFewFragmentsError)
+"""The errors with which the cluster fails to return a blob's content."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -31,16 +31,19 @@ from anvil_durability.backup.manifest import (
 from anvil_durability.backup.ownership import claim
 from anvil_durability.backup.progress import BackupProgress
 from anvil_durability.backup.repair import BackupRepairResult, check_and_repair, hold_content, release_content
-from anvil_durability.backup.retention import PruneResult, prune_backups
+from anvil_durability.backup.retention import PruneResult, Retention, prune_backups
 from anvil_durability.backup.rows.snapshot import consistent_snapshot
 from anvil_durability.backup.rows.table_files import write_lines, write_tables
-from anvil_durability.backup.rows.tables import BLOB_LIST, DATABASES, dump_query, tables_of
+from anvil_durability.backup.rows.tables import BLOB_LIST, BLOBS_WITHOUT_ROW, DATABASES, dump_query, tables_of
 from anvil_durability.backup.targets.base import BackupFailed, BackupTarget
 from anvil_durability.backup.targets.lock import run_exclusively
 from anvil_durability.backup.vault_keys import find_vault_dependencies
+from anvil_durability.backup.verify import verify_metadata
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_durability.databases.in_thread import in_thread
+from dataplane.crypto.envelope import Envelope
+from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.redundancy.backup_rows import LEASE_NAME
 from dataplane.metadata.tasks.lease_rows import LeaseRows
 from dataplane.tasks.lease_state import HeldLease
@@ -59,12 +62,16 @@ class BackupResult:
     repaired: int
     """The number of damaged content files that were copied again."""
     removed: list[str]
+    spared: list[str]
+    """Backups that have expired, but are retained because newer ones lack content."""
     foreign: list[str]
     """Backups in the target that are retained because they are not known to belong to this deployment."""
     problems: list[str]
     """Messages that describe unrepaired damage or explain why old content was not removed."""
     affected_objects: list[str]
     """Messages that name the objects whose content the backup lacks."""
+    is_complete: bool
+    """Whether the backup has all its files, as far as is known."""
 
 
 async def create(
@@ -72,11 +79,11 @@ async def create(
     target: BackupTarget,
     progress: BackupProgress,
     *,
-    keep: int | None = None,
+    keep: Retention | None = None,
     verify: bool = False,
     adopt: bool = False,
 ) -> BackupResult:
-    """Create a backup, verify it if `verify` is set, and then remove all but the newest `keep` backups.
+    """Create a backup, verify it if `verify` is set, and then remove the backups that `keep` does not cover.
 
     `progress` counts the data written. May raise `BackupFailed`, `LeaseLostError` or `MetadataUnavailable`.
     """
@@ -90,18 +97,29 @@ async def create(
         holdings = await asyncio.to_thread(claim, target, deployment)
         await asyncio.to_thread(write_manifest, target, manifest, deployment.id, backup.vault_keys)
         await release_content(leases, lease)
-        repair, pruned = await backup.check(manifest, everything=verify), PruneResult([])
+        repair, pruned = await backup.check(manifest, everything=verify, metadata=keep is not None), PruneResult()
         problems = [*repair.problems, *map(_describe_missing_key, await in_thread(source.missing_server_keys))]
         if keep is not None and not problems:
             holdings = await asyncio.to_thread(claim, target, deployment)
             # The new backup counts as the newest even if the clock has been set back.
             own = sorted(holdings.own, key=lambda backup_id: backup_id == manifest.id)
-            pruned = await asyncio.to_thread(prune_backups, target, own, keep)
+            envelope = Envelope(KeyRing(*source.options.secret_keys))
+            pruned = await asyncio.to_thread(prune_backups, target, own, keep, envelope)
         problems += filter(None, [pruned.problem])
         repaired = backup.replaced + repair.repaired
         lost = [*manifest.unreadable, *repair.lost_blobs]
         affected = await asyncio.to_thread(describe_affected_objects, source.options, target, manifest, lost)
-        return BackupResult(manifest, deployment.id, repaired, pruned.removed, holdings.foreign, problems, affected)
+        return BackupResult(
+            manifest,
+            deployment.id,
+            repaired,
+            pruned.removed,
+            pruned.spared,
+            holdings.foreign,
+            problems,
+            affected,
+            not (lost or repair.problems),
+        )
 
     return await run_exclusively(source.options, LEASE_NAME, work)
 
@@ -148,12 +166,16 @@ class _Backup:
                 "raise DELETE_GRACE_SECONDS above the time that a backup takes"
             )
         self.replaced = copied.replaced
-        return replace(manifest, unreadable=copied.unreadable)
+        return replace(manifest, unreadable=[*manifest.unreadable, *copied.unreadable])
 
-    async def check(self, manifest: Manifest, *, everything: bool) -> BackupRepairResult:
-        """Verify and repair all files, or only the reused ones that were modified after the previous backup."""
+    async def check(self, manifest: Manifest, *, everything: bool, metadata: bool) -> BackupRepairResult:
+        """Verify and repair all files, or only the reused ones that were modified after the previous backup.
+
+        With `metadata`, the table files are read back in any case.
+        """
         if not everything and self._latest_reused <= self._previous_end:
-            return BackupRepairResult(0, [])
+            problems = verify_metadata(self._target, manifest, BackupProgress()) if metadata else ()
+            return BackupRepairResult(0, await asyncio.to_thread(list, problems))
 
         def is_wanted(blob: StoredBlob) -> bool:
             return everything or (
@@ -186,4 +208,5 @@ def write_rows(
         vault_keys = find_vault_dependencies(options, instant.connections[GLOBAL_ALIAS])
         listed = dump_query(instant.connections[REGIONAL_ALIAS], sql.SQL(BLOB_LIST))
         blobs = write_lines(target, f"{backup_folder(backup_id)}/blobs.gz", listed, None)
-        return replace(manifest, blobs=blobs), vault_keys
+        rowless = [str(blob_id) for blob_id, _ in instant.connections[REGIONAL_ALIAS].execute(BLOBS_WITHOUT_ROW)]
+        return replace(manifest, blobs=blobs, unreadable=rowless), vault_keys

@@ -49,7 +49,7 @@ class Manifest:
     Each line of the list contains a blob id and the length of its file.
     """
     unreadable: list[str] = field(default_factory=list)
-    """Blobs that had lost too many shards to be read."""
+    """Blobs that could not be read. Those that had no row are not in the list of blobs."""
     format: int = FORMAT
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 
 from anvil_durability.backup.cluster_stores import BackupSource
@@ -70,13 +70,23 @@ async def check_and_repair(
     problems = await asyncio.to_thread(lambda: list(verify_metadata(target, manifest, progress)))
     if await asyncio.to_thread(find_damage, target, manifest.blobs):
         return BackupRepairResult(0, problems)
-    findings = verify_content(target, manifest, progress, wanted)
-    if not (found := await asyncio.to_thread(lambda: sum(1 for _ in findings))):
+    found: set[str] = set()  # The damaged blobs, and later those of them that the copying does not see.
+    findings = verify_content(target, manifest, progress, wanted, found.add)
+    if not await asyncio.to_thread(lambda: sum(1 for _ in findings)):
         return BackupRepairResult(0, problems)
+
+    def to_copy() -> Iterator[StoredBlob]:
+        for blob in stored_blobs(target, manifest.blobs):
+            if not blob.is_usable:
+                found.discard(blob.id)
+            yield blob
+
     written = BackupProgress()
-    copied = await copy_missing_blobs(source, target, stored_blobs(target, manifest.blobs), written)
-    for blob_ids, reason in ((copied.unreadable, "cannot read it either"), (copied.deleted, "no longer has it")):
+    copied = await copy_missing_blobs(source, target, to_copy(), written)
+    unlisted = sorted(found.intersection(manifest.unreadable))
+    lost = ((copied.unreadable + unlisted, "cannot read it either"), (copied.deleted, "no longer has it"))
+    for blob_ids, reason in lost:
         problems += [f"{blob_file(each)} is missing or damaged, and the cluster {reason}" for each in blob_ids]
-    if (unmarked := found - written.blobs - len(copied.unreadable) - len(copied.deleted)) > 0:
+    if unmarked := len(found) - len(unlisted):
         problems.append(f"{unmarked:,} damaged files could not be marked for repair: `anvil backup verify` says why")
-    return BackupRepairResult(written.blobs, problems, [*copied.unreadable, *copied.deleted])
+    return BackupRepairResult(written.blobs, problems, [*copied.unreadable, *copied.deleted, *sorted(found)])

@@ -21,6 +21,8 @@ from django.db import connections, transaction
 
 from anvil_durability.backup.cluster_stores import ClusterStores, RestoreDestination
 from anvil_durability.backup.content.blob_files import read_blob
+from anvil_durability.backup.content.damaged_packs import PackImage, replace_pack
+from anvil_durability.backup.content.lost_blobs import without_shards
 from anvil_durability.backup.manifest import Manifest, ManifestFile, complete_backups
 from anvil_durability.backup.progress import BackupProgress
 from anvil_durability.backup.rows.data_migrations import replay_data_migrations
@@ -49,6 +51,7 @@ from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.erasure.profile import parse_profile
 from dataplane.metadata.database.tables import BLOB, LEASE, PACK, VECTOR_ITEM
+from dataplane.metadata.packs.entries import PackEntries
 from dataplane.metadata.tasks.lease_rows import LeaseRows
 from dataplane.search.vectors.item_rows import VectorsUnavailable
 from dataplane.shards.blob_ids import new_blob_id
@@ -125,8 +128,8 @@ async def restore(
             if await asyncio.to_thread(steps.has_new_formats):
                 await in_thread(require_format_support, options.region)
             await leases.save_cursor(*held, cursor)
-            losses = await steps.load(cursor["attempt"])
-        await steps.finish(aliases, cursor["attempt"])
+            losses = await steps.load(cursor["attempt"], cursor.get("losses", {}).get("blob_ids", ()))
+        await steps.finish(aliases, cursor["attempt"], losses)
         await leases.save_cursor(*held, {**await leases.read_cursor(RESTORE_LEASE), "done": True})
         return losses
 
@@ -242,6 +245,10 @@ class _Restore:
         self._progress = progress
         self._losses = RestoreLosses()
         self._unreadable = set(manifest.unreadable)
+        self._unlisted = set(manifest.unreadable)
+        """The unreadable blobs whose rows have not been seen. Those that remain at the end have none."""
+        self._lost: list[tuple[_Row, BlobRecord]] = []
+        self._lost_before: set[UUID] = set()
         self._envelope = Envelope(KeyRing(*self._options.secret_keys))
         self._urls = urls_by_alias(self._options)
         self._settings = destination.write_settings
@@ -265,20 +272,26 @@ class _Restore:
         needed = [table for table in self._manifest.tables if DATABASES[table["database"]] in aliases]
         require_intact(self._target, self._manifest, needed)
 
-    async def load(self, attempt: str) -> RestoreLosses:
-        """Restore the content, the regional rows and then the global ones."""
+    async def load(self, attempt: str, lost_before: Iterable[str]) -> RestoreLosses:
+        """Restore the content, the regional rows and then the global ones.
+
+        `lost_before` has the blobs to which an interrupted run gave a row without shards. They are tried again.
+        """
+        self._lost_before = set(map(UUID, lost_before))
         [blobs] = [table for table in self._manifest.tables if table["table"] == BLOB]
         async with self._open_stores() as stores:
             rows = self._rows(blobs)
             while page := await asyncio.to_thread(lambda: list(islice(rows, _PAGE_SIZE))):
                 await self._put(page, blobs["columns"], stores)
-        await asyncio.to_thread(self._load_regional)
+        self._losses.unreadable += (rowless := sorted(self._unlisted))
+        self._losses.blob_ids += rowless
+        await asyncio.to_thread(self._load_regional, blobs["columns"])
         if not self._request.region_only:
             await in_thread(self._load_global, attempt)
         return self._losses
 
-    async def finish(self, aliases: Sequence[str], attempt: str) -> None:
-        """Complete the restore: apply the data migrations that the backup lacks, and release the background tasks.
+    async def finish(self, aliases: Sequence[str], attempt: str, losses: RestoreLosses) -> None:
+        """Apply the data migrations that the backup lacks, save what is intact in damaged packs, and release the tasks.
 
         These steps are safe to repeat, even while clients write.
         """
@@ -286,7 +299,17 @@ class _Restore:
             await in_thread(make_missing_bucket_states, self._options.region)
             await in_thread(self._finish_region, attempt)
         await in_thread(replay_data_migrations, self._manifest, aliases)
+        if losses.blob_ids:
+            await self._restore_intact_bodies(map(UUID, losses.blob_ids))
         await asyncio.to_thread(self._release_tasks)
+
+    async def _restore_intact_bodies(self, blob_ids: Iterable[UUID]) -> None:
+        async with self._open_stores() as stores:
+            for blob_id in blob_ids:
+                if (listing := await PackEntries(stores.pool).listing(blob_id)) is not None:
+                    image = PackImage(listing.entries)
+                    await asyncio.to_thread(image.fill_from_backup, self._target, blob_id)
+                    await replace_pack(stores, self._settings, blob_id, listing, image)
 
     def _require_no_client_data(self) -> None:
         """Raise `BackupFailed` if clients have written to the cluster.
@@ -315,13 +338,14 @@ class _Restore:
             release_tasks(connection)
             connection.commit()
 
-    def _load_regional(self) -> None:
+    def _load_regional(self, blob_columns: Sequence[str]) -> None:
         with open_connection(self._urls[REGIONAL_ALIAS]) as connection:
             disable_timeouts(connection)
             connection.execute("LOCK TABLE object_version IN SHARE ROW EXCLUSIVE MODE")
             self._require_no_client_data()
             advance_sequences(connection, self._manifest.sequences["regional"])
             load_regional_with_tasks_held(connection, self._options.region, self._table_dumps("regional"))
+            self._insert(connection, self._lost, blob_columns)
             connection.execute(_MARK, [json.dumps({"losses": asdict(self._losses)})])
             connection.commit()
 
@@ -362,7 +386,8 @@ class _Restore:
     async def _put(self, page: Sequence[_Row], columns: Sequence[str], stores: ClusterStores) -> None:
         """Restore a page of blobs. Shards are written before rows, so a row implies that its shards exist."""
         known = await asyncio.to_thread(self._reference_counts, [row.blob.id for row in page])
-        waiting = iter([row for row in page if not known.get(row.blob.id)])
+        waiting = iter([row for row in page if not known.get(row.blob.id) or row.blob.id in self._lost_before])
+        self._unlisted -= {str(row.blob.id) for row in page}
         placed: list[tuple[_Row, BlobRecord]] = []
 
         async def restore_blobs() -> None:
@@ -381,6 +406,7 @@ class _Restore:
                         self._losses.damaged.append(str(damage))
                     if len(self._losses.damaged) > _MAX_DAMAGED:
                         raise
+                    self._lost.append((row, await without_shards(stores.transport, blob, self._settings)))
                     continue
                 self._progress.blobs += 1
                 self._progress.bytes += row.blob.size
@@ -388,7 +414,7 @@ class _Restore:
         async with asyncio.TaskGroup() as group:
             for _ in range(_CONCURRENT_BLOBS):
                 group.create_task(restore_blobs())
-        await asyncio.to_thread(self._insert, placed, columns)
+        await asyncio.to_thread(self._commit_rows, placed, columns)
 
     def _reference_counts(self, blob_ids: Sequence[UUID]) -> dict[UUID, int]:
         """Return the reference count of each blob that has a row.
@@ -399,12 +425,18 @@ class _Restore:
             found = connection.execute("SELECT id, refs FROM blob WHERE id = ANY (%s)", [list(blob_ids)])
             return dict(found.fetchall())
 
-    def _insert(self, placed: Sequence[tuple[_Row, BlobRecord]], columns: Sequence[str]) -> None:
+    def _commit_rows(self, placed: Sequence[tuple[_Row, BlobRecord]], columns: Sequence[str]) -> None:
         with open_connection(self._urls[REGIONAL_ALIAS]) as connection:
-            ids = [blob.id for _, blob in placed]
-            connection.execute("DELETE FROM blob WHERE id = ANY (%s) AND refs = 0", [ids])
-            load(connection, BLOB, columns, (_row_with_placement(row, blob, columns) for row, blob in placed))
+            self._insert(connection, placed, columns)
             connection.commit()
+
+    def _insert(
+        self, connection: Connection, placed: Sequence[tuple[_Row, BlobRecord]], columns: Sequence[str]
+    ) -> None:
+        ids = [blob.id for _, blob in placed]
+        again = list(self._lost_before.intersection(ids))
+        connection.execute("DELETE FROM blob WHERE id = ANY (%s) AND (refs = 0 OR id = ANY (%s))", [ids, again])
+        load(connection, BLOB, columns, (_row_with_placement(row, blob, columns) for row, blob in placed))
 
 
 def _row_with_placement(row: _Row, blob: BlobRecord, columns: Sequence[str]) -> bytes:

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from heapq import merge
+from itertools import pairwise
 
 from anvil_durability.backup.content.stored_blobs import blob_id_of, listed_blobs
+from anvil_durability.backup.last_copies import BackupGaps
 from anvil_durability.backup.manifest import (
     BACKUPS,
     BLOBS,
     ManifestFile,
+    backup_time,
     complete_backups,
     is_backup_id,
     manifest_file,
@@ -19,33 +21,67 @@ from anvil_durability.backup.manifest import (
 )
 from anvil_durability.backup.targets.base import BackupFailed, BackupTarget, DamagedFile
 from anvil_durability.backup.verify import find_damage
+from dataplane.crypto.envelope import Envelope
 
 
 @dataclass(frozen=True, slots=True)
+class Retention:
+    count: int
+    """The number of backups to keep."""
+    every_seconds: int | None = None
+    """The interval of a schedule, whose repetitions of an incomplete backup must not displace older backups."""
+
+    def is_repeated(self, backup_id: str, next_id: str) -> bool:
+        """Return whether two backups fall into the same interval of the schedule."""
+        if self.every_seconds is None:
+            return False
+        first, second = (backup_time(each).timestamp() // self.every_seconds for each in (backup_id, next_id))
+        return first == second
+
+
+@dataclass(slots=True)
 class PruneResult:
-    removed: list[str]
+    removed: list[str] = field(default_factory=list)
+    spared: list[str] = field(default_factory=list)
+    """Expired backups that stay because newer ones lack content."""
     problem: str | None = None
     """The reason why pruning was incomplete, if it was."""
 
 
-def prune_backups(target: BackupTarget, own: Sequence[str], count: int) -> PruneResult:
-    """Remove all but the last `count` of the `own` backups. Always retain the newest backup that has all its blobs.
+def prune_backups(target: BackupTarget, own: Sequence[str], retention: Retention, envelope: Envelope) -> PruneResult:
+    """Remove all but the last of the `own` backups.
 
+    Always retain the newest backup that has all its blobs, and the last good copy of each object in a retained backup.
     The caller must own the target, and no backup may be running there. A failure is returned rather than raised: if it
     failed the backup, every retry would displace another old backup.
     """
-    removed: list[str] = []
+    result = PruneResult()
     try:
-        return PruneResult(removed, _prune(target, own, count, removed))
+        expired, result.spared = _select(target, own, retention, envelope)
+        result.problem = _prune(target, expired, result.removed)
     except BackupFailed as error:
-        return PruneResult(removed, f"The removal of old backups has stopped: {error}")
+        result.problem = f"The removal of old backups has stopped: {error}"
+    return result
 
 
-def _prune(target: BackupTarget, own: Sequence[str], count: int, removed: list[str]) -> str | None:
-    """Remove old backups, appending their ids to `removed`. Return a reason if their content could not be removed."""
-    complete = next((backup_id for backup_id in reversed(own) if _has_all_blobs(target, backup_id)), None)
-    old = [backup_id for backup_id in own[: max(0, len(own) - count)] if backup_id != complete]
-    for backup_id in old:
+def _select(
+    target: BackupTarget, own: Sequence[str], retention: Retention, envelope: Envelope
+) -> tuple[list[str], list[str]]:
+    """Return the backups to remove, and those that stay although they have expired."""
+    repeated = [backup_id for backup_id, next_id in pairwise(own) if retention.is_repeated(backup_id, next_id)]
+    if len(own) <= retention.count and not repeated:
+        return [], []
+    gaps = BackupGaps(target, own, envelope)
+    kept = [each for each in own if each not in repeated or gaps.is_complete(each)][-retention.count :]
+    complete = next((each for each in reversed(own) if gaps.is_complete(each)), None)
+    spared = [] if complete is None or complete in kept else [complete]
+    spared += gaps.last_copies([*spared, *kept], [each for each in own if each not in (*kept, *spared)])
+    return [each for each in own if each not in (*kept, *spared)], sorted(spared)
+
+
+def _prune(target: BackupTarget, expired: Sequence[str], removed: list[str]) -> str | None:
+    """Remove backups, appending their ids to `removed`. Return a reason if their content could not be removed."""
+    for backup_id in expired:
         # Remove the manifest first, so that a partly removed backup is never read.
         target.remove(manifest_file(backup_id))
         removed.append(backup_id)
@@ -60,12 +96,6 @@ def _prune(target: BackupTarget, own: Sequence[str], count: int, removed: list[s
         return f"No content was removed, because it is unknown what a kept backup needs: {error}"
     _remove_content(target, merge(*(listed_blobs(target, listed) for listed in lists)))
     return None
-
-
-def _has_all_blobs(target: BackupTarget, backup_id: str) -> bool:
-    with suppress(DamagedFile):
-        return not read_manifest(target, backup_id).unreadable
-    return False
 
 
 def _intact_list(target: BackupTarget, backup_id: str) -> ManifestFile:

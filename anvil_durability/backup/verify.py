@@ -54,7 +54,7 @@ def verify_content(
 ) -> Iterator[str]:
     """Check the `wanted` blobs. The backup's list of blobs must be intact."""
     unreadable = set(manifest.unreadable)
-    for blob in filter(wanted, stored_blobs(target, manifest.blobs)):
+    for blob in filter(wanted, _with_unlisted(stored_blobs(target, manifest.blobs), set(unreadable))):
         if blob.modified is None and blob.id in unreadable:
             on_lost(blob.id)
             yield f"blob {blob.id} was unreadable when the backup was made"
@@ -66,6 +66,13 @@ def verify_content(
             on_lost(blob.id)
             yield f"{error}{_mark(target, blob)}"
         progress.blobs += 1
+
+
+def _with_unlisted(listed: Iterator[StoredBlob], unreadable: set[str]) -> Iterator[StoredBlob]:
+    for blob in listed:
+        unreadable.discard(blob.id)
+        yield blob
+    yield from (StoredBlob(blob_id, None, False) for blob_id in sorted(unreadable))
 
 
 def _mark(target: BackupTarget, blob: StoredBlob) -> str:

@@ -38,6 +38,8 @@ class BackupSchedule(models.Model):
     """The ID of the most recent backup."""
     last_error = models.CharField(max_length=1000, blank=True)
     """The error from the last attempt, or an empty string if it succeeded."""
+    failures = models.PositiveIntegerField(default=0, db_default=0)
+    """The number of attempts since the last complete backup."""
 
     class Meta:
         ordering = ["id"]

@@ -3,11 +3,22 @@
 from __future__ import annotations
 
 from dataclasses import asdict, dataclass
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from django.db import transaction
-from django.db.models import Count, F, Min, Q
+from django.db.models import (
+    Count,
+    DateTimeField,
+    DurationField,
+    Expression,
+    ExpressionWrapper,
+    F,
+    Min,
+    Q,
+    QuerySet,
+    Value,
+)
 from django.db.models.functions import Least, Now
 
 from control.backup_destination import BackupDestination
@@ -16,13 +27,18 @@ from control.services import audit
 from control.services.origin import AuditOrigin
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidArgument, NoSuchResource
+from dataplane.runtime.backoff import Backoff
 
 MIN_INTERVAL_SECONDS = 300
 RETRY_SECONDS = 3600
-"""The delay before retrying a failed backup, unless the schedule's interval is shorter."""
+"""The longest delay before retrying a failed backup, unless the schedule's interval is shorter."""
+FIRST_RETRY_SECONDS = 60
+CLAIM_SECONDS = 300
+"""The time after which a backup is due again if its node has stopped renewing the claim."""
 
 LATE_SECONDS = 3600
 """The time after which an overdue backup counts as late. Nodes check for due backups several times a minute."""
+_INTERVAL = ExpressionWrapper(F("every_seconds") * timedelta(seconds=1), output_field=DurationField())
 
 
 class ScheduleSummary(NamedTuple):
@@ -33,6 +49,22 @@ class ScheduleSummary(NamedTuple):
     late: int
     oldest: str | None
     """The ID of the oldest among the latest backups of all schedules."""
+
+
+class BackupClaim(NamedTuple):
+    """A schedule whose backup this node is making."""
+
+    schedule: BackupSchedule
+    started_at: datetime
+
+    @property
+    def row(self) -> QuerySet[BackupSchedule]:
+        return BackupSchedule.objects.filter(pk=self.schedule.pk)
+
+    @property
+    def next_due(self) -> Expression:
+        """The next regular time. It follows a change of the interval during the backup."""
+        return ExpressionWrapper(Value(self.started_at) + _INTERVAL, output_field=DateTimeField())
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,17 +146,27 @@ def remove(region: Region, place: str, *, origin: AuditOrigin) -> None:
         audit.record(origin, "backup.unschedule", place, before=before)
 
 
-def claim_due(region: str, node_id: str) -> BackupSchedule | None:
-    """Claim a due schedule for this node, or return None. No other node can claim it until it is due again."""
+def claim_due(region: str, node_id: str) -> BackupClaim | None:
+    """Claim a due schedule for this node, or return None. No other node can claim it until it is due again.
+
+    A backup that is more than an interval away was scheduled by a clock that was ahead, and counts as due.
+    """
+    too_late = Now() + _INTERVAL + timedelta(seconds=CLAIM_SECONDS)
     with transaction.atomic():
         due = BackupSchedule.objects.select_for_update(skip_locked=True, of=("self",)).filter(
-            region__name=region, paused=False, due_at__lte=Now(), node_id__in=("", node_id)
+            Q(due_at__lte=Now()) | Q(due_at__gt=too_late), region__name=region, paused=False, node_id__in=("", node_id)
         )
-        schedule = due.order_by("due_at").first()
-        if schedule is not None:
-            schedule.due_at = Now() + timedelta(seconds=schedule.every_seconds)
-            schedule.save(update_fields=["due_at"])
-    return schedule
+        schedule = due.annotate(now=Now()).order_by("due_at").first()
+        if schedule is None:
+            return None
+        claim = BackupClaim(schedule, schedule.now)
+        renew_claim(claim)
+    return claim
+
+
+def renew_claim(claim: BackupClaim) -> None:
+    """Keep a running backup from being due. This ends after one interval, so that a hanging backup is reported late."""
+    claim.row.update(due_at=Least(Now() + timedelta(seconds=CLAIM_SECONDS), claim.next_due))
 
 
 def is_verification_due(schedule: BackupSchedule) -> bool:
@@ -139,20 +181,21 @@ def mark_verified(schedule: BackupSchedule) -> None:
     BackupSchedule.objects.filter(pk=schedule.pk).update(verified_at=Now())
 
 
-def mark_done(schedule: BackupSchedule, backup_id: str | None, problem: str = "") -> None:
-    """Record a finished backup on its schedule. `backup_id` is None if the backup is missing object data.
+def mark_done(claim: BackupClaim, backup_id: str, problem: str = "") -> None:
+    """Record a complete backup on its schedule. A `problem` is stored as its last error, which triggers an alert."""
+    claim.row.update(last_backup=backup_id, last_error=problem[:1000], failures=0, due_at=claim.next_due)
 
-    A `problem` is stored as the schedule's last error, which triggers an alert. It does not make the next backup due
-    earlier, because each new backup displaces an older one.
+
+def mark_failed(claim: BackupClaim, reason: str, *, is_made: bool = False) -> None:
+    """Record an attempt that failed, or whose backup `is_made` but incomplete, and repeat it early.
+
+    The delay grows, so an object that stays unreadable soon causes no more backups than the schedule asks for.
     """
-    BackupSchedule.objects.filter(pk=schedule.pk).update(
-        last_backup=backup_id or F("last_backup"), last_error=problem[:1000]
-    )
-
-
-def mark_failed(schedule: BackupSchedule, reason: str) -> None:
-    retry_at = Now() + timedelta(seconds=min(RETRY_SECONDS, schedule.every_seconds))
-    BackupSchedule.objects.filter(pk=schedule.pk).update(last_error=reason[:1000], due_at=retry_at)
+    schedule = claim.schedule
+    longest_seconds = schedule.every_seconds if is_made else min(RETRY_SECONDS, schedule.every_seconds)
+    seconds = Backoff(FIRST_RETRY_SECONDS, max_seconds=longest_seconds).delay_seconds(schedule.failures + 1)
+    retry_at = Now() + timedelta(seconds=seconds)
+    claim.row.update(last_error=reason[:1000], failures=F("failures") + 1, due_at=retry_at)
 
 
 def summarize(region: str) -> ScheduleSummary:

@@ -12,6 +12,7 @@ from uuid import UUID
 from psycopg import sql
 from psycopg.errors import UniqueViolation
 
+from anvil_durability.backup.bucket.blob_rows import BLOBS, release_holds
 from anvil_durability.backup.rows.snapshot import Connection
 from anvil_durability.backup.rows.tables import columns_of
 from anvil_durability.backup.targets.base import BackupFailed
@@ -34,7 +35,6 @@ from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus
 _BATCH_KEYS: Final = 32
 VERSIONS: Final = "backup_version"
 PARTS: Final = "backup_part"
-BLOBS: Final = "backup_blob"
 PACK_COPIES: Final = "backup_pack_copy"
 
 _SKIP_EXISTING_KEYS: Final = f"""
@@ -104,13 +104,17 @@ class BucketRestoreReport:
     left_out: int = 0
     changed: int = 0
     repaired: int = 0
-    """The blobs and packs whose unreadable shards were replaced."""
+    """The blobs and packs whose unreadable content was replaced, in full or in part."""
     behind_marker: int = 0
     """Keys of the backup that are skipped because they have a delete marker now."""
 
     def omit(self, what: str, reason: str) -> None:
         self.left_out += 1
         self.notify(f"{what} is left out: {reason}.")
+
+    def record_unrepaired(self, key: str, version_id: str, reason: str) -> None:
+        self.left_out += 1
+        self.notify(f"{_version(key, version_id)} is still unreadable: {reason}.")
 
     def record_acl_change(self, key: str, version_id: str, reason: str) -> None:
         self.changed += 1
@@ -158,6 +162,19 @@ def exclude_without_server_key(connection: Connection, key_ids: Sequence[str], r
         """
     reason = "its server key is missing from ANVIL_SECRET_ENCRYPTION_PREVIOUS_KEYS"
     exclude_versions(connection, condition, {"ids": ["", *key_ids]}, reason, report)
+
+
+def exclude_without_blob_row(connection: Connection, report: BucketRestoreReport) -> None:
+    """Exclude the versions that refer to a blob of which the backup has no row."""
+    condition = f"""
+        EXISTS (
+            SELECT FROM (
+                SELECT coalesce({VERSIONS}.blob_id, {VERSIONS}.pack_id) AS id
+                UNION ALL SELECT blob_id FROM {PARTS} p WHERE p.version_row_id = {VERSIONS}.id
+            ) used WHERE used.id IS NOT NULL AND NOT EXISTS (SELECT FROM {BLOBS} b WHERE b.id = used.id)
+        )
+        """
+    exclude_versions(connection, condition, {}, "its content was already lost when the backup was made", report)
 
 
 def totals(connection: Connection, keys: Sequence[str] | None = None) -> tuple[int, int, int]:
@@ -208,9 +225,9 @@ def commit(
     keys: Sequence[str],
     bucket_id: int,
     needed: Mapping[UUID, int],
-    written: Sequence[BlobRecord],
+    hold_ids: Sequence[int],
 ) -> bool:
-    """Insert the versions of `keys` and their blob references in one transaction.
+    """Insert the versions of `keys` and their blob references in one transaction, which also ends the holds.
 
     Return False and leave the live tables unchanged if a blob was deleted or a client wrote one of the keys in the
     meantime.
@@ -220,16 +237,11 @@ def commit(
     if connection.execute(_USE_PACKS, [list(keys)]).fetchone() != (True,):
         connection.rollback()
         return False
-    new = {blob.id: blob for blob in written}
     for blob_id, ref_count in needed.items():
-        taken = (
-            _insert_blob(connection, new[blob_id], ref_count)
-            if blob_id in new
-            else connection.execute(_ADD_REFERENCES, [ref_count, blob_id]).rowcount
-        )
-        if not taken:
+        if not connection.execute(_ADD_REFERENCES, [ref_count, blob_id]).rowcount:
             connection.rollback()
             return False
+    release_holds(connection, hold_ids)
     try:
         _insert_versions(connection, keys, bucket_id)
     except UniqueViolation:
@@ -239,40 +251,6 @@ def commit(
         return False
     connection.commit()
     return True
-
-
-def _insert_blob(connection: Connection, blob: BlobRecord, ref_count: int) -> int:
-    """Insert a blob row and return the row count, which is 0 if another process inserted it first.
-
-    A row that is awaiting deletion is overwritten, and the deleting process then skips it.
-    """
-    changed = {
-        "refs": ref_count,
-        "k": blob.profile.k,
-        "m": blob.profile.m,
-        "stores": list(blob.stores),
-        "coded_as": blob.coded_as,
-        "tier_copy_id": None,
-        "tier_id": None,
-    }
-    kept = [name for name in columns_of(connection, BLOB) if name not in changed]
-    names = [*kept, *changed]
-    return connection.execute(
-        sql.SQL(
-            "INSERT INTO {blob} ({names}) SELECT {kept}, {new} FROM {source} WHERE id = %(id)s "
-            "ON CONFLICT (id) DO UPDATE SET {updates} WHERE {blob}.refs = 0"
-        ).format(
-            blob=sql.Identifier(BLOB),
-            source=sql.Identifier(BLOBS),
-            names=_names(names),
-            kept=_names(kept),
-            new=sql.SQL(", ").join(map(sql.Placeholder, changed)),
-            updates=sql.SQL(", ").join(
-                sql.SQL("{} = excluded.{}").format(sql.Identifier(name), sql.Identifier(name)) for name in names[1:]
-            ),
-        ),
-        {**changed, "id": blob.id},
-    ).rowcount
 
 
 def _insert_versions(connection: Connection, keys: Sequence[str], bucket_id: int) -> None:

@@ -11,11 +11,15 @@ from collections.abc import Sequence
 from typing import Final
 from uuid import UUID
 
-from anvil_durability.backup.bucket.objects import BLOBS, PACK_COPIES, VERSIONS
+from anvil_durability.backup.bucket.blob_rows import BLOBS
+from anvil_durability.backup.bucket.objects import PACK_COPIES, VERSIONS, BucketRestoreReport, exclude_versions
+from anvil_durability.backup.content.damaged_packs import PackImage
 from anvil_durability.backup.rows.snapshot import Connection
+from anvil_durability.backup.targets.base import FileSource
 from dataplane.contracts.storage import BlobRecord
 from dataplane.metadata.database.tables import PACK, columns
 from dataplane.metadata.models import BlobRow
+from dataplane.metadata.packs.entries import ENTRY_COLUMNS, read_entry
 from dataplane.metadata.records.rows import BLOB_FIELDS, STANDARD, read_blob
 
 _MISSING: Final = f"""
@@ -34,6 +38,19 @@ def missing_packs(connection: Connection, keys: Sequence[str]) -> list[tuple[Blo
     missing = [(read_blob(row), storage_class) for storage_class, *row in connection.execute(_MISSING, [list(keys)])]
     connection.rollback()  # Do not leave a transaction open while content is written.
     return missing
+
+
+def intact_bodies(
+    connection: Connection, source: FileSource, pack_id: UUID, damage: str, report: BucketRestoreReport
+) -> bytes:
+    """Return the content of a damaged pack with its intact bodies, and exclude the versions of the others."""
+    rows = connection.execute(f"SELECT {ENTRY_COLUMNS} FROM {VERSIONS} WHERE pack_id = %s", [pack_id]).fetchall()
+    connection.rollback()
+    image = PackImage(map(read_entry, rows))
+    image.fill_from_backup(source, pack_id)
+    condition = "pack_id = %(pack_id)s AND pack_offset = ANY (%(offsets)s)"
+    exclude_versions(connection, condition, {"pack_id": pack_id, "offsets": list(image.missing)}, damage, report)
+    return bytes(image.content) if image.found else b""
 
 
 def record_copy(connection: Connection, saved_id: UUID, copy_id: UUID) -> None:

@@ -8,18 +8,21 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import Final
 from uuid import UUID
 
+import psycopg
 from django.db import transaction
 
-from anvil_durability.backup.bucket import objects, packs
+from anvil_durability.backup.bucket import blob_rows, objects, packs
 from anvil_durability.backup.bucket.access_entries import access_entry_notices
-from anvil_durability.backup.bucket.content_repair import LIST_CONTENT, repair_content
+from anvil_durability.backup.bucket.blob_rows import BLOBS
+from anvil_durability.backup.bucket.content_repair import LIST_CONTENT, NO_ROW, ContentRepair
 from anvil_durability.backup.bucket.grantees import stale_grant_warnings
-from anvil_durability.backup.bucket.objects import BLOBS, PARTS, PREPARE_TABLES, VERSIONS, BucketRestoreReport
+from anvil_durability.backup.bucket.objects import PARTS, PREPARE_TABLES, VERSIONS, BucketRestoreReport
 from anvil_durability.backup.bucket.rows import (
     BUCKET,
     DOCUMENT,
@@ -31,6 +34,7 @@ from anvil_durability.backup.bucket.rows import (
 from anvil_durability.backup.bucket.rules import BucketRules
 from anvil_durability.backup.cluster_stores import ClusterStores, RestoreDestination
 from anvil_durability.backup.content.blob_files import read_blob
+from anvil_durability.backup.content.lost_blobs import without_shards
 from anvil_durability.backup.deployment import DeploymentIdentity
 from anvil_durability.backup.manifest import Manifest
 from anvil_durability.backup.progress import BackupProgress
@@ -49,6 +53,7 @@ from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import StorageQuotaExceeded
+from dataplane.jobs.packing.pack_writer import store_pack
 from dataplane.metadata.database.tables import (
     BLOB,
     BUCKET_STATE,
@@ -96,7 +101,8 @@ class BucketRestore:
         self._buckets_of = destination.buckets_of
         self._target = target
         self._manifest = manifest
-        self._tables = SavedTables(target, manifest, Envelope(KeyRing(*self._options.secret_keys)))
+        self._envelope = Envelope(KeyRing(*self._options.secret_keys))
+        self._tables = SavedTables(target, manifest, self._envelope)
         self._progress = progress
         self._report = report
         self._settings = destination.write_settings
@@ -119,10 +125,14 @@ class BucketRestore:
                     async with quotas.reserve_quota(bucket, objects=versions, size=size) as reservation:
                         reservation.release()
                     await in_thread(self._record, request, bucket, versions)
+                    await self._add_missing_rows(connection, stores)
+                    write = partial(self._write, stores=stores)
+                    repair = ContentRepair(
+                        stores, self._target, self._envelope, self._settings, write, lease, self._report
+                    )
                     if request.repair:
-                        write = partial(self._write, stores=stores)
-                        await repair_content(connection, stores, write, lease, self._report)
-                    await self._restore_keys(connection, bucket, rules, stores, quotas)
+                        await repair.repair_listed(connection)
+                    await self._restore_keys(connection, bucket, rules, repair, quotas)
                 except StorageQuotaExceeded as error:
                     raise BackupFailed(f"{error} Raise the quota and run the command again.") from error
         await in_thread(self._report_other_rows, saved, bucket)
@@ -157,6 +167,13 @@ class BucketRestore:
             connection.execute(change, {"bucket_id": bucket_id})
         connection.commit()
         objects.exclude_without_server_key(connection, list(self._options.secret_keys[1]), self._report)
+        objects.exclude_without_blob_row(connection, self._report)
+
+    async def _add_missing_rows(self, connection: Connection, stores: ClusterStores) -> None:
+        """Give referenced blobs the rows that they lack, so that they can be repaired and are counted correctly."""
+        for saved, refs in await asyncio.to_thread(blob_rows.blobs_without_row, connection):
+            blob = await without_shards(stores.transport, saved, self._settings)
+            await asyncio.to_thread(blob_rows.add_lost_blob, connection, blob, refs)
 
     def _record(self, request: BucketRestoreRequest, bucket: BucketRecord, versions: int) -> None:
         """Write the audit entry before the first object, so that an interrupted restore has one too."""
@@ -176,7 +193,7 @@ class BucketRestore:
         connection: Connection,
         bucket: BucketRecord,
         rules: BucketRules,
-        stores: ClusterStores,
+        repair: ContentRepair,
         quotas: QuotaEnforcer,
     ) -> None:
         after = ""
@@ -184,26 +201,52 @@ class BucketRestore:
             await asyncio.to_thread(rules.apply_to_keys, connection, keys, self._report)
             _, versions, size = await asyncio.to_thread(objects.totals, connection, keys)
             async with quotas.reserve_quota(bucket, objects=versions, size=size):
-                await self._put(connection, keys, bucket.id, stores)
+                await self._put(connection, keys, bucket.id, repair)
             self._report.keys += (await asyncio.to_thread(objects.totals, connection, keys))[0]
             after = keys[-1]
 
-    async def _put(self, connection: Connection, keys: Sequence[str], bucket_id: int, stores: ClusterStores) -> None:
-        written: dict[UUID, BlobRecord] = {}
-        for _ in range(_ATTEMPTS):
-            await self._copy_packs(connection, keys, bucket_id, stores)
-            _, missing = await asyncio.to_thread(objects.blobs_of, connection, keys)
-            for blob in (blob for blob in missing if blob.id not in written):
-                try:
-                    written[blob.id] = await self._write(blob, stores)
-                except DamagedFile as damage:
-                    arguments = (connection, keys, blob.id, str(damage), self._report)
-                    await asyncio.to_thread(objects.exclude_blob, *arguments)
-            needed, missing = await asyncio.to_thread(objects.blobs_of, connection, keys)
-            new = [written[blob.id] for blob in missing if blob.id in written]
-            if await asyncio.to_thread(objects.commit, connection, keys, bucket_id, needed, new):
-                return
-        raise BackupFailed(f"the content of {keys[0]!r} is deleted again and again while it is restored")
+    async def _put(self, connection: Connection, keys: Sequence[str], bucket_id: int, repair: ContentRepair) -> None:
+        holds: list[int] = []
+        readable: set[UUID] = set()
+        try:
+            for _ in range(_ATTEMPTS):
+                await self._provide_blobs(connection, keys, repair, holds, readable)
+                # Packs come last, because one that stays unused for minutes is released.
+                await self._copy_packs(connection, keys, bucket_id, repair.stores)
+                needed, _ = await asyncio.to_thread(objects.blobs_of, connection, keys)
+                if needed.keys() <= readable and await asyncio.to_thread(
+                    objects.commit, connection, keys, bucket_id, needed, holds
+                ):
+                    return
+            raise BackupFailed(f"the content of {keys[0]!r} is deleted again and again while it is restored")
+        except Exception:
+            with suppress(psycopg.Error):  # The holds also expire.
+                await asyncio.to_thread(_release_holds, connection, holds)
+            raise
+
+    async def _provide_blobs(
+        self, connection: Connection, keys: Sequence[str], repair: ContentRepair, holds: list[int], readable: set[UUID]
+    ) -> None:
+        """Write the blobs that the cluster lacks, and read those that it still has, because they may be damaged."""
+        needed, missing = await asyncio.to_thread(objects.blobs_of, connection, keys)
+        problems: dict[UUID, str] = {}
+        for blob in missing:
+            readable.discard(blob.id)
+            try:
+                written = await self._write(blob, repair.stores)
+            except DamagedFile as damage:
+                problems[blob.id] = str(damage)
+                continue
+            if (hold_id := await asyncio.to_thread(blob_rows.add_held_blob, connection, written)) is not None:
+                holds.append(hold_id)
+                readable.add(blob.id)
+        for blob_id in needed.keys() - readable - {blob.id for blob in missing}:
+            if (problem := await repair.repair_blob(blob_id)) is None:
+                readable.add(blob_id)
+            elif problem is not NO_ROW:  # Otherwise it was deleted just now, and the next attempt writes it.
+                problems[blob_id] = problem
+        for blob_id, problem in problems.items():
+            await asyncio.to_thread(objects.exclude_blob, connection, keys, blob_id, problem, self._report)
 
     async def _copy_packs(
         self, connection: Connection, keys: Sequence[str], bucket_id: int, stores: ClusterStores
@@ -214,8 +257,12 @@ class BucketRestore:
             try:
                 blob = await write_content(stores.transport, blob, read_blob(self._target, saved), self._settings)
             except DamagedFile as damage:
-                await asyncio.to_thread(objects.exclude_blob, connection, keys, saved.id, str(damage), self._report)
-                continue
+                arguments = (connection, self._target, saved.id, str(damage), self._report)
+                if not (content := await asyncio.to_thread(packs.intact_bodies, *arguments)):
+                    continue
+                blob = await store_pack(
+                    stores.transport, [content], self._settings, storage_class, saved.wanted_profile
+                )
             await PackMoves(stores.pool).add_pack(blob, bucket_id, storage_class, blob.size)
             await asyncio.to_thread(packs.record_copy, connection, saved.id, blob.id)
             self._progress.blobs += 1
@@ -243,6 +290,12 @@ class BucketRestore:
         had_index = bool(list(self._tables.lines(TEXT_INDEX, bucket_id=str(saved.id))))
         if had_index and not TextIndexRow.objects.filter(bucket_id=bucket.id).exists():
             self._report.notify("The bucket had a text index. Create it again with `anvil index create`.")
+
+
+def _release_holds(connection: Connection, hold_ids: Sequence[int]) -> None:
+    connection.rollback()
+    blob_rows.release_holds(connection, hold_ids)
+    connection.commit()
 
 
 def _require_session(connection: Connection) -> None:

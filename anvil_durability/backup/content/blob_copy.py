@@ -9,14 +9,15 @@ from itertools import islice
 from typing import Final
 from uuid import UUID
 
-from anvil_durability.backup.cluster_stores import BackupSource, ClusterStores
-from anvil_durability.backup.content.blob_files import write_blob
-from anvil_durability.backup.content.stored_blobs import StoredBlob, remove_mark
+from anvil_durability.backup.cluster_stores import UNREADABLE, BackupSource, ClusterStores
+from anvil_durability.backup.content.blob_files import verified_content, write_blob
+from anvil_durability.backup.content.damaged_packs import save_readable_bodies
+from anvil_durability.backup.content.stored_blobs import StoredBlob, mark_damaged, remove_mark
 from anvil_durability.backup.progress import BackupProgress
-from anvil_durability.backup.targets.base import BackupFailed, BackupTarget
-from dataplane.errors import TierUnavailable
+from anvil_durability.backup.targets.base import BackupFailed, BackupTarget, DamagedFile
+from dataplane.crypto.envelope import Envelope
+from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.redundancy.backup_rows import BackupRows
-from dataplane.shards.reading.fragments import TooFewFragmentsError
 
 _CONCURRENT_BLOBS: Final = 4
 _PAGE_SIZE: Final = 64
@@ -41,7 +42,7 @@ async def copy_missing_blobs(
     """Copy the blobs whose files are missing or damaged in the target."""
     wanted = (blob for blob in blobs if not blob.is_usable)
     async with source.open_stores() as opened:
-        copier = _Copier(target, opened, progress)
+        copier = _Copier(target, opened, Envelope(KeyRing(*source.options.secret_keys)), progress)
         while page := await asyncio.to_thread(lambda: list(islice(wanted, _PAGE_SIZE))):
             waiting = iter(page)
             async with asyncio.TaskGroup() as group:
@@ -51,9 +52,12 @@ async def copy_missing_blobs(
 
 
 class _Copier:
-    def __init__(self, target: BackupTarget, opened: ClusterStores, progress: BackupProgress) -> None:
+    def __init__(
+        self, target: BackupTarget, opened: ClusterStores, envelope: Envelope, progress: BackupProgress
+    ) -> None:
         self._target = target
         self._stores = opened
+        self._envelope = envelope
         self._rows = BackupRows(opened.pool)
         self._progress = progress
         self.result = BlobCopyResult()
@@ -72,16 +76,29 @@ class _Copier:
                 self.result.deleted.append(stored.id)
                 return
             if blob.places == places:
+                await save_readable_bodies(self._target, self._stores, self._envelope, blob)
                 break
             places = blob.places
             try:
                 await write_blob(self._target, self._stores, blob)
-            except (TooFewFragmentsError, TierUnavailable):
+            except UNREADABLE:
                 continue
             if stored.is_damaged:
-                await asyncio.to_thread(remove_mark, self._target, stored.id)
+                await asyncio.to_thread(self._confirm_repair, stored.id)
                 self.result.replaced += 1
             self._progress.blobs += 1
             self._progress.bytes += blob.size
             return
         self.result.unreadable.append(stored.id)
+
+    def _confirm_repair(self, blob_id: str) -> None:
+        """Remove a file's damage mark once the new copy has been read back."""
+        try:
+            for _ in verified_content(self._target, blob_id):
+                pass
+        except DamagedFile as damage:
+            mark_damaged(self._target, blob_id)
+            raise BackupFailed(
+                f"{self._target} has damaged a file that was just written to it: {damage}. Use another place."
+            ) from damage
+        remove_mark(self._target, blob_id)

@@ -1,7 +1,7 @@
 """Reads and writes the blob files of a backup.
 
 A file contains the blob's id (16 bytes), its content, and the SHA-256 of both (32 bytes). Blobs are immutable, so a
-file is rewritten only if it is damaged.
+file is rewritten only if it is damaged. A pack that was only partly readable has a partial file of the same layout.
 """
 
 from __future__ import annotations
@@ -9,28 +9,33 @@ from __future__ import annotations
 import asyncio
 import hashlib
 from collections.abc import AsyncGenerator, Iterator
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from typing import Final
 from uuid import UUID
 
 from anvil_durability.backup.cluster_stores import ClusterStores
 from anvil_durability.backup.manifest import blob_file
-from anvil_durability.backup.targets.base import BackupTarget, DamagedFile
+from anvil_durability.backup.targets.base import BackupTarget, DamagedFile, FileSource, write_file
+from dataplane.contracts.packs import PACK_BYTES
 from dataplane.contracts.storage import BlobRecord
 from dataplane.erasure.stripes import StripeLayout
+from dataplane.errors import ObjectDamaged
 
 _ID_BYTES: Final = 16
 _DIGEST_BYTES: Final = 32
 OVERHEAD_BYTES: Final = _ID_BYTES + _DIGEST_BYTES
+PARTIAL_SUFFIX: Final = ".partial"
+_MAX_PACK_BYTES: Final = 8 * PACK_BYTES
+"""A bound for reading unverified files. Compaction writes packs of up to twice the usual size."""
 
 
 async def write_blob(target: BackupTarget, stores: ClusterStores, blob: BlobRecord) -> None:
     """Copy a blob from the cluster to the target atomically.
 
-    Raise `TooFewFragmentsError`, `TierUnavailable` or `BackupFailed` on failure.
+    Raise one of `UNREADABLE` or `BackupFailed` on failure.
     """
     writer = await asyncio.to_thread(target.create, blob_file(str(blob.id)))
-    digest = hashlib.sha256()
+    digest, size = hashlib.sha256(), 0
 
     def put(data: bytes) -> None:
         digest.update(data)
@@ -41,6 +46,9 @@ async def write_blob(target: BackupTarget, stores: ClusterStores, blob: BlobReco
         async with aclosing(stores.read_content(blob)) as segments:
             async for coded in segments:
                 await asyncio.to_thread(put, coded)
+                size += len(coded)
+        if size != StripeLayout.of(blob).content_bytes:
+            raise ObjectDamaged(str(blob.id), 0, blob.profile.k)
         await asyncio.to_thread(writer.write, digest.digest())
         await asyncio.to_thread(writer.commit)
     finally:
@@ -62,6 +70,24 @@ async def read_blob(target: BackupTarget, blob: BlobRecord) -> AsyncGenerator[by
             raise DamagedFile(f"{blob_file(str(blob.id))} has not the length that its row says")
         yield bytes(buffer[:size])
         del buffer[:size]
+
+
+def write_partial(target: BackupTarget, pack_id: UUID, content: bytes) -> None:
+    data = pack_id.bytes + content
+    write_file(target, blob_file(str(pack_id)) + PARTIAL_SUFFIX, data + hashlib.sha256(data).digest())
+
+
+def read_unverified(source: FileSource, pack_id: UUID, *, partial: bool) -> bytes:
+    """Return as much of a pack's file as can be read, which may be nothing. Each body in it has its own checksum."""
+    data = bytearray()
+    with suppress(DamagedFile):
+        for chunk in source.read(blob_file(str(pack_id)) + (PARTIAL_SUFFIX if partial else "")):
+            data += chunk
+            if len(data) > _MAX_PACK_BYTES:
+                break
+    if hashlib.sha256(memoryview(data)[:-_DIGEST_BYTES]).digest() == data[-_DIGEST_BYTES:]:
+        del data[-_DIGEST_BYTES:]
+    return bytes(memoryview(data)[_ID_BYTES:])
 
 
 def verified_content(target: BackupTarget, blob_id: str) -> Iterator[bytes]:

@@ -7,16 +7,17 @@ blobs the next backup must copy again.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
-from anvil_durability.backup.content.blob_files import OVERHEAD_BYTES
+from anvil_durability.backup.content.blob_files import OVERHEAD_BYTES, PARTIAL_SUFFIX
 from anvil_durability.backup.manifest import BLOBS, ManifestFile, blob_file
 from anvil_durability.backup.targets.base import BackupTarget, write_file
 from anvil_durability.backup.targets.packed_files import lines, read_unpacked
 
 DAMAGE_MARK: Final = ".damaged"
-_NAME: Final = re.compile(rf"{BLOBS}/[0-9a-f]{{6}}/([0-9a-f-]{{36}})(?:{re.escape(DAMAGE_MARK)})?")
+_SUFFIXES: Final = "|".join(map(re.escape, (DAMAGE_MARK, PARTIAL_SUFFIX)))
+_NAME: Final = re.compile(rf"{BLOBS}/[0-9a-f]{{6}}/([0-9a-f-]{{36}})(?:{_SUFFIXES})?")
 
 
 class StoredBlob(NamedTuple):
@@ -32,7 +33,7 @@ class StoredBlob(NamedTuple):
 
 
 def blob_id_of(name: str) -> str | None:
-    """Return the blob that a content file or a mark belongs to, or None for any other file."""
+    """Return the blob that a content file, a partial file or a mark belongs to, or None for any other file."""
     found = _NAME.fullmatch(name)
     return found[1] if found and name.startswith(blob_file(found[1])) else None
 
@@ -45,10 +46,15 @@ def listed_blobs(target: BackupTarget, listed: ManifestFile) -> Iterator[tuple[s
 
 
 def stored_blobs(target: BackupTarget, listed: ManifestFile) -> Iterator[StoredBlob]:
-    """Yield the state of each listed blob's file, in a single ordered pass over the list and the target."""
+    """Yield the state of each listed blob's file."""
+    return find_files(target, listed_blobs(target, listed))
+
+
+def find_files(target: BackupTarget, blobs: Iterable[tuple[str, int]]) -> Iterator[StoredBlob]:
+    """Yield the state of the files of distinct, ordered blobs, in a single pass over them and the target."""
     entries = target.entries(BLOBS)
     entry = next(entries, None)
-    for blob_id, size in listed_blobs(target, listed):
+    for blob_id, size in blobs:
         name, modified, is_damaged = blob_file(blob_id), None, False
         while entry is not None and entry.name <= name + DAMAGE_MARK:
             if entry.name == name:

@@ -28,12 +28,17 @@ from dataplane.metadata.database.tables import (
     JOURNAL,
     JOURNAL_CURSOR,
     LEASE,
+    OBJECT_VERSION,
+    PACK,
     PACK_STATE,
+    RETIRED_BLOBS,
     STAGED_VERSION,
     TASK,
     TIER_COPY,
     TRACE_WATCHER,
     TRACED,
+    UPLOAD_PART,
+    VERSION_PART,
 )
 from dataplane.metadata.models.trace import LogLineRow
 from dataplane.metadata.tasks.kinds import TaskKind
@@ -74,6 +79,16 @@ BLOB_LIST: Final = f"""
     FROM {BLOB} WHERE refs > 0 ORDER BY id
     """
 """The query for the id and content length of each live blob. The length is `StripeLayout.content_bytes`."""
+BLOB_REFERENCES: Final = f"""
+    SELECT blob_id FROM {OBJECT_VERSION} WHERE blob_id IS NOT NULL
+    UNION ALL SELECT blob_id FROM {VERSION_PART} UNION ALL SELECT blob_id FROM {UPLOAD_PART}
+    UNION ALL SELECT id FROM {PACK} UNION ALL SELECT unnest(blob_ids) FROM {RETIRED_BLOBS}
+    """
+BLOBS_WITHOUT_ROW: Final = f"""
+    SELECT blob_id, count(*) AS refs FROM ({BLOB_REFERENCES}) reference
+    WHERE NOT EXISTS (SELECT FROM {BLOB} WHERE id = reference.blob_id) GROUP BY blob_id
+    """
+"""The query for the blobs that are referenced but have no row. Up to version 0.2.0, a restore left such references."""
 
 
 def tables_of(alias: str) -> list[str]:

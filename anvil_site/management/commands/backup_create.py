@@ -35,13 +35,16 @@ class Command(BackupCommand):
     def run(self, **given: Any) -> None:
         from anvil_durability.backup.create import create
         from anvil_durability.backup.progress import BackupProgress
+        from anvil_durability.backup.retention import Retention
         from anvil_site.configuration.option_sources import load_options
         from anvil_site.node.features.storage.backups import backup_source
 
         target, progress = target_from_argument(given["target"]), BackupProgress()
-        chosen = {name: given[name] for name in ("keep", "verify", "adopt")}
+        keep = None if given["keep"] is None else Retention(given["keep"])
         source = backup_source(load_options(os.environ))
-        result = run_with_progress(create(source, target, progress, **chosen), progress)
+        result = run_with_progress(
+            create(source, target, progress, keep=keep, verify=given["verify"], adopt=given["adopt"]), progress
+        )
         manifest = result.manifest
         self.show(
             {
@@ -62,6 +65,10 @@ class Command(BackupCommand):
         )
         for problem in (*result.problems, *result.affected_objects):
             self.stderr.write(problem)
+        if result.spared:
+            self.stderr.write(
+                f"These backups are kept beyond --keep, because newer ones lack content: {', '.join(result.spared)}."
+            )
         if result.foreign and given["keep"] is not None:
             self.stderr.write("Backups that are not known to be from this deployment are kept; --adopt includes them.")
         if manifest.unreadable or result.problems:

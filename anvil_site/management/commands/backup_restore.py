@@ -129,6 +129,8 @@ class Command(BackupCommand):
                 "deleted before it was made, give an earlier TIME after the place; `anvil backup list` shows the times."
                 + ("" if request.repair else " To replace the content of unreadable objects, add --repair.")
             )
+        if request.repair and report.left_out:
+            self.stderr.write("An older backup may have what this one lacks: give an earlier TIME after the place.")
         return not report.left_out
 
     def _restore_all(self, options: Options, target: BackupTarget, manifest: Manifest, given: dict[str, Any]) -> bool:

@@ -16,7 +16,6 @@ from dataclasses import dataclass, field, replace
 from dataplane.contracts.objects import InlineBody, ObjectVersion
 from dataplane.contracts.packs import MAX_PACKED_BYTES, MAX_UNPACKED_BYTES, pack_weight
 from dataplane.contracts.storage import BlobRecord, ErasureProfile
-from dataplane.erasure.stripes import SEAL_BYTES
 from dataplane.errors import (
     EncryptionKeyMissing,
     ObjectDamaged,
@@ -25,7 +24,8 @@ from dataplane.errors import (
     TierUnavailable,
     Unavailable,
 )
-from dataplane.metadata.packs.moves import LoadedVersion, PackEntry, PackMoves
+from dataplane.metadata.packs.entries import entry_length
+from dataplane.metadata.packs.moves import MOVE_ROWS, LoadedVersion, PackEntry, PackMoves
 from dataplane.metadata.records.rows import storage_class_or_none
 from dataplane.runtime.failpoints import hit
 from dataplane.runtime.piece_buffer import in_blocks
@@ -35,13 +35,11 @@ from dataplane.shards.reading.packed import entry_checksum, read_packed, read_to
 from dataplane.shards.reading.reader import ShardReader
 from dataplane.shards.writing.store_selection import WriteSettings, choose_stores
 from dataplane.telemetry import metrics
-from dataplane.transport.base import ShardFailure
+from dataplane.transport.base import ShardFailure, ShardTransport
 
 logger = logging.getLogger(__name__)
 
 LOAD_BYTES = 2 << 20
-MOVE_ROWS = 256
-"""The versions per transaction. A client that writes one of them waits until it ends."""
 READ_CONCURRENCY = 8
 
 SizedRow = tuple[int, int]
@@ -117,7 +115,9 @@ class PackWriter:
         loaded = [each for each in loaded if each.version.packed or each.version.storage_class == storage_class]
         entries, pieces, offset = [], [], 0
         for each, body in zip(loaded, await self._read_bodies([each.version for each in loaded]), strict=True):
-            if body is None or len(body.data) != each.version.stored_size + (SEAL_BYTES if body.encryption else 0):
+            if body is None or len(body.data) != entry_length(
+                each.version.stored_size, is_encrypted=bool(body.encryption)
+            ):
                 outcome.unreadable.append(each.version.row_id)
                 continue
             entries.append(PackEntry(each, offset, entry_checksum(body.data), body.encryption))
@@ -128,7 +128,8 @@ class PackWriter:
             logger.warning("Unreadable objects were not packed; `anvil verify` names them", extra=extra)
         if not entries:
             return outcome
-        blob = await self._store(pieces, storage_class, await self._wanted_profile(bucket_id, storage_class))
+        wanted = await self._wanted_profile(bucket_id, storage_class)
+        blob = await store_pack(self._transport, pieces, self._settings(), storage_class, wanted)
         hit("packs.published")
         weight = sum(pack_weight(each.loaded.version.stored_size) for each in entries)
         await self._moves.add_pack(blob, bucket_id, storage_class, weight)
@@ -174,17 +175,24 @@ class PackWriter:
             return None
         return self._reader.envelope.seal_inline(data) if version.blob.encryption else InlineBody(data)
 
-    async def _store(self, pieces: Sequence[bytes], storage_class: str, wanted: ErasureProfile | None) -> BlobRecord:
-        settings = self._settings()
-        blob = BlobRecord(new_blob_id(), sum(map(len, pieces)), ErasureProfile(1, 0), settings.segment_bytes, (), None)
-        blob = replace(blob, wanted_profile=wanted, storage_class=storage_class_or_none(storage_class))
-        segments = in_blocks(_as_stream(pieces), settings.segment_bytes)
-        try:
-            blob = await write_content(self._transport, blob, segments, settings, is_new=True)
-            await verify_or_delete(self._transport, blob)
-        except ShardFailure as failure:
-            raise Unavailable(f"A pack could not be written: {failure}") from failure
-        return blob
+
+async def store_pack(
+    transport: ShardTransport,
+    pieces: Sequence[bytes],
+    settings: WriteSettings,
+    storage_class: str,
+    wanted: ErasureProfile | None,
+) -> BlobRecord:
+    """Write the shards of a new pack and read them back. Raises `Unavailable`."""
+    blob = BlobRecord(new_blob_id(), sum(map(len, pieces)), ErasureProfile(1, 0), settings.segment_bytes, (), None)
+    blob = replace(blob, wanted_profile=wanted, storage_class=storage_class_or_none(storage_class))
+    segments = in_blocks(_as_stream(pieces), settings.segment_bytes)
+    try:
+        blob = await write_content(transport, blob, segments, settings, is_new=True)
+        await verify_or_delete(transport, blob)
+    except ShardFailure as failure:
+        raise Unavailable(f"A pack could not be written: {failure}") from failure
+    return blob
 
 
 def _is_suitable(loaded: LoadedVersion) -> bool:

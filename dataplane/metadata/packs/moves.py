@@ -20,6 +20,20 @@ from dataplane.metadata.listings.inventory import BLOB_OF_VERSION, VERSION_COLUM
 from dataplane.metadata.records.rows import read_version
 from dataplane.metadata.versions.blob_refs import blob_parameters, new_blobs, share_blobs
 
+MOVE_ROWS = 256
+"""The versions per transaction. A client that writes one of them waits until it ends."""
+
+
+def add_live_bytes(move: str) -> str:
+    """Extend an UPDATE that moves versions into the pack `pack_id`, so that the pack counts them."""
+    return f"""
+        WITH moved AS ({move} RETURNING {PACK_WEIGHT_SQL} AS size)
+        UPDATE {PACK}
+        SET live_bytes = live_bytes + (SELECT coalesce(sum(size), 0) FROM moved), idle_since = clock_timestamp()
+        WHERE id = %(pack_id)s::uuid
+        """
+
+
 LOAD_VERSIONS = statement(
     f"""
     SELECT v.change, coalesce((SELECT refs > 1 FROM {BLOB} WHERE id = v.blob_id), false), v.bucket_id, {VERSION_COLUMNS}
@@ -54,8 +68,8 @@ LOCK_UNCHANGED = statement(
 
 # The row keeps its wrapped key, which may have been rewrapped meanwhile, unless the body was in a blob of its own.
 POINT_AT_PACK = statement(
-    f"""
-    WITH moved AS (
+    add_live_bytes(
+        f"""
         UPDATE {OBJECT_VERSION} v SET
             (pack_offset, pack_checksum, encryption_key_id, wrapped_key) = (
                 SELECT (%(offsets)s::bigint[])[i], (%(checksums)s::bigint[])[i],
@@ -66,11 +80,8 @@ POINT_AT_PACK = statement(
             original_blob_id = CASE WHEN v.seal IS NOT NULL THEN coalesce(v.blob_id, v.original_blob_id) END,
             pack_id = %(pack_id)s::uuid, body = NULL, blob_id = NULL, released_size = NULL, released_blob_id = NULL
         WHERE v.id = ANY (%(row_ids)s::bigint[])
-        RETURNING {PACK_WEIGHT_SQL} AS size
+        """
     )
-    UPDATE {PACK} SET live_bytes = live_bytes + (SELECT sum(size) FROM moved), idle_since = clock_timestamp()
-    WHERE id = %(pack_id)s::uuid
-    """
 )
 
 RETIRE_BLOBS = statement(

@@ -7,14 +7,15 @@ from collections.abc import AsyncIterator
 from dataclasses import replace
 from pathlib import Path
 
-import psycopg
 import pytest
 
-from anvil_durability.backup.bucket.content_repair import repair_content
+from anvil_durability.backup.bucket.content_repair import ContentRepair
 from anvil_durability.backup.bucket.objects import BucketRestoreReport
 from anvil_durability.backup.cluster_stores import ClusterStores
+from anvil_durability.backup.targets.base import FolderTarget
 from dataplane.contracts.objects import ObjectAttributes
 from dataplane.contracts.storage import BlobRecord
+from dataplane.crypto.envelope import Envelope
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.maintenance.coded_content import write_content
 from dataplane.shards.reading.coded_segments import read_content
@@ -55,13 +56,14 @@ async def test_a_blob_keeps_its_old_shards_if_a_new_one_is_corrupt(databases: Da
         cluster = ClusterStores(bench.metadata.pool, stores.transport, TierStore(bench.metadata.pool, RING))
         report = BucketRestoreReport(print)
         lease = take_lease(bench.url, "restore/1")
-        with psycopg.connect(bench.url, autocommit=True) as connection:
-            connection.execute("CREATE TEMPORARY TABLE backup_content AS SELECT id FROM blob")
-            with pytest.raises(ShardFailure, match="could not be read back from store"):
-                await repair_content(connection, cluster, write_to_bad_drive, lease, report)
-            assert (report.repaired, set(stores.shard_files())) == (0, remaining)
-            assert not rows(bench.url, "SELECT FROM task WHERE kind = 'DeleteObject'")
+        repair = ContentRepair(
+            cluster, FolderTarget(tmp_path), Envelope(RING), WriteSettings(), write_to_bad_drive, lease, report
+        )
+        with pytest.raises(ShardFailure, match="could not be read back from store"):
+            await repair.repair_blob(old.id)
+        assert (report.repaired, set(stores.shard_files())) == (0, remaining)
+        assert not rows(bench.url, "SELECT FROM task WHERE kind = 'DeleteObject'")
 
-            await repair_content(connection, cluster, write, lease, report)
+        assert await replace(repair, write_from_backup=write).repair_blob(old.id) is None
         assert report.repaired == 1
         assert await bench.engine.read_all(await objects.open(bench.bucket, "key")) == body

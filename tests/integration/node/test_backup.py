@@ -414,12 +414,12 @@ def test_scheduled_backups_to_a_bucket_run_and_old_ones_are_pruned(node: Node, t
         b'runs_total{outcome="failed"} 2.0',
     ):
         wait_until(lambda: b"anvil_backup_" + metric in node.get("/metrics")[1], "the failure is in the metrics")  # noqa: B023
-    # Neither a changed setting nor a lost object causes an extra backup, which would push an old one out.
+    # A changed setting causes no extra backup, which would push an old one out.
     node.command("backup_schedule", place, "--verify-every", "never")
     good, incomplete, failed = shown(node, "backup_schedule")
     assert "It lacks unreadable objects" in incomplete["last_error"]
     soon = datetime.now(UTC) + timedelta(hours=2)
-    assert [datetime.fromisoformat(each["due"]) < soon for each in (good, incomplete, failed)] == [False, False, True]
+    assert [datetime.fromisoformat(each["due"]) < soon for each in (good, incomplete, failed)] == [False, True, True]
     node.command("backup_schedule", folder, "--remove")
     node.command("backup_schedule", "s3://nowhere/here", "--remove")
     node.command("backup_schedule", place, "--remove")

@@ -8,14 +8,16 @@ from pathlib import Path
 
 import pytest
 
-from anvil_durability.backup.content.stored_blobs import stored_blobs
+from anvil_durability.backup.content.stored_blobs import mark_damaged, stored_blobs
 from anvil_durability.backup.manifest import blob_file, complete_backups
 from anvil_durability.backup.ownership import OWNER_FILE, BackupsByOwner, ForeignTargetError, claim, require_usable
 from anvil_durability.backup.progress import BackupProgress
-from anvil_durability.backup.retention import prune_backups
+from anvil_durability.backup.retention import PruneResult, Retention, prune_backups
 from anvil_durability.backup.targets.base import BackupTarget, FolderTarget, TargetEntry, write_file
 from anvil_durability.backup.verify import verify
+from dataplane.crypto.envelope import Envelope
 from tests.support.backup_places import add_backup, blob_id, flip
+from tests.support.engine import RING
 
 FIRST, SECOND, THIRD = (f"2026010{day}T000000Z" for day in (1, 2, 3))
 
@@ -37,6 +39,10 @@ OURS, THEIRS = Cluster("ours"), Cluster("theirs")
 @pytest.fixture
 def target(tmp_path: Path) -> FolderTarget:
     return FolderTarget(tmp_path)
+
+
+def prune(target: BackupTarget, own: list[str], count: int, every_seconds: int | None = None) -> PruneResult:
+    return prune_backups(target, own, Retention(count, every_seconds), Envelope(RING))
 
 
 def content(target: BackupTarget) -> list[int]:
@@ -80,7 +86,7 @@ def test_backups_without_an_id_are_extended_only_by_the_cluster_that_recognizes_
     assert claim(target, Cluster("ours", past=(SECOND,))) == BackupsByOwner([SECOND], [FIRST])
     add_backup(target, THIRD, [3])
     # The finding is recorded, so it holds after the evidence is gone.
-    assert prune_backups(target, claim(target, OURS).own, 1).removed == [SECOND]
+    assert prune(target, claim(target, OURS).own, 1).removed == [SECOND]
     assert (complete_backups(target), content(target)) == ([FIRST, THIRD], [1, 3])
 
 
@@ -88,7 +94,7 @@ def test_pruning_keeps_blobs_that_a_remaining_backup_needs(target: BackupTarget,
     for backup_id, blobs in ((FIRST, [1, 2]), (SECOND, [2, 3]), (THIRD, [3, 4])):
         add_backup(target, backup_id, blobs)
     write_file(target, "backups/20260102T120000Z/global/of_a_killed_one", b"x")
-    assert prune_backups(target, [FIRST, SECOND, THIRD], 2).removed == [FIRST]
+    assert prune(target, [FIRST, SECOND, THIRD], 2).removed == [FIRST]
     assert content(target) == [2, 3, 4]
     assert {folder.name for folder in (tmp_path / "backups").iterdir()} == {SECOND, THIRD}
 
@@ -98,7 +104,7 @@ def test_pruning_keeps_unrelated_files(target: BackupTarget, tmp_path: Path) -> 
     others = ["backups/dpkg.status.0", f"backups/staging/backups/{FIRST}/manifest.json", "blobs/sha256/abc"]
     for name in others:
         write_file(target, name, b"x")
-    prune_backups(target, [FIRST], 1)
+    prune(target, [FIRST], 1)
     assert [name for name in others if not (tmp_path / name).exists()] == []
 
 
@@ -109,7 +115,7 @@ def test_a_store_that_does_not_sort_its_listings_loses_no_content(target: Backup
 
     add_backup(target, FIRST, [1])
     add_backup(target, SECOND, [1, 2, 3])
-    pruned = prune_backups(Unsorted(tmp_path), [FIRST, SECOND], 1)
+    pruned = prune(Unsorted(tmp_path), [FIRST, SECOND], 1)
     assert "out of order" in (pruned.problem or "")
     assert content(target) == [1, 2, 3]
 
@@ -118,8 +124,34 @@ def test_pruning_keeps_the_last_complete_backup(target: BackupTarget) -> None:
     add_backup(target, FIRST, [1])
     for backup_id in (SECOND, THIRD):
         add_backup(target, backup_id, [2], unreadable=[2])
-    assert prune_backups(target, [FIRST, SECOND, THIRD], 1).removed == [SECOND]
+    assert prune(target, [FIRST, SECOND, THIRD], 1).removed == [SECOND]
     assert content(target) == [1]
+
+
+def test_pruning_keeps_the_last_good_copy_of_an_object_that_has_moved(target: BackupTarget) -> None:
+    fourth = "20270101T000000Z"
+    add_backup(target, FIRST, [1])
+    add_backup(target, SECOND, [1, 2, 3], unreadable=[3])
+    add_backup(target, THIRD, [1, 12, 3], unreadable=[12, 3])
+    add_backup(target, fourth, [1, 12, 3], unreadable=[12, 3])
+    assert prune(target, [FIRST, SECOND, THIRD, fourth], 1) == PruneResult([THIRD], [FIRST, SECOND])
+    assert content(target) == [1, 2]
+
+
+def test_a_backup_with_a_damaged_file_does_not_count_as_complete(target: BackupTarget) -> None:
+    add_backup(target, FIRST, [1])
+    add_backup(target, SECOND, [11])
+    mark_damaged(target, blob_id(11))
+    assert prune(target, [FIRST, SECOND], 1) == PruneResult([], [FIRST])
+
+
+def test_repetitions_of_an_incomplete_backup_displace_only_each_other(target: BackupTarget) -> None:
+    attempts = [f"20270101T0{hour}0000Z" for hour in range(4)]
+    for backup_id in (FIRST, SECOND):
+        add_backup(target, backup_id, [1])
+    for backup_id in attempts:
+        add_backup(target, backup_id, [1, 2], unreadable=[2])
+    assert prune(target, [FIRST, SECOND, *attempts], 3, every_seconds=86400) == PruneResult(attempts[:-1])
 
 
 @pytest.mark.parametrize("name", ["blobs.gz", "manifest.json"])
@@ -129,7 +161,7 @@ def test_no_blob_is_pruned_while_a_kept_backup_has_damaged_metadata(
     add_backup(target, FIRST, [1, 2])
     add_backup(target, SECOND, [3])
     flip(tmp_path / "backups" / FIRST / name)
-    assert f"{name} has changed" in (prune_backups(target, [FIRST, SECOND], 2).problem or "")
+    assert f"{name} has changed" in (prune(target, [FIRST, SECOND], 2).problem or "")
     assert content(target) == [1, 2, 3]
 
 
@@ -141,5 +173,5 @@ def test_verification_marks_damaged_blobs_for_the_next_backup(target: BackupTarg
     missing.unlink()
     flip(tmp_path / "backups" / FIRST / "deployment")
     assert len(list(verify(target, manifest, BackupProgress()))) == 4
-    prune_backups(target, [FIRST], 1)
+    prune(target, [FIRST], 1)
     assert [blob.is_usable for blob in stored_blobs(target, manifest.blobs)] == [False, False, False, True]
