@@ -93,7 +93,8 @@ class GrantView:
 
     def is_promotion_recorded(self, node: str, timeline: int) -> bool:
         """Return False while a deposed Patroni, which may not know it yet, could still win the next election."""
-        if self.revision("deposed") <= self.revision("grant"):
+        # The term shows whether a successor has served since. The deposed node may still change the grant's revision.
+        if self._document("deposed").get("term") != self.grant.term:
             return True
         history = self._document("history") or [[0]]
         return bool(self._document("sync").get("leader") == node and history[-1][0] + 1 == timeline)

@@ -163,6 +163,19 @@ async def test_standbys_answer_from_the_expiry_until_a_successor_serves(cluster:
     assert a.gate.is_open() and await b.reads.current_state() is None
 
 
+def test_a_successor_waits_for_patroni_although_the_deposed_primary_ends_its_grant(cluster: Cluster) -> None:
+    cluster.pass_in_silence(3)
+    assert cluster.leader == ""
+    cluster.p.store.end_grant("P")  # Its server hung, and has now failed.
+    cluster.elect(cluster.a, timeline=2)
+    cluster.a.step()
+    assert not cluster.a.gate.is_open()
+    cluster.record_standbys("A", "B")
+    cluster.client.put_document("history", [[1, 100, "promoted"]])
+    cluster.a.step()
+    assert cluster.a.gate.is_open()
+
+
 async def test_a_renewal_ends_the_reads_and_defeats_a_delayed_deposal(cluster: Cluster) -> None:
     cluster.pass_in_silence(1.5)
     assert cluster.b.store.view.may_depose()
