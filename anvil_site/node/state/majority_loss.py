@@ -104,6 +104,11 @@ def _choose_source(
     layout: StorageLayout, stores: Sequence[Path], *, from_snapshot: bool
 ) -> tuple[DatabaseCopy | None, str]:
     """Return this node's copy, or None for a snapshot, with a description. Raise if there is a better source."""
+    if (state := DatabaseState.load(layout)).pending == PendingStep.DISCARD:
+        raise ClusterError(
+            f"The copy in {layout.postgres} is outdated, because the database was restarted on {_names(state.hosts)}. "
+            "Start this node, which sets the copy aside. If the cluster then has no primary, repeat the command."
+        )
     node, hosts = require_membership(layout).node, known_hosts(layout)
     reports = collect_reports(layout, hosts)
     if refusal := explain_refusal(layout, hosts - reports.keys()):

@@ -1,4 +1,4 @@
-"""The checks of `anvil cluster init` and `join`, and what they leave for `anvil serve`."""
+"""The checks of `anvil cluster init`, `join` and `recover`, and what they leave for `anvil serve`."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import re
 import shutil
 import signal
 import socket
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -14,13 +15,15 @@ from django.core.management import CommandError, call_command
 
 from anvil_durability.cluster.addresses import only_address
 from anvil_durability.cluster.database.requirements import missing_programs
-from anvil_durability.cluster.membership import ClusterError, ClusterFiles
+from anvil_durability.cluster.database.state import DatabaseState, PendingStep
+from anvil_durability.cluster.membership import ClusterError, ClusterFiles, Member, require_membership, save_membership
 from anvil_durability.cluster.tokens import JoinToken, parse_token
 from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.node.cluster.member_stores import member_environment
 from dataplane.shards.store.identity import prepare_store
+from tests.support.node_process import give_database
 from tests.support.programs.local_cluster import free_port_block
 
 pytestmark = pytest.mark.skipif(bool(missing_programs()), reason="etcd or Patroni is not installed")
@@ -118,6 +121,25 @@ def test_join_needs_a_whole_token_a_running_cluster_and_empty_stores(machine: Ma
     prepare_store(machine.store)
     machine.assert_refused("already holds a node's data", "join", machine.foreign_token)
     machine.assert_refused("no embedded database", "init")
+
+
+def test_a_copy_that_a_newer_generation_has_replaced_is_not_recovered(
+    machine: Machine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    machine.run("init")
+    layout = machine.files.layout
+    record = require_membership(layout)
+    save_membership(layout, replace(record, is_founder=False))
+    give_database(machine.store)
+    # The agent has learned of another node's recovery, and the node was killed before it could set its copy aside.
+    state = DatabaseState(7, (Member("other", "127.0.0.1", machine.port + 9),), PendingStep.DISCARD)
+    state.save(layout)
+    monkeypatch.setenv("STORAGE_PATH", str(machine.store))
+
+    with pytest.raises(CommandError, match="is outdated, because the database was restarted on other"):
+        call_command("cluster_recover", "--accept-data-loss")
+
+    assert DatabaseState.load(layout) == state
 
 
 def test_an_address_is_detected_only_if_it_is_unambiguous() -> None:
