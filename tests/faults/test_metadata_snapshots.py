@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import Any
 
 import psycopg
 import pytest
@@ -16,6 +17,7 @@ from psycopg.types.json import Jsonb
 
 from anvil_durability.snapshots.catalog import LEASE_NAME
 from anvil_durability.snapshots.layout import SnapshotLayout
+from anvil_durability.snapshots.recovery import staging
 from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile, StoreRecord
 from dataplane.erasure.frames import unpack_header
 from dataplane.shards.blob_ids import recoded_id
@@ -27,6 +29,7 @@ from tests.integration.node.conftest import Node
 from tests.support import postgres, snapshots
 from tests.support.crashes.crash_load import content
 from tests.support.first_app import app_of, first_app
+from tests.support.interleaving import blocks_another_session
 from tests.support.metadata import rows
 from tests.support.postgres import Databases
 from tests.support.snapshots import POLL_SECONDS, read_catalog, recover, snapshot_files
@@ -173,8 +176,7 @@ def test_a_killed_recovery_is_finished_by_the_next_run(site: Site, databases: Da
     with psycopg.connect(databases.regional_url) as obstacle:
         obstacle.execute("LOCK TABLE version_part")
         with snapshots.start_recover(environ) as process:
-            waiting = "SELECT FROM pg_locks WHERE relation = 'version_part'::regclass AND NOT granted"
-            wait_until(lambda: rows(databases.regional_url, waiting), "it is loading the regional tables")
+            wait_until_blocked_by(obstacle)
             process.kill()
     assert rows(databases.global_url, "SELECT name FROM control_bucket") == [("data",)]
     assert "Run `anvil recover` again" in snapshots.refused_start(Node(site.stores[0], environ))
@@ -188,6 +190,58 @@ def test_a_killed_recovery_is_finished_by_the_next_run(site: Site, databases: Da
         assert "add --region-only" in recover(environ, status=1)[1]
         recover(environ, "--region-only", status=0)
         assert keys_in(other) == set(BODIES)
+
+
+def wait_until_blocked_by(obstacle: psycopg.Connection[Any]) -> None:
+    wait_until(lambda: blocks_another_session(obstacle), "the recovery waits for a lock")
+
+
+@pytest.mark.parametrize(
+    ("url", "table", "values", "message"),
+    [
+        ("global_url", "control_region", "(1000, 'other-region', 1)", "add --region-only"),
+        ("regional_url", "lease", "('usage', 'a node', 1, now())", "since the recovery began"),
+    ],
+    ids=["another region is recovered", "a node has started"],
+)
+def test_rows_that_are_written_during_a_recovery_are_kept(
+    site: Site, databases: Databases, *, url: str, table: str, values: str, message: str
+) -> None:
+    with psycopg.connect(getattr(databases, url)) as writer:
+        [written] = writer.execute(f"INSERT INTO {table} VALUES {values} RETURNING name")
+        writer.execute(f"LOCK TABLE {table} IN SHARE MODE")
+        with snapshots.start_recover(site.environ(databases)) as process:
+            try:
+                wait_until_blocked_by(writer)
+            finally:
+                writer.commit()
+            _, messages = process.communicate()
+        assert writer.execute(f"SELECT name FROM {table}").fetchall() == [written]
+    assert process.returncode == 1 and message in messages, messages
+
+
+def test_a_recovery_that_is_killed_at_its_last_step_is_repeated_unless_clients_have_written(
+    site: Site, databases: Databases
+) -> None:
+    environ = site.environ(databases)
+    with psycopg.connect(databases.regional_url) as obstacle:
+        staging.create(obstacle)
+        obstacle.commit()
+        staging.read_token(obstacle)  # The staging tables cannot be dropped until this transaction ends.
+        with snapshots.start_recover(environ) as process:
+            try:
+                wait_until_blocked_by(obstacle)
+            finally:
+                process.kill()
+    assert keys_in(databases) == set(BODIES)
+
+    write = "INSERT INTO journal VALUES (1, DEFAULT, DEFAULT, 1, 0, 0, 1, 1, 'written-later', '', '') RETURNING id"
+    rows(databases.regional_url, write)
+    assert "since the recovery began" in recover(environ, status=1)[1]
+    rows(databases.regional_url, "DELETE FROM journal RETURNING id")
+
+    recover(environ, status=0)
+    assert keys_in(databases) == set(BODIES)
 
 
 async def re_encode(stores: Sequence[Path]) -> None:

@@ -5,8 +5,9 @@ from __future__ import annotations
 import itertools
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import TypeVar
+from typing import Any, TypeVar
 
+import psycopg
 from django.db import connection, connections
 
 from tests.support.waiting import wait_until
@@ -52,10 +53,13 @@ class _Interruption:
         if not sql.startswith("SET TRANSACTION"):  # The check for locks must not precede this statement.
             if self._remaining == 0:
                 change = self.change = self._start()
-                wait_until(lambda: change.done() or _blocks_another_session(), "the change finishes or waits")
+                wait_until(
+                    lambda: change.done() or blocks_another_session(connection.connection),
+                    "the change finishes or waits",
+                )
             self._remaining -= 1
         return execute(sql, *arguments)
 
 
-def _blocks_another_session() -> bool:
-    return bool(connection.connection.execute(_BLOCKS_ANOTHER_SESSION).fetchall())
+def blocks_another_session(session: psycopg.Connection[Any]) -> bool:
+    return bool(session.execute(_BLOCKS_ANOTHER_SESSION).fetchall())

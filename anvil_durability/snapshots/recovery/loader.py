@@ -23,7 +23,7 @@ from dataplane.crypto.envelope import Envelope
 from dataplane.jobs.key_usage import NAME as KEY_USES
 from dataplane.jobs.scans.orphans import held_state
 from dataplane.jobs.scans.pass_names import orphans_name
-from dataplane.metadata.database.tables import LEASE
+from dataplane.metadata.database.tables import JOURNAL, LEASE
 
 SEQUENCE_GAP: Final = 1_000_000_000
 """The amount by which sequences are advanced.
@@ -34,9 +34,14 @@ Numbers issued after the snapshot still appear in session tokens and delivered e
 _WIDE_SEQUENCES: Final = """
     SELECT sequencename FROM pg_sequences WHERE schemaname = current_schema() AND data_type = 'bigint'::regtype
     """
+_HOLDER: Final = "anvil recover"
 _SET_CURSOR: Final = f"""
-    INSERT INTO {LEASE} (name, holder, token, expires, cursor) VALUES (%s, 'anvil recover', 1, now(), %s)
+    INSERT INTO {LEASE} (name, holder, token, expires, cursor) VALUES (%s, '{_HOLDER}', 1, now(), %s)
     ON CONFLICT (name) DO UPDATE SET cursor = excluded.cursor
+    """
+# A load empties the journal and saves the catalog. Clients add to the journal, and nodes take the catalog's lease.
+_IS_UNUSED_SINCE_LOAD: Final = f"""
+    SELECT FROM {LEASE} WHERE name = '{LEASE_NAME}' AND holder = '{_HOLDER}' AND NOT EXISTS (SELECT FROM {JOURNAL})
     """
 
 
@@ -66,6 +71,11 @@ def hold_unknown_shards(connection: Connection, store_numbers: Iterable[int]) ->
 
 def save_catalog(connection: Connection, catalog: SnapshotCatalog) -> None:
     _set_cursor(connection, LEASE_NAME, catalog.as_cursor())
+
+
+def is_unused_since_load(connection: Connection) -> bool:
+    """Return whether a recovery has loaded this regional database, and no node has used it since."""
+    return connection.execute(_IS_UNUSED_SINCE_LOAD).rowcount > 0
 
 
 def _table_dumps(files: ShardFiles, contents: SnapshotContents, database: str, envelope: Envelope) -> TableDumps:

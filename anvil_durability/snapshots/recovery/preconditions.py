@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 from anvil_durability.backup.rows.snapshot import Connection
 from anvil_durability.backup.targets.base import BackupFailed
 from anvil_durability.snapshots.introspection import has_table, tables_with_rows
+from anvil_durability.snapshots.recovery.loader import is_unused_since_load
 from dataplane.metadata.database.tables import BLOB, BUCKET_STATE, LEASE, OBJECT_VERSION, VECTOR_BUCKET
 
 AUDIT_ACTION: Final = "metadata.recover"
@@ -44,6 +46,29 @@ def require_empty_global(control: Connection) -> None:
         )
 
 
+def lock_empty_global(control: Connection) -> None:
+    """Keep other writers out of the global database for this transaction, and check it like `require_empty_global`.
+
+    The recovery lock excludes neither a node that was already starting nor the recovery of another region.
+    """
+    _lock_tables(control, _GLOBAL_TABLES)
+    require_empty_global(control)
+
+
+def lock_unused_regional(regional: Connection) -> None:
+    """Keep other writers out of the regional database for this transaction.
+
+    Raise `BackupFailed` if it has other rows than those that an interrupted run has loaded.
+    """
+    _lock_tables(regional, _REGIONAL_TABLES)
+    if (used := tables_with_rows(regional, _REGIONAL_TABLES)) and not is_unused_since_load(regional):
+        raise BackupFailed(
+            f"A node or a command has used the regional database since the recovery began (the table {used[0]} has "
+            "rows), and continuing would delete what it has written. Stop all nodes, and recover into new empty "
+            "databases."
+        )
+
+
 def require_region(control: Connection, region: str) -> None:
     """Raise `BackupFailed` unless the global database knows the region."""
     query = "SELECT FROM control_region WHERE name = %s"
@@ -61,3 +86,7 @@ def loaded_snapshot(control: Connection, token: str) -> str | None:
     query = "SELECT target FROM control_auditentry WHERE action = %s AND after ->> 'global_loaded_by' = %s"
     row = control.execute(query, [AUDIT_ACTION, token]).fetchone()
     return None if row is None else str(row[0])
+
+
+def _lock_tables(connection: Connection, tables: Sequence[str]) -> None:
+    connection.execute(f"LOCK TABLE {', '.join(tables)} IN SHARE ROW EXCLUSIVE MODE")

@@ -24,7 +24,7 @@ from anvil_durability.snapshots.descriptor import SnapshotDescriptor
 from anvil_durability.snapshots.reader import ShardFiles
 from anvil_durability.snapshots.recovery import loader, staging
 from anvil_durability.snapshots.recovery.blobs import BlobCounts, LostObject, adopt_shards, lost_objects
-from anvil_durability.snapshots.recovery.preconditions import AUDIT_ACTION
+from anvil_durability.snapshots.recovery.preconditions import AUDIT_ACTION, lock_empty_global, lock_unused_regional
 from anvil_durability.snapshots.recovery.selection import SnapshotSelection, read_descriptors
 from control.models import Bucket, Node, Store
 from control.services import audit
@@ -103,6 +103,7 @@ class SnapshotRestore:
         details = Jsonb({"region": self._region, "global_loaded_by": token})
         with open_connection(self._urls[GLOBAL_ALIAS]) as control:
             disable_timeouts(control)
+            lock_empty_global(control)
             loader.load_global_tables(control, self._files, self._contents, Envelope(self._ring))
             control.execute(_AUDIT, [origin.actor, AUDIT_ACTION, name, origin.reason, origin.request_id, details])
             control.commit()
@@ -125,6 +126,7 @@ class SnapshotRestore:
         reported = {store_id for node in self._reported for store_id in node.store_ids}
         with open_connection(self._urls[REGIONAL_ALIAS]) as regional:
             disable_timeouts(regional)
+            lock_unused_regional(regional)
             loader.load_regional_tables(regional, self._files, self._contents, Envelope(self._ring))
             counts = adopt_shards(regional, stores, reported, self._instant.timestamp())
             loader.hold_unknown_shards(regional, (store.number for store in stores))
