@@ -15,6 +15,7 @@ import psycopg
 import pytest
 from psycopg.types.json import Jsonb
 
+from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE
 from anvil_durability.snapshots.catalog import LEASE_NAME
 from anvil_durability.snapshots.layout import SnapshotLayout
 from anvil_durability.snapshots.recovery import staging
@@ -271,6 +272,23 @@ def test_shards_that_were_re_encoded_onto_new_stores_are_adopted(site: Site, dat
     assert (report["moved_blobs"], report["degraded_blobs"], report["unknown_files"]) == (1, 0, 0)
     with grown.running(databases) as node:
         assert grown.read_all(node) == BODIES
+
+
+def test_the_reports_of_the_nodes_survive_a_crash_of_the_new_database(site: Site, tmp_path: Path) -> None:
+    grown = replace(site, store_count=6)
+    asyncio.run(re_encode(grown.stores))
+    server = postgres.Cluster(tmp_path / "postgresql")
+    try:
+        databases = Databases(server.url(GLOBAL_DATABASE), server.url(REGIONAL_DATABASE))
+        # This node joined after the snapshot, so nothing would wait for it to report again.
+        later_node = {"STORAGE_PATH": ",".join(map(str, grown.stores[3:])), "CLUSTER_SECRET": secrets.token_hex(16)}
+        assert "shard files: 3" in recover(site.environ(databases, **later_node), status=1)[1]
+        server.crash()
+
+        report, _ = recover(site.environ(databases), status=0)
+    finally:
+        server.stop()
+    assert (report["moved_blobs"], report["degraded_blobs"]) == (1, 0)
 
 
 @pytest.mark.long

@@ -56,6 +56,11 @@ class Cluster:
     def stop(self) -> None:
         self._server.stop()
 
+    def crash(self) -> None:
+        """End the server without a checkpoint, and start it again."""
+        self._server.abandon()
+        self._server.start()
+
     def create(self, name: str, *, template: str = "template0") -> str:
         self._run(
             sql.SQL("CREATE DATABASE {} TEMPLATE {} STRATEGY FILE_COPY").format(

@@ -26,16 +26,16 @@ SUFFIX_CHARACTERS: Final = 17
 
 _LOCK: Final = 0x616E76696C_72  # This is "anvilr" in ASCII.
 
-# If the server crashes, it empties the unlogged tables together, and the nodes report again.
+# A crash or failover would empty unlogged tables, and the shards of the nodes that have reported would count as lost.
 _CREATE: Final = """
     CREATE TABLE recovery (token text NOT NULL);
-    CREATE UNLOGGED TABLE recovery_node (node_id text PRIMARY KEY, hostname text NOT NULL, store_ids text[] NOT NULL);
-    CREATE UNLOGGED TABLE recovery_file (
+    CREATE TABLE recovery_node (node_id text PRIMARY KEY, hostname text NOT NULL, store_ids text[] NOT NULL);
+    CREATE TABLE recovery_file (
         node_id text NOT NULL, prefix text NOT NULL, piece integer NOT NULL, content bytea NOT NULL
     );
     ALTER TABLE recovery_file ALTER content SET STORAGE EXTERNAL;
     CREATE INDEX ON recovery_file (prefix, piece);
-    CREATE UNLOGGED TABLE recovery_shard (
+    CREATE TABLE recovery_shard (
         store_id text NOT NULL, suffix text COLLATE "C" NOT NULL, shards_id uuid NOT NULL, index smallint NOT NULL,
         k smallint NOT NULL, m smallint NOT NULL, size bigint NOT NULL, segment_bytes integer NOT NULL,
         written float8 NOT NULL
