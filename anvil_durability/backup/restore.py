@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from itertools import islice
@@ -18,6 +19,7 @@ from typing import Any, Final
 from uuid import UUID, uuid4
 
 from django.db import connections, transaction
+from psycopg.errors import UniqueViolation
 
 from anvil_durability.backup.cluster_stores import ClusterStores, RestoreDestination
 from anvil_durability.backup.content.blob_files import read_blob
@@ -28,11 +30,18 @@ from anvil_durability.backup.progress import BackupProgress
 from anvil_durability.backup.rows.data_migrations import replay_data_migrations
 from anvil_durability.backup.rows.replace_rows import load_global, load_regional_with_tasks_held, release_tasks
 from anvil_durability.backup.rows.saved_tables import SavedTables
-from anvil_durability.backup.rows.snapshot import Connection, disable_timeouts, open_connection
-from anvil_durability.backup.rows.tables import DATABASES, RESTORE_LEASE, advance_sequences, decode_copy_field, load
+from anvil_durability.backup.rows.snapshot import Connection, disable_timeouts, lock_tables, open_connection
+from anvil_durability.backup.rows.tables import (
+    DATABASES,
+    RESTORE_LEASE,
+    advance_sequences,
+    decode_copy_field,
+    load,
+    tables_of,
+)
 from anvil_durability.backup.server_keys import require_keys
 from anvil_durability.backup.targets.base import BackupFailed, BackupTarget, DamagedFile
-from anvil_durability.backup.targets.lock import run_exclusively
+from anvil_durability.backup.targets.lock import commit_under_lease, run_exclusively
 from anvil_durability.backup.targets.packed_files import lines, read_unpacked
 from anvil_durability.backup.verify import find_damage
 from anvil_durability.databases.configured_urls import urls_by_alias
@@ -44,13 +53,14 @@ from control.deployment import get_deployment
 from control.models import AuditEntry, BackupSchedule, Bucket
 from control.services import audit
 from control.services.buckets import bucket_phases
+from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
 from control.services.topology.node_versions import exclude_old_nodes
 from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.erasure.profile import parse_profile
-from dataplane.metadata.database.tables import BLOB, LEASE, PACK, VECTOR_ITEM
+from dataplane.metadata.database.tables import BLOB, LEASE, OBJECT_VERSION, PACK, UPLOAD, VECTOR_BUCKET, VECTOR_ITEM
 from dataplane.metadata.packs.entries import PackEntries
 from dataplane.metadata.tasks.lease_rows import LeaseRows
 from dataplane.search.vectors.item_rows import VectorsUnavailable
@@ -60,14 +70,19 @@ from dataplane.tasks.lease_state import HeldLease
 
 _PAGE_SIZE: Final = 64
 _CONCURRENT_BLOBS: Final = 4
+_COMMIT_SECONDS: Final = 10.0
+"""The time after which the blobs of a page get their rows one by one, before the orphan scan can remove their files."""
 _MAX_DAMAGED: Final = 1000
 """The maximum number of damaged blob files to tolerate. More indicate a problem with the target itself."""
 _NULL: Final = b"\\N"
 _HAS_BUCKETS: Final = "SELECT EXISTS (SELECT FROM control_bucket)"
-_HAS_OBJECTS: Final = "SELECT EXISTS (SELECT FROM object_version)"
+_HAS_CONTENT: Final = """
+    SELECT EXISTS (SELECT FROM object_version) OR EXISTS (SELECT FROM upload WHERE completed IS NULL)
+        OR EXISTS (SELECT FROM vector_bucket)
+    """
 _HAS_DATA: Final = {
     GLOBAL_ALIAS: _HAS_BUCKETS,
-    REGIONAL_ALIAS: f"{_HAS_OBJECTS} OR EXISTS (SELECT FROM blob WHERE refs > 0)",
+    REGIONAL_ALIAS: f"{_HAS_CONTENT} OR EXISTS (SELECT FROM blob WHERE refs > 0)",
 }
 _ACTION: Final = "backup.restore"
 _MARK: Final = f"UPDATE {LEASE} SET cursor = cursor || %s::jsonb WHERE name = '{RESTORE_LEASE}'"  # noqa: S608
@@ -119,21 +134,29 @@ async def restore(
         # "losses" is committed with the regional rows, and the audit entry for "attempt" with the global rows.
         cursor = {"backup": manifest.id, "attempt": str(uuid4()), **saved_cursor}
         is_loaded = "losses" in cursor and (request.region_only or await in_thread(_is_audited, cursor["attempt"]))
-        held = (lease.name, lease.holder, lease.token)
-        steps = _Restore(destination, target, manifest, progress, request=request)
-        if is_loaded:
+        steps = _Restore(destination, target, manifest, progress, request=request, lease=lease)
+        if not is_loaded:
+            await asyncio.to_thread(steps.check_preconditions, aliases)
+        if "losses" in cursor:
+            # Background jobs have worked on the loaded rows since, so loading them again would miscount references.
             losses = RestoreLosses(**cursor["losses"])
         else:
-            await asyncio.to_thread(steps.check_preconditions, aliases)
             if await asyncio.to_thread(steps.has_new_formats):
                 await in_thread(require_format_support, options.region)
-            await leases.save_cursor(*held, cursor)
-            losses = await steps.load(cursor["attempt"], cursor.get("losses", {}).get("blob_ids", ()))
+            await _save_cursor(leases, lease, cursor)
+            losses = await steps.load_region()
+        if not (is_loaded or request.region_only):
+            await in_thread(steps.load_global, cursor["attempt"])
         await steps.finish(aliases, cursor["attempt"], losses)
-        await leases.save_cursor(*held, {**await leases.read_cursor(RESTORE_LEASE), "done": True})
+        await _save_cursor(leases, lease, {**await leases.read_cursor(RESTORE_LEASE), "done": True})
         return losses
 
     return await run_exclusively(options, RESTORE_LEASE, work)
+
+
+async def _save_cursor(leases: LeaseRows, lease: HeldLease, cursor: Mapping[str, Any]) -> None:
+    if not await leases.save_cursor(lease.name, lease.holder, lease.token, cursor):
+        raise BackupFailed("The lease of the restore has expired. Run the command again: it continues.")
 
 
 def _is_audited(attempt: str) -> bool:
@@ -236,8 +259,10 @@ class _Restore:
         progress: BackupProgress,
         *,
         request: BackupRestoreRequest,
+        lease: HeldLease,
     ) -> None:
         self._request = request
+        self._lease = lease
         self._options = destination.options
         self._open_stores = destination.open_stores
         self._target = target
@@ -248,7 +273,6 @@ class _Restore:
         self._unlisted = set(manifest.unreadable)
         """The unreadable blobs whose rows have not been seen. Those that remain at the end have none."""
         self._lost: list[tuple[_Row, BlobRecord]] = []
-        self._lost_before: set[UUID] = set()
         self._envelope = Envelope(KeyRing(*self._options.secret_keys))
         self._urls = urls_by_alias(self._options)
         self._settings = destination.write_settings
@@ -272,12 +296,8 @@ class _Restore:
         needed = [table for table in self._manifest.tables if DATABASES[table["database"]] in aliases]
         require_intact(self._target, self._manifest, needed)
 
-    async def load(self, attempt: str, lost_before: Iterable[str]) -> RestoreLosses:
-        """Restore the content, the regional rows and then the global ones.
-
-        `lost_before` has the blobs to which an interrupted run gave a row without shards. They are tried again.
-        """
-        self._lost_before = set(map(UUID, lost_before))
+    async def load_region(self) -> RestoreLosses:
+        """Restore the content, and then the regional rows."""
         [blobs] = [table for table in self._manifest.tables if table["table"] == BLOB]
         async with self._open_stores() as stores:
             rows = self._rows(blobs)
@@ -286,8 +306,6 @@ class _Restore:
         self._losses.unreadable += (rowless := sorted(self._unlisted))
         self._losses.blob_ids += rowless
         await asyncio.to_thread(self._load_regional, blobs["columns"])
-        if not self._request.region_only:
-            await in_thread(self._load_global, attempt)
         return self._losses
 
     async def finish(self, aliases: Sequence[str], attempt: str, losses: RestoreLosses) -> None:
@@ -316,7 +334,7 @@ class _Restore:
 
         Objects without any bucket are ignored, because they come from an interrupted restore.
         """
-        alias, query = (REGIONAL_ALIAS, _HAS_OBJECTS) if self._request.region_only else (GLOBAL_ALIAS, _HAS_BUCKETS)
+        alias, query = (REGIONAL_ALIAS, _HAS_CONTENT) if self._request.region_only else (GLOBAL_ALIAS, _HAS_BUCKETS)
         with open_connection(self._urls[alias]) as connection:
             _require_unused(connection, query)
 
@@ -339,25 +357,34 @@ class _Restore:
             connection.commit()
 
     def _load_regional(self, blob_columns: Sequence[str]) -> None:
+        if not self._request.region_only:
+            # A bucket that is created from now on must not get the ID, and with it the objects, of a restored one.
+            with open_connection(self._urls[GLOBAL_ALIAS]) as control:
+                lock_tables(control, ["control_bucket"])
+                _require_unused(control, _HAS_BUCKETS)
+                advance_sequences(control, self._manifest.sequences["global"])
         with open_connection(self._urls[REGIONAL_ALIAS]) as connection:
             disable_timeouts(connection)
-            connection.execute("LOCK TABLE object_version IN SHARE ROW EXCLUSIVE MODE")
+            lock_tables(connection, [OBJECT_VERSION, UPLOAD, VECTOR_BUCKET])
             self._require_no_client_data()
+            _require_unused(connection, _HAS_CONTENT)
             advance_sequences(connection, self._manifest.sequences["regional"])
             load_regional_with_tasks_held(connection, self._options.region, self._table_dumps("regional"))
-            self._insert(connection, self._lost, blob_columns)
+            _insert(connection, self._lost, blob_columns)
             connection.execute(_MARK, [json.dumps({"losses": asdict(self._losses)})])
-            connection.commit()
+            commit_under_lease(connection, self._lease)
 
-    def _load_global(self, attempt: str) -> None:
+    def load_global(self, attempt: str) -> None:
         with transaction.atomic():
             connection: Connection = connections[GLOBAL_ALIAS].connection
             disable_timeouts(connection)
-            connection.execute("LOCK TABLE control_bucket IN SHARE ROW EXCLUSIVE MODE")
+            # A key that was created during the load would belong to whichever restored app has its app's ID.
+            lock_tables(connection, tables_of(GLOBAL_ALIAS))
             _require_unused(connection, _HAS_BUCKETS)
             advance_sequences(connection, self._manifest.sequences["global"])
             load_global(connection, self._options.region, self._table_dumps("global"))
             self._audit(attempt)
+            publish_invalidation(InvalidationKind.EVERYTHING, self._manifest.id)
 
     def _table_dumps(self, database: str) -> Iterator[tuple[str, Sequence[str], Iterator[bytes]]]:
         tables = [table for table in self._manifest.tables if table["database"] == database and table["table"] != BLOB]
@@ -386,9 +413,14 @@ class _Restore:
     async def _put(self, page: Sequence[_Row], columns: Sequence[str], stores: ClusterStores) -> None:
         """Restore a page of blobs. Shards are written before rows, so a row implies that its shards exist."""
         known = await asyncio.to_thread(self._reference_counts, [row.blob.id for row in page])
-        waiting = iter([row for row in page if not known.get(row.blob.id) or row.blob.id in self._lost_before])
+        waiting = iter([row for row in page if not known.get(row.blob.id)])
         self._unlisted -= {str(row.blob.id) for row in page}
         placed: list[tuple[_Row, BlobRecord]] = []
+        commit_at = time.monotonic() + _COMMIT_SECONDS
+
+        async def commit_rows() -> None:
+            batch, placed[:] = placed[:], []
+            await asyncio.to_thread(self._commit_rows, batch, columns)
 
         async def restore_blobs() -> None:
             for row in waiting:
@@ -396,7 +428,7 @@ class _Restore:
                 # The orphan scan may be removing the files of a restore that was killed long ago.
                 blob = replace(row.blob, coded_as=new_blob_id()) if row.blob.id in known else row.blob
                 try:
-                    placed.append((row, await write_content(stores.transport, blob, segments, self._settings)))
+                    written = await write_content(stores.transport, blob, segments, self._settings)
                 except DamagedFile as damage:
                     self._losses.blob_ids.append(str(blob.id))
                     # An unreadable blob is still tried, because a later backup may have copied it.
@@ -408,13 +440,16 @@ class _Restore:
                         raise
                     self._lost.append((row, await without_shards(stores.transport, blob, self._settings)))
                     continue
+                placed.append((row, written))
                 self._progress.blobs += 1
                 self._progress.bytes += row.blob.size
+                if time.monotonic() > commit_at:
+                    await commit_rows()
 
         async with asyncio.TaskGroup() as group:
             for _ in range(_CONCURRENT_BLOBS):
                 group.create_task(restore_blobs())
-        await asyncio.to_thread(self._commit_rows, placed, columns)
+        await commit_rows()
 
     def _reference_counts(self, blob_ids: Sequence[UUID]) -> dict[UUID, int]:
         """Return the reference count of each blob that has a row.
@@ -427,16 +462,20 @@ class _Restore:
 
     def _commit_rows(self, placed: Sequence[tuple[_Row, BlobRecord]], columns: Sequence[str]) -> None:
         with open_connection(self._urls[REGIONAL_ALIAS]) as connection:
-            self._insert(connection, placed, columns)
-            connection.commit()
+            _insert(connection, placed, columns)
+            commit_under_lease(connection, self._lease)
 
-    def _insert(
-        self, connection: Connection, placed: Sequence[tuple[_Row, BlobRecord]], columns: Sequence[str]
-    ) -> None:
-        ids = [blob.id for _, blob in placed]
-        again = list(self._lost_before.intersection(ids))
-        connection.execute("DELETE FROM blob WHERE id = ANY (%s) AND (refs = 0 OR id = ANY (%s))", [ids, again])
+
+def _insert(connection: Connection, placed: Sequence[tuple[_Row, BlobRecord]], columns: Sequence[str]) -> None:
+    """Insert the rows of blobs. One whose files have a new name replaces the row with which a scan barred its ID."""
+    renamed = [blob.id for _, blob in placed if blob.coded_as is not None]
+    connection.execute("DELETE FROM blob WHERE id = ANY (%s) AND refs = 0", [renamed])
+    try:
         load(connection, BLOB, columns, (_row_with_placement(row, blob, columns) for row, blob in placed))
+    except UniqueViolation as error:
+        raise BackupFailed(
+            "The orphan scan is removing files that the restore has written. Run the command again: it continues."
+        ) from error
 
 
 def _row_with_placement(row: _Row, blob: BlobRecord, columns: Sequence[str]) -> bytes:

@@ -325,7 +325,7 @@ class DjangoDirectory:
                 self._encryption_keys.drop_where(lambda found: str(found.tenant_id) == key)
             case InvalidationKind.TRACE:
                 pass  # Trace notifications affect no cache.
-            case _:  # A newer version can send unknown kinds during a rolling upgrade, so invalidate everything.
+            case _:  # This includes the unknown kinds that a newer version can send during a rolling upgrade.
                 self.invalidate_all()
 
     def invalidate_all(self) -> None:

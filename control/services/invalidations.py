@@ -29,6 +29,8 @@ class InvalidationKind(enum.StrEnum):
     """A tenant changed. The key is its ID."""
     TRACE = "trace"
     """A live request trace changed. The key is the watcher's ID."""
+    EVERYTHING = "everything"
+    """A restore replaced all rows. The key is the backup's ID."""
 
 
 def publish_invalidation(kind: InvalidationKind, key: str | int) -> None:

@@ -7,7 +7,6 @@ Only the location of content changes. No version is deleted or added, and object
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import aclosing
 from dataclasses import dataclass
@@ -20,6 +19,7 @@ from anvil_durability.backup.cluster_stores import UNREADABLE, ClusterStores
 from anvil_durability.backup.content.damaged_packs import PackImage, replace_pack
 from anvil_durability.backup.rows.snapshot import Connection
 from anvil_durability.backup.targets.base import BackupTarget, DamagedFile
+from anvil_durability.databases.in_thread import in_thread_to_end
 from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.errors import TierUnavailable
@@ -76,13 +76,13 @@ class ContentRepair:
     async def repair_listed(self, connection: Connection) -> None:
         """Read all listed content, and repair what is unreadable."""
         after, reported = UUID(int=0), set[int]()
-        while page := await asyncio.to_thread(_next_page, connection, after):
+        while page := await in_thread_to_end(_next_page, connection, after):
             for blob_id in page:
                 if (problem := await self.repair_blob(blob_id)) is None:
                     continue
                 if (listing := await PackEntries(self.stores.pool).listing(blob_id)) is not None:
                     await self._repair_bodies(connection, blob_id, listing, problem)
-                for row_id, key, version_id in await asyncio.to_thread(_users, connection, blob_id):
+                for row_id, key, version_id in await in_thread_to_end(_users, connection, blob_id):
                     if row_id not in reported:
                         reported.add(row_id)
                         self.report.record_unrepaired(key, version_id, problem)
@@ -108,8 +108,8 @@ class ContentRepair:
         image = PackImage(listing.entries)
         if (pack := await Inventory(self.stores.pool).blob(pack_id)) is not None:
             await image.fill_from_cluster(self.stores, self.envelope, pack)
-        await asyncio.to_thread(image.fill_from_backup, self.target, pack_id)
-        await asyncio.to_thread(EarlierBodies(connection, self.target, self.envelope).fill, image)
+        await in_thread_to_end(image.fill_from_backup, self.target, pack_id)
+        await in_thread_to_end(EarlierBodies(connection, self.target, self.envelope).fill, image)
         await replace_pack(self.stores, self.settings, pack_id, listing, image)
         self.report.repaired += bool(image.found)
         remaining = await PackEntries(self.stores.pool).listing(pack_id)

@@ -16,6 +16,7 @@ from anvil_durability.backup.bucket.blob_rows import BLOBS, release_holds
 from anvil_durability.backup.rows.snapshot import Connection
 from anvil_durability.backup.rows.tables import columns_of
 from anvil_durability.backup.targets.base import BackupFailed
+from anvil_durability.backup.targets.lock import commit_under_lease
 from dataplane.contracts.packs import PACK_WEIGHT_SQL
 from dataplane.contracts.storage import BlobRecord
 from dataplane.metadata.database.tables import (
@@ -31,6 +32,7 @@ from dataplane.metadata.database.tables import (
 from dataplane.metadata.models import BlobRow
 from dataplane.metadata.records.rows import BLOB_FIELDS, read_blob
 from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus
+from dataplane.metadata.tasks.lease_guard import Lease
 
 _BATCH_KEYS: Final = 32
 VERSIONS: Final = "backup_version"
@@ -226,11 +228,13 @@ def commit(
     bucket_id: int,
     needed: Mapping[UUID, int],
     hold_ids: Sequence[int],
+    *,
+    lease: Lease,
 ) -> bool:
     """Insert the versions of `keys` and their blob references in one transaction, which also ends the holds.
 
     Return False and leave the live tables unchanged if a blob was deleted or a client wrote one of the keys in the
-    meantime.
+    meantime. Raise `LeaseLostError` if the lease has ended, because key rotation then assumes that no restore runs.
     """
     if not connection.execute(_LOCK_BUCKET, [bucket_id]).rowcount:
         raise BackupFailed("the bucket was deleted while it was restored")
@@ -249,7 +253,7 @@ def commit(
         connection.execute(_SKIP_EXISTING_KEYS, {"bucket_id": bucket_id})
         connection.commit()
         return False
-    connection.commit()
+    commit_under_lease(connection, lease)
     return True
 
 

@@ -6,8 +6,7 @@ an interrupted restore can be resumed by running the same command again.
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -45,7 +44,7 @@ from anvil_durability.backup.rows.tables import load
 from anvil_durability.backup.targets.base import BackupFailed, BackupTarget, DamagedFile
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import REGIONAL_ALIAS
-from anvil_durability.databases.in_thread import in_thread
+from anvil_durability.databases.in_thread import in_thread, in_thread_to_end
 from control.directory.lookups import load_bucket
 from control.services import audit
 from dataplane.contracts.buckets import BucketRecord
@@ -110,17 +109,17 @@ class BucketRestore:
     async def run(self, request: BucketRestoreRequest, lease: HeldLease) -> None:
         """Restore the keys that the destination lacks. May raise `BackupFailed`, `ShardFailure` or `DomainError`."""
         with open_connection(urls_by_alias(self._options)[REGIONAL_ALIAS]) as connection:
-            await asyncio.to_thread(_require_session, connection)
-            saved, bucket, rules = await in_thread(self._prepare, request)
-            await asyncio.to_thread(self._load, connection, saved.id, bucket.id, repair=request.repair)
-            if await asyncio.to_thread(objects.has_compressed, connection):
+            await in_thread_to_end(_require_session, connection)
+            saved, bucket, read_rules = await in_thread(self._prepare, request)
+            await in_thread_to_end(partial(self._load, connection, saved.id, bucket.id, repair=request.repair))
+            if await in_thread_to_end(objects.has_compressed, connection):
                 await in_thread(require_format_support, self._options.region)
-            await asyncio.to_thread(rules.apply_to_all, connection, self._report)
+            await in_thread_to_end((await in_thread(read_rules)).apply_to_all, connection, self._report)
             for notice in await in_thread(stale_grant_warnings, connection, self._tables, saved, bucket.id):
                 self._report.notify(notice)
             async with self._open_stores() as stores:
                 quotas = QuotaEnforcer(UsageRows(stores.pool), self._buckets_of)
-                _, versions, size = await asyncio.to_thread(objects.totals, connection)
+                _, versions, size = await in_thread_to_end(objects.totals, connection)
                 try:
                     async with quotas.reserve_quota(bucket, objects=versions, size=size) as reservation:
                         reservation.release()
@@ -132,12 +131,12 @@ class BucketRestore:
                     )
                     if request.repair:
                         await repair.repair_listed(connection)
-                    await self._restore_keys(connection, bucket, rules, repair, quotas)
+                    await self._restore_keys(connection, bucket, read_rules, repair, quotas)
                 except StorageQuotaExceeded as error:
                     raise BackupFailed(f"{error} Raise the quota and run the command again.") from error
         await in_thread(self._report_other_rows, saved, bucket)
 
-    def _prepare(self, request: BucketRestoreRequest) -> tuple[SavedBucket, BucketRecord, BucketRules]:
+    def _prepare(self, request: BucketRestoreRequest) -> tuple[SavedBucket, BucketRecord, Callable[[], BucketRules]]:
         require_compatible(self._options, self._manifest)
         needed = [table for table in self._manifest.tables if table["table"] in _REQUIRED_TABLES]
         require_intact(self._target, self._manifest, needed)
@@ -151,7 +150,7 @@ class BucketRestore:
         record = load_bucket(bucket.name)
         if record is None or record.id != bucket.pk:
             raise BackupFailed("the bucket was deleted while it was restored")
-        return saved, record, BucketRules(saved, bucket, ignore_new_defaults=request.ignore_new_defaults)
+        return saved, record, partial(BucketRules, saved, bucket, ignore_new_defaults=request.ignore_new_defaults)
 
     def _load(self, connection: Connection, old_id: int, bucket_id: int, *, repair: bool) -> None:
         disable_timeouts(connection)
@@ -171,9 +170,9 @@ class BucketRestore:
 
     async def _add_missing_rows(self, connection: Connection, stores: ClusterStores) -> None:
         """Give referenced blobs the rows that they lack, so that they can be repaired and are counted correctly."""
-        for saved, refs in await asyncio.to_thread(blob_rows.blobs_without_row, connection):
+        for saved, refs in await in_thread_to_end(blob_rows.blobs_without_row, connection):
             blob = await without_shards(stores.transport, saved, self._settings)
-            await asyncio.to_thread(blob_rows.add_lost_blob, connection, blob, refs)
+            await in_thread_to_end(blob_rows.add_lost_blob, connection, blob, refs)
 
     def _record(self, request: BucketRestoreRequest, bucket: BucketRecord, versions: int) -> None:
         """Write the audit entry before the first object, so that an interrupted restore has one too."""
@@ -192,17 +191,18 @@ class BucketRestore:
         self,
         connection: Connection,
         bucket: BucketRecord,
-        rules: BucketRules,
+        read_rules: Callable[[], BucketRules],
         repair: ContentRepair,
         quotas: QuotaEnforcer,
     ) -> None:
         after = ""
-        while keys := await asyncio.to_thread(objects.next_keys, connection, after):
-            await asyncio.to_thread(rules.apply_to_keys, connection, keys, self._report)
-            _, versions, size = await asyncio.to_thread(objects.totals, connection, keys)
+        while keys := await in_thread_to_end(objects.next_keys, connection, after):
+            rules = await in_thread(read_rules)  # Public ACLs may have been blocked since the last batch.
+            await in_thread_to_end(rules.apply_to_keys, connection, keys, self._report)
+            _, versions, size = await in_thread_to_end(objects.totals, connection, keys)
             async with quotas.reserve_quota(bucket, objects=versions, size=size):
                 await self._put(connection, keys, bucket.id, repair)
-            self._report.keys += (await asyncio.to_thread(objects.totals, connection, keys))[0]
+            self._report.keys += (await in_thread_to_end(objects.totals, connection, keys))[0]
             after = keys[-1]
 
     async def _put(self, connection: Connection, keys: Sequence[str], bucket_id: int, repair: ContentRepair) -> None:
@@ -213,22 +213,22 @@ class BucketRestore:
                 await self._provide_blobs(connection, keys, repair, holds, readable)
                 # Packs come last, because one that stays unused for minutes is released.
                 await self._copy_packs(connection, keys, bucket_id, repair.stores)
-                needed, _ = await asyncio.to_thread(objects.blobs_of, connection, keys)
-                if needed.keys() <= readable and await asyncio.to_thread(
-                    objects.commit, connection, keys, bucket_id, needed, holds
+                needed, _ = await in_thread_to_end(objects.blobs_of, connection, keys)
+                if needed.keys() <= readable and await in_thread_to_end(
+                    partial(objects.commit, connection, keys, bucket_id, needed, holds, lease=repair.lease)
                 ):
                     return
             raise BackupFailed(f"the content of {keys[0]!r} is deleted again and again while it is restored")
-        except Exception:
+        except BaseException:
             with suppress(psycopg.Error):  # The holds also expire.
-                await asyncio.to_thread(_release_holds, connection, holds)
+                await in_thread_to_end(_release_holds, connection, holds)
             raise
 
     async def _provide_blobs(
         self, connection: Connection, keys: Sequence[str], repair: ContentRepair, holds: list[int], readable: set[UUID]
     ) -> None:
         """Write the blobs that the cluster lacks, and read those that it still has, because they may be damaged."""
-        needed, missing = await asyncio.to_thread(objects.blobs_of, connection, keys)
+        needed, missing = await in_thread_to_end(objects.blobs_of, connection, keys)
         problems: dict[UUID, str] = {}
         for blob in missing:
             readable.discard(blob.id)
@@ -237,7 +237,7 @@ class BucketRestore:
             except DamagedFile as damage:
                 problems[blob.id] = str(damage)
                 continue
-            if (hold_id := await asyncio.to_thread(blob_rows.add_held_blob, connection, written)) is not None:
+            if (hold_id := await in_thread_to_end(blob_rows.add_held_blob, connection, written)) is not None:
                 holds.append(hold_id)
                 readable.add(blob.id)
         for blob_id in needed.keys() - readable - {blob.id for blob in missing}:
@@ -246,25 +246,25 @@ class BucketRestore:
             elif problem is not NO_ROW:  # Otherwise it was deleted just now, and the next attempt writes it.
                 problems[blob_id] = problem
         for blob_id, problem in problems.items():
-            await asyncio.to_thread(objects.exclude_blob, connection, keys, blob_id, problem, self._report)
+            await in_thread_to_end(objects.exclude_blob, connection, keys, blob_id, problem, self._report)
 
     async def _copy_packs(
         self, connection: Connection, keys: Sequence[str], bucket_id: int, stores: ClusterStores
     ) -> None:
-        for saved, storage_class in await asyncio.to_thread(packs.missing_packs, connection, keys):
+        for saved, storage_class in await in_thread_to_end(packs.missing_packs, connection, keys):
             await in_thread(require_format_support, self._options.region)
             blob = replace(saved, id=new_blob_id(), coded_as=None)
             try:
                 blob = await write_content(stores.transport, blob, read_blob(self._target, saved), self._settings)
             except DamagedFile as damage:
                 arguments = (connection, self._target, saved.id, str(damage), self._report)
-                if not (content := await asyncio.to_thread(packs.intact_bodies, *arguments)):
+                if not (content := await in_thread_to_end(packs.intact_bodies, *arguments)):
                     continue
                 blob = await store_pack(
                     stores.transport, [content], self._settings, storage_class, saved.wanted_profile
                 )
             await PackMoves(stores.pool).add_pack(blob, bucket_id, storage_class, blob.size)
-            await asyncio.to_thread(packs.record_copy, connection, saved.id, blob.id)
+            await in_thread_to_end(packs.record_copy, connection, saved.id, blob.id)
             self._progress.blobs += 1
             self._progress.bytes += blob.size
 

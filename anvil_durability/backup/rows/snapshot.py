@@ -52,7 +52,7 @@ def consistent_snapshot(urls: Mapping[str, str], global_tables: Sequence[str]) -
             connection.read_only = True
             connections[alias] = connection
         with open_connection(urls[GLOBAL_ALIAS]) as lock_connection:
-            _lock_tables(lock_connection, global_tables)
+            _pause_writes(lock_connection, global_tables)
             for alias in (GLOBAL_ALIAS, REGIONAL_ALIAS):  # The first query takes the snapshot.
                 disable_timeouts(connections[alias])
                 row = connections[alias].execute("SELECT clock_timestamp()").fetchone()
@@ -83,7 +83,13 @@ def disable_timeouts(connection: Connection) -> None:
     connection.execute("SET LOCAL idle_in_transaction_session_timeout = 0")
 
 
-def _lock_tables(connection: Connection, tables: Sequence[str]) -> None:
+def lock_tables(connection: Connection, tables: Sequence[str]) -> None:
+    """Keep other writers out of the tables until the transaction ends."""
+    names = sql.SQL(", ").join(map(sql.Identifier, tables))
+    connection.execute(sql.SQL("LOCK TABLE {} IN SHARE ROW EXCLUSIVE MODE").format(names))
+
+
+def _pause_writes(connection: Connection, tables: Sequence[str]) -> None:
     names = sql.SQL(", ").join(map(sql.Identifier, tables))
     for _ in range(_ATTEMPTS):
         try:

@@ -7,11 +7,14 @@ import os
 import socket
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
-from typing import Final, TypeVar
+from typing import Any, Final, TypeVar
+
+import psycopg
 
 from anvil_durability.backup.targets.base import BackupFailed
 from anvil_durability.databases.db_router import REGIONAL_ALIAS
 from anvil_durability.options import DurabilityOptions
+from dataplane.metadata.tasks.lease_guard import STILL_HELD, Lease, LeaseLostError, lease_parameters
 from dataplane.metadata.tasks.lease_rows import LeaseLockMode, LeaseRows
 from dataplane.tasks.lease_state import HeldLease
 from dataplane.tasks.leased import LeaseManager
@@ -52,6 +55,13 @@ async def run_shared(options: DurabilityOptions, name: str, work: Callable[[Held
         number = 1
         while not await keeper.run(f"{name}/{number}", work):
             number += 1
+
+
+def commit_under_lease(connection: psycopg.Connection[Any], lease: Lease) -> None:
+    """Commit if the lease is still held. Otherwise raise `LeaseLostError`, and leave the rollback to the caller."""
+    if not connection.execute(STILL_HELD, lease_parameters(lease)).rowcount:
+        raise LeaseLostError(f"The lease {lease.name!r} has expired. Run the command again: it continues.")
+    connection.commit()
 
 
 @asynccontextmanager

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import Final
 
-from anvil_durability.backup.rows.snapshot import Connection
+from anvil_durability.backup.rows.snapshot import Connection, lock_tables
 from anvil_durability.backup.targets.base import BackupFailed
 from anvil_durability.snapshots.introspection import has_table, tables_with_rows
 from anvil_durability.snapshots.recovery.loader import is_unused_since_load
@@ -51,7 +50,7 @@ def lock_empty_global(control: Connection) -> None:
 
     The recovery lock excludes neither a node that was already starting nor the recovery of another region.
     """
-    _lock_tables(control, _GLOBAL_TABLES)
+    lock_tables(control, _GLOBAL_TABLES)
     require_empty_global(control)
 
 
@@ -60,7 +59,7 @@ def lock_unused_regional(regional: Connection) -> None:
 
     Raise `BackupFailed` if it has other rows than those that an interrupted run has loaded.
     """
-    _lock_tables(regional, _REGIONAL_TABLES)
+    lock_tables(regional, _REGIONAL_TABLES)
     if (used := tables_with_rows(regional, _REGIONAL_TABLES)) and not is_unused_since_load(regional):
         raise BackupFailed(
             f"A node or a command has used the regional database since the recovery began (the table {used[0]} has "
@@ -86,7 +85,3 @@ def loaded_snapshot(control: Connection, token: str) -> str | None:
     query = "SELECT target FROM control_auditentry WHERE action = %s AND after ->> 'global_loaded_by' = %s"
     row = control.execute(query, [AUDIT_ACTION, token]).fetchone()
     return None if row is None else str(row[0])
-
-
-def _lock_tables(connection: Connection, tables: Sequence[str]) -> None:
-    connection.execute(f"LOCK TABLE {', '.join(tables)} IN SHARE ROW EXCLUSIVE MODE")

@@ -21,7 +21,13 @@ import pytest
 from botocore.exceptions import ClientError
 from django.core.management import call_command
 
-from anvil_durability.databases.postgres import EmbeddedPostgres, create_databases
+from anvil_durability.databases.postgres import (
+    GLOBAL_DATABASE,
+    EmbeddedPostgres,
+    create_databases,
+    running_socket_dir,
+    socket_url,
+)
 from tests.integration.node.conftest import Node, StartNode
 from tests.support.backup_places import flip
 from tests.support.first_app import app_of, first_app
@@ -348,6 +354,34 @@ def killed(node: Node, arguments: tuple[str, ...], when: Callable[[], object]) -
     finally:
         running.send_signal(signal.SIGKILL)
     assert running.wait() == -signal.SIGKILL
+
+
+def test_a_restore_that_fails_between_its_two_databases_gives_nothing_away(
+    node: Node, start_node: StartNode, tmp_path: Path
+) -> None:
+    place = str(tmp_path / "backups")
+    node.command("backup_create", place)
+    new = start_node("new", stores(tmp_path / "new", 1))
+    new.wait_ready()
+    early = new.s3()
+    vectors = app_of(new, first_app(new)).client("s3vectors")
+    vectors.create_vector_bucket(vectorBucketName="early")
+    assert "holds buckets or objects" in refusal(new, "backup_restore", place)
+    vectors.delete_vector_bucket(vectorBucketName="early")
+
+    with psycopg.connect(socket_url(running_socket_dir(new.storage / "postgres"), GLOBAL_DATABASE)) as control:
+        control.autocommit = True
+        control.execute("ALTER TABLE control_bucket ADD CONSTRAINT interrupt CHECK (name <> 'first')")
+        refusal(new, "backup_restore", place)
+        control.execute("ALTER TABLE control_bucket DROP CONSTRAINT interrupt")
+    early.create_bucket(Bucket="early")
+    assert "Contents" not in early.list_objects_v2(Bucket="early"), "it must not get the ID of a restored bucket"
+    early.delete_bucket(Bucket="early")
+
+    assert shown(new, "backup_restore", place)["blobs"] == 0
+    assert require_content(as_before(new, node)) == OLD
+    with pytest.raises(ClientError, match="InvalidAccessKeyId"):
+        early.list_buckets()
 
 
 @pytest.mark.long
