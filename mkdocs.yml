@@ -104,6 +104,7 @@ nav:
       - operate/cluster-database.md
       - operate/cluster-certificates.md
       - operate/recover.md
+      - operate/older-database.md
       - operate/cluster-secret.md
       - operate/upgrade.md
       - operate/upgrade-postgresql.md
@@ -139,6 +140,7 @@ nav:
           - decisions/database-mirrors.md
           - decisions/major-upgrades.md
           - decisions/metadata-snapshots.md
+          - decisions/past-states.md
           - decisions/one-write-path.md
           - decisions/row-identity.md
           - decisions/second-factor.md

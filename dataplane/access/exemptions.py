@@ -142,6 +142,7 @@ EXEMPTIONS: Final = (
         (AccessRule.DENY, AccessRule.GRANTS, AccessRule.ACCESS_LOG),
         "The operator has no IAM identity. Versions must keep their ids, dates and ciphertext, which PutObject cannot "
         "do, so the command applies the other rules itself. The audit trail records it.",
+        ("anvil_durability.backup.bucket",),
     ),
 )
 

@@ -17,6 +17,7 @@ from dataplane.objects.compression.blocks import BLOCK_BYTES
 from dataplane.objects.settings import ObjectSettings
 from dataplane.shards import snapshot_ids
 from dataplane.shards.store.layout import SHARDS_DIRECTORY, TEMPORARY_DIRECTORY, TEMPORARY_FAN_OUT
+from dataplane.shards.store.sweep_mark import REMOVAL_MARK_FILE
 from dataplane.shards.writing.store_selection import WriteSettings
 from dataplane.tiers import layout as tier_layout
 from docs.generator.markdown import code, page, table
@@ -68,7 +69,7 @@ def formats_page() -> str:
         "In the manifest, `instant` is the time of the backup by the regional database's clock. `migrations` lists "
         "the applied database migrations; a restore needs the same or a later release. `keys` holds a test value "
         "encrypted with each required server key, and `sequences` holds the last value of each database sequence. "
-        "`unreadable` reports the blobs that had lost too many shards to be backed up.",
+        "`unreadable` reports the blobs that could not be read.",
         "## Metadata snapshots",
         f"[`anvil recover`](../operate/recover.md) reads format version {descriptor.FORMAT}. A snapshot consists of "
         f"shard files in `{SHARDS_DIRECTORY}/{snapshot_ids.LEAF}`, whose segments are not encrypted again. Their blob "
@@ -141,6 +142,10 @@ def _node_state() -> list[tuple[str, str]]:
     return [
         ("`postgres/`, `secrets/`, `node/`, `credentials.env`", "in the primary store only"),
         (
+            f"`{REMOVAL_MARK_FILE}`",
+            "`ended`: the Unix time of the latest deletion or move whose previous data the node has removed",
+        ),
+        (
             f"`{recovery}/node.json`",
             "the record: the ids of the node, its `stores` and the `primary` one, the current `mirrors`, the system "
             "identifier of the `database`, and the `generation` with its `history`. The record with the highest "
@@ -193,6 +198,10 @@ def _backup() -> list[tuple[str, str]]:
         (
             f"`{manifest.BLOBS}/XXXXXX/BLOB{stored_blobs.DAMAGE_MARK}`",
             "an empty file that asks the next backup or repair to copy the blob again",
+        ),
+        (
+            f"`{manifest.BLOBS}/XXXXXX/BLOB{blob_files.PARTIAL_SUFFIX}`",
+            "a pack that was only partly readable, in the layout of a blob, with zeros in place of the missing bodies",
         ),
     ]
 

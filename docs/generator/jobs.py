@@ -19,6 +19,7 @@ from dataplane.jobs.scans.pass_names import LOSSES, REBALANCE
 from dataplane.metadata.journal.usage_rows import NAME as USAGE
 from dataplane.metadata.redundancy.backup_rows import LEASE_NAME as BACKUP
 from dataplane.metadata.redundancy.client_load_rows import CLIENT_LOAD
+from dataplane.metadata.redundancy.removal_rows import LEASE_NAME as REMOVALS
 from dataplane.metadata.tasks.kinds import TaskKind
 from dataplane.notifications.rows import MINIO_NAME
 from dataplane.notifications.rows import NAME as NOTIFICATIONS
@@ -31,7 +32,8 @@ from docs.generator.markdown import code, page, table
 TASKS: Final[Mapping[TaskKind, tuple[str, str]]] = {
     TaskKind.DELETE_OBJECT: (
         "a delete, overwrite or replaced part",
-        "removes the shards after `DELETE_GRACE_SECONDS`, and not while a download or backup reads them",
+        "removes the shards after `DELETE_GRACE_SECONDS` and the [recovery window](../operate/older-database.md), "
+        "and not while a download, a backup or a snapshot of a table needs them",
     ),
     TaskKind.DELETE_BUCKET: ("deleting a bucket", "aborts its multipart uploads"),
     TaskKind.PLACE_BLOB: (
@@ -72,6 +74,7 @@ TASKS: Final[Mapping[TaskKind, tuple[str, str]]] = {
 LEASES: Final = (
     ((BACKUP, RESTORE_LEASE), "[backups](../operate/back-up.md)"),
     ((DEPLOYMENT_LEASE,), "stores the [deployment's id](../operate/back-up.md#one-deployment-per-place)"),
+    ((REMOVALS,), "dates the database, so that a node can [refuse an older copy](../operate/older-database.md)"),
     ((METADATA_SNAPSHOT,), "writes and checks [metadata snapshots](../operate/recover.md#metadata-snapshots)"),
     (("journal",), "deletes old entries from the change journal (`JOURNAL_RETENTION_SECONDS`)"),
     ((USAGE,), "adds up the usage of buckets"),

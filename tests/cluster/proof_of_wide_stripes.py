@@ -19,7 +19,7 @@ from tests.support.cluster.production_load import Load, retry, under_load
 from tests.support.node_process import PRESENT
 from tests.support.snapshots import object_files
 from tests.support.waiting import wait_until
-from tests.upgrade.checkout import release_with_or_skip
+from tests.upgrade.checkout import first_version_or_skip
 
 pytestmark = pytest.mark.timeout(3600)
 
@@ -85,7 +85,7 @@ def kill_during_re_encoding(load: Load, old: set[str]) -> None:
 
 
 def test_an_upgraded_cluster_survives_any_machine_and_the_shards_of_any_four_drives(tmp_path: Path, seed: str) -> None:
-    released, rng = release_with_or_skip("anvil cluster init"), random.Random(seed)
+    released, rng = first_version_or_skip("anvil cluster init"), random.Random(seed)
     with production_cluster(tmp_path, software=released) as cluster, under_load(cluster) as load:
         first = cluster.machines[0]
         for key in KEYS:

@@ -22,6 +22,7 @@ RELEASES = ROOT / "tests" / "upgrade" / "releases.txt"
 CACHE = ROOT / ".cache" / "releases"
 _REQUIREMENTS = ("build", "base", "embedded", "select", "personaldb", "cluster")
 """The requirements files that a release needs for these tests."""
+LAST_OF_FIRST_VERSION = "bc251e18"
 
 
 class NotInHistory(Exception):
@@ -84,11 +85,19 @@ def software_or_skip(version: str) -> Software:
         raise
 
 
-def release_with_or_skip(feature: str) -> Software:
+def release_with_or_skip(feature: str, version: str = "") -> Software:
     """Return the release under test, or skip the test if it lacks the option or command `feature`."""
-    released = software_or_skip(from_version())
+    released = software_or_skip(version or from_version())
     if not has_feature(released, feature):
         pytest.skip(f"The release has no `{feature}`.")
+    return released
+
+
+def first_version_or_skip(feature: str) -> Software:
+    """Return the release under test, by default the last of version 0.1. Skip if it is later or lacks the feature."""
+    released = release_with_or_skip(feature, os.environ.get("UPGRADE_FROM") or LAST_OF_FIRST_VERSION)
+    if has_feature(released, "PACK_AFTER_SECONDS"):
+        pytest.skip("The release has the formats of version 0.2.")
     return released
 
 

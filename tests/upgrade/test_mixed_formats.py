@@ -15,7 +15,7 @@ from tests.support.metadata import rows
 from tests.support.node_process import PRESENT
 from tests.support.programs.other_stores import OtherStore, minio
 from tests.support.waiting import wait_until
-from tests.upgrade.checkout import release_with_or_skip
+from tests.upgrade.checkout import first_version_or_skip
 
 __all__ = ["minio"]
 
@@ -35,7 +35,7 @@ def upgrade(cluster: Cluster, member: Member) -> None:
 
 
 def test_new_formats_are_written_only_after_the_last_node_is_upgraded(tmp_path: Path, minio: OtherStore) -> None:
-    released = release_with_or_skip("INLINE_OBJECT_BYTES")
+    released = first_version_or_skip("INLINE_OBJECT_BYTES")
     minio.s3().create_bucket(Bucket="mixed-formats")
     (secret := tmp_path / "secret").write_text(minio.secret_key)
     remote = (f"--url={minio.url}", "--bucket=mixed-formats", f"--access-key={minio.access_key}")

@@ -11,7 +11,7 @@ from tests.support.crashes.drive_node import drive_node
 from tests.support.metadata import rows
 from tests.support.packs import PACK_AT_ONCE, wait_until_packed
 from tests.support.waiting import wait_until
-from tests.upgrade.checkout import release_with_or_skip
+from tests.upgrade.checkout import first_version_or_skip
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
 
@@ -20,7 +20,7 @@ TOAST_BYTES = "SELECT pg_relation_size(reltoastrelid) FROM pg_class WHERE relnam
 
 
 def test_released_objects_are_packed_and_their_space_returns(tmp_path: Path) -> None:
-    released = release_with_or_skip("INLINE_OBJECT_BYTES")
+    released = first_version_or_skip("INLINE_OBJECT_BYTES")
     with drive_node(tmp_path, 3, {"EMBEDDED_DATABASE_MIRRORS": "off"}) as node:
         node.start(software=released)
         s3 = node.app.s3()

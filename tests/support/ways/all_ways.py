@@ -43,6 +43,7 @@ NO_WAYS: Final[Mapping[str, tuple[str, ...]]] = {
         f"LeaseService.{name}" for name in ("AcquireLease", "RenewLease", "ReleaseLease", "ListLeases")
     ),
     "It stores the id of the deployment, and no job holds it.": ("lease deployment",),
+    "It stores a time that the database has reached, and no job holds it.": ("lease removals",),
     "It replaces wrapped keys, and neither shows nor changes an object.": ("lease server-key-rewrap",),
     "They work on shards, and neither show nor change an object.": (
         "task DeleteObject",
