@@ -92,7 +92,7 @@ class S3Client:
         """List page by page, in the store's order. Most stores sort by key, but SeaweedFS does not."""
         query = protocol.objects_query(place.key, delimiter=delimiter, limit=page_size)
         while True:
-            page = protocol.read_objects(self._request("GET", f"/{place.bucket}", query).body)
+            page = protocol.read_objects(self._request("GET", f"/{place.bucket}", query, returns_document=True).body)
             if page.root_tag not in ("ListBucketResult", "ListBucketV2Result"):  # It would look like an empty bucket.
                 raise CommandFailed(
                     f"the endpoint answers with {page.root_tag!r} instead of ListBucketResult: check its URL"
@@ -264,7 +264,7 @@ class S3Client:
         return errors
 
     def start_upload(self, place: ObjectPath, headers: Mapping[str, str]) -> UploadHandle:
-        reply = self._request("POST", f"/{place}", {"uploads": ""}, headers=headers)
+        reply = self._request("POST", f"/{place}", {"uploads": ""}, headers=headers, returns_document=True)
         return UploadHandle(place, protocol.read_write_result(reply.body).upload_id)
 
     def put_part(self, upload: UploadHandle, number: int, body: Body, size: int, headers: Mapping[str, str]) -> str:
@@ -293,7 +293,8 @@ class S3Client:
     ) -> str:
         """Complete a multipart upload and return the object's ETag as the store sent it."""
         body = protocol.complete_upload_body((part.number, part.etag, {"crc32": part.crc32}) for part in parts)
-        reply = self._request("POST", f"/{upload.place}", {"uploadId": upload.identifier}, headers=headers, body=body)
+        query = {"uploadId": upload.identifier}
+        reply = self._request("POST", f"/{upload.place}", query, headers=headers, body=body, returns_document=True)
         return protocol.read_write_result(reply.body).etag
 
     def abort_upload(self, upload: UploadHandle) -> None:

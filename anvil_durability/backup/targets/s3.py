@@ -2,22 +2,29 @@
 
 from __future__ import annotations
 
+import http.client
+import secrets
 from collections.abc import Iterator
+from contextlib import suppress
 from typing import Final
 
-from anvil.s3.errors import CommandFailed, NotFoundError
-from anvil.s3.protocol import StoredPart, content_md5
+from anvil.s3.errors import CommandFailed, NotFoundError, S3ResponseError
+from anvil.s3.protocol import StoredPart, content_md5, is_error_document, read_content_range
 from anvil_cli.s3.client import ObjectPath, S3Client, UploadHandle
 from anvil_durability.backup.targets.base import BackupFailed, DamagedFile, TargetEntry, TargetWriter
 
 PART_BYTES: Final = 16 << 20
 """The part size. With 10,000 parts it allows files of 156 GiB, thirty times the size of the largest blob."""
+OUTAGE_SECONDS = 90.0
+"""The duration of the longest outage of the store that is waited for."""
+_UPLOAD_TOKEN: Final = "x-amz-meta-anvil-upload"  # noqa: S105 - the name of a header
 
 
 class S3Target:
     """A backup target in an S3 bucket. The key of `place` is the prefix, which is empty or ends with a slash."""
 
     def __init__(self, store: S3Client, place: ObjectPath, display_name: str) -> None:
+        store.connection.outage_seconds = OUTAGE_SECONDS
         self._store = store
         self._place = place
         self._display_name = display_name
@@ -36,11 +43,14 @@ class S3Target:
     def read(self, name: str) -> Iterator[bytes]:
         place, offset = self._object_path(name), 0
         try:
-            size = self._store.head(place)[0].size
-            while offset < size:
-                last = min(offset + PART_BYTES, size) - 1
-                yield self._store.read(place, {"range": f"bytes={offset}-{last}"})[1]
-                offset = last + 1
+            data, size = self._read_part(place, 0)
+            while data:
+                yield data
+                if (offset := offset + len(data)) >= size:
+                    return
+                data, current_size = self._read_part(place, offset)
+                if current_size != size:
+                    raise BackupFailed(f"{self._display_name}{name} was replaced while it was read: try again")
         except NotFoundError as error:
             raise DamagedFile(f"{self._display_name}{name} is missing") from error
         except CommandFailed as error:
@@ -51,12 +61,45 @@ class S3Target:
 
     def remove(self, name: str) -> None:
         try:
-            self._store.delete(self._object_path(name))
+            with suppress(NotFoundError):  # Unlike S3, some stores report a key that an earlier attempt has deleted.
+                self._store.delete(self._object_path(name))
         except CommandFailed as error:
             raise BackupFailed(f"{self._display_name}{name} cannot be removed: {error}") from error
 
+    def _read_part(self, place: ObjectPath, offset: int) -> tuple[bytes, int]:
+        """Return the bytes of a file from `offset` on, at least one if it has any, and the size of the file."""
+        data, size = b"", 0
+
+        def receive(reply: http.client.HTTPResponse) -> None:
+            nonlocal data, size
+            data = reply.read()
+            size = _file_size(reply, data, offset)
+
+        try:
+            self._store.get(place, receive, {"range": f"bytes={offset}-{offset + PART_BYTES - 1}"})
+        except S3ResponseError as error:
+            if error.http_status != 416:  # An empty file has no range.
+                raise
+            return b"", 0
+        return data, size
+
     def _object_path(self, name: str) -> ObjectPath:
         return ObjectPath(self._place.bucket, self._place.key + name)
+
+
+def _file_size(reply: http.client.HTTPResponse, data: bytes, offset: int) -> int:
+    """Return the file's size from the response to a range request, or raise `IncompleteRead`, which is retried."""
+    found = read_content_range(reply.headers.get("content-range", ""))
+    if found is not None and found.size is not None:
+        if found.size and (found.start, found.stop) != (offset, offset + len(data)):
+            raise http.client.IncompleteRead(data)
+        return found.size
+    # A store may send the whole file instead. A proxy's error page has no ETag.
+    if reply.status != 200 or is_error_document(data) or not all(map(reply.headers.get, ("etag", "content-length"))):
+        raise http.client.IncompleteRead(data)
+    if offset:
+        raise CommandFailed("the store ignores the Range header: use another store")
+    return len(data)
 
 
 class _ObjectWriter:
@@ -67,6 +110,7 @@ class _ObjectWriter:
         self._waiting = bytearray()
         self._upload: UploadHandle | None = None
         self._parts: list[StoredPart] = []
+        self._token = secrets.token_hex(16)
 
     def write(self, data: bytes) -> None:
         self._waiting += data
@@ -81,7 +125,7 @@ class _ObjectWriter:
                 self._store.put(self._place, data, len(data), content_md5(data))
                 return
             self._send(bytes(self._waiting))
-            self._store.complete_upload(self._upload, self._parts)
+            self._complete(self._upload)
             self._upload = None
         except CommandFailed as error:
             raise self._failed(error) from error
@@ -90,14 +134,24 @@ class _ObjectWriter:
         if self._upload is not None:
             upload, self._upload = self._upload, None
             try:
-                self._store.abort_upload(upload)
+                with suppress(NotFoundError):
+                    self._store.abort_upload(upload)
             except CommandFailed as error:
                 raise self._failed(error) from error
+
+    def _complete(self, upload: UploadHandle) -> None:
+        try:
+            self._store.complete_upload(upload, self._parts)
+        except NotFoundError:  # An earlier attempt, whose response was lost, may have completed the upload.
+            with suppress(NotFoundError):
+                if self._store.head(self._place)[1].header(_UPLOAD_TOKEN) == self._token:
+                    return
+            raise
 
     def _send(self, data: bytes) -> None:
         try:
             if self._upload is None:
-                self._upload = self._store.start_upload(self._place, {})
+                self._upload = self._store.start_upload(self._place, {_UPLOAD_TOKEN: self._token})
             number = len(self._parts) + 1
             etag = self._store.put_part(self._upload, number, data, len(data), content_md5(data))
             self._parts.append(StoredPart(number, len(data), etag, ""))

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import hashlib
 import http.client
+import math
 import re
 import select
+import socket
 import ssl
 import threading
 import time
@@ -18,7 +20,7 @@ from urllib.parse import urlsplit
 
 from anvil.s3.endpoints import Endpoint
 from anvil.s3.errors import CommandFailed, FatalError, FatalResponseError, NotFoundError, S3ResponseError
-from anvil.s3.protocol import build_request, is_error_document, read_error
+from anvil.s3.protocol import build_request, is_error_document, is_truncated_document, read_error
 from anvil.s3.request_signing import UNSIGNED_PAYLOAD, encoded_path, encoded_query, presigned_query
 from anvil.s3.routes import SOCKET_TIMEOUT_SECONDS, BucketRoute, BucketRouter
 from anvil.s3.wire import request_head
@@ -39,6 +41,7 @@ _FATAL_CODES: Final = {
 """Error codes that every other request would get too, with advice."""
 _CREDENTIAL_CODES: Final = frozenset(("ExpiredToken", "InvalidAccessKeyId", "InvalidToken", "SignatureDoesNotMatch"))
 _REDIRECT_STATUSES: Final = frozenset((301, 302, 307, 400))
+_WRONG_URL_ERRORS: Final = (ConnectionRefusedError, socket.gaierror, ssl.SSLError)
 _REGION: Final = re.compile(r"[A-Za-z0-9_-]{1,63}")
 
 
@@ -63,6 +66,12 @@ class _PreparedRequest:
     length: int
 
 
+@dataclass(slots=True)
+class _RetryState:
+    attempt: int = 1
+    failing_since: float = math.inf
+
+
 class _ThreadState(threading.local):
     def __init__(self) -> None:
         self.opened: http.client.HTTPConnection | None = None
@@ -79,6 +88,11 @@ class S3Connection:
 
     def __init__(self, endpoint: Endpoint) -> None:
         self.endpoint = endpoint
+        self.outage_seconds = 0.0
+        """The time for which transient failures are retried without regard to the number of attempts."""
+        self._failing_since: float | None = None
+        """The time of the first failure since the last successful request of any thread."""
+        self._has_connected = False
         address = urlsplit(endpoint.url)
         self.host = address.netloc
         self.base = address.path.rstrip("/")
@@ -96,34 +110,40 @@ class S3Connection:
         body: Body = b"",
         size: int | None = None,
         receive: Callable[[http.client.HTTPResponse], None] | None = None,
+        returns_document: bool = False,
     ) -> BufferedResponse:
         """Send a request for `path`, which is `/bucket/key` without encoding. Raises `S3ResponseError` and
         `CommandFailed`.
 
         `size` is the length of a body that is a function. `receive` consumes the body of a successful reply, and must
-        start over when it is called again.
+        start over when it is called again. With `returns_document`, a truncated body is a reason to retry.
         """
-        attempt, is_redirected = 1, False
+        retries, is_redirected = _RetryState(), False
         while True:
             call = self._prepare(method, path, (query or {}).items(), headers or {}, body=body, size=size)
             try:
-                return self._attempt(call, receive)
+                response = self._attempt(call, receive, returns_document=returns_document)
+                is_cut = returns_document and is_truncated_document(response.body)
+                if not is_cut:
+                    self._failing_since = None
+                if not is_cut or (delay := self._retry_delay(http.client.IncompleteRead(b""), retries)) is None:
+                    return response
             except (OSError, http.client.HTTPException) as error:
                 self.close()
                 is_untrusted = isinstance(error, ssl.SSLCertVerificationError)
-                if is_untrusted or (delay := self._retry_delay(error, attempt)) is None:
+                if is_untrusted or (delay := self._retry_delay(error, retries)) is None:
                     raise self._unreachable(call.route, error) from error
             except S3ResponseError as error:
                 if not is_redirected and self._follows_redirect(path, call.route, error):
                     is_redirected = True
                     continue
-                if error.http_status == 404 or (delay := self._retry_delay(error, attempt)) is None:
+                if error.http_status == 404 or (delay := self._retry_delay(error, retries)) is None:
                     raise
             except BaseException:  # `body` or `receive` failed in the middle of the exchange.
                 self.close()
                 raise
             time.sleep(delay)
-            attempt += 1
+            retries.attempt += 1
 
     def prefetch(self, path: str, headers: Mapping[str, str]) -> AbstractContextManager[None]:
         """Send a GET on a connection of its own. Inside the returned context, an identical `request` by this thread
@@ -216,10 +236,20 @@ class S3Connection:
         encoded = encoded_path(route.base + slash + key if bucket else route.base + "/") or "/"
         return _PreparedRequest(method, route, encoded, encoded_query(query) if query else "", lines, body, length)
 
-    def _retry_delay(self, error: Exception, attempt: int) -> float | None:
+    def _retry_delay(self, error: Exception, retries: _RetryState) -> float | None:
         from anvil.s3.retries import retry_delay  # noqa: PLC0415 - loads botocore
 
-        return retry_delay(error, attempt, self._router.settings.max_attempts())
+        max_attempts, now = self._router.settings.max_attempts(), time.monotonic()
+        if retry_delay(error, 1, 2) is None:
+            self._failing_since = None  # A permanent error is an answer.
+            return None
+        since = self._failing_since = self._failing_since or now
+        retries.failing_since = min(retries.failing_since, since)
+        # An endpoint that has never accepted a connection is more likely a wrong URL than an outage.
+        is_wrong_url = not self._has_connected and isinstance(error, _WRONG_URL_ERRORS)
+        if now - retries.failing_since < self.outage_seconds and not is_wrong_url:
+            max_attempts = retries.attempt + 1
+        return retry_delay(error, retries.attempt, max_attempts)
 
     def _follows_redirect(self, path: str, route: BucketRoute, error: S3ResponseError) -> bool:
         """If the store says that the bucket is in another region, route the bucket there and return True."""
@@ -274,9 +304,14 @@ class S3Connection:
         return connection
 
     def _attempt(
-        self, call: _PreparedRequest, receive: Callable[[http.client.HTTPResponse], None] | None
+        self,
+        call: _PreparedRequest,
+        receive: Callable[[http.client.HTTPResponse], None] | None,
+        *,
+        returns_document: bool,
     ) -> BufferedResponse:
         reply, fully_sent = self._send(call)
+        self._has_connected = True
         if reply.status >= 300:
             refused = self._add_key_source(read_error_response(reply))
             if not fully_sent:
@@ -287,7 +322,7 @@ class S3Connection:
         document = reply.read(_MAX_DOCUMENT_BYTES)
         if reply.length and len(document) < _MAX_DOCUMENT_BYTES:
             raise http.client.IncompleteRead(document, reply.length)
-        if call.method != "GET" and is_error_document(document):
+        if (returns_document or call.method != "GET") and is_error_document(document):
             raise _parse_error(reply, document)
         return BufferedResponse(reply.status, reply.headers, document)
 

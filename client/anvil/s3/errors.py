@@ -6,6 +6,15 @@ from typing import Final
 
 EXIT_FAILURE: Final = 1
 EXIT_USAGE: Final = 2
+_TRANSIENT_CODES: Final = frozenset(("InternalError", "RequestTimeout", "ServiceUnavailable", "SlowDown"))
+
+
+def is_transient(status: int, code: str) -> bool:
+    """Return whether a request may succeed if it is repeated after this error response.
+
+    An error in the body of a successful response means that the store failed after it had sent the status.
+    """
+    return status < 300 or status in (408, 429) or (status >= 500 and status != 501) or code in _TRANSIENT_CODES
 
 
 class CommandFailed(Exception):

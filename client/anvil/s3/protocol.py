@@ -248,6 +248,32 @@ def read_document(body: bytes) -> Element:
     return root
 
 
+class ContentRange(NamedTuple):
+    start: int
+    stop: int
+    size: int | None
+    """The length of the whole object, if the store names it."""
+
+
+def read_content_range(header: str) -> ContentRange | None:
+    if (found := re.fullmatch(r"bytes (\d{1,20})-(\d{1,20})/(\d{1,20}|\*)", header.strip(), re.ASCII)) is None:
+        return None
+    return ContentRange(int(found[1]), int(found[2]) + 1, None if found[3] == "*" else int(found[3]))
+
+
+def is_truncated_document(body: bytes) -> bool:
+    """Return whether a body is only the beginning of an S3 document, as after a lost connection."""
+    text = body.strip()
+    begins_as_document = b"<?xml".startswith(text[:5]) or re.match(rb"<(\w+Result|Error)[\s>]", text) is not None
+    if not begins_as_document or text.endswith(b"Result>"):
+        return False
+    try:
+        read_document(text)
+    except MalformedResponse:
+        return True
+    return False
+
+
 def is_error_document(body: bytes) -> bool:
     """Return whether a body reports an error. S3 sends the status 200 before a long operation has finished."""
     return _ERROR_DOCUMENT.match(body) is not None

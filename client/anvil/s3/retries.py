@@ -11,7 +11,7 @@ from botocore.model import OperationModel, ServiceModel
 from botocore.retries import standard
 
 from anvil.s3.backoff import backoff_seconds
-from anvil.s3.errors import S3ResponseError
+from anvil.s3.errors import S3ResponseError, is_transient
 
 _OPERATION: Final = OperationModel({}, ServiceModel({}, "s3"))
 """An empty operation model. S3's retry rules apply to all operations, so the large service model is not needed."""
@@ -25,7 +25,9 @@ def retry_delay(error: Exception, attempt: int, max_attempts: int) -> float | No
     if isinstance(error, S3ResponseError):
         response = AWSResponse("", error.http_status, {}, None)
         # The reply to HEAD has no error code, and a 503 of S3 means SlowDown.
-        code = "SlowDown" if error.code.startswith("503 ") else error.code
+        code = "SlowDown" if error.code.startswith("503 ") or error.http_status == 429 else error.code
+        if error.http_status < 500 and is_transient(error.http_status, code):
+            response.status_code = 500  # botocore does not know these statuses.
         context = standard.RetryContext(attempt, _OPERATION, {"Error": {"Code": code}}, response)
     else:
         context = standard.RetryContext(attempt, _OPERATION, caught_exception=HTTPClientError(error=error))
