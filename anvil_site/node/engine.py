@@ -48,6 +48,7 @@ from dataplane.shards.reading.reader import ShardReader
 from dataplane.shards.store.files import StoreDirectory
 from dataplane.shards.writing.store_selection import WriteSettings
 from dataplane.shards.writing.writer import ShardWriter
+from dataplane.tiers.retries import FAIL_FAST, RetryLimits
 from dataplane.tiers.store import TierStore
 from dataplane.transport.base import BatchTransport
 from dataplane.transport.local import LocalTransport
@@ -85,7 +86,12 @@ class Engine:
 
 @asynccontextmanager
 async def open_engine(
-    options: Options, node: RunningNode, *, pool_size: int, buckets_of: BucketsOf | None = None
+    options: Options,
+    node: RunningNode,
+    *,
+    pool_size: int,
+    buckets_of: BucketsOf | None = None,
+    tier_retries: RetryLimits = FAIL_FAST,
 ) -> AsyncIterator[Engine]:
     """Open the engine with `pool_size` connections to the regional database.
 
@@ -94,14 +100,20 @@ async def open_engine(
     """
     async with (
         open_secrets(options, node) as secrets,
-        _open_engine(options, node, secrets, pool_size, buckets_of) as engine,
+        _open_engine(options, node, secrets, pool_size, buckets_of=buckets_of, tier_retries=tier_retries) as engine,
     ):
         yield engine
 
 
 @asynccontextmanager
 async def _open_engine(
-    options: Options, node: RunningNode, secrets: LiveSecrets, pool_size: int, buckets_of: BucketsOf | None
+    options: Options,
+    node: RunningNode,
+    secrets: LiveSecrets,
+    pool_size: int,
+    *,
+    buckets_of: BucketsOf | None,
+    tier_retries: RetryLimits,
 ) -> AsyncIterator[Engine]:
     metadata = _metadata_store(options, node, pool_size, is_worker=buckets_of is not None)
     own_stores = LocalTransport(_directories(options, node))
@@ -119,7 +131,7 @@ async def _open_engine(
     writer = ShardWriter(transport, envelope if options.encrypt_at_rest else None, write_settings(options))
     allow_native_coder(options.native_reads)
     own_files = own_stores if options.native_reads else None
-    tiers = TierStore(metadata.reads, KeyRing(*options.secret_keys))
+    tiers = TierStore(metadata.reads, KeyRing(*options.secret_keys), tier_retries)
     reader = ShardReader(transport, envelope, own_files=own_files, on_damage=_damage_reporter(repairs), tiers=tiers)
     objects = ObjectStore(
         metadata,

@@ -38,6 +38,7 @@ from dataplane.lifecycle.document import read_configuration
 from dataplane.metadata.models import BlobRow, TaskRow, TierCopyRow, TierRow
 from dataplane.metadata.tasks.kinds import TaskKind
 from dataplane.tiers.layout import CopyLayout
+from dataplane.tiers.retries import CHECK
 from dataplane.tiers.secrets import TierSecrets
 
 _MAX_CHARACTERS: Final = {
@@ -192,7 +193,7 @@ async def _check(tier: TierRow, secrets: TierSecrets, expected: Sequence[CopyLay
     from dataplane.transport.remote_s3 import RemoteS3Client  # noqa: PLC0415
 
     client = RemoteS3Client()
-    bucket = TierBucket(client, tier, secrets)
+    bucket = TierBucket(client, tier, secrets, CHECK)
     try:
         async with asyncio.timeout(_CHECK_SECONDS):
             await bucket.check_reads()
@@ -207,6 +208,7 @@ async def _check(tier: TierRow, secrets: TierSecrets, expected: Sequence[CopyLay
                     reason = f"at the new location, {damage.reason}. Copy all its objects there first."
                     raise TierInUse(tier.name, reason) from None
     finally:
+        bucket.close()
         await client.close()
 
 

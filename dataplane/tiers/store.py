@@ -15,6 +15,7 @@ from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.tiers.lookups import read_tier
 from dataplane.runtime.piece_buffer import in_blocks
 from dataplane.tiers.layout import CopyLayout
+from dataplane.tiers.retries import PATIENT, RetryLimits
 from dataplane.tiers.secrets import TierSecrets
 
 if TYPE_CHECKING:
@@ -33,13 +34,17 @@ def layout_of(blob: BlobRecord) -> CopyLayout:
 class TierStore:
     """Each process has one instance. It loads no HTTP client until a tier is used."""
 
-    def __init__(self, database: DatabaseReader, ring: KeyRing) -> None:
+    def __init__(self, database: DatabaseReader, ring: KeyRing, limits: RetryLimits = PATIENT) -> None:
+        """Create the store. The `limits` decide for how long reads and deletions are retried."""
+        self._limits = limits
         self._database = database
         self._ring = ring
         self._client: RemoteS3Client | None = None
         self._buckets: dict[int, tuple[TierBucket, float]] = {}
 
     async def close(self) -> None:
+        for bucket, _ in self._buckets.values():
+            bucket.close()
         if self._client is not None:
             await self._client.close()
 
@@ -58,7 +63,7 @@ class TierStore:
         if bucket is None or bucket.tier.revision != tier.revision:
             # Admission control already limits downloads, and a second limit would let one tier delay another.
             self._client = self._client or RemoteS3Client(max_connections=0)
-            bucket = TierBucket(self._client, tier, TierSecrets.of(tier, self._ring))
+            bucket = TierBucket(self._client, tier, TierSecrets.of(tier, self._ring), self._limits)
         self._buckets[tier_id] = bucket, time.monotonic()
         return bucket
 

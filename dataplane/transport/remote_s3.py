@@ -14,7 +14,8 @@ import aiohttp
 from aiohttp.typedefs import LooseHeaders
 from yarl import URL
 
-from anvil.s3.protocol import build_request, is_error_document, read_error
+from anvil.s3.errors import is_transient
+from anvil.s3.protocol import build_request, is_error_document, is_truncated_document, read_content_range, read_error
 from anvil.s3.request_signing import UNSIGNED_PAYLOAD, Credential, encoded_path, encoded_query
 from dataplane.errors import DomainError
 from dataplane.net.resolver import CachingResolver
@@ -33,7 +34,9 @@ BodyStream = AsyncGenerator[bytes | memoryview, None]
 
 
 class RemoteUnreachable(Exception):
-    """The remote endpoint did not respond."""
+    """The remote endpoint did not respond, or its response ended early."""
+
+    is_transient = True
 
 
 class RemoteResponseError(Exception):
@@ -43,6 +46,11 @@ class RemoteResponseError(Exception):
         super().__init__(f"{code}: {message}" if message else code)
         self.status = status
         self.code = code
+        self.is_transient = is_transient(status, code)
+
+
+class BodyLengthError(Exception):
+    """A streamed request body does not have the announced length. The remote has not received a complete request."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,24 +104,28 @@ class RemoteS3Client:
         headers: Mapping[str, str] | None = None,
         body: bytes | BodyStream = b"",
         size: int | None = None,
+        timeout_seconds: float | None = None,
     ) -> RemoteResponse:
         """Send a signed S3 request and return the response, or raise `RemoteUnreachable` or `RemoteResponseError`.
 
-        `path` is the unencoded `/bucket/key`. `size` is the length of a streamed body.
+        `path` is the unencoded `/bucket/key`. `size` is the length of a streamed body, which raises `BodyLengthError`
+        if it has another. The default timeout grows with the length.
         """
         length = len(body) if isinstance(body, bytes) else size or 0
-        sent = body if isinstance(body, bytes) else _RequestBody(body)
+        sent = body if isinstance(body, bytes) else _RequestBody(body, length)
         payload = hashlib.sha256(body).hexdigest() if isinstance(body, bytes) else UNSIGNED_PAYLOAD
         signed = {**(headers or {}), "x-amz-content-sha256": payload}
         url, lines = _sign(endpoint, method, path, query=query or {}, headers=signed, length=length)
+        if timeout_seconds is None:
+            timeout_seconds = 2 * READ_TIMEOUT_SECONDS + length / MIN_BYTES_PER_SECOND
         try:
             async with (
-                asyncio.timeout(2 * READ_TIMEOUT_SECONDS + length / MIN_BYTES_PER_SECOND),
+                asyncio.timeout(timeout_seconds),
                 self._session.request(
                     method, url, headers=lines, data=sent, allow_redirects=False, proxy=proxy_for(url)
                 ) as reply,
             ):
-                response = RemoteResponse(reply.headers, await read_body(reply, _MAX_RESPONSE_BYTES))
+                response = RemoteResponse(reply.headers, await _read_document(reply))
         except (aiohttp.ClientError, OSError, TimeoutError) as error:
             if isinstance(sent, _RequestBody) and sent.failure is not None:  # The source failed, not the endpoint.
                 if isinstance(sent.failure, DomainError):  # Other errors are bugs, whose tracebacks are needed.
@@ -127,7 +139,7 @@ class RemoteS3Client:
     async def read_range(
         self, endpoint: RemoteEndpoint, path: str, span: range, *, timeout_seconds: float
     ) -> AsyncGenerator[bytes, None]:
-        """Yield a range of an object's bytes as they arrive. It ends early if the object does.
+        """Yield a range of an object's bytes as they arrive. It ends early only if the object does.
 
         The timeout applies to each wait for the remote. Raises the same errors as `request`.
         """
@@ -137,21 +149,47 @@ class RemoteS3Client:
             async with asyncio.timeout(timeout_seconds):
                 reply = await self._session.get(url, headers=lines, allow_redirects=False, proxy=proxy_for(url))
             async with reply:
-                if reply.status >= 300:
-                    async with asyncio.timeout(timeout_seconds):
-                        raise _response_error(reply, await read_body(reply, _MAX_RESPONSE_BYTES))
-                if reply.status != 206 and span.start:
-                    raise RemoteResponseError(reply.status, "NotImplemented", "the Range header was ignored")
-                missing = len(span)
-                while missing:
-                    async with asyncio.timeout(timeout_seconds):
-                        piece = await reply.content.read(min(missing, _PIECE_BYTES))
-                    if not piece:
+                async with asyncio.timeout(timeout_seconds):
+                    piece, missing = await _begin_range(reply, span)
+                while piece:
+                    yield piece[:missing]
+                    if (missing := missing - len(piece)) <= 0:
                         return
-                    missing -= len(piece)
-                    yield piece
+                    async with asyncio.timeout(timeout_seconds):
+                        piece = await reply.content.read(_PIECE_BYTES)
+                raise aiohttp.ClientPayloadError
         except (aiohttp.ClientError, OSError, TimeoutError) as error:
             raise RemoteUnreachable(f"{endpoint.url} does not answer: {describe_failure(error)}") from error
+
+
+async def _read_document(reply: aiohttp.ClientResponse, beginning: bytes = b"") -> bytes:
+    body = beginning + await read_body(reply, _MAX_RESPONSE_BYTES)
+    if 0 < len(body) < _MAX_RESPONSE_BYTES and is_truncated_document(body):
+        raise aiohttp.ClientPayloadError
+    return body
+
+
+async def _begin_range(reply: aiohttp.ClientResponse, span: range) -> tuple[bytes, int]:
+    """Check the response to a range request. Return its first bytes, and the number of the object's bytes in `span`.
+
+    Only Content-Range proves that the object ends early, because a cut response can look complete.
+    """
+    if reply.status >= 300:
+        raise _response_error(reply, await _read_document(reply))
+    piece = await reply.content.read(_PIECE_BYTES)
+    if reply.status == 206:
+        if (found := read_content_range(reply.headers.get("content-range", ""))) is None:
+            return piece, len(span)
+        if found.start != span.start:
+            raise RemoteResponseError(501, "NotImplemented", "the response has another range than the request")
+        return piece, min(len(span), (found.stop if found.size is None else found.size) - span.start)
+    if is_error_document(piece):
+        raise _response_error(reply, await _read_document(reply, piece))
+    if "etag" not in reply.headers and (reply.content_length or 0) < span.stop - 1:
+        raise RemoteResponseError(reply.status, "InvalidResponse", "the response is not the object")
+    if span.start:
+        raise RemoteResponseError(501, "NotImplemented", "the Range header was ignored")
+    return piece, len(span)
 
 
 def _sign(
@@ -184,16 +222,28 @@ def _response_error(reply: aiohttp.ClientResponse, body: bytes) -> RemoteRespons
 class _RequestBody:
     """A streamed request body that records its own exception, because aiohttp does not report the cause."""
 
-    def __init__(self, pieces: BodyStream) -> None:
+    def __init__(self, pieces: BodyStream, length: int) -> None:
         self._pieces = pieces
+        self._length = length
+        self._has_begun = False
         self.failure: Exception | None = None
 
     async def __aiter__(self) -> AsyncGenerator[bytes, None]:
+        if self._has_begun:  # aiohttp repeats a PUT whose connection was lost, but the stream has moved on.
+            raise ConnectionResetError("the connection was lost")
+        self._has_begun, count = True, 0
         async with aclosing(self._pieces):
             try:
                 async for piece in self._pieces:
+                    if (count := count + len(piece)) >= self._length:
+                        # The last bytes complete the request, so the source must have ended without an error first.
+                        count += sum([len(rest) async for rest in self._pieces])
+                    if count > self._length:
+                        break
                     for start in range(0, len(piece), _PIECE_BYTES):
                         yield bytes(piece[start : start + _PIECE_BYTES])
+                if count != self._length:
+                    raise BodyLengthError(f"The source delivered {count:,} bytes instead of {self._length:,}.")
             except Exception as error:
                 self.failure = error
                 raise

@@ -16,6 +16,7 @@ from tests.support.crashes.drive_node import DriveNode, drive_node
 from tests.support.metadata import assert_consistent, rows
 from tests.support.minio_admin import add_user
 from tests.support.packs import wait_until_packed
+from tests.support.programs.faulty_proxy import Fault, faulty_proxy
 from tests.support.programs.mc_admin import McAdmin
 from tests.support.programs.other_stores import OtherStore, minio
 from tests.support.remote_tiers import (
@@ -153,6 +154,25 @@ def test_a_tier_in_use_moves_only_with_its_data(node: DriveNode, minio: OtherSto
     wait_until_remote(node)
     tier.remote.delete_object(Bucket=tier.bucket, Key=key)
     assert read_all(s3, bucket) == {"first": BODIES["large"], "second": BODIES["parts"]}
+
+
+def test_a_tier_that_fails_some_requests_serves_clients_checks_and_backups(
+    node: DriveNode, minio: OtherStore, s3: Any, bucket: str, tmp_path: Path
+) -> None:
+    with faulty_proxy(minio.url) as proxy:
+        tier = Tier(node, minio)
+        proxy.fail_randomly(0.1, seed=3)
+        assert rest(node, "POST", "tiers/", **tier.settings | {"url": proxy.url}).status_code == 201
+        fill(s3, bucket, StorageClass=tier.name)
+        wait_until_remote(node)
+        assert all(node.app.raw("GET", f"/{bucket}/{key}").body == body for key, body in [*BODIES.items()] * 5)
+        for command in (("verify", "--read", bucket), ("backup_create", str(tmp_path / "backups"))):
+            proxy.fail(Fault.RESET, times=12)  # This opens the breaker.
+            node.command(*command)
+        assert tier.request("GET").json()["problem"] == ""
+        proxy.recover()
+        delete_all(s3, bucket)
+        wait_until(lambda: tier.request("DELETE").status_code == 204, "the tier is empty and can be deleted")
 
 
 def test_unsuitable_tiers_are_refused_with_the_cause(node: DriveNode, minio: OtherStore) -> None:

@@ -17,6 +17,7 @@ from dataplane.metadata.tiers.lookups import tier_ids
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 from dataplane.tiers.layout import CopyLayout
+from dataplane.tiers.retries import PATIENT
 from dataplane.tiers.store import CACHE_SECONDS, TierStore
 
 logger = logging.getLogger(__name__)
@@ -117,7 +118,7 @@ class TierUpkeep:
             return "unused"
         try:
             bucket = await self._tiers.bucket(copy.tier_id, max_age_seconds=CACHE_SECONDS)
-            await bucket.verify_presence(CopyLayout(copy.id, copy.blob_id, copy.size))
+            await bucket.verify_presence(CopyLayout(copy.id, copy.blob_id, copy.size), PATIENT)
         except TierCopyDamaged as damage:
             if not await self._copies.mark_missing(copy.id, is_missing=True):
                 return "unused"  # Its object was deleted during the check.

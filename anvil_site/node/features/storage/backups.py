@@ -17,6 +17,7 @@ from anvil_site.node.cluster.membership_feed import feed_path, fetch_view
 from anvil_site.node.engine import open_engine, tenant_buckets_lookup, write_settings
 from anvil_site.node.inspection import local_stores, open_inspection
 from anvil_site.node.processes.running_node import RunningNode
+from dataplane.tiers.retries import PATIENT
 
 _POOL_SIZE: Final = 2
 _MEMBERSHIP_TIMEOUT_SECONDS: Final = 10.0
@@ -42,7 +43,7 @@ async def _open_for_reading(options: Options) -> AsyncIterator[ClusterStores]:
 @asynccontextmanager
 async def _open_for_writing(options: Options, node: RunningNode) -> AsyncIterator[ClusterStores]:
     """Open an engine that can reach the stores of this node and of all live peers."""
-    async with open_engine(options, node, pool_size=_POOL_SIZE) as engine:
+    async with open_engine(options, node, pool_size=_POOL_SIZE, tier_retries=PATIENT) as engine:
         if node.cluster_addresses:
             membership = Membership()
             membership.subscribe(engine.set_peers)
