@@ -16,6 +16,7 @@ from dataplane.errors import (
     NoSuchVersion,
     NotFound,
     ObjectDamaged,
+    TierCopyDamaged,
     Unavailable,
     VaultUnavailable,
 )
@@ -158,7 +159,9 @@ class KeyReplication:
 
     def _record_failure(self, rule: ReplicationRule, error: DomainError | ReplicationError) -> ReplicationError:
         # A damaged version may never become readable, so it must not hold back the newer versions of its key.
-        if isinstance(error, DestinationDownError | Unavailable) and not isinstance(error, ObjectDamaged):
+        if isinstance(error, DestinationDownError | Unavailable) and not isinstance(
+            error, ObjectDamaged | TierCopyDamaged
+        ):
             self._unavailable.add(rule.destination)
         return ReplicationError(redact_key(str(error), self._key)) if isinstance(error, DomainError) else error
 

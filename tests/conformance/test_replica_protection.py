@@ -5,13 +5,14 @@ from __future__ import annotations
 import io
 import tarfile
 import uuid
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
 
-from tests.support.programs.other_stores import minio
+from tests.support.programs.faulty_proxy import Fault, faulty_proxy
+from tests.support.programs.other_stores import OtherStore, minio
 from tests.support.remotes import Remote
 from tests.support.requests.replication import is_public, replicate, status, wait_for, with_markers
 from tests.support.s3_node import S3Node, refusal
@@ -160,6 +161,26 @@ def test_metadata_is_no_command_and_copies_in_parts_arrive(s3: Any, versioned: s
         if place.kind == "anvil":
             original = s3.head_object(Bucket=versioned, Key=key, ChecksumMode="ENABLED")
             assert _checksums(copy) == _checksums(original)
+
+
+def test_a_failed_request_does_not_restart_the_upload_of_a_replica(
+    s3_node: S3Node, s3: Any, versioned: str, minio: OtherStore
+) -> None:
+    with faulty_proxy(minio.url) as proxy:
+        place = ReplicaDestination("minio", minio.s3(), Remote(s3_node, replace(minio, url=proxy.url)))
+        copies, upload = place.bucket(lock=False), {"Bucket": versioned, "Key": "parts"}
+        replicate(s3, versioned, place.rule(copies))
+        for fault in (Fault.RESET, Fault.SLOW_DOWN, Fault.LOST_RESPONSE):
+            proxy.fail(fault, times=1, only=lambda request: "partNumber=2" in request.target)
+        upload["UploadId"] = s3.create_multipart_upload(**upload)["UploadId"]
+        parts = [
+            {"PartNumber": n, "ETag": s3.upload_part(**upload, PartNumber=n, Body=body)["ETag"]}
+            for n, body in ((1, PART), (2, b"end"))
+        ]
+        s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": parts})
+        wait_for(s3, versioned, "COMPLETED", "parts")
+    assert place.s3.get_object(Bucket=copies, Key="parts")["Body"].read() == PART + b"end"
+    assert (len(proxy.faults), sum("partNumber=1" in request.target for request in proxy.requests)) == (3, 1)
 
 
 def _checksums(head: dict[str, Any]) -> dict[str, str]:

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import asdict
 from datetime import UTC, datetime
+from functools import partial
 from typing import Final
 from urllib.parse import quote, urlencode
 
@@ -47,7 +48,7 @@ async def put_object(
     headers = _headers(source, storage_class, metadata)
     if not source.parts:
         headers |= {REPLICA_OF: replica_id, **_integrity_headers(source.etag, _checksum_to_send(source.checksum))}
-        body = attempt.delegate.read(source, 0, source.size)
+        body = partial(attempt.delegate.read, source, 0, source.size)
         response = await requests.send("PutObject", "PUT", key, headers=headers, body=body, size=source.size)
         return ReplicaWriteResult(response.headers.get(VERSION_ID) or UNVERSIONED, tuple(omitted))
     response, has_checksum = await _put_parts(requests, attempt, source, headers)
@@ -80,7 +81,7 @@ async def _put_parts(
                 key,
                 {"partNumber": str(part.number), **upload},
                 headers=_integrity_headers(part.etag, sent),
-                body=attempt.delegate.read(source, start, start + part.size),
+                body=partial(attempt.delegate.read, source, start, start + part.size),
                 size=part.size,
             )
             checksums = {} if sent is None else {sent.algorithm.value: sent.value}
