@@ -71,6 +71,7 @@ RENAME_TABLE = statement(
     """
 )
 DELETE_TABLE = statement(f"DELETE FROM {ICEBERG_TABLE} WHERE {_TABLE} AND prefix = %(prefix)s::text")
+DELETE_UNCHANGED_TABLE = statement(f"DELETE FROM {ICEBERG_TABLE} WHERE {_UNCHANGED}")
 FIND_OVERLAP = statement(
     f"""
     SELECT
@@ -194,10 +195,14 @@ class CatalogRows:
         await self._change(rename)
 
     async def drop(self, table: TableRecord, purge_mandate: Mapping[str, Any] | None) -> None:
-        """Remove a table. With a stored mandate, also queue the deletion of its files."""
+        """Remove a table. With a stored mandate, also queue the deletion of its files.
+
+        The metadata decides whether a purge is allowed, so it must not have changed since it was read.
+        """
 
         async def drop(connection: Connection) -> None:
-            await _change_row(connection, DELETE_TABLE, self._of(table))
+            query = DELETE_TABLE if purge_mandate is None else DELETE_UNCHANGED_TABLE
+            await _change_row(connection, query, self._of(table, expected=table.metadata_key))
             if purge_mandate is not None:
                 payload = {"bucket": self._bucket_id, "prefix": table.prefix, "mandate": purge_mandate}
                 await enqueue(connection, [NewTask(TaskKind.PURGE_TABLE, payload, self._task_key(table.prefix))])

@@ -93,6 +93,11 @@ def validate(bucket: str, text: bytes) -> MetadataFile:
         return MetadataFile(text, file.uuid, file.prefix)
 
 
+def read_property(text: bytes, name: str, default: str) -> str:
+    """Return a table property from validated metadata."""
+    return str((from_json(text).get("properties") or {}).get(name, default))
+
+
 def is_applied(text: bytes, change: TableChange) -> bool:
     """Return whether the table already has every snapshot that the change adds."""
     with _validating("commit"):

@@ -22,6 +22,7 @@ from dataplane.tables.names import TableName, key_of, location_of, require_insid
 from dataplane.tables.rows import CatalogRows, TableRecord, TableSwap, table_exists
 
 MAX_TRANSACTION_BYTES: Final = 2 * MAX_METADATA_BYTES
+GC_ENABLED: Final = "gc.enabled"
 
 
 class CatalogAccess(Protocol):
@@ -124,14 +125,27 @@ class Warehouse:
     async def drop(self, name: TableName, purge_mandate: Mandate | None) -> None:
         """Drop a table. With a mandate, a task then deletes its files."""
         table = await self.find(name, table_rights.DROP)
-        if purge_mandate is not None and not f"/{table.prefix}".endswith(f"/{table.uuid}/"):
-            raise bad_request(
-                f"The table '{name}' has the custom location {location_of(self.name, table.prefix)}, which may hold "
-                "other objects. Drop it without a purge, and then delete its files."
-            )
+        if purge_mandate is not None:
+            await self._require_purgeable(table)
         await self.rows.drop(table, None if purge_mandate is None else write_mandate(purge_mandate))
 
-    async def _read(self, table: TableRecord) -> LoadedTable:
+    async def _require_purgeable(self, table: TableRecord) -> None:
+        if not f"/{table.prefix}".endswith(f"/{table.uuid}/"):
+            raise bad_request(
+                f"The table '{table.name}' has the custom location {location_of(self.name, table.prefix)}, which may "
+                "hold other objects. Drop it without a purge, and then delete its files."
+            )
+        text = (await self._read(table, "Restore it, or drop the table without a purge.")).metadata
+        value = await self.catalog.run_format(lambda table_format: table_format.read_property(text, GC_ENABLED, "true"))
+        if value.lower() != "true":  # Like Java's Boolean.parseBoolean, this takes every other value for false.
+            raise bad_request(
+                f"The table '{table.name}' has the property {GC_ENABLED}={value!r:.40}, so other tables may use its "
+                "files. Drop it without a purge, or set the property to true first."
+            )
+
+    async def _read(
+        self, table: TableRecord, advice: str = "Restore it, or register another metadata file."
+    ) -> LoadedTable:
         """Read the current metadata. Its digest proves that it was validated, so it can be served without parsing."""
         text = await self.files.read(table.metadata_key)
         if text is not None and await digest_of(text) == table.metadata_sha256:
@@ -140,7 +154,7 @@ class Warehouse:
             raise StaleTableError
         raise bad_request(
             f"The metadata file {location_of(self.name, table.metadata_key)} of the table '{table.name}' was "
-            f"{'deleted' if text is None else 'overwritten'}. Restore it, or register another metadata file."
+            f"{'deleted' if text is None else 'overwritten'}. {advice}"
         )
 
     async def _base(self, change: TableChange) -> LoadedTable | None:

@@ -254,6 +254,21 @@ def test_a_purge_deletes_only_a_folder_that_belongs_to_the_table(catalog: Catalo
     wait_until(lambda: files(catalog) == kept, "the table's files are deleted")
 
 
+def test_a_purge_is_refused_unless_garbage_collection_is_known_to_be_enabled(catalog: Catalog) -> None:
+    purge = f"{ORDERS}?purgeRequested=true"
+    catalog.create()
+    for value in ("false", "FALSE", "yes", " true", ""):
+        catalog.call("POST", ORDERS, set_properties({"gc.enabled": value}))
+        assert f"gc.enabled={value!r}" in catalog.error("DELETE", purge)
+    catalog.call("POST", ORDERS, set_properties({"gc.enabled": "True"}))
+    catalog.call("DELETE", purge)
+    wait_until(lambda: not files(catalog), "the table's files are deleted")
+
+    catalog.app.raw("DELETE", path_of(catalog.create()["metadata-location"]))
+    assert "drop the table without a purge" in catalog.error("DELETE", purge)
+    catalog.call("DELETE", ORDERS)
+
+
 def test_a_new_bucket_with_the_same_name_has_an_empty_catalog(catalog: Catalog, s3: Any) -> None:
     catalog.app.raw("DELETE", path_of(catalog.create()["metadata-location"]))
     s3.delete_bucket(Bucket=catalog.bucket)
