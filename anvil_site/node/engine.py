@@ -52,6 +52,7 @@ from dataplane.tiers.retries import FAIL_FAST, RetryLimits
 from dataplane.tiers.store import TierStore
 from dataplane.transport.base import BatchTransport
 from dataplane.transport.local import LocalTransport
+from dataplane.transport.region import RegionTransport
 from dataplane.usage.quotas import BucketsOf, QuotaEnforcer
 
 
@@ -119,13 +120,7 @@ async def _open_engine(
     own_stores = LocalTransport(_directories(options, node))
     region = region_transport(secrets, node, own_stores)
     transport = region or own_stores
-    watch = StoreStateCache(
-        options.region,
-        transport,
-        grace_seconds=options.repair_grace_seconds,
-        floor=options.min_profile,
-        class_drives=options.storage_class_drives,
-    )
+    watch = _store_states(options, transport)
     repairs = RepairQueue(RepairRows(metadata.pool))
     envelope = Envelope(KeyRing(*options.secret_keys))
     writer = ShardWriter(transport, envelope if options.encrypt_at_rest else None, write_settings(options))
@@ -168,6 +163,16 @@ async def _open_engine(
             await region.close()
         own_stores.close()
         await metadata.close()
+
+
+def _store_states(options: Options, transport: RegionTransport | LocalTransport) -> StoreStateCache:
+    return StoreStateCache(
+        options.region,
+        transport,
+        grace_seconds=options.repair_grace_seconds,
+        floor=options.min_profile,
+        class_drives=options.storage_class_drives,
+    )
 
 
 def _metadata_store(options: Options, node: RunningNode, pool_size: int, *, is_worker: bool) -> MetadataStore:
