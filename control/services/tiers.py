@@ -40,6 +40,7 @@ from dataplane.metadata.tasks.kinds import TaskKind
 from dataplane.tiers.layout import CopyLayout
 from dataplane.tiers.retries import CHECK
 from dataplane.tiers.secrets import TierSecrets
+from dataplane.tiers.versioning import versioning_problem
 
 _MAX_CHARACTERS: Final = {
     "url": 2048, "region": 63, "bucket": 255, "prefix": 511, "remote_class": 63, "access_key": 256, "secret_key": 256,
@@ -124,8 +125,9 @@ def update(tier: TierRow, given: Mapping[str, str], *, origin: AuditOrigin, paus
             "url", row.url, f"the stored secret key is for {before['url']}. Supply the secret key too."
         )
     if "secret_key" in given or audit.snapshot(row, *_AUDITED) != before:
-        check(row, _sample(row) if is_moved else ())
-        row.problem = ""
+        # The key of a tier must be replaceable even if its bucket has become versioned, or its reads would end.
+        is_versioned = check(row, _sample(row) if is_moved else (), accepts_versioning=not is_moved)
+        row.problem = versioning_problem(row.name) if is_versioned else ""
     with _transactions():
         if not TierRow.objects.select_for_update().filter(pk=row.pk, revision=row.revision):
             raise OperationAborted(f"the tier {row.name}")
@@ -166,10 +168,14 @@ def delete(tier: TierRow, *, origin: AuditOrigin, force: bool = False) -> None:
     _retry_waiting_tasks()
 
 
-def check(tier: TierRow, expected: Sequence[CopyLayout] = ()) -> None:
-    """Raise `InvalidArgument` unless the tier's bucket is fit for use and holds the `expected` copies."""
+def check(tier: TierRow, expected: Sequence[CopyLayout] = (), *, accepts_versioning: bool = False) -> bool:
+    """Raise `InvalidArgument` unless the tier's bucket is fit for use and holds the `expected` copies.
+
+    Return whether the bucket is versioned.
+    """
+    secrets = TierSecrets.of(tier, get_deployment().key_ring)
     try:
-        asyncio.run(_check(tier, TierSecrets.of(tier, get_deployment().key_ring), expected))
+        return asyncio.run(_check(tier, secrets, expected, accepts_versioning=accepts_versioning))
     except TierUnavailable as error:
         advice = "Check the URL, the region, the bucket, and that the key may list, read, write and delete in it."
         raise InvalidArgument("tier", tier.name, f"{error.reason.rstrip('.')}. {advice}") from None
@@ -177,8 +183,12 @@ def check(tier: TierRow, expected: Sequence[CopyLayout] = ()) -> None:
         raise InvalidArgument("url", tier.url, f"the check did not finish in {_CHECK_SECONDS} seconds.") from None
 
 
+def is_unavailable(tier: TierRow) -> bool:
+    return tier.problem not in ("", versioning_problem(tier.name))
+
+
 def problems() -> list[str]:
-    """Describe the tiers that are unavailable or have lost data."""
+    """Describe the tiers that are unavailable, are versioned or have lost data."""
     found = []
     for tier in TierRow.objects.all():
         if tier.problem:
@@ -188,7 +198,9 @@ def problems() -> list[str]:
     return found
 
 
-async def _check(tier: TierRow, secrets: TierSecrets, expected: Sequence[CopyLayout]) -> None:
+async def _check(
+    tier: TierRow, secrets: TierSecrets, expected: Sequence[CopyLayout], *, accepts_versioning: bool
+) -> bool:
     from dataplane.tiers.bucket import TierBucket  # noqa: PLC0415 - loading aiohttp slows every command
     from dataplane.transport.remote_s3 import RemoteS3Client  # noqa: PLC0415
 
@@ -197,10 +209,12 @@ async def _check(tier: TierRow, secrets: TierSecrets, expected: Sequence[CopyLay
     try:
         async with asyncio.timeout(_CHECK_SECONDS):
             await bucket.check_reads()
-            if await bucket.is_versioned():
+            await bucket.check_versioning()
+            if accepts_versioning or not bucket.versioning.keeps_deleted_objects:
+                await bucket.check_writes()
+            if bucket.versioning.keeps_deleted_objects and not accepts_versioning:
                 reason = "it has versioning enabled, so deleted data would stay in it. Use an unversioned bucket."
                 raise InvalidArgument("bucket", tier.bucket, reason)
-            await bucket.check_writes()
             for copy in expected:
                 try:
                     await bucket.verify_presence(copy)
@@ -210,6 +224,7 @@ async def _check(tier: TierRow, secrets: TierSecrets, expected: Sequence[CopyLay
     finally:
         bucket.close()
         await client.close()
+    return bucket.versioning.keeps_deleted_objects
 
 
 def _apply(tier: TierRow, given: Mapping[str, str], secrets: TierSecrets) -> None:

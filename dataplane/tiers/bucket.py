@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import AsyncGenerator, AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator, Mapping
 from contextlib import aclosing, suppress
 from typing import Final
 from uuid import uuid4
@@ -17,6 +17,7 @@ from dataplane.tiers.layout import BLOCK_BYTES, SEALED_BLOCK_BYTES, CopyLayout, 
 from dataplane.tiers.requests import RemoteObjectMissing, TierRequests
 from dataplane.tiers.retries import CHECK, PATIENT, RetryLimits
 from dataplane.tiers.secrets import TierSecrets
+from dataplane.tiers.versioning import VersioningEvidence
 from dataplane.transport.remote_s3 import RemoteResponse, RemoteS3Client
 
 _TEST_OBJECT_BYTES: Final = 1024
@@ -32,6 +33,7 @@ class TierBucket:
         self.tier = tier
         self.refuses_writes = False
         """Whether the last upload failed at the remote."""
+        self.versioning = VersioningEvidence()
         self._requests = TierRequests(client, tier, secrets.secret_key)
         self.outage = self._requests.outage
         self._data_key = secrets.data_key
@@ -47,10 +49,11 @@ class TierBucket:
             for extent in copy.objects():
                 body = self._encrypt(copy, extent, blocks)
                 try:
-                    await self._requests.upload(extent.key, self._upload_headers, body, len(extent.span))
+                    response = await self._requests.upload(extent.key, self._upload_headers, body, len(extent.span))
                 except TierUnavailable:
                     self.refuses_writes = True
                     raise
+                self.versioning.record_upload(response.headers)
                 metrics.TIER_BYTES.labels(self.tier.name, "sent").inc(len(extent.span))
         self.refuses_writes = False
 
@@ -84,7 +87,7 @@ class TierBucket:
 
     async def delete(self, copy: CopyLayout) -> None:
         for extent in copy.objects():
-            await self._delete(extent.key, self._limits)
+            self.versioning.record_deletion(_headers(await self._delete(extent.key, self._limits)))
 
     async def check_reads(self) -> None:
         """Check that the bucket exists, accepts the key, and reports a missing object as such."""
@@ -92,26 +95,32 @@ class TierBucket:
             await self.verify_presence(CopyLayout(uuid4(), uuid4(), 1), CHECK)
 
     async def check_writes(self) -> None:
-        """Write, read and delete a small object."""
+        """Write, read and delete a small object. This also shows whether the bucket keeps deleted objects."""
         copy = CopyLayout(uuid4(), uuid4(), _TEST_OBJECT_BYTES)
         [extent] = copy.objects()
         body = copy.cipher(self._data_key).seal(0, os.urandom(copy.size), last=True)
         path = self._requests.path(extent.key)
-        await self._requests.send("PutObject", "PUT", path, limits=CHECK, headers=self._upload_headers, body=body)
+        written = await self._requests.send(
+            "PutObject", "PUT", path, limits=CHECK, headers=self._upload_headers, body=body
+        )
         self.refuses_writes = False
         try:
             await self.verify(copy, CHECK)
             await self.verify_presence(copy, CHECK)
         finally:
-            await self._delete(extent.key, CHECK)
+            deleted = await self._delete(extent.key, CHECK)
+            for version_id in self.versioning.record_test(_headers(written), _headers(deleted)):
+                query = {"versionId": version_id}  # The key need not have the right to delete versions.
+                await self._requests.send("DeleteObject", "DELETE", path, query, limits=CHECK, tolerates=lambda _: True)
 
-    async def is_versioned(self) -> bool:
-        """Return whether the bucket keeps deleted objects. A store that does not say counts as unversioned."""
-        path, query = f"/{self.tier.bucket}", {"versioning": ""}
-        response = await self._requests.send(
-            "GetBucketVersioning", "GET", path, query, limits=CHECK, tolerates=lambda _: True
-        )
-        return response is not None and b"<Status>Enabled</Status>" in response.body
+    async def check_versioning(self) -> None:
+        """Ask for the bucket's versioning status, unless the store has refused to tell it before."""
+        if not self.versioning.is_status_refused:
+            path, query = f"/{self.tier.bucket}", {"versioning": ""}
+            response = await self._requests.send(
+                "GetBucketVersioning", "GET", path, query, limits=CHECK, tolerates=lambda _: True
+            )
+            self.versioning.record_status(None if response is None else response.body)
 
     async def _encrypt(
         self, copy: CopyLayout, extent: RemoteExtent, blocks: AsyncIterator[bytes]
@@ -140,3 +149,7 @@ class TierBucket:
 
     def _damage(self, extent: RemoteExtent, problem: str) -> TierCopyDamaged:
         return TierCopyDamaged(self.tier.name, f"its object {self._requests.path(extent.key)[1:]} {problem}")
+
+
+def _headers(response: RemoteResponse | None) -> Mapping[str, str]:
+    return {} if response is None else response.headers

@@ -140,6 +140,22 @@ async def test_objects_that_keep_failing_cost_one_wait_and_do_not_affect_others(
     assert await tier.read(good, FAIL_FAST) == DATA
 
 
+async def test_an_upload_and_a_deletion_reveal_versioning_that_the_status_hides(
+    tier: ProxiedTier, minio: OtherStore
+) -> None:
+    bucket, evidence = tier.bucket, tier.bucket.versioning
+    tier.proxy.fail(Fault.ACCESS_DENIED, only=lambda request: "versioning" in request.target)
+    await bucket.check_versioning()
+    assert evidence.needs_test
+    await bucket.check_writes()
+    assert (evidence.needs_test, evidence.keeps_deleted_objects) == (False, False)
+    minio.s3().put_bucket_versioning(Bucket=bucket.tier.bucket, VersioningConfiguration={"Status": "Enabled"})
+    copy = await tier.write()
+    assert evidence.needs_test
+    await bucket.delete(copy)
+    assert evidence.keeps_deleted_objects
+
+
 async def test_permanent_errors_are_not_retried(tier: ProxiedTier, minio: OtherStore) -> None:
     copy, s3, name = await tier.write(), minio.s3(), tier.bucket.tier.bucket
     [key] = (extent.key for extent in copy.objects())

@@ -67,9 +67,11 @@ class TierAdmin(ConsoleAdmin):
             messages.error(request, tier.problem)
         return super().render_change_form(request, context, *args, **kwargs)
 
-    @label_column("State", {"available": "success", "paused": "info", "unavailable": "danger"})
+    @label_column("State", {"available": "success", "paused": "info", "versioned": "warning", "unavailable": "danger"})
     def state(self, tier: TierRow) -> str:
-        return "unavailable" if tier.problem else "paused" if tier.paused else "available"
+        if tier.problem:
+            return "unavailable" if tiers.is_unavailable(tier) else "versioned"
+        return "paused" if tier.paused else "available"
 
     def content(self, tier: TierRow) -> str:
         usage = tiers.usage(tier)

@@ -19,6 +19,7 @@ from dataplane.telemetry import metrics
 from dataplane.tiers.layout import CopyLayout
 from dataplane.tiers.retries import PATIENT
 from dataplane.tiers.store import CACHE_SECONDS, TierStore
+from dataplane.tiers.versioning import versioning_problem
 
 logger = logging.getLogger(__name__)
 
@@ -63,19 +64,22 @@ class TierUpkeep:
         await asyncio.gather(*(self._check(name, tier_id) for name, tier_id in self._known.items()))
 
     async def _check(self, name: str, tier_id: int) -> None:
-        problem = ""
+        problem = warning = ""
         try:
             bucket = await self._tiers.bucket(tier_id)
             await bucket.check_reads()
-            if bucket.refuses_writes:
+            await bucket.check_versioning()
+            if bucket.refuses_writes or (bucket.versioning.needs_test and not bucket.tier.paused):
                 await bucket.check_writes()
+            if bucket.versioning.keeps_deleted_objects:
+                warning = versioning_problem(name)
         except TierUnavailable as error:
             problem = error.detail
         except EncryptionKeyMissing as error:
             problem = str(error)
         metrics.TIER_UP.labels(name).set(not problem)
         metrics.TIER_MISSING.labels(name).set(await self._copies.count_missing(tier_id))
-        await self._copies.set_problem(tier_id, problem)
+        await self._copies.set_problem(tier_id, problem or warning)
 
     async def backfill(self) -> None:
         """Queue the placement of existing objects once their class has got drives or a tier."""
