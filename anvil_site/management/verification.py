@@ -20,10 +20,15 @@ from control.management.store_rows import lost_store_row
 from control.services.buckets.bucket_pages import page_after
 from control.services.topology.lost_stores import LostStore
 from dataplane.contracts.storage import StoreRecord
+from dataplane.errors import Unavailable
+from dataplane.jobs.redundancy.repair_queue import RepairQueue
 from dataplane.jobs.verify.blob_check import BlobVerifier
+from dataplane.jobs.verify.recording import FindingRecorder
 from dataplane.jobs.verify.verdicts import VerifyDepth, VerifyFinding, VerifyTotals
 from dataplane.jobs.verify.verify import BucketVerifier, VerifiedBucket
 from dataplane.metadata.listings.inventory import Inventory
+from dataplane.metadata.redundancy.lost_versions import LostVersionRows
+from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.runtime.sizes import format_size
 from dataplane.runtime.token_bucket import TokenBucket
 from dataplane.shards.maintenance.inspect import ShardState, ThrottleCallback
@@ -73,6 +78,8 @@ async def _verify(options: Options, stores: Sequence[StoreRecord], scope: Verify
     pace = _rate_limiter(scope.bytes_per_second) if scope.bytes_per_second else None
     async with open_inspection(options, stores) as opened:
         inventory = Inventory(opened.pool)
+        repairs = RepairQueue(RepairRows(opened.pool))
+        recorder = FindingRecorder(LostVersionRows(opened.pool), repairs, depth)
         showing = asyncio.create_task(report.show_progress())
         try:
             with ThreadPoolExecutor(2, thread_name_prefix="digest") as pool:
@@ -88,10 +95,27 @@ async def _verify(options: Options, stores: Sequence[StoreRecord], scope: Verify
                 )
                 verifier = BucketVerifier(inventory, checker, opened.envelope, totals, depth=depth)
                 async for bucket in _iter_buckets(scope.buckets):
-                    async for finding in verifier.run(bucket, scope.prefix):
-                        report.add(finding)
+                    await _verify_bucket(verifier, bucket, scope.prefix, recorder, report)
         finally:
             showing.cancel()
+            await repairs.close()
+
+
+async def _verify_bucket(
+    verifier: BucketVerifier, bucket: VerifiedBucket, prefix: str, recorder: FindingRecorder, report: VerifyReport
+) -> None:
+    await recorder.begin(bucket.id, prefix)
+    is_complete = False
+    try:
+        async for finding in verifier.run(bucket, prefix):
+            report.add(finding)
+            recorder.add(finding)
+        is_complete = True
+    finally:
+        try:
+            await recorder.end(is_complete=is_complete)
+        except Unavailable as error:  # The report is still needed while the database accepts no writes.
+            report.warn(f"`anvil cluster status` will not show the findings for {bucket.name!r}: {error}")
 
 
 async def _iter_buckets(pages: Iterator[list[VerifiedBucket]]) -> AsyncIterator[VerifiedBucket]:
@@ -149,6 +173,10 @@ class VerifyReport:
             self._progress("")
             self._command.list([{"finding": row}], columns=())
 
+    def warn(self, text: str) -> None:
+        self._progress("")
+        self._command.stderr.write(printable(text))
+
     def end(self, *, complete: bool = True) -> None:
         self._progress("")
         summary = _summary(self.totals) | {"findings_left_out": self._omitted, "complete": complete}
@@ -175,7 +203,8 @@ class VerifyReport:
             await asyncio.sleep(PROGRESS_SECONDS)
             self._progress(
                 f"{totals.objects:,} objects, {totals.uploads:,} uploads, {format_size(totals.bytes)}, "
-                f"{totals.short:,} degraded, {totals.lost:,} lost; {format_size(totals.bytes_read)} read"
+                f"{totals.short:,} degraded, {totals.unreachable:,} unreachable, {totals.lost:,} lost; "
+                f"{format_size(totals.bytes_read)} read"
             )
 
 
@@ -229,6 +258,7 @@ def _summary(totals: VerifyTotals) -> dict[str, Any]:
         "full": totals.full,
         "short": totals.short,
         "lost": totals.lost,
+        "unreachable": totals.unreachable,
         "changed_meanwhile": totals.changed,
         "inline": totals.inline,
         "shards": {state.value: totals.shards[state] for state in ShardState},

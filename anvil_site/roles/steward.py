@@ -67,6 +67,7 @@ from control.services.buckets import outbox
 from dataplane.jobs.cleanup.recovery_window import RecoveryWindow
 from dataplane.jobs.scans.passes import PassRunner
 from dataplane.jobs.steward_jobs import node_periodic_jobs, region_periodic_jobs, steward_tasks
+from dataplane.jobs.verify.recheck import LostVersionRecheck
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.journal.journal import Journal
 from dataplane.metadata.journal.usage_rows import UsageRows
@@ -130,6 +131,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
             window.periodic_job(options.delete_grace_seconds),
             *passes.periodic(),
             *repairs.periodic,
+            LostVersionRecheck(pool, engine.shard_reader).periodic_job(keeper),
             *packing_jobs(options, engine, keeper),
             *tiering_jobs(options, engine, PassRunner(rows, keeper)),
             lifecycle_job(options, pool, rows, keeper).periodic_job(),

@@ -13,7 +13,7 @@ from control.deployment import get_deployment
 from control.embedded_database import ClusterDatabase, EmbeddedDatabase
 from control.models import Node, NodeState, Store
 from control.services import tiers
-from control.services.repair import repair_status, repair_totals
+from control.services.repair import lost_objects, repair_status, repair_totals
 from control.services.repair.protection import Protection, protection
 from control.services.repair.redundancy import Redundancy
 from control.services.repair.repair_pause import RepairPauseInfo
@@ -112,6 +112,7 @@ class ClusterStatus:
     notices: Sequence[str]
     """The messages about slow drives, which do not endanger data."""
     tier_problems: Sequence[str] = ()
+    lost_objects_problem: str = ""
 
     @property
     def stores(self) -> Mapping[str, Sequence[int]]:
@@ -137,7 +138,7 @@ class ClusterStatus:
             found += self.database.problems
         if self.cluster_database is not None:
             found += self.cluster_database.problems
-        found += [*self.striping.problems, *self.tier_problems]
+        found += [*self.striping.problems, *self.tier_problems, self.lost_objects_problem]
         found.append(self.secret_rotation_problem)
         measured = [node for node in self.nodes if node.row.node_id in self.clock_offsets]
         found.append(clock_skew.problem({node.label: self.clock_offsets[node.row.node_id] for node in measured}))
@@ -215,6 +216,7 @@ def status() -> ClusterStatus:
         secret_rotation.problem(),
         drive_performance.slow_notices(region),
         tiers.problems(),
+        lost_objects.problem(),
     )
 
 

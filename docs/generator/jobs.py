@@ -16,9 +16,11 @@ from dataplane.jobs.cleanup.lifecycle import NAME as LIFECYCLE
 from dataplane.jobs.key_usage import NAME as SERVER_KEY
 from dataplane.jobs.redundancy.move_shards import MOVES
 from dataplane.jobs.scans.pass_names import LOSSES, REBALANCE
+from dataplane.jobs.verify.recheck import RECHECK
 from dataplane.metadata.journal.usage_rows import NAME as USAGE
 from dataplane.metadata.redundancy.backup_rows import LEASE_NAME as BACKUP
 from dataplane.metadata.redundancy.client_load_rows import CLIENT_LOAD
+from dataplane.metadata.redundancy.lost_versions import LOST_VERSIONS
 from dataplane.metadata.redundancy.removal_rows import LEASE_NAME as REMOVALS
 from dataplane.metadata.tasks.kinds import TaskKind
 from dataplane.notifications.rows import MINIO_NAME
@@ -87,6 +89,7 @@ LEASES: Final = (
         "[replication](../use/replication.md)",
     ),
     (("scrub/N", "orphans/N", LOSSES), "[scan the stores](../operate/repair.md) for bit rot, orphans, missing shards"),
+    ((RECHECK,), "verifies the objects again that [`anvil verify`](../operate/repair.md#verify) has found lost"),
     (("storage-classes",), "finds the existing objects of a class that has got drives or a tier"),
     (("tier-scrub",), "checks that the [tiers](../operate/tiers.md) still have their data"),
     (("packing/N", "compaction"), "[pack small objects](../operate/packs.md), and return the space of deleted ones"),
@@ -108,7 +111,7 @@ LEASES: Final = (
     ),
     (("restore/N",), "is held while a single bucket is restored"),
     (
-        (HELD_SHARDS, REPAIR_RATE, HEALING_TALLY, CLOCK_OFFSETS),
+        (HELD_SHARDS, REPAIR_RATE, HEALING_TALLY, CLOCK_OFFSETS, LOST_VERSIONS),
         "store figures for the [cluster status](../operate/nodes.md#status); no process holds these leases",
     ),
 )

@@ -117,7 +117,7 @@ def test_a_tier_that_hangs_affects_only_its_own_objects(tmp_path: Path) -> None:
             assert not is_restored(s3, "data", "parts")
             assert f"The tier {tier.name} is unavailable" in node.command("cluster_status", check=False).stdout
             findings = json.loads(node.command("verify", "--format", "json", check=False).stdout)["findings"]
-            warned = {each["key"] for each in findings if "do not delete" in each["detail"]}
+            warned = {each["key"] for each in findings if each["state"] == "unreachable"}
             assert warned >= {"small", "medium", "parts"}
         finally:
             os.kill(store.pid, signal.SIGCONT)

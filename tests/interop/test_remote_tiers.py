@@ -18,6 +18,7 @@ from tests.support.minio_admin import add_user
 from tests.support.packs import wait_until_packed
 from tests.support.programs.faulty_proxy import Fault, faulty_proxy
 from tests.support.programs.mc_admin import McAdmin
+from tests.support.programs.minio_access import admin_session, rule, secret_of
 from tests.support.programs.other_stores import OtherStore, minio
 from tests.support.remote_tiers import (
     BODIES,
@@ -33,7 +34,7 @@ from tests.support.remote_tiers import (
     wait_until_remote,
 )
 from tests.support.requests import replication
-from tests.support.s3_node import S3Node, refusal
+from tests.support.s3_node import App, S3Node, refusal
 from tests.support.waiting import wait_until
 
 __all__ = ["minio"]
@@ -66,13 +67,13 @@ def test_mc_moves_objects_to_a_tier_and_deleting_them_empties_it(
     fill(s3, bucket)
     wait_until_packed(node.databases.regional_url)
     before = s3.list_objects_v2(Bucket=bucket)["Contents"]
-    rule = ("rule", "add", f"s/{bucket}", "--transition-days", "0", "--transition-tier", tier.name)
-    assert "mc ilm tier add" in mc.run(*rule)
+    add_rule = ("rule", "add", f"s/{bucket}", "--transition-days", "0", "--transition-tier", tier.name)
+    assert "mc ilm tier add" in mc.run(*add_rule)
     keys = ("--access-key", minio.access_key, "--secret-key", minio.secret_key)
     assert "Added" in mc.run(
         "tier", "add", "minio", "s", tier.name, "--endpoint", minio.url, "--bucket", tier.bucket, *keys
     )
-    assert "rule added" in mc.run(*rule)
+    assert "rule added" in mc.run(*add_rule)
     wait_until(lambda: not snapshots.object_files(node.paths), "the local shards are gone")
 
     assert s3.list_objects_v2(Bucket=bucket)["Contents"] == [each | {"StorageClass": tier.name} for each in before]
@@ -194,6 +195,91 @@ def test_unsuitable_tiers_are_refused_with_the_cause(node: DriveNode, minio: Oth
         assert reply.status_code == 400 and cause in reply.text, reply.text
     assert tier.create().object_keys() == []
     assert rest(node, "POST", "tiers/", **tier.settings).status_code == 409
+
+
+def test_versioning_is_detected_with_a_key_that_may_not_ask_for_it(node: DriveNode, minio: OtherStore) -> None:
+    tier, rights = Tier(node, minio), "ListBucket GetObject PutObject DeleteObject"
+    with admin_session(App(minio.url, minio.region, minio.access_key, minio.secret_key)) as session:
+        session.policy("tier", rule("Allow", rights))
+        session.user("tier", "tier")
+    key = {"access_key": "tier", "secret_key": secret_of("tier")}
+
+    def set_versioning(status: str) -> None:
+        tier.remote.put_bucket_versioning(Bucket=tier.bucket, VersioningConfiguration={"Status": status})
+
+    set_versioning("Enabled")
+    reply = rest(node, "POST", "tiers/", **tier.settings | key)
+    assert reply.status_code == 400 and "versioning enabled" in reply.text
+    assert not {"Versions", "DeleteMarkers"} & tier.remote.list_object_versions(Bucket=tier.bucket).keys()
+    set_versioning("Suspended")
+    assert rest(node, "POST", "tiers/", **tier.settings | key).status_code == 201
+    set_versioning("Enabled")
+    assert "Suspend its versioning" in tier.request("PATCH", **key).json()["problem"]
+    assert tier.request("DELETE").status_code == 204
+
+
+def troubles(node: DriveNode, word: str) -> list[str]:
+    status = json.loads(node.command("cluster_status", "--format", "json", check=False).stdout)
+    return [each for each in status["troubles"] if word in each]
+
+
+@pytest.mark.long
+def test_a_bucket_that_becomes_versioned_is_reported_and_still_read(
+    node: DriveNode, minio: OtherStore, s3: Any, bucket: str
+) -> None:
+    tier = Tier(node, minio).create()
+    s3.put_object(Bucket=bucket, Key="key", Body=BODIES["large"], StorageClass=tier.name)
+    wait_until_remote(node)
+    tier.remote.put_bucket_versioning(Bucket=tier.bucket, VersioningConfiguration={"Status": "Enabled"})
+    wait_until(lambda: tier.request("GET").json()["problem"], "the check notices it", pause_seconds=0.2)
+    assert troubles(node, f"{tier.name} has versioning enabled")
+    assert read_all(s3, bucket) == {"key": BODIES["large"]}
+    tier.remote.put_bucket_versioning(Bucket=tier.bucket, VersioningConfiguration={"Status": "Suspended"})
+    wait_until(lambda: not tier.request("GET").json()["problem"], "the check notices that too", pause_seconds=0.2)
+
+
+def test_verify_tells_unreachable_from_lost_and_the_status_shows_the_lost(
+    node: DriveNode, minio: OtherStore, s3: Any, bucket: str
+) -> None:
+    def verify() -> dict[str, str]:
+        done = node.command("verify", "--read", bucket, "--format", "json", check=False)
+        report = json.loads(done.stdout)
+        assert done.returncode == 1 and report["totals"]["lost"] + report["totals"]["unreachable"] == len(BODIES)
+        return {each["key"]: each["state"] for each in report["findings"]}
+
+    with faulty_proxy(minio.url) as proxy:
+        tier = Tier(node, minio)
+        assert rest(node, "POST", "tiers/", **tier.settings | {"url": proxy.url}).status_code == 201
+        fill(s3, bucket, StorageClass=tier.name)
+        wait_until_remote(node)
+        proxy.fail(Fault.ACCESS_DENIED)
+        assert verify() == dict.fromkeys(BODIES, "unreachable")
+        assert not troubles(node, "Lost objects")
+        proxy.recover()
+        for key in tier.object_keys():
+            tier.remote.put_object(Bucket=tier.bucket, Key=key, Body=tier.read(key)[::-1])
+        assert verify() == dict.fromkeys(BODIES, "lost")
+        s3.delete_object(Bucket=bucket, Key="large")
+        assert troubles(node, f"Lost objects: 3, in these buckets: {bucket}.")
+        delete_all(s3, bucket)
+        assert not troubles(node, "Lost objects")
+        wait_until(lambda: tier.request("DELETE").status_code == 204, "the tier is empty and can be deleted")
+
+
+def test_the_status_shows_a_packed_object_that_does_not_match_its_checksum(
+    node: DriveNode, s3: Any, bucket: str
+) -> None:
+    url = node.databases.regional_url
+    toggle = "UPDATE object_version SET pack_checksum = pack_checksum # 1 WHERE key = 'changed' RETURNING 1"
+    for key in ("changed", "intact"):
+        s3.put_object(Bucket=bucket, Key=key, Body=BODIES["small"])
+    wait_until_packed(url)
+    rows(url, toggle)
+    report = json.loads(node.command("verify", "--read", bucket, "--format", "json", check=False).stdout)
+    assert [(each["key"], each["state"]) for each in report["findings"]] == [("changed", "lost")]
+    assert troubles(node, "Lost objects: 1,")
+    rows(url, toggle)
+    assert not troubles(node, "Lost objects")
 
 
 def test_list_tier_reads_tiers_and_set_tier_changes_them(node: DriveNode, minio: OtherStore, tmp_path: Path) -> None:

@@ -21,7 +21,8 @@ from dataplane.jobs.verify.verify import VerifiedBucket
 class Command(ControlCommand):
     help = (
         "Verify that every object has all its shards, and that each is intact, by reading the shard files (like "
-        "fsck). Exit 0 if all objects have full redundancy, 1 if some are degraded or lost, or if a store is lost. "
+        "fsck). Exit 0 if all objects have full redundancy, 1 if some are degraded, lost or on an unreachable tier, "
+        "or if a store is lost. Damaged shards are queued for repair, and `cluster status` reports the lost objects. "
         "Works while the node runs or is stopped."
     )
 

@@ -21,7 +21,7 @@ from control.admin.tenancy import is_super_admin
 from control.deployment import get_deployment
 from control.management.repair_rows import scan_progress
 from control.services import tiers
-from control.services.repair import repair, repair_status
+from control.services.repair import lost_objects, repair, repair_status
 from control.services.repair.protection import Protection, current_protection
 from control.services.repair.repair_status import format_blob_count
 from control.statistics.number_format import format_duration
@@ -104,6 +104,7 @@ def repair_card() -> dict[str, Any]:
         summary = repair_status.summarize(get_deployment().regional.region)
         protection = current_protection(get_deployment().regional.region)
         tier_problems = " ".join(tiers.problems())
+        lost_objects_problem = lost_objects.problem()
     except (DatabaseError, InterfaceError):
         return {"kind": "danger", "url": url, "text": "The regional database is unreachable."}
     text = ""
@@ -115,7 +116,7 @@ def repair_card() -> dict[str, Any]:
         text = f"{_SINGLE_STORE} {_MORE_STORES}"
     elif summary.lost:
         text = "Objects may have less redundancy."
-    elif not tier_problems:
+    elif not tier_problems and not lost_objects_problem:
         text = "No objects need repair."
     if summary.unreadable:
         text = f"Some objects cannot be read. {text}"
@@ -136,6 +137,8 @@ def repair_card() -> dict[str, Any]:
         kind, text = "danger", f"{tier_problems} {text}"
         if not (summary.lost or summary.waiting):
             url = reverse("admin:metadata_tierrow_changelist")
+    if lost_objects_problem:
+        kind, text = "danger", f"{lost_objects_problem} {text}"
     return {"kind": kind, "url": url, "text": text, "protection": protection, "lost": summary.lost}
 
 

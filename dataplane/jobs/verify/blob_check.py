@@ -20,7 +20,7 @@ from dataplane.erasure.codec import codec_for
 from dataplane.erasure.frames import BadFrame, open_frame, shard_seed
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.errors import EncryptionKeyMissing, ObjectDamaged, TierUnavailable
-from dataplane.jobs.verify.tier_check import TierCheck, describe_tier_error
+from dataplane.jobs.verify.tier_check import TierCheck, tier_verdict
 from dataplane.jobs.verify.verdicts import HEALTHY, BadShard, Redundancy, VerifyDepth, VerifyResult, VerifyTotals
 from dataplane.objects.digests import ContentHash, DigestFeed
 from dataplane.ports import Digest
@@ -95,14 +95,14 @@ class BlobVerifier:
         async with self._pack_lock:
             verdict = self._verified.get(body.pack.places) or await self.prove(body.pack)
             self._remember(body.pack, verdict)
-        if self._depth is not VerifyDepth.READ and verdict.state is not Redundancy.LOST:
+        if verdict.state is Redundancy.UNREACHABLE or (self._depth is not VerifyDepth.READ and verdict.is_readable):
             return verdict, None
         if self._pace is not None:
             await self._pace(body.length)
         try:
             content = await read_packed(self._reader, body)
         except TierUnavailable as error:
-            return VerifyResult(Redundancy.LOST, detail=describe_tier_error(error)), None
+            return tier_verdict(error), None
         except ObjectDamaged:
             return VerifyResult(Redundancy.LOST, verdict.shards, detail="its bytes cannot be read from its pack"), None
         if verdict.state is Redundancy.LOST:
@@ -119,12 +119,13 @@ class BlobVerifier:
         if not digests and self._verified.get(blob.places) is HEALTHY:
             return HEALTHY
         verdict = HEALTHY if blob.is_remote else await self._prove_shards(blob, digests)
-        if blob.tier_copy and (fault := await self._tier_check.fault(blob, digests if blob.is_remote else ())):
+        copy = await self._tier_check.verify(blob, digests if blob.is_remote else ()) if blob.tier_copy else HEALTHY
+        if not copy.is_readable:
             current = await self._blobs.blob(blob.id)
             if current is None or current.tier_copy != blob.tier_copy:
                 raise BlobChangedError(str(blob.id))
-            is_lost = blob.is_remote or verdict.state is Redundancy.LOST
-            verdict = VerifyResult(Redundancy.LOST if is_lost else Redundancy.SHORT, verdict.shards, detail=fault)
+            has_shards = not blob.is_remote and verdict.is_readable
+            verdict = VerifyResult(Redundancy.SHORT if has_shards else copy.state, verdict.shards, detail=copy.detail)
         if verdict.state is Redundancy.FULL:
             self._remember(blob, verdict)
         return verdict
@@ -177,7 +178,7 @@ class BlobVerifier:
 
 def _verdict(blob: BlobRecord, bad: Mapping[int, ShardFinding], detail: str) -> VerifyResult:
     shards = tuple(
-        BadShard(blob.shards_id, index, blob.stores[index], found.state, found.detail)
+        BadShard(blob.shards_id, index, blob.stores[index], found.state, found.detail, blob)
         for index, found in sorted(bad.items())
     )
     if detail or blob.profile.shards - len(bad) < blob.profile.k:

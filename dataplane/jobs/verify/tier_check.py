@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from dataplane.contracts.storage import BlobRecord
 from dataplane.errors import EncryptionKeyMissing, ObjectDamaged, TierCopyDamaged, TierUnavailable
-from dataplane.jobs.verify.verdicts import VerifyDepth, VerifyTotals
+from dataplane.jobs.verify.verdicts import HEALTHY, Redundancy, VerifyDepth, VerifyResult, VerifyTotals
 from dataplane.objects.digests import DigestFeed
 from dataplane.ports import Digest
 from dataplane.shards.maintenance.inspect import ThrottleCallback
@@ -17,10 +17,11 @@ from dataplane.shards.reading.reader import ShardReader
 from dataplane.tiers.store import layout_of
 
 
-def describe_tier_error(error: TierUnavailable) -> str:
+def tier_verdict(error: TierUnavailable) -> VerifyResult:
     if isinstance(error, TierCopyDamaged):
-        return error.detail
-    return f"{error.detail} The data may be intact, so do not delete the object."
+        return VerifyResult(Redundancy.LOST, detail=error.detail)
+    detail = f"{error.detail} The data may be intact, so do not delete the object."
+    return VerifyResult(Redundancy.UNREACHABLE, detail=detail)
 
 
 class TierCheck:
@@ -40,8 +41,8 @@ class TierCheck:
         self._depth = depth
         self._pace = pace
 
-    async def fault(self, blob: BlobRecord, digests: Sequence[Digest] = ()) -> str:
-        """Describe what is wrong with the copy, or return ""."""
+    async def verify(self, blob: BlobRecord, digests: Sequence[Digest] = ()) -> VerifyResult:
+        """Return the verdict for the copy alone."""
         assert self._reader.tiers is not None
         try:
             bucket = await self._reader.tiers.bucket_of(blob)
@@ -51,10 +52,10 @@ class TierCheck:
             else:
                 await bucket.verify_presence(layout_of(blob))
         except TierUnavailable as error:
-            return describe_tier_error(error)
+            return tier_verdict(error)
         except (ObjectDamaged, EncryptionKeyMissing) as error:
-            return f"decryption failed: {error}"
-        return ""
+            return VerifyResult(Redundancy.LOST, detail=f"decryption failed: {error}")
+        return HEALTHY
 
     async def _read(self, blob: BlobRecord, digests: Sequence[Digest]) -> None:
         feed = DigestFeed(digests, self._pool)

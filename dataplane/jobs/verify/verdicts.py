@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from uuid import UUID
 
+from dataplane.contracts.storage import BlobRecord
 from dataplane.shards.maintenance.inspect import ShardState
 
 MAX_LISTED_SHARDS = 60
@@ -19,6 +20,8 @@ class Redundancy(enum.StrEnum):
     """All shards are present and intact."""
     SHORT = "short"
     """Some shards are missing or corrupt, but the data is still readable."""
+    UNREACHABLE = "unreachable"
+    """The data is on a tier that does not answer or refuses requests, so it could not be checked."""
     LOST = "lost"
     """The data is unreadable or differs from what was stored."""
 
@@ -49,6 +52,7 @@ class BadShard:
     store: int
     state: ShardState
     detail: str = ""
+    blob: BlobRecord | None = field(default=None, compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,6 +64,15 @@ class VerifyResult:
     shards_left_out: int = 0
     detail: str = ""
     """A description of any problem that is not specific to one shard."""
+
+    @property
+    def is_readable(self) -> bool:
+        return self.state in (Redundancy.FULL, Redundancy.SHORT)
+
+    @property
+    def is_certain_loss(self) -> bool:
+        """Whether the data is lost, and no store that may still return is part of the cause."""
+        return self.state is Redundancy.LOST and all(bad.state is not ShardState.UNREACHABLE for bad in self.shards)
 
 
 HEALTHY = VerifyResult(Redundancy.FULL)
@@ -76,11 +89,12 @@ class VerifyResultBuilder:
 
     def add(self, verdict: VerifyResult, *, where: str = "") -> None:
         """Add a verdict. `where` names the part that it applies to."""
+        is_worse = worst((self._state, verdict.state)) is not self._state
         self._state = worst((self._state, verdict.state))
         room = max(0, MAX_LISTED_SHARDS - len(self._shards))
         self._shards += verdict.shards[:room]
         self._omitted += verdict.shards_left_out + max(0, len(verdict.shards) - room)
-        if verdict.detail and not self._detail:
+        if verdict.detail and (is_worse or not self._detail):
             self._detail = f"{where}: {verdict.detail}" if where else verdict.detail
 
     def lost(self, detail: str) -> None:
@@ -93,7 +107,7 @@ class VerifyResultBuilder:
 
 @dataclass(frozen=True, slots=True)
 class VerifyFinding:
-    """An object or unfinished upload that is degraded or lost."""
+    """An object or unfinished upload that is degraded, unreachable or lost."""
 
     bucket: str
     key: str
@@ -103,6 +117,8 @@ class VerifyFinding:
     """The upload ID, which is empty for an object."""
     size: int
     verdict: VerifyResult
+    row_id: int | None = None
+    """The ID of the version's row, or None for an upload."""
 
 
 @dataclass(slots=True)
@@ -112,11 +128,12 @@ class VerifyTotals:
     objects: int = 0
     """The number of object versions, including noncurrent ones."""
     uploads: int = 0
-    """The number of unfinished uploads. Like objects, each also counts as `full`, `short` or `lost`."""
+    """The number of unfinished uploads. Like objects, each also counts under its state."""
     bytes: int = 0
     """The logical size of the objects and parts."""
     full: int = 0
     short: int = 0
+    unreachable: int = 0
     lost: int = 0
     changed: int = 0
     """The number of objects deleted or replaced during the check. They are excluded from the other object counts."""
@@ -133,9 +150,11 @@ class VerifyTotals:
                 self.full += 1
             case Redundancy.SHORT:
                 self.short += 1
+            case Redundancy.UNREACHABLE:
+                self.unreachable += 1
             case Redundancy.LOST:
                 self.lost += 1
 
     @property
     def all_full(self) -> bool:
-        return not (self.short or self.lost)
+        return not (self.short or self.unreachable or self.lost)

@@ -82,7 +82,7 @@ class BucketVerifier:
         self._depth = depth
 
     async def run(self, bucket: VerifiedBucket, prefix: str = "") -> AsyncIterator[VerifyFinding]:
-        """Yield a finding for each degraded or lost version or upload whose key starts with `prefix`."""
+        """Yield a finding for each version or upload below `prefix` that does not have full redundancy."""
         # Check uploads first, so that one that completes in the meantime is found as a version.
         upload_place: UploadCursor | None = None
         while uploads := await self._inventory.uploads(bucket.id, prefix=prefix, place=upload_place):
@@ -94,6 +94,12 @@ class BucketVerifier:
             for finding in await _check_concurrently(partial(self._version, bucket), versions):
                 yield finding
             place = InventoryCursor(versions[-1].key, versions[-1].row_id)
+
+    async def verify_row(self, bucket_id: int, row_id: int) -> VerifyResult:
+        """Verify the version that a row holds now. A version that has been deleted is healthy."""
+        version = await self._inventory.version(bucket_id, row_id)
+        finding = None if version is None else await self._version(VerifiedBucket(bucket_id, ""), version)
+        return HEALTHY if finding is None else finding.verdict
 
     # Versions
 
@@ -124,7 +130,7 @@ class BucketVerifier:
         self.totals.count(verdict.state)
         if verdict.state is Redundancy.FULL:
             return None
-        return VerifyFinding(bucket.name, version.key, version.version_id, "", version.size, verdict)
+        return VerifyFinding(bucket.name, version.key, version.version_id, "", version.size, verdict, version.row_id)
 
     async def _verify_version(self, version: ObjectVersion) -> VerifyResult:
         """Verify a version's inline or packed body, blob or parts. Raises `BlobChangedError`."""
@@ -167,7 +173,7 @@ class BucketVerifier:
         digests = [*check.digests, *(whole.digests if whole else ())] if reads else []
         blocks = BlockCheck(blob.original_size, digests) if reads and blob.original_size else None
         verdict = await self._blob_verifier.prove(blob, [blocks] if blocks else digests)
-        if not reads or verdict.state is Redundancy.LOST:
+        if not reads or not verdict.is_readable:
             return verdict
         fault = (blocks.fault() if blocks else "") or check.fault()
         return VerifyResult(Redundancy.LOST, verdict.shards, detail=fault) if fault else verdict
@@ -189,9 +195,7 @@ class BucketVerifier:
             found.lost(
                 f"{count} parts of {size} bytes are there, of the {version.part_count} parts of {version.size} bytes"
             )
-        elif (
-            self._depth is VerifyDepth.READ and found.verdict.state is not Redundancy.LOST and (fault := whole.fault())
-        ):
+        elif self._depth is VerifyDepth.READ and found.verdict.is_readable and (fault := whole.fault()):
             found.lost(fault)
         return found.verdict
 

@@ -22,10 +22,14 @@ from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.erasure.frames import frame_head, shard_seed
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES, StripeLayout
+from dataplane.jobs.redundancy.repair_queue import RepairQueue
+from dataplane.jobs.verify import recheck, recording
 from dataplane.jobs.verify.blob_check import BlobVerifier
 from dataplane.jobs.verify.verdicts import Redundancy, VerifyDepth, VerifyFinding, VerifyTotals
 from dataplane.jobs.verify.verify import OBJECT_CONCURRENCY, BucketVerifier, VerifiedBucket
 from dataplane.metadata.listings.inventory import Inventory, InventoryCursor
+from dataplane.metadata.redundancy.lost_versions import LostVersionRows, LostVersions
+from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.metadata.store import MetadataStore
 from dataplane.objects.checksums import finish_checksum
 from dataplane.objects.settings import ObjectSettings
@@ -33,8 +37,9 @@ from dataplane.shards.maintenance.inspect import ShardFinding, ShardState
 from dataplane.shards.writing.store_selection import WriteSettings
 from tests.support.crashes.damage import flip, shard_file, swap, truncate
 from tests.support.engine import RING, Engine, MemoryBody, running_engine
-from tests.support.metadata import make_bucket
+from tests.support.metadata import make_bucket, rows
 from tests.support.postgres import Databases
+from tests.support.waiting import until
 
 PLAIN = ObjectAttributes()
 SEGMENT = 64 << 10
@@ -89,6 +94,20 @@ class Ground:
             bucket = VerifiedBucket(self.bucket.id, self.bucket.name)
             found = [finding async for finding in verifier.run(bucket, prefix)]
         return found, totals
+
+    async def verify_and_record(self, depth: VerifyDepth = VerifyDepth.FRAMES, prefix: str = "") -> LostVersions:
+        lost, repairs = LostVersionRows(self.metadata.pool), RepairQueue(RepairRows(self.metadata.pool))
+        recorder = recording.FindingRecorder(lost, repairs, depth)
+        await recorder.begin(self.bucket.id, prefix)
+        for finding in (await self.verify(depth, prefix=prefix))[0]:
+            recorder.add(finding)
+        await recorder.end(is_complete=True)
+        await repairs.close()
+        return await lost.read()
+
+    async def recheck(self) -> LostVersions:
+        await recheck.LostVersionRecheck(self.metadata.pool, self.engine.reader).run()
+        return await LostVersionRows(self.metadata.pool).read()
 
 
 def data_of(name: str, size: int) -> bytes:
@@ -291,6 +310,57 @@ async def test_objects_whose_metadata_contradicts_their_data_are_reported_as_los
     assert finding.verdict.state is Redundancy.LOST
     assert finding.verdict.detail
     assert totals.lost == 1
+    assert (await ground.verify_and_record(VerifyDepth.READ)).listed.keys() == {finding.row_id}
+
+
+async def test_a_damaged_shard_of_a_readable_object_is_queued_for_repair(ground: Ground) -> None:
+    version = await ground.put("key")
+    flip(ground.file(version, 1), 5000)
+    assert await ground.verify_and_record() == LostVersions()
+    assert rows(ground.regional_url, "SELECT payload -> 'shards' FROM task WHERE kind = 'RepairBlob'") == [
+        ({"1": "corrupt"},)
+    ]
+
+
+async def test_a_loss_stays_listed_until_a_check_that_could_see_it_does_not(
+    ground: Ground, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(recheck, "POLL_SECONDS", 0.0)
+    versions = [await ground.put(key) for key in ("a", "b", "c")]
+
+    def toggle_damage(version: ObjectVersion) -> None:
+        for index in range(version.blob.profile.shards):
+            flip(ground.file(version, index), 5000)
+
+    for version in versions:
+        toggle_damage(version)
+    row_ids = [version.row_id for version in versions]
+    assert sorted((await ground.verify_and_record()).listed) == row_ids
+    assert sorted((await ground.verify_and_record(VerifyDepth.QUICK)).listed) == row_ids
+    assert sorted((await ground.recheck()).listed) == row_ids
+    toggle_damage(versions[0])
+    assert sorted((await ground.verify_and_record(prefix="a")).listed) == row_ids[1:]
+    toggle_damage(versions[1])
+    await ground.engine.objects.delete(ground.bucket, [DeleteItem("c", versions[2].version_id)])
+    await until(lambda: is_cleared(ground), "the job has verified them again")
+
+
+async def is_cleared(ground: Ground) -> bool:
+    return await ground.recheck() == LostVersions()
+
+
+async def test_losses_beyond_the_limit_are_remembered_for_their_bucket(
+    ground: Ground, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(recording, "MAX_LISTED", 1)
+    await ground.put("a")
+    second = await ground.put("b")
+    rows(ground.regional_url, "DELETE FROM blob RETURNING 1")
+    await ground.verify_and_record()
+    rows(ground.regional_url, "DELETE FROM object_version WHERE key = 'a' RETURNING 1")
+    assert await ground.recheck() == LostVersions({}, {ground.bucket.id: "frames"})
+    lost = await ground.verify_and_record()
+    assert (list(lost.listed), lost.unlisted) == ([second.row_id], {})
 
 
 class Meddling(Inventory):

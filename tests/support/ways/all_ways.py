@@ -52,6 +52,7 @@ NO_WAYS: Final[Mapping[str, tuple[str, ...]]] = {
         "task DeleteTierCopy",
         "lease storage-classes",
         "lease tier-scrub",
+        "lease recheck-lost-versions",
         *(
             f"lease {name}"
             for name in ("scrub/N", "orphans/N", "losses", "moves", "rebalance", "packing/N", "compaction")
@@ -61,6 +62,7 @@ NO_WAYS: Final[Mapping[str, tuple[str, ...]]] = {
         "task DeleteBucket",
         *(f"lease {name}" for name in ("journal", "usage", "forget-uploads", "server-key")),
         *(f"lease {name}" for name in ("held-shards", "repair-rate", "healing-tally", "client-load", "clock-offsets")),
+        "lease lost-versions",
     ),
 }
 """By reason, the operations and jobs that reach no object."""
