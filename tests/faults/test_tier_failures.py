@@ -148,8 +148,10 @@ def test_backups_hold_tiered_data_and_a_restored_cluster_leaves_the_tier_alone(
         wait_until(lambda: metric(node, "anvil_tier_missing_blobs") == "1.0", "the scrub finds the loss")
         report = node.command("verify", "--read", check=False)
         assert report.returncode and all(key in report.stdout for key in BODIES)
+        assert "Lost objects: 4," in node.command("cluster_status", check=False).stdout
         s3.delete_object(Bucket="data", Key="large")
         node.command("backup_restore", place, "--bucket", "data", "--repair")
+        assert "Lost objects" not in node.command("cluster_status", check=False).stdout
         wait_until_remote(node)
         assert read_all(s3, "data") == BODIES
         wait_until(lambda: {lost, *changed}.isdisjoint(tier.object_keys()), "the damaged copies are deleted")
