@@ -91,6 +91,11 @@ class StorageLayout:
         return self.node / "members.json"
 
     @property
+    def recorded_options(self) -> Path:
+        """The file that records the options of the node's last start, for its commands."""
+        return self.node / "options.json"
+
+    @property
     def run(self) -> Path:
         """The directory of runtime state, which is emptied at each start."""
         return self.root / "run"

@@ -29,7 +29,7 @@ from control.management.command_names import cli_name, expand_positional_name
 from control.management.command_table import COMMAND_TABLE
 
 if TYPE_CHECKING:
-    from anvil_durability.storage_layout import StorageLayout
+    from dataplane.crypto.keys import KeyRing
 
 USAGE = 2
 FAILED = 1
@@ -60,6 +60,8 @@ _NODE_COMMANDS = ("anvil_serve", "server", "cluster_init", "cluster_join", "reco
 """The commands that may initialize stores. They never take their options from a running `anvil server`."""
 _MEMBER_COMMANDS = ("cluster_recover", "config", "database_upgrade", "recover", "server_key_wrap")
 """The commands that need a cluster member's options, although `anvil` opens no database for them."""
+_KEY_COMMANDS = ("backup_create", "backup_restore", "backup_verify", "smoke", "speedtest", "verify")
+"""The commands whose server keys are checked before they run. Those of the others are checked when they are used."""
 _OVERVIEW = """\
 usage: anvil COMMAND ...
 
@@ -130,6 +132,8 @@ def _run(given: list[str]) -> None:
         os.environ.update(server_variables(os.environ))
     if arguments[0] != "server":  # It does this once it has found its directories.
         _drop_container_root(arguments)
+    if needs_database(arguments) or arguments[0] == "cluster_status":  # It opens the databases itself.
+        _inherit_node_options(arguments[0])
     if needs_database(arguments) or arguments[0] in _MEMBER_COMMANDS:
         _inherit_member_options()
     if arguments[0] not in ("anvil_serve", "server", "cluster_init", "cluster_join"):  # They first read their flags.
@@ -167,6 +171,19 @@ def _drop_container_root(arguments: Sequence[str], storage_path: str = "") -> No
         drop_container_root(parse_paths(option_text("STORAGE_PATH", environ)), prepare=arguments[0] in _NODE_COMMANDS)
     except StorageError as error:
         _exit(FAILED, error)
+
+
+def _inherit_node_options(command: str) -> None:
+    """Add the options that the node has recorded to the environment, and exit if the environment contradicts them."""
+    from anvil_site.configuration.option_definition import InvalidOptions  # noqa: PLC0415
+    from anvil_site.node.command_options import inherit_node_options  # noqa: PLC0415
+
+    try:
+        inherited = inherit_node_options(command, os.environ)
+    except InvalidOptions as error:
+        _exit(USAGE, error)
+    os.environ.update(inherited.variables)
+    sys.stderr.writelines(f"anvil: warning: {warning}\n" for warning in inherited.warnings)
 
 
 def _inherit_member_options() -> None:
@@ -331,11 +348,12 @@ def _connect(command: str) -> None:
         install_deployment,
         open_databases,
     )
+    from anvil_site.node.processes.running_node import is_node_running  # noqa: PLC0415
 
     try:
         given = load_options(os.environ)
         layout = find_layout(given.storage_paths)
-        is_served, is_new = _is_node_running(layout), not is_initialized(layout.postgres)
+        is_served, is_new = is_node_running(layout), not is_initialized(layout.postgres)
         options = open_databases(given, may_create=command == MIGRATE)
     except InvalidOptions as error:
         _exit(USAGE, error)
@@ -350,25 +368,35 @@ def _connect(command: str) -> None:
     import django  # noqa: PLC0415
 
     django.setup()
-    install_deployment(options)
+    install_deployment(options, _command_key_ring)
     if given.embedded_database and not is_served and (is_new or command != MIGRATE):
         # The database may be new or from an older version, so migrate it as a node would.
         from anvil_durability.databases.migrate import migrate  # noqa: PLC0415
 
         migrate(urls_by_alias(options))
+    if command in _KEY_COMMANDS:
+        _require_server_keys(command)
 
 
-def _is_node_running(layout: StorageLayout) -> bool:
-    """Return whether a node is running on this layout, in which case its databases are already migrated."""
-    from anvil_site.node.processes.running_node import read_running_node  # noqa: PLC0415
+def _command_key_ring() -> KeyRing:
+    from anvil_site.node.command_keys import CommandKeyRing  # noqa: PLC0415 - most commands use no key
+
+    return CommandKeyRing()
+
+
+def _require_server_keys(command: str) -> None:
+    from django.core.management.base import CommandError  # noqa: PLC0415
+    from django.db import InterfaceError, OperationalError  # noqa: PLC0415
+
+    from anvil_site.node.command_keys import require_server_keys  # noqa: PLC0415
+    from dataplane.errors import DomainError  # noqa: PLC0415
 
     try:
-        os.kill(read_running_node(layout).pid, 0)
-    except PermissionError:
-        return True  # The node runs under another account.
-    except (OSError, ValueError):
-        return False
-    return True
+        require_server_keys(exact=command in ("backup_create", "backup_restore"))
+    except (CommandError, DomainError) as error:
+        _exit(FAILED, error)
+    except (OperationalError, InterfaceError) as error:
+        _exit(FAILED, f"The database is unreachable: {error}".strip())
 
 
 def _exit(status: int, message: object) -> NoReturn:

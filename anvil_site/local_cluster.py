@@ -37,6 +37,7 @@ from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import OPTIONS
 from anvil_site.node.database_access import install_deployment, use_embedded
+from anvil_site.node.state.secret_files import ensure_secrets
 
 HOST = "127.0.0.1"
 MAX_NODES = 12
@@ -301,6 +302,7 @@ class SharedDatabaseCluster(LocalCluster):
         for variable in _variables():  # The shell may have set options for another node.
             os.environ.pop(variable, None)
         urls = self._postgres.url(GLOBAL_DATABASE), self._postgres.url(REGIONAL_DATABASE)
+        ensure_secrets(self._layout, load_options(os.environ))
         options = use_embedded(self._layout, *urls)
         cluster_secret = self._layout.secrets / "cluster_secret"
         create_private(cluster_secret, secrets.token_urlsafe(48).encode() + b"\n")

@@ -10,6 +10,9 @@ from dataplane.crypto.keys import DecryptionError, KeyRing
 from dataplane.errors import EncryptionKeyMissing
 
 _TEXT: Final = b"anvil"
+_RESTART_ADVICE: Final = (
+    "To replace the key of a new, empty node, start it once with --accept-data-loss (docs/security/server-key.md)."
+)
 
 
 def key_check_values(keys: Mapping[str, bytes], backup_id: str) -> dict[str, str]:
@@ -39,12 +42,12 @@ def require_keys(check_values: Mapping[str, str], current_id: str, keys: Mapping
         raise BackupFailed(
             f"the backup needs the server key {key_id!r}, which no option names: start the nodes with it in "
             "ANVIL_SECRET_ENCRYPTION_KEY and its id in ANVIL_SECRET_ENCRYPTION_KEY_ID, or in "
-            "ANVIL_SECRET_ENCRYPTION_PREVIOUS_KEYS"
+            f"ANVIL_SECRET_ENCRYPTION_PREVIOUS_KEYS. {_RESTART_ADVICE}"
         )
     option = "KEY" if key_id == current_id else "PREVIOUS_KEYS"
     raise BackupFailed(
         f"ANVIL_SECRET_ENCRYPTION_{option} has another server key {key_id!r} than the backup: start the nodes "
-        "with that of the cluster that was backed up"
+        f"with that of the cluster that was backed up. {_RESTART_ADVICE}"
     )
 
 

@@ -100,15 +100,6 @@ def refuse_lost_membership(survey: StorageSurvey) -> None:
         )
 
 
-def refuse_missing_key(layout: StorageLayout) -> None:
-    """Raise `StorageError` if the generated server key of an existing database is gone."""
-    if not layout.secret_encryption_key.exists():
-        raise StorageError(
-            f"The server key {layout.secret_encryption_key} is missing, and no object can be decrypted without it. "
-            "Put your copy of the file there, or set ANVIL_SECRET_ENCRYPTION_KEY."
-        )
-
-
 def database_lost_message(reason: str) -> str:
     """Return the error message for a database that is missing and cannot be rebuilt from a mirror."""
     return (

@@ -1,22 +1,25 @@
-"""Records the server keys with which each node has started, so that rewrapping can wait until the nodes agree.
+"""Records the server keys with which each node has started.
 
-The records are rows of the global lease table that no process holds. They contain fingerprints, never keys.
+Rewrapping waits until the nodes agree, and `key_check` refuses processes with other keys. The records are rows of the
+global lease table that no process holds. They contain fingerprints, never keys.
 """
 
 from __future__ import annotations
 
-import hmac
 import logging
 import secrets
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
 from typing import Any, Final
 
+from django.db import connections, router
+from django.db.models import Model
 from django.utils import timezone
 
 from control.models import Lease, Node
 from control.models.node import NodeState
 from control.services.topology.node_versions import is_old_version
+from dataplane.crypto.fingerprints import fingerprint_of
 
 logger = logging.getLogger(__name__)
 
@@ -34,7 +37,7 @@ class NodeKeys:
 
     @classmethod
     def of(cls, current_id: str, keys: Mapping[str, bytes]) -> NodeKeys:
-        return cls(current_id, {key_id: _fingerprint(key) for key_id, key in keys.items()})
+        return cls(current_id, {key_id: fingerprint_of(key) for key_id, key in keys.items()})
 
     @property
     def current(self) -> str:
@@ -43,13 +46,26 @@ class NodeKeys:
 
 
 @dataclass(frozen=True, slots=True)
+class UsedKey:
+    """The key that a node has last started with under some ID."""
+
+    fingerprint: str
+    is_checked: bool
+    """Whether a node has encrypted with the key after comparing it with the deployment's. Version 0.2 did not."""
+
+
+@dataclass(frozen=True, slots=True)
 class DeploymentKeys:
     nodes: dict[str, NodeKeys]
     """The keys of the nodes of all regions by node ID, including stopped nodes."""
     epoch: str
     """A value that changes whenever a node may have encrypted with another key than the agreed one."""
-    used_ids: frozenset[str]
-    """The IDs of all keys that any node has ever had."""
+    used: dict[str, UsedKey]
+    """All keys that any node has ever had, by ID."""
+
+    @property
+    def used_ids(self) -> frozenset[str]:
+        return frozenset(self.used)
 
     @property
     def configured_ids(self) -> set[str]:
@@ -71,23 +87,29 @@ class DeploymentKeys:
 
 
 def record_node_keys(node_id: str, current_id: str, keys: Mapping[str, bytes]) -> None:
-    """Record the keys of a starting node. Call this before it registers or encrypts anything."""
+    """Record the keys of a starting node. Call this after `KeyCheck` has accepted them."""
     own = NodeKeys.of(current_id, keys)
     was_old = any(map(is_old_version, Node.objects.filter(node_id=node_id).values_list("version", flat=True)))
     if was_old or not Lease.objects.filter(name=_EPOCH, cursor__key=own.current).exists():
         _store(_EPOCH, {"key": own.current, "epoch": secrets.token_hex(8)})
     _store(_NODE_PREFIX + node_id, asdict(own))
     for key_id, fingerprint in own.fingerprints.items():
-        if Lease.objects.filter(name=_USED_PREFIX + key_id).exclude(cursor__fingerprint=fingerprint).exists():
+        earlier = Lease.objects.filter(name=_USED_PREFIX + key_id).values_list("cursor__fingerprint", flat=True).first()
+        if earlier not in (None, fingerprint):
             logger.warning(
                 "A server key differs from the one last used under its ID. Data needs the key that it was written "
                 "with, so a new key must have a new ID",
                 extra={"key_id": key_id},
             )
-        _store(_USED_PREFIX + key_id, {"fingerprint": fingerprint})
+        # A key that is only being distributed for a rotation stays unchecked, so that a mistake can be corrected.
+        if key_id == current_id or earlier != fingerprint:
+            _store(_USED_PREFIX + key_id, {"fingerprint": fingerprint, "checked": key_id == current_id})
 
 
 def read_deployment_keys() -> DeploymentKeys:
+    """Read the records. A database that is empty or older than version 0.1 has none."""
+    if "state" not in existing_columns(Node):
+        return DeploymentKeys({}, "", {})
     stored = dict(Lease.objects.filter(name__startswith="server-key").values_list("name", "cursor"))
     nodes, removed = {}, []
     for node_id, version, state in Node.objects.values_list("node_id", "version", "state"):
@@ -100,12 +122,20 @@ def read_deployment_keys() -> DeploymentKeys:
     # Removing a node that used another key ends a disagreement without any restart.
     in_use = {keys.current for keys in nodes.values()}
     removed_with_other_key = sum(current not in in_use for current in removed)
-    used = frozenset(name.removeprefix(_USED_PREFIX) for name in stored if name.startswith(_USED_PREFIX))
+    used = {
+        name.removeprefix(_USED_PREFIX): UsedKey(value["fingerprint"], value.get("checked", False))
+        for name, value in stored.items()
+        if name.startswith(_USED_PREFIX) and value
+    }
     return DeploymentKeys(nodes, f"{(stored.get(_EPOCH) or {}).get('epoch')}/{removed_with_other_key}", used)
 
 
-def _fingerprint(key: bytes) -> str:
-    return hmac.digest(key, b"anvil/v1/key-fingerprint", "sha256")[:8].hex()
+def existing_columns(model: type[Model]) -> set[str]:
+    """Return the columns that the model's table has now, because keys are checked before the migrations run."""
+    with connections[router.db_for_write(model)].cursor() as cursor:
+        query = "SELECT attname FROM pg_attribute WHERE attrelid = to_regclass(%s) AND NOT attisdropped"
+        cursor.execute(query, [model._meta.db_table])
+        return {name for (name,) in cursor.fetchall()}
 
 
 def _store(name: str, value: Mapping[str, Any]) -> None:

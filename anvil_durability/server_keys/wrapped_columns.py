@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Sequence, Set
 from dataclasses import dataclass, field
 from typing import Any, Final
 
@@ -40,7 +40,7 @@ from dataplane.metadata.records.seal_column import read_seal, seal_fields
 from dataplane.personaldb import signing
 from dataplane.tiers import secrets as tier_secrets
 
-_NOT_SERVER_KEYS: Final = (None, "", SERVICE_ACCOUNT_MARKER, encryption_keys.IN_VAULT)
+NOT_SERVER_KEYS: Final = (None, "", SERVICE_ACCOUNT_MARKER, encryption_keys.IN_VAULT)
 _UPDATE: Final = """
     WITH unchanged AS MATERIALIZED (
         SELECT id, given.new
@@ -60,6 +60,11 @@ class WrappedColumn:
     """The column with the server key's ID, or None for an object's seal, which is JSON that contains the ID."""
     rewrap: Callable[[KeyRing, Any], Any]
     """A function that returns the column's new value for a row."""
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """The columns that hold the value and the ID of its key."""
+        return (self.name, self.key_column) if self.key_column else (self.name,)
 
     def under_other_key(self, key_id: str) -> Q:
         """Return the condition for rows that have a value in this column, under another key than `key_id`."""
@@ -93,9 +98,13 @@ class WrappedTable:
     def name(self) -> str:
         return self.model._meta.db_table
 
+    def columns_among(self, names: Set[str]) -> list[WrappedColumn]:
+        """Return the columns that can be decrypted in a table of an earlier version, which has only these `names`."""
+        return [column for column in self.columns if {*column.names, *self.context_columns} <= names]
+
     def rewrap_page(self, ring: KeyRing, after: str | None, limit: int) -> PageResult:
         """Rewrap the next `limit` rows, in primary key order, with the ring's current key."""
-        names = dict.fromkeys(name for column in self.columns for name in (column.name, column.key_column) if name)
+        names = dict.fromkeys(name for column in self.columns for name in column.names)
         following = self.model._base_manager.filter(Q() if after is None else Q(pk__gt=after)).order_by("pk")
         # The database filters the page, so that the scan outruns clients that keep appending rows.
         last_id = following.values_list("pk", flat=True)[limit - 1 : limit].first()
@@ -109,7 +118,7 @@ class WrappedTable:
             changes = []
             for row in rows:
                 key_id = column.key_id(row)
-                if key_id == ring.current_id or key_id in _NOT_SERVER_KEYS:
+                if key_id == ring.current_id or key_id in NOT_SERVER_KEYS:
                     continue
                 try:
                     changes.append((row.pk, getattr(row, column.name), column.rewrap(ring, row)))

@@ -16,7 +16,7 @@ from gossip.core.metadata import MAX_ADDRESSES
 MINIMUM_SECRET_CHARACTERS = 16
 
 
-def find_option_conflicts(options: Options) -> list[str]:
+def find_option_conflicts(options: Options, *, needs_secrets: bool = True) -> list[str]:
     """Return an error message for each conflict between options."""
     problems = root_user_problems(options.root_user, options.root_password)
     urls = (options.global_database_url, options.regional_database_url)
@@ -28,7 +28,7 @@ def find_option_conflicts(options: Options) -> list[str]:
         )
     if options.global_database_direct_url and not options.global_database_url:
         problems.append("GLOBAL_DATABASE_URL is missing: GLOBAL_DATABASE_DIRECT_URL is only another way to it")
-    if any(urls):
+    if any(urls) and needs_secrets:
         problems += [
             f"{variable} is missing: {ADVICE_FOR_SECRETS}"
             for variable, value in (

@@ -21,6 +21,8 @@ from anvil_site.configuration.options import OPTIONS, Options
 from anvil_site.configuration.sign_in_setup import apply_minio_switches
 from anvil_site.configuration.vault_options import without_vault_cli_variables
 
+SECRETS_OPTIONAL_VARIABLE = "ANVIL_INTERNAL_SECRETS_OPTIONAL"
+"""The variable with which a command that may not need the node's secrets accepts database URLs without them."""
 _MAX_DEFAULT_WORKERS = 8
 _ADMIN_PORT = 50052
 _NAMES = frozenset(f"{variable}{end}" for option in OPTIONS for variable in option.variables for end in ("", "_FILE"))
@@ -82,7 +84,7 @@ def options_from(environ: Mapping[str, str], flags: Mapping[str, Any]) -> Option
             values[option.name] = None
     if not problems:
         values["admin_listen"] = values["admin_listen"] or _default_admin_listen(values["api_listen"])
-        problems += find_option_conflicts(Options(**values))
+        problems += find_option_conflicts(Options(**values), needs_secrets=SECRETS_OPTIONAL_VARIABLE not in environ)
     if problems:
         raise InvalidOptions(problems)
     return Options(**values)
@@ -103,6 +105,23 @@ def is_option_set(variable: str, environ: Mapping[str, str]) -> bool:
     option = next(option for option in OPTIONS if option.variable == variable)
     names = [f"{name}{end}" for name in option.variables for end in ("", "_FILE")]
     return any(source.get(name, "").strip() for source in (environ, _env_file(environ, [])) for name in names)
+
+
+def option_sources(environ: Mapping[str, str]) -> dict[str, str]:
+    """Describe the place from which each option is read, by variable. Options that are not set are left out."""
+    env_file, found = _env_file(environ, []), {}
+    places = (
+        (env_file, f"the options file {Path(environ.get('ENV_FILE', '').strip()).absolute()}"),
+        (without_vault_cli_variables(environ, env_file), "its environment or command line"),
+    )
+    for source, place in places:
+        for option in OPTIONS:
+            for variable in option.variables:
+                if file := source.get(f"{variable}_FILE"):
+                    found[option.variable] = f"the file {Path(file).absolute()}"
+                elif source.get(variable, "").strip():
+                    found[option.variable] = place
+    return found
 
 
 def client_variables(environ: Mapping[str, str]) -> dict[str, str]:

@@ -1,11 +1,13 @@
 """Parses server keys that Vault has wrapped, and keeps them in memory once they are unwrapped.
 
-The supervisor passes the unwrapped keys to its children through a pipe, so that they restart without Vault.
+The supervisor passes its keys to its children through a pipe, so that they restart without Vault, and with the same
+keys even if ENV_FILE or a key file has changed since the node started.
 """
 
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 
 from anvil_site.configuration import option_kinds as kinds
 from dataplane.crypto.vault import CIPHERTEXT, VaultTransit, require_vault
@@ -17,6 +19,9 @@ ServerKey = bytes | str
 _KEY_BYTES = 32
 _unwrapped: dict[str, bytes] = {}
 """The keys by ciphertext. They outlive `Options`, which a process loads repeatedly."""
+_pinned: list[tuple[str, ServerKey]] = []
+"""The keys that the supervisor has checked, as in `Options.configured_keys`."""
+_PINNED_ENTRY = "pinned"
 
 
 def parse_server_key(text: str) -> ServerKey:
@@ -54,10 +59,23 @@ def unwrap_server_key(ciphertext: str, vault: VaultTransit | None, transit_key: 
     return _unwrapped[ciphertext]
 
 
-def export_unwrapped_keys() -> bytes:
-    return json.dumps({ciphertext: key.hex() for ciphertext, key in _unwrapped.items()}).encode()
+def pin_server_keys(keys: Sequence[tuple[str, ServerKey]]) -> None:
+    _pinned[:] = keys
 
 
-def import_unwrapped_keys(exported: bytes) -> None:
-    """Adopt the supervisor's keys. The supervisor of an older version sends nothing."""
-    _unwrapped.update({ciphertext: bytes.fromhex(key) for ciphertext, key in json.loads(exported or b"{}").items()})
+def pinned_server_keys() -> Sequence[tuple[str, ServerKey]]:
+    return _pinned
+
+
+def export_server_keys() -> bytes:
+    """Encode the keys for a child. All values are hexadecimal, which a child of version 0.2 requires."""
+    pinned = ",".join(f"{key_id}:{key if isinstance(key, str) else key.hex()}" for key_id, key in _pinned)
+    entries = {**_unwrapped, _PINNED_ENTRY: pinned.encode()}
+    return json.dumps({name: value.hex() for name, value in entries.items()}).encode()
+
+
+def import_server_keys(exported: bytes) -> None:
+    """Adopt the supervisor's keys. The supervisor of an older version pins none, or sends nothing."""
+    _unwrapped.update({name: bytes.fromhex(value) for name, value in json.loads(exported or b"{}").items()})
+    pinned = _unwrapped.pop(_PINNED_ENTRY, b"").decode()
+    pin_server_keys([_parse_previous_key(text) for text in pinned.split(",") if text])

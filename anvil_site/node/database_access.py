@@ -28,14 +28,16 @@ from anvil_durability.databases.postgres import (
 from anvil_durability.node_state.primary_store import find_layout, survey_for_command
 from anvil_durability.node_state.startup_checks import refuse_lost_membership
 from anvil_durability.storage_layout import StorageLayout
-from anvil_site.configuration.option_sources import load_options
+from anvil_site.configuration.option_sources import SECRETS_OPTIONAL_VARIABLE, load_options
 from anvil_site.configuration.options import Options
 from anvil_site.configuration.sign_in_setup import sign_in_config
 from anvil_site.node.cluster.member_stores import export_member_options, is_replicated
+from anvil_site.node.state.secret_files import secret_file_variables
 
 if TYPE_CHECKING:
     from control.deployment import Deployment
     from control.explanations import AccessQuery, Explanation
+    from dataplane.crypto.keys import KeyRing
     from gossip.view import MembershipView
 
 MEMBERSHIP_TIMEOUT_SECONDS = 1.0
@@ -56,6 +58,7 @@ def open_databases(options: Options, *, may_create: bool = False) -> Options:
     if not options.embedded_database:
         os.environ.update(_urls_by_variable(options))
         return options
+    os.environ[SECRETS_OPTIONAL_VARIABLE] = "1"  # The secrets of a node that has them configured are in no file.
     select_binaries(options.embedded_database_binaries)
     survey = survey_for_command(options.storage_paths)
     layout = StorageLayout(survey.primary or options.storage_paths[0])
@@ -95,15 +98,8 @@ def _run_database(options: Options, *, may_create: bool) -> tuple[StorageLayout,
 
 def use_embedded(layout: StorageLayout, global_url: str, regional_url: str) -> Options:
     """Export the embedded databases' URLs and the generated secrets to the environment, and reload the options."""
-    from anvil_site.node.state.secret_files import ensure_secrets  # noqa: PLC0415 - needed in this mode only
-
     seeds = export_member_options(layout)
-    given = load_options(os.environ)
-    files = ensure_secrets(layout, given.secret_encryption_key)
-    if given.jwt_secret is None:
-        os.environ["JWT_SECRET_FILE"] = files["JWT_SECRET_FILE"]
-    if given.secret_encryption_key is None:
-        os.environ["ANVIL_SECRET_ENCRYPTION_KEY_FILE"] = files["ANVIL_SECRET_ENCRYPTION_KEY_FILE"]
+    os.environ.update(secret_file_variables(layout, load_options(os.environ)))
     os.environ["GLOBAL_DATABASE_URL"] = global_url
     os.environ["REGIONAL_DATABASE_URL"] = regional_url
     os.environ.update(seeds)
@@ -119,17 +115,20 @@ def configure_django_databases(urls: Mapping[str, str]) -> None:
         connections.settings[alias].update(django_database(url))
 
 
-def install_deployment(options: Options) -> None:
-    """Provide the control app with the server keys and regional services. Call this after `django.setup()`."""
+def install_deployment(options: Options, key_ring: Callable[[], KeyRing] | None = None) -> None:
+    """Provide the control app with the server keys and regional services. Call this after `django.setup()`.
+
+    `key_ring` replaces the keys of `options`.
+    """
     from control import deployment  # noqa: PLC0415
     from dataplane.metadata.database import slow_queries  # noqa: PLC0415
 
     slow_queries.set_slow_query_threshold(options.slow_query_seconds)
 
-    deployment.install_factory(lambda: _deployment(options))
+    deployment.install_factory(lambda: _deployment(options, key_ring))
 
 
-def _deployment(options: Options) -> Deployment:
+def _deployment(options: Options, key_ring: Callable[[], KeyRing] | None) -> Deployment:
     from anvil_site.node.cluster.database_report import read_cluster_database  # noqa: PLC0415
     from control.deployment import Deployment, RegionalServices  # noqa: PLC0415
     from dataplane.crypto.keys import KeyRing  # noqa: PLC0415
@@ -149,7 +148,7 @@ def _deployment(options: Options) -> Deployment:
         return explanation.explain(question, accountless=accountless, region=options.region)
 
     return Deployment(
-        functools.cache(lambda: KeyRing(*options.secret_keys)),
+        functools.cache(key_ring or (lambda: KeyRing(*options.secret_keys))),
         regional,
         notify_nodes,
         lambda: _members(layout),

@@ -44,9 +44,10 @@ from anvil_site.configuration.option_checks import variables_with_comments
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options, option_text
 from anvil_site.configuration.options import Options
-from anvil_site.configuration.wrapped_keys import export_unwrapped_keys
+from anvil_site.configuration.wrapped_keys import export_server_keys
 from anvil_site.node.cluster.cluster_port import ClusterPort, open_cluster_port
 from anvil_site.node.cluster.member_stores import is_member
+from anvil_site.node.command_options import record_options
 from anvil_site.node.connection_budget import node_connections
 from anvil_site.node.database_access import configure_django_databases, install_deployment, use_embedded
 from anvil_site.node.drives.storage_lock import StorageLock
@@ -57,6 +58,7 @@ from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.processes.sockets import BindFailed, BoundSocket, bind, bind_console
 from anvil_site.node.start import provisioning
 from anvil_site.node.start.banner import format_banner
+from anvil_site.node.start.server_keys import adopt_server_keys, refuse_wrong_keys
 from anvil_site.node.start.vault_keys import wait_for_server_keys, warn_of_unprotected_keys
 from anvil_site.node.state.node_storage import NodeStorage, StorageFailure
 from anvil_site.observability import logs, metrics_endpoint
@@ -241,11 +243,12 @@ class Supervisor:
     def _register(self, storage: NodeStorage, failure: StorageFailure | None) -> RunningNode:
         layout, identity, stores = storage.layout, storage.identity, storage.stores
         api, admin = self._listening[:2]
-        self._open_databases(storage)
+        accept_loss = self._accept_loss and failure is None
+        self._open_databases(storage, accept_loss=accept_loss)
         origin = AuditOrigin(f"node:{identity.node_id}")
         api_url = self._options.public_api or api.url(self._certificate)
         admin_url = f"{admin.url(self._certificate)}/admin/"
-        provisioning.record_server_keys(identity.node_id, self._options)
+        adopt_server_keys(layout, identity.node_id, self._options, accept_loss=accept_loss)
         if storage.provisions:
             provisioning.provision(
                 layout,
@@ -265,7 +268,7 @@ class Supervisor:
             cluster_addresses=cluster_addresses,
         )
         provisioning.apply_options(self._options, layout, origin)
-        if self._accept_loss and failure is None:
+        if accept_loss:
             accept_older_database(self._options, records)
         self._lost_paths = provisioning.record_faults(identity.node_id, records, self._options.region)
         node = RunningNode(
@@ -284,6 +287,7 @@ class Supervisor:
             cluster_addresses=cluster_addresses,
         )
         storage.finish_start(self._options)
+        record_options(layout, self._options, has_embedded_database=storage.has_embedded_database)
         node.write(layout)
         connections.close_all()  # The supervisor needs no connections after this point.
         return node
@@ -323,8 +327,8 @@ class Supervisor:
             folder=folder,
         )
 
-    def _open_databases(self, storage: NodeStorage) -> None:
-        """Connect Django to the databases and apply migrations."""
+    def _open_databases(self, storage: NodeStorage, *, accept_loss: bool) -> None:
+        """Connect Django to the databases, check the server keys and apply migrations."""
         if storage.has_embedded_database:
             url = storage.database_url
             self._options = use_embedded(storage.layout, url(GLOBAL_DATABASE), url(REGIONAL_DATABASE))
@@ -334,8 +338,9 @@ class Supervisor:
         if not storage.has_embedded_database:
             check_external_databases(urls)
         paths = [store.path for store in storage.stores if not store.fault]
-        refuse_lost_databases(self._options, paths, accept_loss=self._accept_loss or storage.has_accepted_loss)
+        refuse_lost_databases(self._options, paths, accept_loss=accept_loss or storage.has_accepted_loss)
         configure_django_databases(urls)
+        refuse_wrong_keys(storage.layout, storage.identity.node_id, self._options, accept_loss=accept_loss)
         install_deployment(self._options)
         changed = migrate(urls)
         if changed:
@@ -393,7 +398,7 @@ class Supervisor:
         return False
 
     def _start_child(self, child: ChildProcess) -> None:
-        child.start(python_environment(), export_unwrapped_keys())
+        child.start(python_environment(), export_server_keys())
         assert child.ready_fd is not None
         self._selector.register(child.ready_fd, selectors.EVENT_READ, child)
         logger.info("Process started", extra={"child": child.name, "child_pid": child.pid})
@@ -405,7 +410,7 @@ class Supervisor:
         assert self._storage is not None
         workers, steward = self._define_workers(), self._define_steward()
         self._children = [*workers, steward]
-        preloader = prefork(self._children, python_environment(), export_unwrapped_keys(), self._wait_readable)
+        preloader = prefork(self._children, python_environment(), export_server_keys(), self._wait_readable)
         self._remove_gauges(preloader)
         for child in workers:
             self._start_child(child)

@@ -52,9 +52,10 @@ class Command(BackupCommand):
 
     def run(self, **given: Any) -> None:
         from anvil_site.configuration.option_sources import load_options
-        from control.deployment import get_deployment
+        from anvil_site.node.command_keys import require_server_keys
         from control.models import Region
         from control.services import backup_schedules
+        from dataplane.crypto.keys import KeyRing
 
         options = load_options(os.environ)
         region, text, origin = Region.objects.get(name=options.region), given["target"], self.origin(given)
@@ -71,7 +72,7 @@ class Command(BackupCommand):
             backup_schedules.remove(region, text, origin=origin)
             self.show({"removed": text})
             return
-        key_ring = get_deployment().key_ring
+        key_ring = KeyRing(*require_server_keys())
         paused = backup_schedules.get_schedule(region, text) if given["resume"] else None
         place = location_from_argument(text) if paused is None else backup_schedules.destination_of(paused, key_ring)
         if place.session_token:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shlex
 from argparse import ArgumentParser
 from datetime import UTC, datetime, timedelta
@@ -53,6 +54,7 @@ class Command(MemberCommand):
         from anvil_durability.cluster.enrollment import create_cluster
         from anvil_site.cluster.shared_options import initial_shared_options
 
+        _require_options_of_node(layout, options, flags)
         candidate = self.candidate(layout, options, flags)
         if candidate.missing_programs:
             raise ClusterError(f"This machine cannot run the cluster's database. {candidate.missing_programs}")
@@ -73,3 +75,21 @@ class Command(MemberCommand):
             f"\nEach token works once, until {expires_at:%Y-%m-%dT%H:%M:%SZ}. `anvil cluster token` creates more.",
         ]
         self.stdout.write("\n".join(lines))
+
+
+def _require_options_of_node(layout: StorageLayout, options: Options, flags: Flags) -> None:
+    """Raise `ClusterError` if an existing node would store a region or keys for its cluster that are not its own."""
+    from anvil_site.configuration.option_sources import environment_with_flags, load_options
+    from anvil_site.node.state.recorded_options import key_conflict, read_recorded_options
+    from anvil_site.node.state.secret_files import secret_file_variables
+
+    if (recorded := read_recorded_options(layout)) is None:
+        return
+    if options.region != (region := recorded.values["REGION"]):
+        raise ClusterError(
+            f"REGION is {options.region!r} here, but the node on {layout.root} belongs to {region!r}. Set "
+            f"REGION={region}. Nothing was changed."
+        )
+    environ = environment_with_flags(os.environ, flags) | secret_file_variables(layout, options)
+    if problem := key_conflict(layout, load_options(environ)):
+        raise ClusterError(f"{problem} Nothing was changed.")

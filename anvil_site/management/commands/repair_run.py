@@ -14,6 +14,7 @@ from anvil_durability.node_state.primary_store import find_layout
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
 from anvil_site.management import verification
+from anvil_site.node.command_keys import require_server_keys
 from anvil_site.node.inspection import unavailable_stores
 from anvil_site.node.processes.running_node import read_running_node
 from control.management.arguments import add_limit
@@ -59,6 +60,8 @@ class Command(ControlCommand):
     def run(self, **given: Any) -> None:
         options = load_options(os.environ)
         _require_node(options)
+        if given["wait"]:  # The verification at the end decrypts small objects.
+            require_server_keys()
         stores = verification.stores_to_verify(options)
         unavailable = unavailable_stores(stores)
         for number, reason in unavailable.items():

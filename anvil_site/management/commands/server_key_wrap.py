@@ -30,6 +30,8 @@ class Command(ControlCommand):
         parser.add_argument("--vault-key", metavar="NAME", help="wrap with this transit key instead")
 
     def run(self, **given: Any) -> None:
+        from anvil_durability.node_state.primary_store import find_layout
+        from anvil_site.node.state.recorded_options import key_conflict
         from dataplane.crypto.keys import KEY_BYTES
         from dataplane.crypto.vault import require_vault
 
@@ -44,6 +46,8 @@ class Command(ControlCommand):
                 "no generated key. Check STORAGE_PATH. For a new deployment, add --generate primary.",
                 returncode=EXIT_FAILURE,
             )
+        if options.secret_encryption_key and (problem := key_conflict(find_layout(options.storage_paths), options)):
+            raise CommandError(problem, returncode=EXIT_FAILURE)
         keys = options.open_configured_keys()
         if new_id is not None:
             _require_unused_id(new_id, list(keys))

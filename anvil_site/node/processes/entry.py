@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import argparse
 import asyncio
+import dataclasses
 import gc
 import importlib
 import os
@@ -46,9 +47,9 @@ def main() -> None:
 def _set_up_django() -> Options:
     import django  # noqa: PLC0415 - only now, as the docstring says
 
-    from anvil_site.configuration.wrapped_keys import import_unwrapped_keys  # noqa: PLC0415
+    from anvil_site.configuration.wrapped_keys import import_server_keys  # noqa: PLC0415
 
-    import_unwrapped_keys(sys.stdin.buffer.read())
+    import_server_keys(sys.stdin.buffer.read())
     os.environ.setdefault("DJANGO_SETTINGS_MODULE", "anvil_site.settings")
     os.environ[POOL_VARIABLE] = str(ORM_POOL_SIZE)
     options = _load_options()
@@ -67,11 +68,20 @@ def _import_roles(roles: Sequence[str]) -> None:
 def _load_options() -> Options:
     """Load the options and trust their authorities. A forked child repeats this, because the files are per process."""
     from anvil_site.configuration.option_sources import load_options  # noqa: PLC0415
+    from anvil_site.configuration.wrapped_keys import pinned_server_keys  # noqa: PLC0415
     from anvil_site.tls.directory import trust_authorities  # noqa: PLC0415
 
     options = load_options(os.environ)
     trust_authorities(options.tls_directory)
-    return options
+    if not pinned_server_keys():
+        return options
+    *previous, (key_id, key) = pinned_server_keys()
+    return dataclasses.replace(
+        options,
+        secret_encryption_key=key,
+        secret_encryption_key_id=key_id,
+        secret_encryption_previous_keys=tuple(previous),
+    )
 
 
 def _serve(options: Options, arguments: argparse.Namespace) -> None:

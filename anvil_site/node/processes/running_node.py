@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import json
+import os
 from pathlib import Path
 from typing import Any
 
@@ -60,3 +61,13 @@ def read_running_node(layout: StorageLayout) -> RunningNode:
     stores = tuple(StoreRecord(**store) for store in document.pop("stores"))
     addresses = tuple(document.pop("cluster_addresses"))
     return RunningNode(**document, stores=stores, cluster_addresses=addresses)
+
+
+def is_node_running(layout: StorageLayout) -> bool:
+    try:
+        os.kill(read_running_node(layout).pid, 0)
+    except PermissionError:
+        return True  # The node runs under another account.
+    except (OSError, ValueError):
+        return False
+    return True

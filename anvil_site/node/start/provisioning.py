@@ -18,7 +18,6 @@ from anvil.s3.text_files import UnreadableText, decode_text, unquote_shell_value
 from anvil_durability.drive_calls import call_on_drives
 from anvil_durability.durable_files import write_private
 from anvil_durability.node_state.stores import LocalStore, boot_id
-from anvil_durability.server_keys.node_keys import record_node_keys
 from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site import __version__
 from anvil_site.configuration.options import Options
@@ -88,11 +87,6 @@ def provision(
         hit("node.credentials_written")
     if root is None:
         provision_defaults(region=endpoints.region, key_ring=key_ring, origin=origin, first_secrets=first)
-
-
-def record_server_keys(node_id: str, options: Options) -> None:
-    """Record which server keys the node uses. Every node calls this before `provision` and `register`."""
-    record_node_keys(node_id, *options.secret_keys)
 
 
 def apply_options(options: Options, layout: StorageLayout, origin: AuditOrigin) -> None:

@@ -28,7 +28,7 @@ from anvil_site.node.drives.reserved_space import max_wal_size, reserved_bytes
 from anvil_site.node.drives.storage_lock import StorageLock
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.state.plaintext_keys import PlaintextKeyRemoval
-from anvil_site.node.state.secret_files import ensure_secrets
+from anvil_site.node.state.secret_files import ensure_secrets, refuse_missing_key
 from dataplane.runtime.failpoints import hit
 
 logger = logging.getLogger(__name__)
@@ -215,8 +215,8 @@ class NodeStorage:
         """Start the database, and return the node record without the mirrors that cannot continue."""
         free_ballast_if_needed(layout.postgres)
         self._claim(layout, survey)
-        if record is not None and record.database and self._options.secret_encryption_key is None:
-            startup_checks.refuse_missing_key(layout)
+        if record is not None and self._options.secret_encryption_key is None:
+            refuse_missing_key(layout)
         settings = {"max_wal_size": max_wal_size(layout.root), **self._settings}
         wants_mirrors = self._placement.wanted_mirrors(layout.root) > 0
         database = MirroredServer(layout, settings, survey, record, wants_mirrors=wants_mirrors)
@@ -258,7 +258,7 @@ class NodeStorage:
     def _start_replicas(self, survey: StorageSurvey, record: NodeRecord | None) -> None:
         layout, database = self.layout, self.database
         if database is not None:
-            ensure_secrets(layout, self._options.secret_encryption_key)
+            ensure_secrets(layout, self._options, is_new=record is None)
         self.identity = load_identity(layout)
         self.stores = prepare_stores(self._options.storage_paths, layout)
         self._lock.lock_stores([store.path for store in self.stores if not store.fault])

@@ -44,7 +44,7 @@ from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
 from anvil_site.node.cluster.member_stores import member_environment
-from anvil_site.node.state.secret_files import ensure_secrets
+from anvil_site.node.state.secret_files import ensure_secrets, secret_file_variables
 from control.models import AuditEntry, ClusterMember, Node, NodeState
 from control.services.origin import AuditOrigin
 from control.services.topology import cluster_members, regions
@@ -82,9 +82,8 @@ class Machines:
         """Return the options with which the machine's node would run."""
         layout = self.files(number).layout
         complete = member_environment({"STORAGE_PATH": str(layout.root), **environ})
-        generated = ensure_secrets(layout, load_options(complete).secret_encryption_key)
-        unset = {name: path for name, path in generated.items() if name.removesuffix("_FILE") not in complete}
-        return load_options(complete | unset)
+        ensure_secrets(layout, configured := load_options(complete))
+        return load_options(complete | secret_file_variables(layout, configured))
 
     def init(self, **environ: str) -> list[JoinToken]:
         expires_at = datetime.now(UTC) + HOUR

@@ -154,7 +154,9 @@ def test_the_status_backups_and_restores_report_a_key_that_was_removed_too_early
     node, place = start(start_node), str(tmp_path / "backups")
     fill(s3 := node.s3())
     s3.create_bucket(Bucket="other")
-    node = restart(node, start_node, **NEW_KEY)
+    assert node.stop() == 0
+    node = start_node("a", {"WORKERS": "1", **NEW_KEY}, ("--accept-data-loss",))
+    node.wait_ready()
     wait_for_log(node, "Some values cannot be rewrapped")
     assert status(node)["state"] == "blocked"
     backup = node.command("backup", "create", place, check=False)

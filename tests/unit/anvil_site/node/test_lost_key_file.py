@@ -15,7 +15,7 @@ from anvil_site.node.state.secret_files import ensure_secrets
 @pytest.mark.parametrize("is_configured", [True, False])
 def test_a_wrong_configured_key_does_not_displace_the_real_one(tmp_path: Path, is_configured: bool) -> None:
     layout = StorageLayout(tmp_path)
-    ensure_secrets(layout, None)
+    ensure_secrets(layout, load_options({}))
     layout.identity.parent.mkdir(exist_ok=True)
     layout.identity.write_text("{}")
     copies, key = read_all_files(layout), layout.secret_encryption_key.read_text()
@@ -23,5 +23,5 @@ def test_a_wrong_configured_key_does_not_displace_the_real_one(tmp_path: Path, i
 
     options = load_options({"ANVIL_SECRET_ENCRYPTION_KEY": key if is_configured else bytes(range(32)).hex()})
     repair_files(layout, copies, options)
-    ensure_secrets(layout, options.secret_encryption_key)
-    assert (layout.secret_encryption_key.read_text() == key) is not is_configured
+    ensure_secrets(layout, options)
+    assert [file.read_text() for file in layout.secrets.glob("*key")] == ([] if is_configured else [key])

@@ -10,9 +10,10 @@ import pytest
 from anvil_durability.durable_files import create_private, write_private
 from anvil_durability.node_state.stores import LocalStore
 from anvil_durability.storage_layout import StorageLayout
+from anvil_site.configuration.option_sources import load_options
 from anvil_site.node.start import provisioning
 from anvil_site.node.start.provisioning import NodeEndpoints
-from anvil_site.node.state.secret_files import ensure_secrets
+from anvil_site.node.state.secret_files import ensure_secrets, secret_file_variables
 from control.models import AdminUser, Store, Tenant
 from control.services.accounts.credentials import decrypt_secret
 from control.services.origin import AuditOrigin
@@ -101,9 +102,10 @@ def test_store_numbers_are_stable_across_registrations(tmp_path: Path) -> None:
 
 def test_secrets_are_made_once(tmp_path: Path) -> None:
     layout = StorageLayout(tmp_path)
-    files = ensure_secrets(layout, None)
+    ensure_secrets(layout, options := load_options({}))
+    files = secret_file_variables(layout, options)
     before = {name: Path(path).read_bytes() for name, path in files.items()}
-    assert ensure_secrets(layout, None) == files
+    ensure_secrets(layout, options)
     assert {name: Path(path).read_bytes() for name, path in files.items()} == before
     assert len(bytes.fromhex(before["ANVIL_SECRET_ENCRYPTION_KEY_FILE"].decode())) == 32
 
