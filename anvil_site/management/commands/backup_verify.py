@@ -19,12 +19,14 @@ from control.management.output import EXIT_FAILURE
 if TYPE_CHECKING:
     from anvil_durability.backup.manifest import Manifest
     from anvil_durability.backup.targets.base import BackupTarget
+    from anvil_site.configuration.options import Options
 
 
 class Command(BackupCommand):
     help = (
         "Read every byte of a backup and name the files that are missing or have changed. The next backup copies "
-        "damaged content again. Without --repair it needs no node and no key. Exit 0 if all is intact in the end."
+        "damaged content again. Without --repair it needs no node and no key, but if it is given a server key or finds "
+        "the node's, it checks that the key opens the backup. Exit 0 if all is intact in the end and no key is wrong."
     )
 
     def arguments(self, parser: ArgumentParser) -> None:
@@ -38,6 +40,7 @@ class Command(BackupCommand):
         from anvil_durability.backup.manifest import select_manifest
         from anvil_durability.backup.progress import BackupProgress
         from anvil_durability.backup.verify import verify
+        from anvil_site.management.backup_keys import KeyResult, LocalKeys
 
         target, progress = target_from_argument(given["target"]), BackupProgress()
         manifest = select_manifest(target, given["backup"])
@@ -55,7 +58,9 @@ class Command(BackupCommand):
         for finding in findings:
             damaged += 1
             self.stderr.write(finding)
-        for message in _affected_objects(target, manifest, lost) if lost else ():
+        keys = LocalKeys()
+        key_report = keys.check_backup(target, manifest)
+        for message in _affected_objects(keys.options, target, manifest, lost) if lost else ():
             self.stderr.write(message)
         self.show(
             {
@@ -66,39 +71,32 @@ class Command(BackupCommand):
                 "damaged": damaged,
                 "repaired": repaired,
                 **self.report_vault_keys(target, manifest.id),
+                "server_key": key_report.result.value,
             }
         )
-        if damaged:
-            if not given["repair"]:
-                self.stderr.write("Add --repair to copy content again. Damaged metadata needs a new backup.")
+        self.stderr.write(key_report.message, style_func=None if key_report.result is KeyResult.WRONG else str)
+        if damaged and not given["repair"]:
+            self.stderr.write("Add --repair to copy content again. Damaged metadata needs a new backup.")
+        if damaged or key_report.result is KeyResult.WRONG:
             sys.exit(EXIT_FAILURE)
 
 
-def _affected_objects(target: BackupTarget, manifest: Manifest, blob_ids: list[str]) -> list[str]:
-    """Name the objects that need these blobs if this machine has the server key. No database is opened."""
+def _affected_objects(
+    options: Options | None, target: BackupTarget, manifest: Manifest, blob_ids: list[str]
+) -> list[str]:
+    """Name the objects that need these blobs if `options` have the server key. No database is opened."""
     from anvil_durability.backup.affected_objects import describe_affected_objects
     from anvil_durability.backup.server_keys import first_unusable_key
-    from anvil_durability.node_state.primary_store import find_layout
-    from anvil_durability.storage_layout import StorageError
-    from anvil_site.configuration.option_definition import InvalidOptions
-    from anvil_site.configuration.option_sources import load_options
-    from anvil_site.node.cluster.member_stores import variables_for_command
     from dataplane.errors import DomainError
 
-    try:
-        environ = {**os.environ, **variables_for_command(os.environ)}
-        options = load_options(environ)
-        if options.secret_encryption_key is None:
-            key_file = find_layout(options.storage_paths).secret_encryption_key
-            options = load_options(environ | {"ANVIL_SECRET_ENCRYPTION_KEY_FILE": str(key_file)})
+    if options is not None:
         current_id, keys = options.secret_keys
         known = {key_id: check for key_id, check in manifest.keys.items() if key_id in keys}
-        if first_unusable_key(known, current_id, keys, manifest.id) is None:
-            return describe_affected_objects(options, target, manifest, blob_ids)
-    except DomainError as error:
-        return [f"The affected objects cannot be named: {error}"]
-    except (InvalidOptions, StorageError, OSError):
-        pass  # This machine has no node, or this account cannot read its key.
+        try:
+            if first_unusable_key(known, current_id, keys, manifest.id) is None:
+                return describe_affected_objects(options, target, manifest, blob_ids)
+        except DomainError as error:
+            return [f"The affected objects cannot be named: {error}"]
     return [
         "The names of the affected objects are encrypted. To see them, run this command on a node of the deployment, "
         "or set ANVIL_SECRET_ENCRYPTION_KEY to its server key."
