@@ -145,6 +145,7 @@ def test_a_restarted_worker_keeps_the_keys_of_its_node(node: Node) -> None:
         file.write_text(original)
 
 
+@pytest.mark.long
 def test_an_empty_node_takes_the_saved_key_for_a_restore(node: Node, start_node: StartNode, tmp_path: Path) -> None:
     place, own_place, region = tmp_path / "place", tmp_path / "own", {"REGION": "eu-west-1"}
     node.command("backup_create", str(place))
