@@ -42,8 +42,6 @@ from anvil_durability.backup.verify import verify_metadata
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_durability.databases.in_thread import in_thread
-from dataplane.crypto.envelope import Envelope
-from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.redundancy.backup_rows import LEASE_NAME
 from dataplane.metadata.tasks.lease_rows import LeaseRows
 from dataplane.tasks.lease_state import HeldLease
@@ -103,8 +101,7 @@ async def create(
             holdings = await asyncio.to_thread(claim, target, deployment)
             # The new backup counts as the newest even if the clock has been set back.
             own = sorted(holdings.own, key=lambda backup_id: backup_id == manifest.id)
-            envelope = Envelope(KeyRing(*source.options.secret_keys))
-            pruned = await asyncio.to_thread(prune_backups, target, own, keep, envelope)
+            pruned = await asyncio.to_thread(prune_backups, target, own, keep, source.options.secret_keys)
         problems += filter(None, [pruned.problem])
         repaired = backup.replaced + repair.repaired
         lost = [*manifest.unreadable, *repair.lost_blobs]

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from heapq import merge
 from itertools import pairwise
@@ -19,9 +20,14 @@ from anvil_durability.backup.manifest import (
     manifest_file,
     read_manifest,
 )
+from anvil_durability.backup.server_keys import first_unusable_key
 from anvil_durability.backup.targets.base import BackupFailed, BackupTarget, DamagedFile
 from anvil_durability.backup.verify import find_damage
 from dataplane.crypto.envelope import Envelope
+from dataplane.crypto.keys import KeyRing
+
+ServerKeys = tuple[str, Mapping[str, bytes]]
+"""The ID of the current server key, and all keys by ID."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +54,7 @@ class PruneResult:
     """The reason why pruning was incomplete, if it was."""
 
 
-def prune_backups(target: BackupTarget, own: Sequence[str], retention: Retention, envelope: Envelope) -> PruneResult:
+def prune_backups(target: BackupTarget, own: Sequence[str], retention: Retention, keys: ServerKeys) -> PruneResult:
     """Remove all but the last of the `own` backups.
 
     Always retain the newest backup that has all its blobs, and the last good copy of each object in a retained backup.
@@ -57,7 +63,7 @@ def prune_backups(target: BackupTarget, own: Sequence[str], retention: Retention
     """
     result = PruneResult()
     try:
-        expired, result.spared = _select(target, own, retention, envelope)
+        expired, result.spared = _select(target, own, retention, keys)
         result.problem = _prune(target, expired, result.removed)
     except BackupFailed as error:
         result.problem = f"The removal of old backups has stopped: {error}"
@@ -65,18 +71,29 @@ def prune_backups(target: BackupTarget, own: Sequence[str], retention: Retention
 
 
 def _select(
-    target: BackupTarget, own: Sequence[str], retention: Retention, envelope: Envelope
+    target: BackupTarget, own: Sequence[str], retention: Retention, keys: ServerKeys
 ) -> tuple[list[str], list[str]]:
     """Return the backups to remove, and those that stay although they have expired."""
     repeated = [backup_id for backup_id, next_id in pairwise(own) if retention.is_repeated(backup_id, next_id)]
     if len(own) <= retention.count and not repeated:
         return [], []
-    gaps = BackupGaps(target, own, envelope)
-    kept = [each for each in own if each not in repeated or gaps.is_complete(each)][-retention.count :]
-    complete = next((each for each in reversed(own) if gaps.is_complete(each)), None)
+    gaps = BackupGaps(target, own, Envelope(KeyRing(*keys)))
+    usable = [each for each in own if not _has_wrong_key(target, each, keys)]
+    kept = [each for each in usable if each not in repeated or gaps.is_complete(each)][-retention.count :]
+    # Somebody may still have the other key, so such a backup stays as long as the good ones of its time.
+    kept += [each for each in own[own.index(kept[0]) :] if each not in usable]
+    complete = next((each for each in reversed(usable) if gaps.is_complete(each)), None)
     spared = [] if complete is None or complete in kept else [complete]
     spared += gaps.last_copies([*spared, *kept], [each for each in own if each not in (*kept, *spared)])
     return [each for each in own if each not in (*kept, *spared)], sorted(spared)
+
+
+def _has_wrong_key(target: BackupTarget, backup_id: str, keys: ServerKeys) -> bool:
+    """Return whether a backup has another key under the ID of one of ours. A key that was retired is not wrong."""
+    with suppress(DamagedFile):
+        known = {name: check for name, check in read_manifest(target, backup_id).keys.items() if name in keys[1]}
+        return first_unusable_key(known, *keys, backup_id) is not None
+    return False
 
 
 def _prune(target: BackupTarget, expired: Sequence[str], removed: list[str]) -> str | None:

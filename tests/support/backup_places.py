@@ -9,8 +9,11 @@ from uuid import UUID
 
 from anvil_durability.backup.manifest import Manifest, backup_folder, blob_file, write_manifest
 from anvil_durability.backup.rows.table_files import write_lines
+from anvil_durability.backup.server_keys import key_check_values
 from anvil_durability.backup.targets.base import BackupTarget, read_file, write_file
 from anvil_durability.backup.targets.packed_files import PackedFile
+
+KEY = bytes(32)
 
 
 def blob_id(number: int) -> str:
@@ -24,6 +27,7 @@ def add_backup(
     *,
     by: str | None = "ours",
     unreadable: Sequence[int] = (),
+    key: bytes = KEY,
 ) -> Manifest:
     """Write a backup of the numbered blobs. `by` is its deployment, or None for the files of an older version.
 
@@ -44,7 +48,10 @@ def add_backup(
         if number not in unreadable:
             data = UUID(int=number).bytes + b"x"
             write_file(target, blob_file(blob_id(number)), data + hashlib.sha256(data).digest())
-    manifest = Manifest(backup_id, "", "here", "1", {}, {}, {}, tables, listed.close(), list(map(blob_id, unreadable)))
+    keys = key_check_values({"primary": key}, backup_id)
+    manifest = Manifest(
+        backup_id, "", "here", "1", keys, {}, {}, tables, listed.close(), list(map(blob_id, unreadable))
+    )
     write_manifest(target, manifest, by or "")
     if by is None:
         digests = f"{folder}/manifest.sha256"

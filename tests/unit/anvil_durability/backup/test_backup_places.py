@@ -15,9 +15,7 @@ from anvil_durability.backup.progress import BackupProgress
 from anvil_durability.backup.retention import PruneResult, Retention, prune_backups
 from anvil_durability.backup.targets.base import BackupTarget, FolderTarget, TargetEntry, write_file
 from anvil_durability.backup.verify import verify
-from dataplane.crypto.envelope import Envelope
-from tests.support.backup_places import add_backup, blob_id, flip
-from tests.support.engine import RING
+from tests.support.backup_places import KEY, add_backup, blob_id, flip
 
 FIRST, SECOND, THIRD = (f"2026010{day}T000000Z" for day in (1, 2, 3))
 
@@ -42,7 +40,7 @@ def target(tmp_path: Path) -> FolderTarget:
 
 
 def prune(target: BackupTarget, own: list[str], count: int, every_seconds: int | None = None) -> PruneResult:
-    return prune_backups(target, own, Retention(count, every_seconds), Envelope(RING))
+    return prune_backups(target, own, Retention(count, every_seconds), ("primary", {"primary": KEY}))
 
 
 def content(target: BackupTarget) -> list[int]:
@@ -143,6 +141,14 @@ def test_a_backup_with_a_damaged_file_does_not_count_as_complete(target: BackupT
     add_backup(target, SECOND, [11])
     mark_damaged(target, blob_id(11))
     assert prune(target, [FIRST, SECOND], 1) == PruneResult([], [FIRST])
+
+
+def test_a_backup_under_a_wrong_key_displaces_no_good_one(target: BackupTarget) -> None:
+    add_backup(target, FIRST, [1])
+    add_backup(target, SECOND, [1], key=b"x" * 32)
+    add_backup(target, THIRD, [1])
+    assert prune(target, [FIRST, SECOND, THIRD], 2).removed == []
+    assert prune(target, [FIRST, SECOND, THIRD], 1).removed == [FIRST, SECOND]
 
 
 def test_repetitions_of_an_incomplete_backup_displace_only_each_other(target: BackupTarget) -> None:
