@@ -346,6 +346,10 @@ slow-drive-proof: $(DEV_STAMP) ## Delay one drive by 200 ms, then let it hang, a
 iceberg-proof: $(DEV_STAMP) test-tools ## Kill the primary's machine while eight writers append to an Iceberg table
 	@$(BIN)/pytest -q -s tests/cluster/proof_of_iceberg.py
 
+.PHONY: restore-proof
+restore-proof: $(DEV_STAMP) test-tools ## Back up a cluster while its tier fails one request in ten, destroy it, and restore it
+	@$(BIN)/pytest -q -s tests/cluster/proof_of_restore.py
+
 .PHONY: spark-proof
 spark-proof: $(DEV_STAMP) $(INTEROP_STAMP) ## Run Spark against the Iceberg catalog: make spark-proof SPARK_HOME=/opt/spark
 	@$(BIN)/pytest -q tests/interop/proof_of_spark.py

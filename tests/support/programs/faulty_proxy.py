@@ -103,8 +103,8 @@ class FaultyProxy:
 class _Server(ThreadingHTTPServer):
     request_queue_size = 128
 
-    def __init__(self, port: int, proxy: FaultyProxy) -> None:
-        super().__init__(("127.0.0.1", port), _Handler)
+    def __init__(self, address: tuple[str, int], proxy: FaultyProxy) -> None:
+        super().__init__(address, _Handler)
         self.proxy = proxy
 
 
@@ -173,11 +173,11 @@ class _Handler(BaseHTTPRequestHandler):
 
 
 @contextmanager
-def faulty_proxy(store_url: str, port: int = 0) -> Iterator[FaultyProxy]:
-    """Run a proxy on the loopback interface for a store that serves plain HTTP."""
+def faulty_proxy(store_url: str, port: int = 0, host: str = "127.0.0.1") -> Iterator[FaultyProxy]:
+    """Run a proxy for a store that serves plain HTTP. `host` is a loopback address, or one in a test's namespace."""
     proxy = FaultyProxy(store_url)
-    with _Server(port, proxy) as server:
-        proxy.url = f"http://127.0.0.1:{server.server_port}"
+    with _Server((host, port), proxy) as server:
+        proxy.url = f"http://{host}:{server.server_port}"
         thread = threading.Thread(target=server.serve_forever, args=(0.01,))
         thread.start()
         try:
