@@ -83,7 +83,7 @@ class GetService:
         """Return the plaintext of a version that is stored inline. Raises `ObjectDamaged` or `EncryptionKeyMissing`."""
         if version.inline is None:
             raise ValueError(f"the version of {version.key!r} is not kept inline")
-        return self._decrypt(version, version.inline)
+        return _require_length(version, self._decrypt(version, version.inline), version.size)
 
     async def unpack(self, version: ObjectVersion) -> ObjectVersion:
         """Return a packed version with its body inline. It must not have an `original_blob_id`."""
@@ -116,8 +116,6 @@ class GetService:
             extra = {"bucket": version.bucket_id, "key": version.key, "reason": str(error)}
             logger.error("Decryption failed for an inline object", extra=extra)
             raise ObjectDamaged(f"in the row of {version.key!r}", 0, 1) from error
-        if len(data) != version.size:
-            raise _missing_content(version)
         return data if version.seal is None else require_object_key(version.seal, version.key).transform(blob_id)(data)
 
     async def read(self, version: ObjectVersion, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
@@ -130,7 +128,7 @@ class GetService:
             raise ValueError(f"the range [{start}, {stop}) does not lie within {version.size} bytes")
         if version.inline is not None:
             if start < stop:
-                yield memoryview(self.inline_bytes(version))[start:stop]
+                yield memoryview(_require_length(version, self._decrypt(version, version.inline), stop))[start:stop]
             return
         key = None if version.seal is None else require_object_key(version.seal, version.key)
         read = self.under_way.begin(version)
@@ -139,7 +137,7 @@ class GetService:
                 body = await read_packed(self._shards, version.packed)
                 data = self._decrypt(version, body, version.packed.original_blob_id)
                 del body
-                yield data[start:stop]
+                yield _require_length(version, data, stop)[start:stop]
                 return
             for extent in extents(version, start, stop):
                 decrypt = None if key is None else key.transform(extent.blob.id, extent.start)
@@ -165,6 +163,12 @@ def require_content(version: ObjectVersion) -> None:
     """Raise `ObjectDamaged` if it is unknown where an opened version's bytes are, because a blob has no row."""
     if version.size and not (version.inline or version.packed or version.blob or version.parts):
         raise _missing_content(version)
+
+
+def _require_length(version: ObjectVersion, data: bytes, length: int) -> bytes:
+    if len(data) < length:
+        raise _missing_content(version)
+    return data
 
 
 def _missing_content(version: ObjectVersion) -> ObjectDamaged:
