@@ -185,6 +185,8 @@ COMMANDS = (
     "leases_list", "nodes_list", "policies_list", "regions_list", "repair_status", "stores_list", "tenants_list",
     "users_list", "webhooks_list",
 )  # fmt: skip
+_MEASURED = ("read_latency_seconds", "utilization")
+"""Fields that are null until a node has run long enough to measure them."""
 
 
 def commands(world: World) -> Any:
@@ -205,7 +207,7 @@ def commands(world: World) -> Any:
 
 def _shape(value: Any) -> Any:
     if isinstance(value, dict):
-        return {name: _shape(each) for name, each in value.items()}
+        return {name: _shape(0.0 if each is None and name in _MEASURED else each) for name, each in value.items()}
     if isinstance(value, list):
         return [_shape(value[0])] if value else []
     return type(value).__name__
