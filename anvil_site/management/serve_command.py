@@ -37,8 +37,8 @@ class ServeCommand(AnvilCommand):
             "--accept-data-loss",
             action="store_true",
             help="start from the newest database or mirror on the stores that are present, even if it may lack "
-            "acknowledged writes, or start without a server key that is lost. Give it for one start only, after "
-            "the node has refused to start and named it",
+            "acknowledged writes, on an older copy of the database, or without a server key that is lost. Give it for "
+            "one start only, after the node has refused to start and named it",
         )
         add_flags(parser)
 
