@@ -94,7 +94,8 @@ def record_node_keys(node_id: str, current_id: str, keys: Mapping[str, bytes]) -
         _store(_EPOCH, {"key": own.current, "epoch": secrets.token_hex(8)})
     _store(_NODE_PREFIX + node_id, asdict(own))
     for key_id, fingerprint in own.fingerprints.items():
-        earlier = Lease.objects.filter(name=_USED_PREFIX + key_id).values_list("cursor__fingerprint", flat=True).first()
+        record = Lease.objects.filter(name=_USED_PREFIX + key_id).values_list("cursor", flat=True).first() or {}
+        earlier = record.get("fingerprint")
         if earlier not in (None, fingerprint):
             logger.warning(
                 "A server key differs from the one last used under its ID. Data needs the key that it was written "
@@ -102,8 +103,10 @@ def record_node_keys(node_id: str, current_id: str, keys: Mapping[str, bytes]) -
                 extra={"key_id": key_id},
             )
         # A key that is only being distributed for a rotation stays unchecked, so that a mistake can be corrected.
+        # One that takes over a checked ID is checked too, because the secrets under that ID have been given up.
         if key_id == current_id or earlier != fingerprint:
-            _store(_USED_PREFIX + key_id, {"fingerprint": fingerprint, "checked": key_id == current_id})
+            is_checked = key_id == current_id or bool(record.get("checked"))
+            _store(_USED_PREFIX + key_id, {"fingerprint": fingerprint, "checked": is_checked})
 
 
 def read_deployment_keys() -> DeploymentKeys:

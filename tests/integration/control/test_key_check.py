@@ -148,6 +148,13 @@ def test_backups_and_restores_need_exactly_the_keys_of_the_nodes() -> None:
     assert not command_problem(DISTRIBUTED)
 
 
+def test_an_empty_node_takes_the_rotated_keys_of_a_backup(app: App) -> None:
+    credentials.issue(app, key_ring=ring(WRONG), origin=ORIGIN)
+    start(WRONG)
+    start(ROTATED, accept_loss=True)
+    assert (node_problem(ROTATED), node_problem(ROTATED, "b"), command_problem(ROTATED, exact=True)) == ("", "", "")
+
+
 def test_a_lost_key_is_given_up_once() -> None:
     start(RIGHT)
     put(RIGHT)
