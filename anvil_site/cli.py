@@ -140,6 +140,7 @@ def _run(given: list[str]) -> None:
         _trust_authorities()
     if needs_database(arguments):
         _connect(arguments[0])
+        _hide_shard_warnings()
 
     from django.core.management import ManagementUtility  # noqa: PLC0415
 
@@ -151,6 +152,14 @@ def _run(given: list[str]) -> None:
     except BrokenPipeError:  # The reader, such as `head`, has closed the pipe.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())  # Discard any buffered output.
         sys.exit(PIPE_CLOSED)
+
+
+def _hide_shard_warnings() -> None:
+    """Commands name the affected objects. Unformatted warnings about each of their shards would bury those lines."""
+    import logging  # noqa: PLC0415
+
+    if logging.lastResort is not None:
+        logging.lastResort.addFilter(lambda record: not record.name.startswith("dataplane.shards.reading."))
 
 
 def _drop_container_root(arguments: Sequence[str], storage_path: str = "") -> None:

@@ -24,7 +24,7 @@ from psycopg.errors import UniqueViolation
 from anvil_durability.backup.cluster_stores import ClusterStores, RestoreDestination
 from anvil_durability.backup.content.blob_files import read_blob
 from anvil_durability.backup.content.damaged_packs import PackImage, replace_pack
-from anvil_durability.backup.content.lost_blobs import without_shards
+from anvil_durability.backup.content.lost_blobs import report_losses, without_shards
 from anvil_durability.backup.manifest import Manifest, ManifestFile, complete_backups
 from anvil_durability.backup.progress import BackupProgress
 from anvil_durability.backup.rows.data_migrations import replay_data_migrations
@@ -60,6 +60,7 @@ from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.erasure.profile import parse_profile
+from dataplane.jobs.verify.verdicts import VerifyDepth
 from dataplane.metadata.database.tables import BLOB, LEASE, OBJECT_VERSION, PACK, UPLOAD, VECTOR_BUCKET, VECTOR_ITEM
 from dataplane.metadata.packs.entries import PackEntries
 from dataplane.metadata.tasks.lease_rows import LeaseRows
@@ -318,16 +319,18 @@ class _Restore:
             await in_thread(self._finish_region, attempt)
         await in_thread(replay_data_migrations, self._manifest, aliases)
         if losses.blob_ids:
-            await self._restore_intact_bodies(map(UUID, losses.blob_ids))
+            await self._salvage([UUID(each) for each in losses.blob_ids])
         await asyncio.to_thread(self._release_tasks)
 
-    async def _restore_intact_bodies(self, blob_ids: Iterable[UUID]) -> None:
+    async def _salvage(self, blob_ids: Sequence[UUID]) -> None:
+        """Restore the intact bodies of lost packs, and report the remaining losses to the cluster."""
         async with self._open_stores() as stores:
             for blob_id in blob_ids:
                 if (listing := await PackEntries(stores.pool).listing(blob_id)) is not None:
                     image = PackImage(listing.entries)
                     await asyncio.to_thread(image.fill_from_backup, self._target, blob_id)
                     await replace_pack(stores, self._settings, blob_id, listing, image)
+            await report_losses(stores.pool, self._urls[REGIONAL_ALIAS], blob_ids, VerifyDepth.QUICK)
 
     def _require_no_client_data(self) -> None:
         """Raise `BackupFailed` if clients have written to the cluster.

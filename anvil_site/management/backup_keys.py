@@ -45,7 +45,7 @@ class LocalKeys:
     def __init__(self, environ: Mapping[str, str] = os.environ) -> None:
         self.options: Options | None = None
         """The options with usable keys, or None if there are none."""
-        self._origin = SERVER_KEY
+        self._origin = environ.get(f"{SERVER_KEY}_FILE") or SERVER_KEY
         self._layout: StorageLayout | None = None
         self._recorded: RecordedOptions | None = None
         self._file_key: ServerKey | None = None
@@ -67,6 +67,12 @@ class LocalKeys:
         current_id, keys = self.options.secret_keys
         if (key_id := first_unusable_key(manifest.keys, current_id, keys, manifest.id)) is None:
             return KeyReport(KeyResult.OPENS, f"The server key from {self._origin} opens this backup.")
+        if other_id := _matching_id(manifest, keys[current_id], current_id):
+            return KeyReport(
+                KeyResult.WRONG,
+                f"The server key from {self._origin} has the ID {other_id!r} in this backup, but {current_id!r} here. "
+                f"Set {SERVER_KEY}_ID={other_id}, and give the previous keys too if there were any.",
+            )
         if key_id in keys:
             reason = f"The backup was made with another key under the ID {key_id!r}."
         else:
@@ -77,7 +83,7 @@ class LocalKeys:
         return self._check_unused_file(manifest) or KeyReport(
             KeyResult.WRONG,
             f"The server key from {self._origin} does not open this backup. {reason} If you have no such key, the "
-            f"backup cannot be restored. {_NEW_BACKUP}",
+            f"backup cannot be restored. If its cluster still runs, make a new one with the node's options ({_GUIDE}).",
         )
 
     def check_backup(self, target: BackupTarget, manifest: Manifest) -> KeyReport:
@@ -131,6 +137,14 @@ class LocalKeys:
                     f"{_NEW_BACKUP}",
                 )
         return None
+
+
+def _matching_id(manifest: Manifest, key: bytes, given_id: str) -> str | None:
+    """Return the ID that the key has in a backup, if that is not the given one."""
+    others = ((key_id, check) for key_id, check in manifest.keys.items() if key_id != given_id)
+    return next(
+        (name for name, check in others if not first_unusable_key({name: check}, name, {name: key}, manifest.id)), None
+    )
 
 
 def _not_checked(advice: str) -> KeyReport:

@@ -23,6 +23,7 @@ from django.db import Error, close_old_connections
 from anvil_durability.backup.scheduler import ScheduledBackups
 from anvil_durability.databases.change_token import DatabaseChangeToken
 from anvil_durability.databases.db_router import REGIONAL_ALIAS
+from anvil_durability.databases.in_thread import in_thread
 from anvil_durability.databases.wal_activity import WalActivity
 from anvil_durability.node_state.primary_store import find_layout
 from anvil_durability.snapshots.job import snapshot_jobs
@@ -64,6 +65,7 @@ from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.observability import logs
 from control.deployment import get_deployment
 from control.services.buckets import outbox
+from control.services.repair.repair import retry_now
 from dataplane.jobs.cleanup.recovery_window import RecoveryWindow
 from dataplane.jobs.scans.passes import PassRunner
 from dataplane.jobs.steward_jobs import node_periodic_jobs, region_periodic_jobs, steward_tasks
@@ -131,7 +133,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
             window.periodic_job(options.delete_grace_seconds),
             *passes.periodic(),
             *repairs.periodic,
-            LostVersionRecheck(pool, engine.shard_reader).periodic_job(keeper),
+            LostVersionRecheck(pool, engine.shard_reader, partial(in_thread, retry_now)).periodic_job(keeper),
             *packing_jobs(options, engine, keeper),
             *tiering_jobs(options, engine, PassRunner(rows, keeper)),
             lifecycle_job(options, pool, rows, keeper).periodic_job(),

@@ -71,6 +71,12 @@ def run(node: DriveNode, *arguments: object, status: int) -> tuple[Any, str]:
     return json.loads(done.stdout), done.stderr
 
 
+def status_of(node: DriveNode) -> str:
+    done = node.command("cluster_status", check=False)
+    assert done.returncode == 1
+    return done.stdout + done.stderr
+
+
 def named(pattern: str, messages: str) -> set[str]:
     return set(re.findall(pattern.replace("KEY", "'([^']+)'"), messages))
 
@@ -117,6 +123,7 @@ def test_a_partly_lost_pack_is_saved_restored_and_repaired(node: DriveNode, tmp_
     with drive_node(tmp_path / "new", 1, OPTIONS) as new:
         new.start()
         _, messages = run(new, "backup_restore", place, status=1)
+        assert f"Lost objects: {len(lost)}," in status_of(new)
         new.credentials = node.credentials
         assert (readable(new.app.s3()), named("lacks the content of KEY", messages)) == (left, lost)
         _, messages = run(new, "backup_restore", place, "--bucket", "data", "--repair", status=1)
@@ -129,10 +136,30 @@ def test_a_partly_lost_pack_is_saved_restored_and_repaired(node: DriveNode, tmp_
     lose_shards(node, location(node, "later")[0])
     _, messages = run(node, "backup_restore", place, before, "--bucket", "data", "--repair", status=1)
     assert (readable(s3), named("KEY is still unreadable", messages)) == (everything, {"later"})
+    assert "Lost objects: 1," in status_of(node)
+    assert "Shard read failed" not in messages
     s3.delete_object(Bucket="data", Key="later")
     assert run(node, "backup_create", place, "--keep", "1", status=0)[0]["removed"] == [before, made["backup"]]
     assert not list(place.rglob("*.partial"))
     assert_consistent(node.databases.regional_url)
+
+
+@pytest.mark.long
+def test_the_status_follows_a_repair_that_takes_two_backups(node: DriveNode, tmp_path: Path) -> None:
+    url, damaged = node.databases.regional_url, shutil.copytree(tmp_path / "place", tmp_path / "damaged")
+    parts = [blob_id for (blob_id,) in rows(url, "SELECT blob_id::text FROM version_part ORDER BY number")]
+    for blob_id in parts:
+        lose_shards(node, blob_id, first=1)
+    flip_byte(next(damaged.rglob(parts[0])), 100)
+    run(node, "verify", status=1)
+    run(node, "backup_restore", damaged, "--bucket", "data", "--repair", status=1)
+    assert "Lost objects: 1," in status_of(node)
+
+    assert "parts" not in readable(node.app.s3())
+    postpone = "UPDATE task SET due = now() + interval '1 day' WHERE kind = 'RepairBlob' AND holder IS NULL"
+    wait_until(lambda: rows(url, f"{postpone} AND last_error IS NOT NULL RETURNING id"), "the repair has failed")
+    run(node, "backup_restore", tmp_path / "place", "--bucket", "data", "--repair", status=0)
+    wait_until(lambda: node.command("cluster_status", check=False).returncode == 0, "the status is healthy")
 
 
 @pytest.mark.long
@@ -187,6 +214,7 @@ def test_objects_whose_blobs_have_no_row_are_never_read_as_empty(node: DriveNode
     made, messages = run(node, "backup_create", place, "--keep", "1", status=1)
     assert (made["removed"], named("lacks the content of KEY", messages)) == ([], {*SMALL, *LARGE})
     run(node, "backup_verify", place, status=1)
-    run(node, "backup_restore", place, before, "--bucket", "data", "--repair", status=0)
-    assert readable(s3) == SMALL | LARGE | {"precious": b"precious"}
+    rows(url, "UPDATE object_version SET body = NULL WHERE key = 'precious' RETURNING id")  # As after such a copy.
+    _, messages = run(node, "backup_restore", place, before, "--bucket", "data", "--repair", status=1)
+    assert (readable(s3), named("KEY is still unreadable", messages)) == (SMALL | LARGE, {"precious"})
     assert_consistent(url)

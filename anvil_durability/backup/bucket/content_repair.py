@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from contextlib import aclosing
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 from uuid import UUID
 
 from anvil_durability.backup.bucket.earlier_bodies import LIST_PACKABLE, EarlierBodies
@@ -22,7 +22,7 @@ from anvil_durability.backup.targets.base import BackupTarget, DamagedFile
 from anvil_durability.databases.in_thread import in_thread_to_end
 from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope
-from dataplane.errors import TierUnavailable
+from dataplane.errors import TierCopyDamaged, TierUnavailable
 from dataplane.metadata.database.tables import OBJECT_VERSION, VERSION_PART
 from dataplane.metadata.listings.inventory import Inventory
 from dataplane.metadata.packs.entries import PackEntries, PackListing
@@ -32,7 +32,15 @@ from dataplane.shards.writing.store_selection import WriteSettings
 from dataplane.tasks.lease_state import HeldLease
 
 _CONTENT: Final = "backup_content"
-NO_ROW: Final = "this backup does not have its content"
+
+
+class RepairFailure(NamedTuple):
+    reason: str
+    is_lost: bool = True
+    """False if the content may be intact on a tier that is unavailable."""
+
+
+NO_ROW: Final = RepairFailure("this backup does not have its content")
 """Why a version stays unreadable if neither the cluster nor the backup has a row for its blob."""
 
 LIST_CONTENT: Final = (
@@ -51,6 +59,11 @@ LIST_CONTENT: Final = (
 )
 """The statements that list the blobs and packs of the saved and the live bucket. They run before keys are skipped."""
 
+# Up to version 0.2.0, copying an object whose blob had no row produced such a version.
+_WITHOUT_LOCATION: Final = f"""
+    SELECT key, version_id FROM {OBJECT_VERSION}
+    WHERE bucket_id = %s AND size > 0 AND part_count = 0 AND num_nonnulls(body, blob_id, pack_id) = 0
+    """
 _USERS: Final = f"""
     SELECT v.id, v.key, v.version_id FROM {_CONTENT} c JOIN {OBJECT_VERSION} v ON v.id = c.row_id
     WHERE c.id = %s
@@ -73,22 +86,25 @@ class ContentRepair:
     lease: HeldLease
     report: BucketRestoreReport
 
-    async def repair_listed(self, connection: Connection) -> None:
-        """Read all listed content, and repair what is unreadable."""
-        after, reported = UUID(int=0), set[int]()
+    async def repair_listed(self, connection: Connection) -> list[UUID]:
+        """Read all listed content, repair what is unreadable, and return the blobs that stay lost."""
+        after, reported, lost = UUID(int=0), set[int](), []
         while page := await in_thread_to_end(_next_page, connection, after):
             for blob_id in page:
                 if (problem := await self.repair_blob(blob_id)) is None:
                     continue
+                if problem.is_lost:
+                    lost.append(blob_id)
                 if (listing := await PackEntries(self.stores.pool).listing(blob_id)) is not None:
-                    await self._repair_bodies(connection, blob_id, listing, problem)
+                    await self._repair_bodies(connection, blob_id, listing, problem.reason)
                 for row_id, key, version_id in await in_thread_to_end(_users, connection, blob_id):
                     if row_id not in reported:
                         reported.add(row_id)
-                        self.report.record_unrepaired(key, version_id, problem)
+                        self.report.record_unrepaired(key, version_id, problem.reason)
             after = page[-1]
+        return lost
 
-    async def repair_blob(self, blob_id: UUID) -> str | None:
+    async def repair_blob(self, blob_id: UUID) -> RepairFailure | None:
         """Give a blob new shards if it is unreadable. Return why it stays so, which includes that it has no row."""
         while (blob := await Inventory(self.stores.pool).blob(blob_id)) is not None:
             if (failure := await self._read_failure(blob)) is None:
@@ -96,7 +112,7 @@ class ContentRepair:
             try:
                 written = await self.write_from_backup(blob)
             except DamagedFile as damage:
-                return f"{failure}, and {damage}"
+                return failure._replace(reason=f"{failure.reason}, and {damage}")
             await verify_or_delete(self.stores.transport, written)
             if await RecodeRows(self.stores.pool).change_shards(self.lease, blob, written):
                 self.report.repaired += 1
@@ -116,16 +132,24 @@ class ContentRepair:
         for entry in remaining.entries if remaining else ():
             self.report.record_unrepaired(entry.key, entry.version_id, problem)
 
-    async def _read_failure(self, blob: BlobRecord) -> str | None:
+    async def _read_failure(self, blob: BlobRecord) -> RepairFailure | None:
         try:
             async with aclosing(self.stores.read_content(blob)) as segments:
                 async for _ in segments:
                     pass
         except TierUnavailable as error:
-            return f"the tier {error.tier} does not return it ({error.reason.rstrip('.')})"
+            reason = f"the tier {error.tier} does not return it ({error.reason.rstrip('.')})"
+            return RepairFailure(reason, is_lost=isinstance(error, TierCopyDamaged))
         except UNREADABLE:
-            return "it has too few intact shards"
+            return RepairFailure("it has too few intact shards")
         return None
+
+
+def report_empty_copies(connection: Connection, bucket_id: int, report: BucketRestoreReport) -> None:
+    """Report the versions that have a size but refer to no content."""
+    for key, version_id in connection.cursor().stream(_WITHOUT_LOCATION, [bucket_id]):
+        report.record_unrepaired(key, version_id, "it is a copy of a lost object, so delete it or copy it again")
+    connection.rollback()
 
 
 def _next_page(connection: Connection, after: UUID) -> list[UUID]:

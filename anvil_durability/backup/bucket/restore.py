@@ -19,7 +19,7 @@ from django.db import transaction
 from anvil_durability.backup.bucket import blob_rows, objects, packs
 from anvil_durability.backup.bucket.access_entries import access_entry_notices
 from anvil_durability.backup.bucket.blob_rows import BLOBS
-from anvil_durability.backup.bucket.content_repair import LIST_CONTENT, NO_ROW, ContentRepair
+from anvil_durability.backup.bucket.content_repair import LIST_CONTENT, NO_ROW, ContentRepair, report_empty_copies
 from anvil_durability.backup.bucket.grantees import stale_grant_warnings
 from anvil_durability.backup.bucket.objects import PARTS, PREPARE_TABLES, VERSIONS, BucketRestoreReport
 from anvil_durability.backup.bucket.rows import (
@@ -33,7 +33,7 @@ from anvil_durability.backup.bucket.rows import (
 from anvil_durability.backup.bucket.rules import BucketRules
 from anvil_durability.backup.cluster_stores import ClusterStores, RestoreDestination
 from anvil_durability.backup.content.blob_files import read_blob
-from anvil_durability.backup.content.lost_blobs import without_shards
+from anvil_durability.backup.content.lost_blobs import report_losses, without_shards
 from anvil_durability.backup.deployment import DeploymentIdentity
 from anvil_durability.backup.manifest import Manifest
 from anvil_durability.backup.progress import BackupProgress
@@ -47,12 +47,14 @@ from anvil_durability.databases.db_router import REGIONAL_ALIAS
 from anvil_durability.databases.in_thread import in_thread, in_thread_to_end
 from control.directory.lookups import load_bucket
 from control.services import audit
+from control.services.repair.repair import retry_now
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import StorageQuotaExceeded
 from dataplane.jobs.packing.pack_writer import store_pack
+from dataplane.jobs.verify.verdicts import VerifyDepth
 from dataplane.metadata.database.tables import (
     BLOB,
     BUCKET_STATE,
@@ -130,7 +132,7 @@ class BucketRestore:
                         stores, self._target, self._envelope, self._settings, write, lease, self._report
                     )
                     if request.repair:
-                        await repair.repair_listed(connection)
+                        await self._repair(connection, bucket.id, repair)
                     await self._restore_keys(connection, bucket, read_rules, repair, quotas)
                 except StorageQuotaExceeded as error:
                     raise BackupFailed(f"{error} Raise the quota and run the command again.") from error
@@ -167,6 +169,14 @@ class BucketRestore:
         connection.commit()
         objects.exclude_without_server_key(connection, list(self._options.secret_keys[1]), self._report)
         objects.exclude_without_blob_row(connection, self._report)
+
+    async def _repair(self, connection: Connection, bucket_id: int, repair: ContentRepair) -> None:
+        """Repair the bucket, and bring the cluster's status up to date."""
+        lost = await repair.repair_listed(connection)
+        await in_thread_to_end(report_empty_copies, connection, bucket_id, self._report)
+        await report_losses(repair.stores.pool, urls_by_alias(self._options)[REGIONAL_ALIAS], lost, VerifyDepth.READ)
+        if self._report.repaired:
+            await in_thread(retry_now)  # Failed repairs count as losses until they have run again.
 
     async def _add_missing_rows(self, connection: Connection, stores: ClusterStores) -> None:
         """Give referenced blobs the rows that they lack, so that they can be repaired and are counted correctly."""
@@ -244,9 +254,9 @@ class BucketRestore:
             if (problem := await repair.repair_blob(blob_id)) is None:
                 readable.add(blob_id)
             elif problem is not NO_ROW:  # Otherwise it was deleted just now, and the next attempt writes it.
-                problems[blob_id] = problem
-        for blob_id, problem in problems.items():
-            await in_thread_to_end(objects.exclude_blob, connection, keys, blob_id, problem, self._report)
+                problems[blob_id] = problem.reason
+        for blob_id, reason in problems.items():
+            await in_thread_to_end(objects.exclude_blob, connection, keys, blob_id, reason, self._report)
 
     async def _copy_packs(
         self, connection: Connection, keys: Sequence[str], bucket_id: int, stores: ClusterStores

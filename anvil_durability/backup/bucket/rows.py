@@ -116,8 +116,8 @@ def resolve_destination(
     if request.into is None and not saved.is_same_as(present):
         raise BackupFailed(
             f"The bucket {name!r} is not the one in the backup: it was deleted and created again, and other people "
-            f"may have access to it. To restore into it all the same, add --into {name}. To get the old bucket back "
-            "with its settings, delete the new one first."
+            f"may have access to it. To restore into it all the same, add --into {name}, which leaves out SSE-C "
+            "and SSE-KMS objects. To get the old bucket back with those and its settings, delete the new one first."
         )
     if present.region.name != options.region or present.state != BucketPhase.READY:
         raise BackupFailed(

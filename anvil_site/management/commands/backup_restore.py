@@ -82,7 +82,11 @@ class Command(BackupCommand):
         target = target_from_argument(given["target"])
         restore = self._restore_all if given["bucket"] is None else self._restore_bucket
         options = load_options(os.environ)
-        is_complete = restore(options, target, select_manifest(target, given["backup"]), given)
+        try:
+            is_complete = restore(options, target, select_manifest(target, given["backup"]), given)
+        except KeyboardInterrupt:
+            self.stderr.write("The restore is not finished. Run the same command again to continue it.")
+            raise
         for problem in find_vault_problems(options.vault):
             self.stderr.write(problem)
         if not is_complete:
@@ -123,11 +127,13 @@ class Command(BackupCommand):
                 f"Keys that were skipped because they have a delete marker now: {report.behind_marker:,}. Delete the "
                 "markers to get their versions back, or restore into another bucket with --into."
             )
-        if not (report.keys or report.left_out or report.repaired):
+        if request.repair and not report.left_out:
+            self.stderr.write("All objects in the bucket are readable.")
+        elif not (report.keys or report.left_out or report.repaired):
             self.stderr.write(
                 f"Nothing was restored: the backup {manifest.id} has no key that the bucket lacks. If the objects were "
-                "deleted before it was made, give an earlier TIME after the place; `anvil backup list` shows the times."
-                + ("" if request.repair else " To replace the content of unreadable objects, add --repair.")
+                "deleted before it was made, give an earlier TIME after the place; `anvil backup list` shows the "
+                "times. To replace the content of unreadable objects, add --repair."
             )
         if request.repair and report.left_out:
             self.stderr.write("An older backup may have what this one lacks: give an earlier TIME after the place.")
@@ -148,6 +154,11 @@ class Command(BackupCommand):
         losses = run_with_progress(restore(destination, target, manifest, progress, request=request), progress)
         for damage in (*losses.damaged, *describe_affected_objects(options, target, manifest, losses.blob_ids)):
             self.stderr.write(damage)
+        if losses.blob_ids:
+            self.stderr.write(
+                "Objects without content are listed, but cannot be read. If another backup has them, run `anvil backup "
+                "restore PLACE TIME --bucket NAME --repair` with it."
+            )
         paused = paused_work(options.region)
         self.show(
             {

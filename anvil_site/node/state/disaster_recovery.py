@@ -79,8 +79,9 @@ def with_server_key(options: Options, survey: StorageSurvey) -> Options:
         key = parse_server_key(files[str(layout.secret_encryption_key.relative_to(layout.root))].decode())
     except (KeyError, ValueError):
         raise StorageError(
-            "The stores that are present cannot restore the server key. Mount more of them, or set "
-            "ANVIL_SECRET_ENCRYPTION_KEY to your copy of it."
+            "The stores that are present cannot restore the server key. If the node had its key as an option, set "
+            "ANVIL_SECRET_ENCRYPTION_KEY, its ID and the previous keys as there. If it generated the key, mount more "
+            "of its stores, or set ANVIL_SECRET_ENCRYPTION_KEY to your copy."
         ) from None
     return dataclasses.replace(options, secret_encryption_key=key)
 

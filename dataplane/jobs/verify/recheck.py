@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from functools import partial
@@ -31,7 +32,9 @@ def is_due(entry: LostVersion, fingerprint: str, now: float) -> bool:
 
 
 class LostVersionRecheck:
-    def __init__(self, pool: MetadataPool, reader: ShardReader) -> None:
+    def __init__(self, pool: MetadataPool, reader: ShardReader, retry_repairs: Callable[[], Awaitable[object]]) -> None:
+        """Create the job. `retry_repairs` repeats failed repairs, which count as losses until they have run again."""
+        self._retry_repairs = retry_repairs
         self._rows = LostVersionRows(pool)
         self._inventory = Inventory(pool)
         self._transport = reader.transport
@@ -59,6 +62,8 @@ class LostVersionRecheck:
                 else:
                     outcomes[row_id] = replace(entry, fingerprint=state.fingerprint, checked_at=time.time())
         await self._rows.change(partial(_apply, due, outcomes))
+        if None in outcomes.values():
+            await self._retry_repairs()
 
     async def _due_entries(self) -> dict[int, LostVersion]:
         listed, now = (await self._rows.read()).listed, time.time()

@@ -1,4 +1,4 @@
-"""Stores the object versions that verification has found lost, in a lease row that is never acquired.
+"""Stores the object versions that a verification or a restore has found lost, in a lease row that is never acquired.
 
 Each entry has a fingerprint of the version and of the blobs that hold its data. Deleting, overwriting or repairing the
 version changes it, and the entry then no longer counts until the version has been verified again.
@@ -7,7 +7,8 @@ version changes it, and the entry then no longer counts until the version has be
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Collection, Sequence
+import time
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from typing import Any, Final, NamedTuple
 
@@ -89,6 +90,20 @@ class LostVersionRows:
         """Return the current state of those versions that still exist."""
         rows = await self._pool.read(DESCRIBE, {"row_ids": list(row_ids)}) if row_ids else ()
         return {row_id: VersionState(key, fingerprint) for row_id, key, fingerprint in rows}
+
+    async def add(self, buckets: Mapping[int, int], more_buckets: Collection[int], depth: str) -> None:
+        """List versions, given by row ID with their buckets. `more_buckets` have further lost versions."""
+        states, now = await self.describe(buckets), time.time()
+
+        def apply(lost: LostVersions) -> None:
+            lost.unlisted |= dict.fromkeys(more_buckets, depth)
+            for row_id, state in states.items():
+                if row_id in lost.listed or len(lost.listed) < MAX_LISTED:
+                    lost.listed[row_id] = LostVersion(buckets[row_id], depth, state.fingerprint, now, now)
+                else:
+                    lost.unlisted[buckets[row_id]] = depth
+
+        await self.change(apply)
 
     async def change(self, apply: Callable[[LostVersions], None]) -> None:
         """Modify the entries under a lock."""

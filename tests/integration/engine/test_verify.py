@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import random
 import shutil
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -106,7 +107,7 @@ class Ground:
         return await lost.read()
 
     async def recheck(self) -> LostVersions:
-        await recheck.LostVersionRecheck(self.metadata.pool, self.engine.reader).run()
+        await recheck.LostVersionRecheck(self.metadata.pool, self.engine.reader, lambda: asyncio.sleep(0)).run()
         return await LostVersionRows(self.metadata.pool).read()
 
 
