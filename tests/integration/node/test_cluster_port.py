@@ -9,6 +9,7 @@ import pytest
 from anvil_site.node.cluster.cluster_port import open_cluster_port
 from anvil_site.node.processes.sockets import BindFailed
 from gossip.addresses import ClusterAddress
+from tests.support.ports import free_ports
 
 ANY_PORT = ClusterAddress("ip4", "127.0.0.1", 0)
 
@@ -22,7 +23,7 @@ def test_both_sockets_have_the_number_that_peers_are_told() -> None:
 
 def test_a_number_that_gossip_cannot_have_is_refused_with_the_option() -> None:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as other:
-        other.bind(("127.0.0.1", 0))
+        other.bind(("127.0.0.1", *free_ports(1)))  # The number must be free for TCP.
         taken = ClusterAddress("ip4", "127.0.0.1", other.getsockname()[1])
         with pytest.raises(BindFailed, match=f"CLUSTER_LISTEN_ADDR {taken}.*UDP and TCP"):
             open_cluster_port(taken, ())
