@@ -42,8 +42,7 @@ DESCRIBE = statement(
 BUCKETS_WITH_VERSIONS = statement(
     f"""
     SELECT bucket FROM unnest(%(bucket_ids)s::bigint[]) AS bucket
-    WHERE EXISTS (SELECT FROM {OBJECT_VERSION} WHERE bucket_id = bucket AND is_current)
-        OR EXISTS (SELECT FROM {OBJECT_VERSION} WHERE bucket_id = bucket AND NOT is_current)
+    CROSS JOIN LATERAL (SELECT FROM {OBJECT_VERSION} WHERE bucket_id = bucket AND is_current LIMIT 1) found
     """
 )
 

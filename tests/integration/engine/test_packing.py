@@ -12,7 +12,7 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from anvil_durability.snapshots.period import NO_SNAPSHOTS
+from anvil_durability.snapshots.catalog import NO_SNAPSHOTS
 from dataplane.contracts.buckets import Versioning
 from dataplane.contracts.objects import DeleteItem, ObjectAttributes, ObjectVersion, RenameRequest
 from dataplane.contracts.seals import CustomerKey
