@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import itertools
 import shutil
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
@@ -32,6 +33,7 @@ QUIET_FLAGS = (
     "--disable-component-update",
     "--disable-sync",
 )
+_BUCKET_NUMBERS = itertools.count()
 
 
 @pytest.fixture(scope="session")
@@ -61,9 +63,9 @@ def s3(node: RunningNode) -> Any:
 
 
 @pytest.fixture
-def bucket(s3: Any, request: pytest.FixtureRequest) -> str:
-    """Versioned, and of its own for each test and width."""
-    name = f"b-{abs(hash(request.node.name)) % 10**10}"
+def bucket(s3: Any) -> str:
+    """A new versioned bucket."""
+    name = f"b-{next(_BUCKET_NUMBERS):010}"
     s3.create_bucket(Bucket=name)
     s3.put_bucket_versioning(Bucket=name, VersioningConfiguration={"Status": "Enabled"})
     return name
