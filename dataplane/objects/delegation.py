@@ -37,8 +37,8 @@ class Delegate(Protocol):
     async def open_original(self, bucket: BucketRecord, key: str, version_id: str) -> ObjectVersion:
         """Open the source version of a replication for `read`. This requires `s3:GetObjectVersionForReplication`.
 
-        The result has the effective owner and ACL, without grants that its bucket ignores. The key of an SSE-KMS object
-        is unwrapped. An SSE-C object raises `CustomerKeyNeeded`.
+        The result has the effective owner and ACL, without grants that its bucket ignores, and the class STANDARD in
+        place of a tier. The key of an SSE-KMS object is unwrapped. An SSE-C object raises `CustomerKeyNeeded`.
         """
         ...
 

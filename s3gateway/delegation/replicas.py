@@ -46,6 +46,9 @@ async def open_original(call: Call, version_id: str, mandate: Mandate) -> Object
         )
     if not await call.authorization.may_access_version(access, version):
         raise S3Error("AccessDenied", "The object belongs to another tenant, and its ACL does not allow reading it.")
+    # A replica on its original's tier would be lost together with it, and another store does not know the tier's name.
+    if version.storage_class != "STANDARD" and version.storage_class in await call.objects.tier_names():
+        version = replace(version, storage_class="STANDARD")
     if await ownership_of(call.directory, call.bucket) is Ownership.ENFORCED:
         return replace(version, owner=call.bucket.tenant_name, acl="")
     if version.acl and call.public_access.ignore_public_acls:
@@ -63,11 +66,7 @@ async def put_replica(
 ) -> list[str]:
     await _require(call, actions.OBJECT_WRITE, _WRITE, ExtraValues(request_tags=source.tags))
     attributes, omitted = await _attributes(call, source, source.owner or source_bucket.tenant_name)
-    # A replica on its original's tier would be lost together with it.
-    inherited = source.storage_class
-    if not storage_class and inherited != "STANDARD" and inherited in await call.objects.tier_names():
-        inherited = "STANDARD"
-    attributes = replace(attributes, storage_class=storage_class or inherited)
+    attributes = replace(attributes, storage_class=storage_class or source.storage_class)
     _require_lockable(call, _retention(attributes), hold=bool(attributes.legal_hold))
     # `inert_metadata` has already checked any link, so the author needs no read permission on its target.
     unlinked = {name: value for name, value in source.user_metadata.items() if name != LINK_METADATA}

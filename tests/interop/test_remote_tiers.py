@@ -335,6 +335,19 @@ def test_the_replica_of_a_tiered_object_is_local(node: DriveNode, minio: OtherSt
     delete_all(s3, "replicas")
 
 
+def test_a_tiered_object_is_replicated_to_a_store_without_that_tier(
+    node: DriveNode, minio: OtherStore, s3: Any, bucket: str
+) -> None:
+    remote, keys = minio.s3(), {"access_key": minio.access_key, "secret_key": minio.secret_key}
+    remote.create_bucket(Bucket=bucket)
+    assert rest(node, "POST", "remotes/", tenant="default", name="offsite", url=minio.url, **keys).ok
+    s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
+    replication.replicate(s3, bucket, replication.with_markers(f"arn:minio:replication::offsite:{bucket}"))
+    fill(s3, bucket, StorageClass=Tier(node, minio).create().name)
+    replication.wait_for(s3, bucket, "COMPLETED", *BODIES)
+    assert read_all(remote, bucket) == BODIES
+
+
 def test_compressed_objects_stay_compressed_on_a_tier(node: DriveNode, minio: OtherStore, s3: Any, bucket: str) -> None:
     tier = Tier(node, minio).create()
     assert rest(node, "PATCH", f"buckets/{bucket}/", compression="on").status_code == 200
