@@ -108,13 +108,15 @@ class LifecycleJob:
     def _is_due(self, state: PassState) -> bool:
         if state.began is not None or state.requested is not None or state.last is None:
             return True
-        return _period(state.last.began, self._every_seconds) < _period(self._passes.now(), self._every_seconds)
+        now, seconds = self._passes.now(), self._every_seconds
+        return state.last.is_from_the_future(now) or _period(state.last.began, seconds) < _period(now, seconds)
 
     def _changed_since(self, state: PassState) -> datetime | None:
         """Return the time since which rules must have changed to be included in this pass, or None for all rules."""
         if state.last is None or state.began is None or self._deps.calendar.day_seconds != DAY_SECONDS:
             return None
-        if _period(state.last.began, DAY_SECONDS) < _period(state.began, DAY_SECONDS):
+        is_new_day = _period(state.last.began, DAY_SECONDS) < _period(state.began, DAY_SECONDS)
+        if is_new_day or state.last.is_from_the_future(self._passes.now()):
             return None
         return datetime.fromtimestamp(state.last.began, UTC) - MAX_CLOCK_SKEW
 

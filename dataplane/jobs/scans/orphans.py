@@ -40,7 +40,7 @@ from dataplane.jobs.scans.passes import PassInterrupted, PassProgress, PassRunne
 from dataplane.shards.maintenance.inspect import ShardState, inspect_shard
 from dataplane.shards.snapshot_ids import is_snapshot_id
 from dataplane.shards.store.files import StoreDirectory
-from dataplane.shards.store.sweep_mark import advance_mark, read_mark
+from dataplane.shards.store.sweep_mark import advance_mark, read_mark, write_mark
 from dataplane.shards.store.walk import FoundShard, StoreWalk, batched, parse_shard
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
@@ -111,6 +111,7 @@ class OrphanSweep:
         self._name = orphans_name(store.number)
         self._label = str(store.number)
         self._marked: float | None = None
+        self._has_compared_mark = False
 
     def periodic_job(self) -> PeriodicJob:
         return store_pass_job(self._name, self.run, self._interval_seconds)
@@ -135,11 +136,13 @@ class OrphanSweep:
 
         This follows the database update, so the store's record is never ahead.
         """
-        if state.last is None or self._marked == state.last.ended:
+        if state.last is None or state.began is not None or self._marked == state.last.ended:
             return
         ended = state.last.ended
+        # A later mark that a sweep has already seen comes from a clock that was ahead, and would look like a rollback.
+        record = write_mark if self._has_compared_mark else advance_mark
         try:
-            await self._in_store(lambda: advance_mark(self._store.path, ended))
+            await self._in_store(lambda: record(self._store.path, ended))
         except PassInterrupted as error:
             logger.warning("Cannot record the sweep on its store", extra={"reason": str(error)})
         self._marked = ended
@@ -167,6 +170,7 @@ class OrphanSweep:
             state.about[_ROLLED_BACK] = "yes"
         if state.options.get(REMOVE_ORPHANS):
             state.about.pop(_ROLLED_BACK, None)
+        self._has_compared_mark = True
 
     def _anything_to_remove(self, progress: PassProgress) -> bool:
         counts, state = progress.state.counts, progress.state

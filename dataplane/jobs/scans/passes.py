@@ -29,6 +29,9 @@ SAVE_SECONDS = 2.0
 REQUEST_SECONDS = 10.0
 """The maximum time for which a pass's lease is held in order to record a request."""
 
+CLOCK_TOLERANCE_SECONDS = 120.0
+"""A pass that is dated further ahead than this cannot come from another node's clock, which its peers would refuse."""
+
 
 class PassRows(LeaseTable, Protocol):
     """The storage for leases and pass state, implemented by `dataplane.metadata.tasks.lease_rows`."""
@@ -55,6 +58,10 @@ class PassResult:
     counts: dict[str, int]
     again_seconds: float | None = None
     """The requested delay from the end of this pass to the next, used if that is sooner than the regular interval."""
+
+    def is_from_the_future(self, now: float) -> bool:
+        """Return whether the clock has been set back since. The next pass must not wait for it to catch up."""
+        return max(self.began, self.ended) > now + CLOCK_TOLERANCE_SECONDS
 
 
 @dataclass(slots=True)
@@ -89,7 +96,12 @@ class PassState:
         return asdict(self)
 
     def due(self, now: float, every_seconds: float) -> bool:
-        if self.began is not None or self.requested is not None or self.last is None:
+        if (
+            self.began is not None
+            or self.requested is not None
+            or self.last is None
+            or self.last.is_from_the_future(now)
+        ):
             return True
         again = self.last.again_seconds
         return now - self.last.began >= every_seconds or (again is not None and now - self.last.ended >= again)

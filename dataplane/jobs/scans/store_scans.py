@@ -31,7 +31,7 @@ ScanStore = Callable[[int, PassProgress], Awaitable[None]]
 
 def cooldown_seconds_left(state: PassState, now: float) -> float:
     """Return how long the next scan of a store must wait. `now` is in Unix seconds."""
-    if state.began is not None or state.last is None:
+    if state.began is not None or state.last is None or state.last.is_from_the_future(now):
         return 0.0
     rest_seconds = min(
         MAX_COOLDOWN_SECONDS, max(MIN_COOLDOWN_SECONDS, COOLDOWN_FACTOR * (state.last.ended - state.last.began))

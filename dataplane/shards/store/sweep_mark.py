@@ -31,8 +31,12 @@ def read_mark(store: Path, name: str = MARK_FILE) -> float | None:
 def advance_mark(store: Path, ended: float, name: str = MARK_FILE) -> None:
     """Durably record a time, unless the existing mark is at least as recent. Raises OSError."""
     known = read_mark(store, name)
-    if known is not None and known >= ended:
-        return
+    if known is None or known < ended:
+        write_mark(store, ended, name)
+
+
+def write_mark(store: Path, ended: float, name: str = MARK_FILE) -> None:
+    """Durably record a time. Raises OSError."""
     temporary = store / f"{name}.new"
     with open(temporary, "wb") as file:
         file.write(json.dumps({"ended": ended}).encode() + b"\n")

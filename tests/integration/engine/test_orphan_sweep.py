@@ -315,6 +315,16 @@ async def test_an_unknown_sweep_mark_is_accepted_after_a_pass_without_orphans(be
     assert bench.files() == 5
 
 
+async def test_sweeps_continue_after_a_clock_that_was_ahead_is_corrected(bench: PassBench) -> None:
+    sweep = bench.orphan_sweep(1)
+    for bench.clock.ahead_seconds in (365 * 86400, 0):
+        await sweep.run()
+    await bench.orphan()
+    bench.clock.ahead_seconds = GRACE + SETTINGS.sweep_interval_seconds
+    await sweep.run()
+    assert bench.files() == 5
+
+
 async def test_unrecognized_files_are_counted_and_kept(bench: PassBench) -> None:
     blob = await bench.put("key")
     leaf = shard_file(bench.engine.stores, blob, 0).parent

@@ -422,6 +422,16 @@ async def test_uploads_are_aborted_also_while_parts_come(bench: Bench) -> None:
     assert_consistent(bench.url)
 
 
+async def test_rules_still_run_after_a_clock_that_was_ahead_is_corrected(bench: Bench) -> None:
+    bucket = make_bucket(bench.url)
+    await bench.carry_out(bucket, EXPIRE_ALL)
+    next_year = "UPDATE lease SET cursor = jsonb_set(cursor, '{last,began}', %s) WHERE name = %s RETURNING 1"
+    assert rows(bench.url, next_year, [str(datetime.now(UTC).timestamp() + 365 * 86400), NAME])
+    await bench.put(bucket, "k")
+    await bench.job.run()
+    assert await bench.versions(bucket) == []
+
+
 async def test_a_bucket_that_is_gone_does_not_stop_the_pass(bench: Bench) -> None:
     gone, bucket = make_bucket(bench.url), make_bucket(bench.url)
     await bench.put(gone, "k")
