@@ -150,8 +150,9 @@ class PrimaryRecovery:
     def _restore(self, point: RestorePoint, settings: Mapping[str, str], findings: list[str]) -> Path | None:
         """Restore the database to `point` and return the first store on which that succeeds, or None."""
         targets = self._targets(point.size_bytes, point.mirror.store)
-        if not targets:
-            findings.append(f"No store has the {point.size_bytes >> 20} MiB free that the database needs.")
+        no_room = f"No store is writable and has the {point.size_bytes >> 20} MiB free that the database needs."
+        if not targets and no_room not in findings:
+            findings.append(no_room)
         for target in targets[:3]:
             extra = {"mirror": str(point.mirror.store), "path": str(target), "bytes": point.size_bytes}
             logger.warning("Rebuilding the embedded database from a mirror", extra=extra)
