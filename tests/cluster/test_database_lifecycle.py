@@ -348,6 +348,12 @@ def test_a_recovery_lists_the_unreadable_objects_beforehand(cluster: Cluster) ->
         assert checksums() == before
         return json.loads(result.stdout)
 
+    def uses_both_nodes() -> bool:
+        row, files = put("probe")
+        s3.delete_object(Bucket="photos", Key="probe", VersionId=row["version"])
+        return any(path.is_relative_to(second.stores[0]) for path in files)
+
+    eventually(uses_both_nodes, "new objects have a shard on the second node")
     (lost, all_shards), _, (remote, shards) = put("a"), put("a"), put("b")
     second.kill()
     first.stop()
