@@ -25,6 +25,16 @@ def descendants_of(pid: int) -> list[int]:
     return [each for child in children_of(pid) for each in (child, *descendants_of(child))]
 
 
+def family_of(pid: int) -> list[int]:
+    """Return the process and its descendants, including those that other threads have started."""
+    try:
+        threads = os.listdir(f"/proc/{pid}/task")
+    except (FileNotFoundError, ProcessLookupError):
+        return []
+    children = [int(child) for thread in threads for child in _read(pid, f"task/{thread}/children").split()]
+    return [pid, *(member for child in children for member in family_of(child))]
+
+
 def signal_all(pids: Iterable[int], number: int) -> None:
     """Send a signal to those of the processes that still exist."""
     for pid in pids:

@@ -70,7 +70,7 @@ class Member:
     def start(self, *flags: str, clock: str = "") -> None:
         """As `software` is now. `clock`: how much its clock is ahead ("+90s") or behind ("-2m"); skips without
         libfaketime."""
-        options = {**self.options, **(_clock(clock) if clock else {})}
+        options = {**self.options, **(clock_options(clock) if clock else {})}
         through = (*_WITH_NAMES, str(self.names)) if self.host.namespace is not None else ()
         with self.host.entered():
             self._node = Node(self.directory, options, *flags, through=through, software=self.software)
@@ -169,11 +169,16 @@ def read_only(drive: Path) -> Iterator[None]:
         subprocess.run(["mount", "-o", "remount,rw", str(drive)], check=True, capture_output=True)
 
 
-def _clock(offset: str) -> dict[str, str]:
+def clock_options(offset: str) -> dict[str, str]:
     """Only what the time of day is: timers and deadlines go on as they did."""
     if shutil.which("faketime") is None:
         pytest.skip("another clock needs faketime, which is not installed")
     found = subprocess.run(
         ["faketime", "-f", offset, "printenv", "LD_PRELOAD"], check=True, capture_output=True, text=True
     )
-    return {"LD_PRELOAD": found.stdout.strip(), "FAKETIME": offset, "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
+    return {
+        "LD_PRELOAD": found.stdout.strip(),
+        "FAKETIME": offset,
+        "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+        "PYTHONPATH": str(Path(__file__).parents[1] / "skewed_clock"),
+    }

@@ -1,4 +1,4 @@
-"""Simulates power loss by shutting down a loop-mounted ext4 file system without a flush.
+"""Simulates power loss by shutting down a loop-mounted ext4 or XFS file system without a flush.
 
 `cut` uses the same ioctl as xfstests. It discards dirty pages and uncommitted journal entries, so unsynced data is
 missing after the next mount. This requires root, CAP_SYS_ADMIN and loop devices.
@@ -19,23 +19,30 @@ _WITHOUT_LOG_FLUSH = 2
 UNMOUNT_SECONDS = 30.0
 DRIVE_BYTES = 2 << 30
 """Of a sparse file: it takes what is written."""
+_FORMAT_FLAGS = {"ext4": ("-F", "-E", "lazy_itable_init=0,lazy_journal_init=0"), "xfs": ("-f",)}
+FILE_SYSTEMS = tuple(_FORMAT_FLAGS)
 
 
 class CrashableDrive:
     """One drive, mounted at `path`."""
 
-    def __init__(self, directory: Path, name: str) -> None:
+    def __init__(self, directory: Path, name: str, file_system: str = "ext4") -> None:
         self._image = directory / f"{name}.img"
         self.path = directory / name
         with self._image.open("wb") as file:
             file.truncate(DRIVE_BYTES)
-        _run("mkfs.ext4", "-q", "-F", str(self._image))
+        _run(f"mkfs.{file_system}", "-q", *_FORMAT_FLAGS[file_system], str(self._image))
+        self.device = self._attach(self._image)
         self.path.mkdir()
         self.mount()
 
+    def _attach(self, image: Path) -> Path:
+        """Return the file that backs the loop device."""
+        return image
+
     def mount(self) -> None:
         """The file system recovers its journal, as after a power loss."""
-        _run("mount", "-o", "loop", str(self._image), str(self.path))
+        _run("mount", "-o", "loop", str(self.device), str(self.path))
 
     def unmount(self) -> None:
         """Waits for the last processes that used it, which may still be ending."""
@@ -66,7 +73,7 @@ class CrashableDrive:
             os.close(descriptor)
 
     def remove(self) -> None:
-        if self.path.is_mount():
+        if f" {self.path} " in Path("/proc/thread-self/mounts").read_text():  # A failed XFS refuses `stat`.
             self.unmount()
         self._image.unlink()
 

@@ -19,6 +19,7 @@ from tests.integration.node.conftest import Node
 from tests.support.node_process import PRESENT, Software, is_alive, read_credentials
 from tests.support.ports import free_ports
 from tests.support.postgres import Databases
+from tests.support.process_tree import family_of
 from tests.support.s3_node import App
 from tests.support.waiting import wait_until
 
@@ -130,7 +131,7 @@ class DriveNode:
         """Kill all processes of the node at once, so that none of them ends in order."""
         if self._life is None:
             return
-        family = _family(self._life.process.pid)
+        family = family_of(self._life.process.pid)
         subprocess.run(["kill", "-KILL", *map(str, family)], check=False, capture_output=True)
         self._life.process.wait()
         wait_until(lambda: not any(map(is_alive, family)), "all processes have ended")
@@ -181,14 +182,3 @@ def flip_byte(path: Path, offset: int) -> None:
         [byte] = file.read(1)
         file.seek(offset)
         file.write(bytes([byte ^ 0x10]))
-
-
-def _family(pid: int) -> list[int]:
-    """Return the process and its descendants, including those that other threads have started."""
-    children: list[str] = []
-    try:
-        for listing in Path(f"/proc/{pid}/task").glob("*/children"):
-            children += listing.read_text().split()
-    except OSError:
-        pass
-    return [*([pid] if is_alive(pid) else []), *(member for child in children for member in _family(int(child)))]
