@@ -190,6 +190,7 @@ nav:
   - Develop:
       - develop/layout.md
       - develop/testing.md
+      - develop/model-test.md
       - develop/measurements.md
       - develop/releasing.md
       - develop/adding-an-operation.md

@@ -1,0 +1,140 @@
+"""The table of all steps, and how a seed chooses a sequence of them. A new feature adds its steps here."""
+
+from __future__ import annotations
+
+import enum
+import random
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from tests.model import background_steps as background
+from tests.model import backup_steps as backups
+from tests.model import clients, crash_steps
+from tests.model import fault_steps as faults
+from tests.model import operator_steps as operator
+from tests.model.world import World
+
+
+class Trait(enum.Flag):
+    NONE = 0
+    CLIENT = enum.auto()
+    """The step checks its own responses, so the driver does not read everything afterwards."""
+    DISRUPTS = enum.auto()
+    """Requests may fail during the step."""
+    EXCLUSIVE = enum.auto()
+    """No other client may work during the step."""
+    WITH_DAMAGE = enum.auto()
+    """The step may run while data is lost. Before any other step, the operator deals with the loss."""
+    ONE_NODE = enum.auto()
+    THREE_MACHINES = enum.auto()
+
+
+@dataclass(frozen=True)
+class Kind:
+    run: Callable[[World, random.Random], None]
+    traits: Trait = Trait.NONE
+
+
+class Step(NamedTuple):
+    """A step makes its choices from its own seed, so it stays meaningful when other steps are removed."""
+
+    name: str
+    seed: int
+
+    def __str__(self) -> str:
+        return f"{self.name}:{self.seed}"
+
+
+def _client_kind(operation: Callable[[clients.Client], None]) -> Kind:
+    traits = Trait.CLIENT | Trait.EXCLUSIVE | Trait.WITH_DAMAGE
+    return Kind(lambda world, chance: world.client(chance).run(operation), traits)
+
+
+KINDS = {operation.__name__: _client_kind(operation) for operation in clients.OPERATIONS} | {
+    kind.run.__name__: kind
+    for kind in (
+        Kind(background.pack, Trait.WITH_DAMAGE | Trait.ONE_NODE),
+        Kind(background.move_to_tier, Trait.ONE_NODE),
+        Kind(background.replicate, Trait.EXCLUSIVE),
+        Kind(background.apply_lifecycle, Trait.EXCLUSIVE),
+        Kind(background.take_snapshot, Trait.ONE_NODE),
+        Kind(background.change_profile),
+        Kind(background.scrub),
+        Kind(backups.back_up, Trait.WITH_DAMAGE),
+        Kind(backups.back_up_without_the_key),
+        Kind(backups.restore, Trait.EXCLUSIVE | Trait.WITH_DAMAGE),
+        Kind(backups.restore_bucket, Trait.ONE_NODE),
+        Kind(backups.repair_from_backups, Trait.WITH_DAMAGE | Trait.ONE_NODE),
+        Kind(backups.recover, Trait.ONE_NODE),
+        Kind(operator.restart, Trait.DISRUPTS | Trait.WITH_DAMAGE),
+        Kind(operator.upgrade, Trait.ONE_NODE),
+        Kind(operator.set_recovery_window, Trait.ONE_NODE),
+        Kind(operator.rotate_key, Trait.DISRUPTS),
+        Kind(operator.add_or_remove_drive, Trait.ONE_NODE),
+        Kind(operator.replace_machine, Trait.DISRUPTS | Trait.THREE_MACHINES),
+        Kind(operator.undo_changes, Trait.EXCLUSIVE),
+        Kind(crash_steps.crash, Trait.DISRUPTS | Trait.ONE_NODE),
+        Kind(faults.kill, Trait.DISRUPTS),
+        Kind(faults.lose_power, Trait.DISRUPTS),
+        Kind(faults.fail_flushes, Trait.DISRUPTS | Trait.ONE_NODE),
+        Kind(faults.lose_drives, Trait.DISRUPTS),
+        Kind(faults.corrupt_drives),
+        Kind(faults.fill_drive, Trait.DISRUPTS | Trait.ONE_NODE),
+        Kind(faults.freeze_machine, Trait.DISRUPTS | Trait.THREE_MACHINES),
+        Kind(faults.cut_off_machine, Trait.DISRUPTS | Trait.THREE_MACHINES),
+        Kind(faults.fail_remote_store, Trait.DISRUPTS),
+        Kind(faults.jump_clock, Trait.ONE_NODE),
+        Kind(faults.lose_data, Trait.ONE_NODE),
+        Kind(faults.damage_backups, Trait.ONE_NODE),
+    )
+}
+
+_MOVES = "pack pack move_to_tier change_profile rotate_key apply_lifecycle"
+_FAULTS = (
+    "crash crash crash kill lose_power fail_flushes lose_drives corrupt_drives fill_drive freeze_machine "
+    "cut_off_machine replace_machine"
+)
+_STORIES = (
+    ("back_up", _MOVES, "lose_data", "back_up", "restore repair_from_backups repair_from_backups"),
+    ("take_snapshot set_recovery_window", "take_snapshot", "pack", f"move_to_tier {_MOVES}", "recover"),
+    ("move_to_tier", "fail_remote_store", "back_up_without_the_key damage_backups", "restore back_up restore_bucket"),
+    (_MOVES, _FAULTS, _FAULTS, "replicate undo_changes restore_bucket"),
+    ("add_or_remove_drive jump_clock undo_changes replicate scrub restart", _FAULTS, f"back_up {_MOVES}"),
+)
+"""Faults between features need several steps in order. A story takes one name from each of its strings."""
+_ON_THE_LAST_RELEASE = ("pack", "move_to_tier", "back_up", "take_snapshot")
+
+
+def draw_steps(seed: str, *, is_concurrent: bool) -> list[Step]:
+    """Return every story once, in a random order, with client steps in between."""
+    chance, excluded = random.Random(seed), Trait.ONE_NODE if is_concurrent else Trait.THREE_MACHINES
+    names: list[str] = []
+    if not is_concurrent and chance.random() < 0.25:
+        names += [*chance.sample(_ON_THE_LAST_RELEASE, 2), "upgrade"]
+    for story in chance.sample(_STORIES, len(_STORIES)):
+        for choices in story:
+            if possible := [name for name in choices.split() if excluded not in KINDS[name].traits]:
+                names.append(chance.choice(possible))
+    return with_clients(names, chance)
+
+
+def with_clients(names: Sequence[str], chance: random.Random) -> list[Step]:
+    """Put client steps before each of the named steps."""
+
+    def generate() -> Iterator[str]:
+        for position, name in enumerate(names):
+            count = chance.randint(5, 25) if position else 50
+            yield from (clients.draw_operation(chance).__name__ for _ in range(count))
+            yield name
+
+    return [Step(name, chance.randrange(10_000)) for name in generate()]
+
+
+def parse_steps(text: str) -> list[Step]:
+    """Parse steps such as `put:17 pack`. The seed defaults to 0."""
+    words = [word.partition(":") for word in text.split()]
+    for name, _, seed in words:
+        if name not in KINDS or not (seed or "0").isdecimal():
+            raise ValueError(f"{name}:{seed} is not a step. Write NAME or NAME:NUMBER, with one of: {', '.join(KINDS)}")
+    return [Step(name, int(seed or 0)) for name, _, seed in words]

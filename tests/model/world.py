@@ -1,0 +1,194 @@
+"""A deployment with its model, its remote store and its backups, and the checks that all steps share."""
+
+from __future__ import annotations
+
+import random
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from tests.model.clients import TIER, Client, draw_operation
+from tests.model.deployment import WAIT_SECONDS, Deployment
+from tests.model.observation import abort_uploads, call, observe
+from tests.model.reference import (
+    BUCKETS,
+    LAKE,
+    LOCKED,
+    NULL,
+    REPLICATED,
+    TABLE,
+    VERSIONED,
+    Model,
+    Version,
+    VersionName,
+    lost_in,
+    require,
+)
+from tests.support.iceberg import Catalog
+from tests.support.programs.faulty_proxy import FaultyProxy
+from tests.support.programs.other_stores import OtherStore
+from tests.support.requests.client_threads import ClientThreads
+from tests.support.s3_node import App
+
+TIER_BUCKET, REPLICA_BUCKET, REMOTE = "cold", "replicas", "offsite"
+LAKE_SHARDS = 4
+"""On one node, the warehouse has a profile of its own. Steps that destroy data can so spare the catalog's files."""
+_CLIENTS = 3
+_REPLICATION = f"""<ReplicationConfiguration><Role></Role><Rule>
+    <ID>all</ID><Priority>1</Priority><Status>Enabled</Status><Filter><Prefix></Prefix></Filter>
+    <DeleteMarkerReplication><Status>Disabled</Status></DeleteMarkerReplication>
+    <Destination><Bucket>arn:minio:replication::{REMOTE}:{REPLICA_BUCKET}</Bucket></Destination>
+    </Rule></ReplicationConfiguration>"""
+
+
+@dataclass
+class Backup:
+    id: str
+    began: float
+    ended: float
+    missing: set[VersionName]
+    """The versions whose content the backup lacks by its own account."""
+    is_damaged: bool = False
+
+
+@dataclass
+class World:
+    deployment: Deployment
+    remote_store: OtherStore
+    """The MinIO that holds the tier and the replicas."""
+    proxy: FaultyProxy
+    """The deployment's way to `remote_store`."""
+    place: Path
+    model: Model = field(default_factory=Model)
+    backups: list[Backup] = field(default_factory=list)
+    may_fail: bool = False
+    """Whether a fault excuses failed requests now."""
+    is_damaged: bool = False
+    """Whether data has been lost, and the operator has not dealt with that yet."""
+    has_snapshot: bool = False
+    shards_lost_since_snapshot: float = 0
+    """The most shards that one blob may have lost. Previous locations of data are kept, but not repaired."""
+    clock_was_ahead_until: float = 0.0
+    abandoned_on_tier: set[str] = field(default_factory=set)
+    """The remote objects that a recovered database cannot know."""
+
+    def __post_init__(self) -> None:
+        self.remote: Any = self.remote_store.s3()
+
+    @property
+    def app(self) -> App:
+        return self.deployment.apps[0]
+
+    def set_up(self) -> None:
+        for bucket in (TIER_BUCKET, REPLICA_BUCKET):
+            self.remote.create_bucket(Bucket=bucket)
+        self.remote.put_bucket_versioning(Bucket=REPLICA_BUCKET, VersioningConfiguration={"Status": "Enabled"})
+        store, rest = self.remote_store, self.deployment.rest
+        access = {"url": self.proxy.url, "access_key": store.access_key, "secret_key": store.secret_key}
+        rest("POST", "tiers/", name=TIER, bucket=TIER_BUCKET, prefix="first", **access)
+        rest("POST", "remotes/", tenant="default", name=REMOTE, **access)
+        self.reset_transfers()
+        for bucket in BUCKETS:
+            call(
+                self.app,
+                "PUT",
+                f"/{bucket}",
+                headers={"x-amz-bucket-object-lock-enabled": str(bucket == LOCKED).lower()},
+            )
+        versioning = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
+        for bucket in (VERSIONED, REPLICATED):
+            call(self.app, "PUT", f"/{bucket}", "versioning", versioning)
+        call(self.app, "PUT", f"/{REPLICATED}", "replication", _REPLICATION)
+        if not self.deployment.is_concurrent:
+            self.deployment.command("admin", "buckets", "set-profile", "--bucket", LAKE, "--profile", "2+2")
+        began = time.time()
+        Catalog(self.app, LAKE).create(location=f"s3://{LAKE}/{TABLE.key}")
+        self.model.commit({TABLE: (Version(),)}, began)
+
+    def client(self, chance: random.Random, number: int = 0) -> Client:
+        return Client(self.model, chance.choice(self.deployment.apps), chance, number, may_fail=self.may_fail)
+
+    def work(self, chance: random.Random, operations: int = 20) -> None:
+        """Let clients work for a while."""
+        if self.deployment.is_concurrent:
+            until = time.monotonic() + chance.uniform(0.2, 1) * operations
+            self.deployment.wait(lambda: time.monotonic() > until, "the clients have worked")
+            return
+        for _ in range(operations):
+            self.deployment.require_running()
+            self.client(chance).run(draw_operation(chance))
+
+    @contextmanager
+    def traffic(self, seed: str) -> Iterator[None]:
+        """Let several clients work during the block."""
+        clients = _Traffic(self, seed)
+        clients.start()
+        try:
+            yield
+        finally:
+            clients.stop()
+        require(not clients.violations, "\n".join(clients.violations))
+
+    def reset_transfers(self) -> None:
+        """Pause the tier and the remote on one node, where their work is a step."""
+        for path in (f"tiers/{TIER}/", f"remotes/default/{REMOTE}/"):
+            self.deployment.rest("PATCH", path, paused=not self.deployment.is_concurrent)
+
+    def tier_keys(self) -> set[str]:
+        pages = self.remote.get_paginator("list_objects_v2").paginate(Bucket=TIER_BUCKET)
+        return {entry["Key"] for page in pages for entry in page.get("Contents", [])}
+
+    def check(self, *, accept_losses: bool = False) -> None:
+        """Require that all reads and listings equal the model."""
+        self.model.compare(observe(self.app), accept_losses=accept_losses)
+        abort_uploads(self.app)
+
+    def verify(self) -> set[VersionName]:
+        """Require that `anvil verify` names exactly the lost versions. Return them and the degraded ones."""
+        outcome = self.deployment.command("verify", "--read", status=None)
+        findings = [row for row in outcome.json["findings"] if not row["upload"]]
+        named, lost = version_names(row for row in findings if row["state"] == "lost"), lost_in(self.model.state)
+        require(named == lost, f"`anvil verify` does not name exactly these lost versions: {sorted(lost)}. {outcome}")
+        require(outcome.status or not findings, f"`anvil verify` has findings. {outcome}")
+        if lost:
+            self.deployment.command("cluster", "status", status=1)
+        return version_names(findings)
+
+    def heal(self) -> None:
+        """Require that repairs restore full redundancy and a healthy status."""
+        last = []
+
+        def succeeds(*arguments: str) -> bool:
+            last[:] = [self.deployment.command(*arguments, status=None)]
+            return last[0].status == 0
+
+        try:
+            self.deployment.wait(
+                lambda: succeeds("repair", "run", "--wait", "--timeout", str(WAIT_SECONDS)), "all is repaired", 2
+            )
+            self.deployment.wait(lambda: succeeds("cluster", "status"), "the status is healthy", 2)
+        except AssertionError as error:
+            error.add_note("".join(map(str, last)))
+            raise
+
+
+def version_names(rows: Any) -> set[VersionName]:
+    return {(row["bucket"], row["key"], row["version"] or NULL) for row in rows}
+
+
+class _Traffic(ClientThreads):
+    def __init__(self, world: World, seed: str) -> None:
+        super().__init__(seed, _CLIENTS)
+        self._world = world
+
+    def _work(self, seed: str) -> None:
+        chance, number = random.Random(seed), self._threads.index(threading.current_thread())
+        try:
+            while not self._stop.wait(0.3):
+                self._world.client(chance, number).run(draw_operation(chance))
+        except Exception as error:
+            self.violations.append(f"Client {number}: {error!r}")
