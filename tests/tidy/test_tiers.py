@@ -55,7 +55,13 @@ def run_sample(folder: Path, *arguments: str, seed: str = "") -> str:
 
 def test_every_long_test_is_in_exactly_one_slice() -> None:
     tests = [f"test_{number}" for number in range(40)]
-    assert sorted(test for number in range(SLICES) for test in slice_of(tests, number)) == sorted(tests)
+    assert sorted(test for number in range(SLICES) for test in slice_of(tests, number, {})) == sorted(tests)
+
+
+def test_the_slices_cost_about_the_same() -> None:
+    costs = {f"test_{number:03}": 300.0 if number % SLICES == 0 else 30.0 for number in range(10 * SLICES)}
+    totals = [sum(map(costs.__getitem__, slice_of(costs, number, costs))) for number in range(SLICES)]
+    assert max(totals) - min(totals) <= 30
 
 
 def test_a_commit_selects_some_long_tests_and_all_others(tmp_path: Path) -> None:
