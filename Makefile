@@ -183,7 +183,7 @@ endif
 .PHONY: test-tools
 test-tools: $(SLOW_TEST_TOOLS) ## Install the clients and programs that the slow tests need
 
-# Proofs have their own targets, except for their tests that are marked `long`.
+# `make proof` runs the proofs. Their tests that are marked `long` also run with the long tests.
 WITH_PROOFS := -o "python_files=test_*.py proof_of_*.py"
 # Each run of the slow tests includes one slice of the long tests: that of the commit, unless SLICE names another.
 SLOW_SLICE = $(or $(SLICE),$(shell git rev-parse HEAD 2>/dev/null),0)
@@ -267,20 +267,6 @@ request-cost: $(DEV_STAMP) ## Count calls and SQL statements of requests; ARGS=-
 backup-cost: $(DEV_STAMP) ## Check that backups of ten times the data take ten times as long and no more memory: ARGS="--help"
 	$(BIN)/python -m benchmarks.backup_cost $(ARGS)
 
-ROUNDS ?= 50
-.PHONY: crash
-crash: $(DEV_STAMP) ## Kill parts of a loaded node again and again and read everything back: make crash ROUNDS=50
-	$(BIN)/python -m tests.faults.crash_rounds --rounds $(ROUNDS) --stores 6 $(ARGS)
-	$(BIN)/python -m tests.faults.crash_rounds --rounds $$(( ($(ROUNDS) + 4) / 5 )) --stores 1 $(ARGS)
-
-.PHONY: drive-proof
-drive-proof: $(DEV_STAMP) ## Destroy every pair of a loaded node's drives in turn, and see that nothing is lost
-	@$(BIN)/pytest -q -s tests/faults/proof_of_drive_loss.py $(ARGS)
-
-.PHONY: start-time
-start-time: $(DEV_STAMP) ## Measure whether a node's second start takes under three seconds
-	@$(BIN)/pytest -q tests/integration/node/proof_of_start_time.py $(ARGS)
-
 .PHONY: mirror-cost
 mirror-cost: $(DEV_STAMP) ## Measure what the database's mirrors cost, and the time of a recovery: ARGS="--help"
 	$(BIN)/python -m benchmarks.mirror_cost $(ARGS)
@@ -312,64 +298,6 @@ NODES ?= 100
 simulation: $(DEV_STAMP) ## Play clusters that lose datagrams and members: make simulation SEEDS=500 NODES=100, ARGS="--help"
 	$(BIN)/python -m tests.simulation --seeds $(SEEDS) --nodes $(NODES) $(ARGS)
 
-HISTORIES ?= 10000
-.PHONY: file-histories
-file-histories: $(DEV_STAMP) ## Let three people edit and sync a shared SQLite file, with kills, in random histories: HISTORIES=10000
-	$(BIN)/python -m tests.faults.file_histories --histories $(HISTORIES) $(ARGS)
-
-MINUTES ?= 30
-.PHONY: cluster-proof
-cluster-proof: $(DEV_STAMP) system-packages ## Kill, cut off, add and drain nodes under load, and see that nothing is lost
-	@$(BIN)/pytest -q -s tests/cluster/proof_of_losses.py tests/cluster/proof_of_growth.py tests/cluster/proof_of_node_changes.py $(ARGS)
-
-.PHONY: production-proof
-production-proof: $(DEV_STAMP) system-packages ## Kill, freeze, cut off and wipe each node of a three-node cluster: ARGS="-k frozen"
-	@$(BIN)/pytest -q -s -x tests/cluster/proof_of_production_cluster.py $(ARGS)
-
-.PHONY: pause-proof
-pause-proof: $(DEV_STAMP) test-tools ## Fail the primary's machine under real clients, and print their pauses: LOAD=light ARGS="-k run1"
-	@$(BIN)/pytest -q -s -x tests/cluster/proof_of_fast_failover.py $(ARGS)
-
-.PHONY: load-proof
-load-proof: $(DEV_STAMP) test-tools ## Show that an hour of full load causes no failover: MINUTES=10
-	@$(BIN)/pytest -q -s tests/cluster/proof_of_full_load.py
-
-.PHONY: pack-proof
-pack-proof: $(DEV_STAMP) system-packages ## Kill the primary's machine at each step of packing and compaction
-	@$(BIN)/pytest -q -s tests/cluster/proof_of_packs.py
-
-.PHONY: slow-drive-proof
-slow-drive-proof: $(DEV_STAMP) ## Delay one drive by 200 ms, then let it hang, and measure requests (needs root and FUSE)
-	@$(BIN)/pytest -q -s tests/faults/proof_of_slow_drive.py
-
-.PHONY: iceberg-proof
-iceberg-proof: $(DEV_STAMP) test-tools ## Kill the primary's machine while eight writers append to an Iceberg table
-	@$(BIN)/pytest -q -s tests/cluster/proof_of_iceberg.py
-
-.PHONY: restore-proof
-restore-proof: $(DEV_STAMP) test-tools ## Back up a cluster while its tier fails one request in ten, destroy it, and restore it
-	@$(BIN)/pytest -q -s tests/cluster/proof_of_restore.py
-
-.PHONY: spark-proof
-spark-proof: $(DEV_STAMP) $(INTEROP_STAMP) ## Run Spark against the Iceberg catalog: make spark-proof SPARK_HOME=/opt/spark
-	@$(BIN)/pytest -q tests/interop/proof_of_spark.py
-
-.PHONY: monitoring-proof
-monitoring-proof: $(DEV_STAMP) system-packages ## Fail a drive and nodes while Prometheus evaluates alerts on MinIO's metrics
-	@$(BIN)/pytest -q -s tests/cluster/proof_of_minio_monitoring.py
-
-.PHONY: stripe-proof
-stripe-proof: $(DEV_STAMP) system-packages ## Upgrade three machines of four drives to 8+4, then take drives and machines away
-	@$(BIN)/pytest -q -s tests/cluster/proof_of_wide_stripes.py $(ARGS)
-
-.PHONY: drive-loss-proof
-drive-loss-proof: $(DEV_STAMP) system-packages ## Destroy 30 sets of four drives in three machines under load, the database's included
-	@$(BIN)/pytest -q -s -x tests/cluster/proof_of_drive_losses.py $(ARGS)
-
-.PHONY: lifecycle-proof
-lifecycle-proof: $(DEV_STAMP) system-packages ## Upgrade, grow, shrink and restore a cluster that began as a single node
-	@$(BIN)/pytest -q -s -x tests/cluster/proof_of_cluster_lifecycle.py $(ARGS)
-
 # A commit, tag or branch; by default `upgrade` takes all of tests/upgrade/releases.txt, and the others the latest.
 FROM ?=
 .PHONY: upgrade
@@ -396,51 +324,13 @@ WAGTAIL ?= .cache/wagtail-$(call checksum,tests/upgrade/wagtail.txt)
 $(WAGTAIL):
 	@$(PYTHON) -m venv $@ && $@/bin/python $(PIP_INSTALL) -r tests/upgrade/wagtail.txt || { rm -rf $@; exit 1; }
 
-.PHONY: media-proof
-media-proof: $(DEV_STAMP) $(WAGTAIL) system-packages ## Upgrade three nodes in turn while Wagtail keeps its media there
-	@UPGRADE_FROM=$(FROM) WAGTAIL=$(WAGTAIL) $(BIN)/pytest -q -s tests/upgrade/proof_of_application.py $(ARGS)
-
-.PHONY: linearizability
-linearizability: $(DEV_STAMP) system-packages ## Check what clients of a tormented cluster saw: make linearizability SECONDS=600
-	@LINEARIZABILITY_SECONDS=$(SECONDS) $(BIN)/pytest -q -s tests/cluster/proof_of_order.py $(ARGS)
-
-# Below 1 it leaves more of the machine to others.
-PACE ?= 1
-.PHONY: watch-proof
-watch-proof: $(DEV_STAMP) system-packages ## Check that watches of a failing cluster miss nothing: make watch-proof MINUTES=60
-	@WATCH_MINUTES=$(MINUTES) WATCH_PACE=$(PACE) $(BIN)/pytest -q -s tests/cluster/proof_of_watches.py $(ARGS)
-
-.PHONY: site-proof
-site-proof: $(DEV_STAMP) ## Check that two sites that replicate to each other agree after faults: make site-proof MINUTES=60
-	@SITE_MINUTES=$(MINUTES) $(BIN)/pytest -q -s tests/cluster/proof_of_sites.py $(ARGS)
-
-.PHONY: search-proof
-search-proof: $(DEV_STAMP) ## Check that text indexes of a failing node agree with their buckets: make search-proof MINUTES=30
-	$(BIN)/python -m tests.faults.search_rounds --minutes $(MINUTES) $(ARGS)
-
-.PHONY: opensearch-proof
-opensearch-proof: $(DEV_STAMP) ## Run the tests of OpenSearch against a real one: make opensearch-proof OPENSEARCH_HOME=/opt/opensearch
-	$(BIN)/python -m tests.support.programs.real_open_search $(OPENSEARCH_HOME) $(ARGS)
-
-.PHONY: failover-proof
-failover-proof: $(DEV_STAMP) ## Kill the primary PostgreSQL twice while Patroni watches over it (needs etcd)
-	@$(BIN)/pytest -q -s tests/faults/proof_of_failover.py $(ARGS)
-
-.PHONY: upload-proof
-upload-proof: $(DEV_STAMP) system-packages ## Upload 2 GiB from Chromium with the network cut once, and compare the bytes
-	@$(BIN)/pytest -q -s tests/browser/proof_of_upload.py $(ARGS)
-
-.PHONY: undelete-proof
-undelete-proof: $(DEV_STAMP) $(NPM_STAMP) system-packages ## Delete and restore a folder of 100,000 objects in Chromium
-	@$(BIN)/pytest -q -s tests/browser/proof_of_undelete.py $(ARGS)
-
-.PHONY: native-proofs
-native-proofs: $(DEV_STAMP) system-packages ## Crashes, lost stores, upgrades, S3 and limits with native code, without it, and while it fails
-	@$(BIN)/python -m tests.native_proofs $(ARGS)
+.PHONY: proof
+proof: $(DEV_STAMP) $(if $(NAME),test-tools) $(if $(filter media,$(NAME)),$(WAGTAIL)) ## Run a proof: make proof NAME=model; without NAME, list them
+	@UPGRADE_FROM=$(FROM) WAGTAIL=$(WAGTAIL) $(BIN)/python -m tests.proofs $(NAME) $(ARGS)
 
 .PHONY: soak
 soak: $(DEV_STAMP) ## Load a node for long and see that nothing grows: make soak MINUTES=30, ARGS="--help"
-	$(BIN)/python -m benchmarks.soak --minutes $(MINUTES) $(ARGS)
+	$(BIN)/python -m benchmarks.soak --minutes $(or $(MINUTES),30) $(ARGS)
 
 # --- Packages -----------------------------------------------------------------------------------------------------
 

@@ -1,6 +1,6 @@
 """Deletes and restores a folder of 100,000 objects in Chromium.
 
-Run it with `make undelete-proof`, and add `OBJECTS=2000` for a smaller folder.
+Run it with `make proof NAME=undelete`, and add `OBJECTS=2000` for a smaller folder.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""2 GiB from Chromium into a bucket, with the network cut once. Takes minutes and 6 GB: `make upload-proof`."""
+"""2 GiB from Chromium into a bucket, with the network cut once. Takes minutes and 6 GB: `make proof NAME=upload`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""One cluster from a single node to six nodes and to its restore: `make lifecycle-proof`.
+"""One cluster from a single node to six nodes and to its restore: `make proof NAME=lifecycle`.
 
 The machines are network namespaces. They know each other by DNS names, and run under an unprivileged account.
 """

@@ -1,4 +1,4 @@
-"""Three machines of four drives survive the loss of any four drives under load: `make drive-loss-proof`."""
+"""Three machines of four drives survive the loss of any four drives under load: `make proof NAME=drive-loss`."""
 
 from __future__ import annotations
 

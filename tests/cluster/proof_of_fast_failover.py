@@ -1,4 +1,4 @@
-"""Clients see a pause but no error when the primary's machine fails: `make pause-proof`.
+"""Clients see a pause but no error when the primary's machine fails: `make proof NAME=pause`.
 
 All selected scenarios share one cluster and one load, whose complete history is checked at the end.
 """
@@ -6,6 +6,7 @@ All selected scenarios share one cluster and one load, whose complete history is
 from __future__ import annotations
 
 import os
+import statistics
 import time
 from collections import ChainMap
 from collections.abc import Iterator
@@ -19,9 +20,12 @@ from tests.support.cluster.production import production_cluster
 from tests.support.cluster.production_load import Load, retry, under_load
 
 FAULTS = [faults.frozen, faults.killed, faults.cut_off, faults.restarted, faults.lost_drive]
-RUNS = [f"run{number}" for number in range(1, 6)]
+RUNS = int(os.environ.get("RUNS", "5"))
 IS_DENSE = os.environ.get("LOAD") != "light"
 """The dense load finds more races, but saturates two cores, which lengthens the pauses."""
+USUAL_SECONDS = {"reads": 4.0, "writes": 12.0} if IS_DENSE else {"reads": 2.0, "writes": 10.0}
+"""The pauses that the README and the manual promise for the loss of the primary's machine, as medians of the runs."""
+MAX_SECONDS = 30.0
 FAULT_SECONDS = 14.0
 """With the recovery, this keeps elections 20 s apart. A second one within that time has to wait."""
 
@@ -39,13 +43,23 @@ def load(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Load]:
 
 
 @pytest.mark.parametrize("fault", [*FAULTS, faults.stalled, faults.cut_from_etcd])
-@pytest.mark.parametrize("run", RUNS)
-def test_small_requests_only_pause(load: Load, fault: faults.Fault, run: str) -> None:
+def test_small_requests_only_pause(load: Load, fault: faults.Fault) -> None:
+    runs = [_measure_pauses(load, fault) for _ in range(RUNS)]
+    for kind, usual_seconds in USUAL_SECONDS.items():
+        pauses = [run[kind] for run in runs]
+        assert max(pauses) <= MAX_SECONDS, f"{kind} paused for {pauses}"
+        assert fault not in FAULTS or statistics.median(pauses) <= usual_seconds, f"{kind} paused for {pauses}"
+
+
+def _measure_pauses(load: Load, fault: faults.Fault) -> dict[str, float]:
+    """Return the longest read and the longest write on the other nodes."""
     cluster, primary = load.cluster, load.cluster.primary
     with repeating(ChainMap(*(dict(small_requests(cluster, each)) for each in cluster.others(primary)))) as clients:
         print(f"\n{time.strftime('%X')} {fault.__name__} {primary.host.name}:", end=" ")
         faults.survive(load, fault, primary, min_seconds=FAULT_SECONDS)
-    print(", ".join(f"{name} {max(client.durations):.1f} s" for name, client in sorted(clients.items())))
+    longest = {name: max(client.durations) for name, client in sorted(clients.items())}
+    print(", ".join(f"{name} {seconds:.1f} s" for name, seconds in longest.items()))
+    return {kind: max(longest[name] for name in longest if name.startswith(kind)) for kind in USUAL_SECONDS}
 
 
 @pytest.mark.parametrize("fault", FAULTS)

@@ -1,4 +1,4 @@
-"""An hour of full load causes no failover: `make load-proof`."""
+"""An hour of full load causes no failover: `make proof NAME=load`."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """One node grows to three. Its objects are re-encoded while they are read, and survive the loss of that node.
 
-It is part of `make cluster-proof` and of the long tests.
+It is part of `make proof NAME=cluster` and of the long tests.
 """
 
 from __future__ import annotations

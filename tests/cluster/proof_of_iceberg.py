@@ -1,4 +1,4 @@
-"""Eight pyiceberg writers on two nodes append to one table while the primary's machine dies: `make iceberg-proof`."""
+"""Eight pyiceberg writers append to one table while the primary's machine dies: `make proof NAME=iceberg`."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Six nodes under a mixed load that lose nodes and each other: no acknowledged write is lost, and all heals.
 
-Takes minutes: `make cluster-proof`, not `make test`.
+Takes minutes: `make proof NAME=cluster`, not `make test`.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """A seventh node joins six loaded ones, then one of the six is drained and removed, while clients read.
 
 Only what the new node is due moves, and to it alone; reads stay quick; a node is removed only when it is empty; nothing
-is lost. Prints its figures. Takes minutes: `make cluster-proof`, not `make test`.
+is lost. Prints its figures. Takes minutes: `make proof NAME=cluster`, not `make test`.
 """
 
 from __future__ import annotations

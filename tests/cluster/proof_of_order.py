@@ -1,6 +1,6 @@
 """Objects are linearizable registers, whatever happens to the nodes: single keys, any node, conditions too.
 
-The long tests include a short run. For a longer one, use `make linearizability SECONDS=600`.
+The long tests include a short run. For a longer one, use `make proof NAME=linearizability MINUTES=10`.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from tests.support.cluster.cluster import running_cluster
 from tests.support.cluster.nemesis import Nemesis
 from tests.support.cluster.register_clients import BUCKET, RegisterClients
 
-SECONDS = float(os.environ.get("LINEARIZABILITY_SECONDS", "30"))
+SECONDS = 60 * float(os.environ.get("MINUTES", "0.5"))
 NODES = 5
 CLIENTS = 10
 PATIENCE_SECONDS = 6.0

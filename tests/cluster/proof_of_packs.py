@@ -1,4 +1,4 @@
-"""The primary's machine dies at each step of packing and compaction: `make pack-proof`."""
+"""The primary's machine dies at each step of packing and compaction: `make proof NAME=pack`."""
 
 from __future__ import annotations
 

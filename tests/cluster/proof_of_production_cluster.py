@@ -1,4 +1,4 @@
-"""Three machines survive every fault of any one of them, and a power loss of all: `make production-proof`.
+"""Three machines survive every fault of any one of them, and a power loss of all: `make proof NAME=production`.
 
 All selected scenarios share one cluster and one load, whose complete history is checked at the end.
 """

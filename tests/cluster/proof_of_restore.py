@@ -1,4 +1,4 @@
-"""A full cluster is backed up through a failing tier, destroyed and restored: `make restore-proof`."""
+"""A full cluster is backed up through a failing tier, destroyed and restored: `make proof NAME=restore`."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Two clusters that replicate to each other agree exactly after any faults, and lack nothing that was acknowledged.
 
-The long tests include a short run. For a longer one, use `make site-proof MINUTES=60`.
+The long tests include a short run. For a longer one, use `make proof NAME=site MINUTES=60`.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 from tests.support.sites import BUCKET, Site
 from tests.support.waiting import wait_until
 
-SECONDS = 60 * float(os.environ.get("SITE_MINUTES", "0.5"))
+SECONDS = 60 * float(os.environ.get("MINUTES", "0.5"))
 ROUND_SECONDS = 120.0
 """After each, both sites must come to agree."""
 CALM_SECONDS = 5.0

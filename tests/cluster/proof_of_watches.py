@@ -1,6 +1,6 @@
 """Watches miss no change and keep the order within a key, whatever happens to the nodes and to the watching programs.
 
-The long tests include a short run. For a longer one, use `make watch-proof MINUTES=60`.
+The long tests include a short run. For a longer one, use `make proof NAME=watch MINUTES=60`.
 `PACE=0.2` leaves most of the machine to others: clients pause between requests, and faults are rarer.
 """
 
@@ -25,8 +25,8 @@ from tests.support.crashes.crash_load import PLAIN, VERSIONED, Ledgers, Load
 from tests.support.metadata import rows
 from tests.support.waiting import wait_until
 
-SECONDS = 60 * float(os.environ.get("WATCH_MINUTES", "0.5"))
-PACE = float(os.environ.get("WATCH_PACE") or "1")
+SECONDS = 60 * float(os.environ.get("MINUTES", "0.5"))
+PACE = float(os.environ.get("PACE") or "1")
 PAUSE_SECONDS = 0.25 * (1 / PACE - 1)
 ROUND_SECONDS = 300.0
 """After each, all that was committed until then must have been told."""

@@ -1,4 +1,4 @@
-"""The commands of "A production cluster", and one scenario of `make production-proof`."""
+"""The commands of "A production cluster", and one scenario of `make proof NAME=production`."""
 
 from __future__ import annotations
 

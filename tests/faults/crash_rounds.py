@@ -1,7 +1,7 @@
 """The crash proof: a whole node under load, killed in part or as a whole at random instants, again and again.
 
 After every kill each key, version and bucket is read back and judged by the ledger; at the end no file is left
-that no row names. `python -m tests.faults.crash_rounds --rounds 50` (`make crash`); a seed repeats what is drawn.
+that no row names. Run it with `make proof NAME=crash`. A seed repeats what is drawn.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
-"""`make file-histories`: three people write in their copies of a file and sync now and then; answers get lost and syncs
-are killed. In the end all files must be equal and verify, and pass the checks of the workload
-(`tests/support/histories`).
+"""Three people write in their copies of a file and synchronize them: `make proof NAME=file-histories`.
+
+Responses get lost and syncs are killed. In the end all files must be equal and verify, and pass the checks of the
+workload (`tests/support/histories`).
 
 A seed gives the same history each time. Ends with status 1 where one failed, and prints the command that shows it.
 """
@@ -175,7 +176,7 @@ def _save_time() -> None:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="make file-histories", description=__doc__)
+    parser = argparse.ArgumentParser(prog="make proof NAME=file-histories", description=__doc__)
     parser.add_argument("--histories", type=int, default=10_000, help="how many (default 10000)")
     parser.add_argument("--first", type=int, default=0, help="the seed of the first (default 0)")
     parser.add_argument("--workload", choices=WORKLOADS, help="only this one (default: each seed runs both)")
@@ -189,7 +190,7 @@ def main() -> int:
                     seen += live_through(name, seed, Path(folder))
                 except Exception:  # whatever a sync raises is a finding
                     failed.append(seed)
-                    again = f'make file-histories HISTORIES=1 ARGS="--first {seed} --workload {name}"'
+                    again = f'make proof NAME=file-histories HISTORIES=1 ARGS="--first {seed} --workload {name}"'
                     print(f"seed {seed} failed: {again}\n{traceback.format_exc()}", flush=True)
         if done % TOLD_EVERY == 0 or done == options.histories:
             counts = "".join(f"{count} {name}, " for name, count in sorted(seen.items()))

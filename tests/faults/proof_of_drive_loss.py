@@ -1,4 +1,4 @@
-"""Every set of drives that a profile promises to survive is destroyed in turn under load: `make drive-proof`."""
+"""Every set of drives that a profile promises to survive is destroyed in turn under load: `make proof NAME=drive`."""
 
 from __future__ import annotations
 

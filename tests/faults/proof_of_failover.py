@@ -1,6 +1,6 @@
 """Patroni watches over the databases' servers and promotes the standby by itself, twice: no acknowledged write is lost.
 
-Run it with `make failover-proof`.
+Run it with `make proof NAME=failover`.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
 After each round, when nobody writes any more, every document of an index is compared with the bucket's objects. In some
 rounds the builder stands still meanwhile, and what the journal had for it is gone.
 
-    python -m tests.faults.search_rounds --minutes 30        # make search-proof; a seed repeats what is drawn
+    python -m tests.faults.search_rounds --minutes 30        # make proof NAME=search; a seed repeats what is drawn
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A short run of the crash proof. `make crash` runs more rounds."""
+"""A short run of the crash proof. `make proof NAME=crash` runs more rounds."""
 
 from __future__ import annotations
 

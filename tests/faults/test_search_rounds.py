@@ -1,4 +1,4 @@
-"""A short run of the search proof. `make search-proof` runs more rounds."""
+"""A short run of the search proof. `make proof NAME=search` runs more rounds."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Spark against the Iceberg catalog: `make spark-proof SPARK_HOME=/opt/spark`."""
+"""Spark against the Iceberg catalog: `make proof NAME=spark SPARK_HOME=/opt/spark`."""
 
 from __future__ import annotations
 

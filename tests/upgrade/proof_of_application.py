@@ -1,7 +1,7 @@
 """Wagtail keeps its media on three nodes of a released version behind Caddy, and each gets this version in its turn.
 
 No editor and no visitor sees an error, though browsers try nothing again, and all media stay as they were.
-Takes minutes: `make media-proof`, not `make test`.
+Takes minutes: `make proof NAME=media`, not `make test`.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
 """Words of text indexes in OpenSearch: the same documents are found as in the database, whoever asks, and what is lost
-there is built anew. `make opensearch-proof` runs this against a real OpenSearch."""
+there is built anew. `make proof NAME=opensearch` runs this against a real OpenSearch."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`make start-time`: measures a node's second start. It depends on the machine's speed, so no test suite runs it."""
+"""`make proof NAME=start-time` measures a node's second start. No test suite runs it, as it depends on the machine."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The first histories of `make file-histories`, and proof that their checks detect faults."""
+"""The first histories of `make proof NAME=file-histories`, and proof that their checks detect faults."""
 
 from __future__ import annotations
 

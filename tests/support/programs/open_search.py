@@ -1,7 +1,8 @@
 """A fake OpenSearch server on 127.0.0.1 with the features that text indexes use.
 
 It implements and validates aliases, bulk requests with external versions, refreshes, searches and delete-by-query as
-documented. With `make opensearch-proof`, a real server responds instead, with the same password and simulated outages.
+documented. With `make proof NAME=opensearch`, a real server responds instead, with the same password and simulated
+outages.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
 """Searches in OpenSearch find what PostgreSQL's would, and tell nothing of documents that the caller may not read.
-`make opensearch-proof` runs this against a real OpenSearch."""
+`make proof NAME=opensearch` runs this against a real OpenSearch."""
 
 from __future__ import annotations
 

@@ -1,0 +1,123 @@
+"""The table of the proofs, which take too long for CI. `make proof NAME=...` runs one, and `make proof` lists them."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from string import Template
+
+
+@dataclass(frozen=True)
+class Proof:
+    summary: str
+    command: str
+    """The arguments of Python. A word may name a variable of `defaults`, as in `$MINUTES`."""
+    defaults: Mapping[str, str] = field(default_factory=dict)
+    """The variables that the proof reads from the environment, which `make` fills from its command line."""
+
+
+def _pytest(*names: str, stop_early: bool = False) -> str:
+    """Return the command for proof files, given as TIER/NAME. With `stop_early`, their tests share one cluster."""
+    files = (f"tests/{tier}/proof_of_{name}.py" for tier, _, name in (each.rpartition("/") for each in names))
+    return f"-m pytest -q -s {'-x ' if stop_early else ''}{' '.join(files)}"
+
+
+PROOFS = {
+    "model": Proof("Run random steps of all kinds against a reference model", "-m tests.model"),
+    "power-loss": Proof(
+        "Cut a node's power at each fail point, on ext4 and XFS", _pytest("model/power_loss", stop_early=True)
+    ),
+    "sanitizers": Proof("Test and fuzz the C code under AddressSanitizer and UBSan", "-m tests.sanitizers"),
+    "crash": Proof(
+        "Kill parts of a loaded node again and again",
+        "-m tests.faults.crash_rounds --rounds $ROUNDS --stores $STORES",
+        {"ROUNDS": "50", "STORES": "6"},
+    ),
+    "drive": Proof("Destroy every pair of a loaded node's drives in turn", _pytest("faults/drive_loss")),
+    "slow-drive": Proof("Delay one drive by 200 ms, and then let it hang", _pytest("faults/slow_drive")),
+    "start-time": Proof("Require that a node's second start is quick", _pytest("integration/node/start_time")),
+    "search": Proof(
+        "Compare the text indexes of a failing node with their buckets",
+        "-m tests.faults.search_rounds --minutes $MINUTES",
+        {"MINUTES": "30"},
+    ),
+    "file-histories": Proof(
+        "Edit and synchronize a shared SQLite file, with kills",
+        "-m tests.faults.file_histories --histories $HISTORIES",
+        {"HISTORIES": "10000"},
+    ),
+    "native": Proof("Repeat other proofs with native code, without it, and while it fails", "-m tests.native_proofs"),
+    "cluster": Proof(
+        "Kill, cut off, add and drain nodes under load",
+        _pytest("cluster/losses", "cluster/growth", "cluster/node_changes"),
+    ),
+    "production": Proof(
+        "Kill, freeze, cut off and wipe each of three machines", _pytest("cluster/production_cluster", stop_early=True)
+    ),
+    "pause": Proof(
+        "Fail the primary's machine, and limit the pauses of real clients",
+        _pytest("cluster/fast_failover", stop_early=True),
+        {"LOAD": "dense", "RUNS": "5"},
+    ),
+    "load": Proof("Require that full load causes no failover", _pytest("cluster/full_load"), {"MINUTES": "60"}),
+    "pack": Proof("Kill the primary's machine at each step of packing", _pytest("cluster/packs")),
+    "iceberg": Proof("Kill the primary's machine while eight writers append to a table", _pytest("cluster/iceberg")),
+    "restore": Proof("Back up a cluster through a failing tier, destroy it and restore it", _pytest("cluster/restore")),
+    "monitoring": Proof(
+        "Fail a drive and nodes while Prometheus evaluates alerts", _pytest("cluster/minio_monitoring")
+    ),
+    "stripe": Proof(
+        "Upgrade three machines to 8+4, and take drives and machines away", _pytest("cluster/wide_stripes")
+    ),
+    "drive-loss": Proof(
+        "Destroy 30 sets of four drives in three machines", _pytest("cluster/drive_losses", stop_early=True)
+    ),
+    "lifecycle": Proof(
+        "Upgrade, grow, shrink and restore a cluster", _pytest("cluster/cluster_lifecycle", stop_early=True)
+    ),
+    "linearizability": Proof(
+        "Check the order of operations in a failing cluster", _pytest("cluster/order"), {"MINUTES": "30"}
+    ),
+    "watch": Proof(
+        "Require that the watches of a failing cluster miss nothing",
+        _pytest("cluster/watches"),
+        {"MINUTES": "30"},
+    ),
+    "site": Proof("Require that two replicating sites agree after faults", _pytest("cluster/sites"), {"MINUTES": "30"}),
+    "failover": Proof("Kill the primary of your own PostgreSQL twice under Patroni", _pytest("faults/failover")),
+    "media": Proof("Upgrade three nodes while Wagtail keeps its media there", _pytest("upgrade/application")),
+    "upload": Proof("Upload 2 GiB from Chromium with the network cut once", _pytest("browser/upload")),
+    "undelete": Proof("Delete and restore a folder in Chromium", _pytest("browser/undelete"), {"OBJECTS": "100000"}),
+    "spark": Proof("Run the Spark in SPARK_HOME against the catalog", _pytest("interop/spark")),
+    "opensearch": Proof(
+        "Run the tests of OpenSearch against a real one",
+        "-m tests.support.programs.real_open_search $OPENSEARCH_HOME",
+        {"OPENSEARCH_HOME": "/opt/opensearch"},
+    ),
+}
+
+
+def listing() -> str:
+    lines = ["Run one with: make proof NAME=model"]
+    for name, proof in PROOFS.items():
+        defaults = " ".join(f"{variable}={value}" for variable, value in proof.defaults.items())
+        lines.append(f"  {name:16} {proof.summary}{f' ({defaults})' if defaults else ''}")
+    return "\n".join(lines)
+
+
+def main(name: str = "", *arguments: str) -> int:
+    if name not in PROOFS:
+        print(
+            f"There is no proof {name!r}. {listing()}" if name else listing(), file=sys.stderr if name else sys.stdout
+        )
+        return 2 if name else 0
+    proof = PROOFS[name]
+    environment = {**proof.defaults, **os.environ}
+    words = [Template(word).substitute(environment) for word in proof.command.split()]
+    return os.execve(sys.executable, [sys.executable, *words, *arguments], environment)
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]))
