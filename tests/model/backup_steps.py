@@ -26,7 +26,6 @@ from tests.model.reference import (
 )
 from tests.model.single_node import PARITY, SingleNode
 from tests.model.world import TIER_BUCKET, Backup, World, version_names
-from tests.support.crashes.drive_node import destroy
 
 _LACKING = re.compile(r"lacks the content of '(.+)' in (\w+)(?: \(version (\S+)\))?\.$", re.MULTILINE)
 
@@ -120,7 +119,7 @@ def recover(world: World, chance: random.Random) -> None:
         take_snapshot(world, chance)
     before = {(*name, version.digest) for name, version in by_version(world.model.state).items()}
     node.kill()
-    destroy(*(store / name for store in node.stores for name in ("postgres", "mirror")))
+    node.erase(*(store / name for store in node.stores for name in ("postgres", "mirror")))
     outcome = node.command("recover", status=None)
     require(outcome.status in (0, 4), f"The recovery has failed. {outcome}")
     instant = datetime.fromisoformat(outcome.json["instant"]).timestamp()

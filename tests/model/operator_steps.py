@@ -14,7 +14,6 @@ from tests.model.reference import VERSIONED, Name, Version, Versions, current, r
 from tests.model.single_node import DRIVES, SingleNode
 from tests.model.three_machines import ThreeMachines
 from tests.model.world import World
-from tests.support.crashes.drive_node import destroy
 from tests.support.node_process import PRESENT, node_environment
 from tests.support.waiting import next_second, wait_until
 
@@ -77,7 +76,7 @@ def add_or_remove_drive(world: World, chance: random.Random) -> None:
     world.heal()
     node.in_use = [drive for drive in node.in_use if drive.path != store.parent]
     node.restart()
-    destroy(store)
+    node.erase(store)
     return world.heal()
 
 

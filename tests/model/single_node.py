@@ -125,7 +125,7 @@ class SingleNode(Deployment):
 
     def start_anew(self, *, from_nothing: bool = False) -> None:
         self.kill()
-        destroy(*self.stores)
+        self.erase(*self.stores)
         if not from_nothing:
             give_database(self.stores[0], self.software)
             self.in_use[0].sync()
@@ -136,11 +136,18 @@ class SingleNode(Deployment):
         self.destroy_stores(lost)
         return len(lost)
 
+    def erase(self, *paths: Path) -> None:
+        """Delete directories durably, so that no later power loss brings them back."""
+        destroy(*paths)
+        for drive in self.drives:
+            if any(path.is_relative_to(drive.path) for path in paths):
+                drive.sync()
+
     def destroy_stores(self, stores: list[Path]) -> None:
         """Delete the stores at once, with the database processes that could still write to their deleted files."""
         family = self._freeze()
         doomed = [pid for pid in family if _writes_database_in(pid, stores)]
-        destroy(*stores)
+        self.erase(*stores)
         signal_all(doomed, signal.SIGKILL)
         signal_all(family, signal.SIGCONT)
 
