@@ -33,6 +33,8 @@ _LACKING = re.compile(r"lacks the content of '(.+)' in (\w+)(?: \(version (\S+)\
 def back_up(world: World, chance: random.Random) -> None:
     """A backup lacks only lost content, says so, and never costs the last good copy of that."""
     flags = [*chance.choice(((), ("--keep", 1), ("--keep", 1), ("--keep", 2))), *chance.choice(((), ("--verify",)))]
+    flags += [] if world.owns_place else ["--adopt"]
+    world.owns_place = True
     lost, began = lost_in(world.model.state), time.time()
     saved = {name for name in lost if _backups_with(world, name)}
     outcome = world.deployment.command("backup", "create", world.place, *flags, status=None)
@@ -83,7 +85,7 @@ def restore_on_new_drives(world: World, backup: Backup) -> None:
     require(backup.is_damaged or backup.missing or not outcome.status, f"The restore has failed. {outcome}")
     world.deployment.rest("PATCH", f"tiers/{TIER}/", prefix=secrets.token_hex(4))
     world.reset_transfers()
-    world.is_damaged, world.has_snapshot = bool(outcome.status), False
+    world.is_damaged, world.has_snapshot, world.owns_place = bool(outcome.status), False, False
 
 
 def restore_bucket(world: World, chance: random.Random) -> None:

@@ -69,6 +69,8 @@ class World:
     """Whether a fault excuses failed requests now."""
     is_damaged: bool = False
     """Whether data has been lost, and the operator has not dealt with that yet."""
+    owns_place: bool = True
+    """A restored deployment has to adopt the place before it makes a backup."""
     has_snapshot: bool = False
     shards_lost_since_snapshot: float = 0
     """The most shards that one blob may have lost. Previous locations of data are kept, but not repaired."""
