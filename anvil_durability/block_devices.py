@@ -38,7 +38,12 @@ def disk_of(device: int, sysfs: Path = Path("/sys")) -> str:
 
 
 def drive_type_of(device: int, sysfs: Path = Path("/sys")) -> str:
-    """Return the `DriveType` that the kernel reports, or "" if the device is not a block device."""
+    """Return the `DriveType` that the kernel reports, or "" if the device is not a block device.
+
+    A negative number stands for a drive that does not respond.
+    """
+    if device < 0:
+        return ""
     try:
         path = _device_link(device, sysfs).resolve(strict=True)
         disk = path.parent if (path / "partition").exists() else path

@@ -52,6 +52,10 @@ def test_a_partition_has_the_drive_type_of_its_disk(tmp_path: Path) -> None:
     assert [drive_type_of(os.makedev(8, minor), tmp_path) for minor in range(3)] == ["hdd", "ssd", ""]
 
 
+def test_a_drive_that_does_not_respond_has_no_type(tmp_path: Path) -> None:
+    assert drive_type_of(-2, tmp_path) == ""
+
+
 def test_a_new_database_and_its_mirrors_prefer_ssds(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     for module in (survey, placement):
         monkeypatch.setattr(module, "drive_type_of", ["hdd", "hdd", "ssd", "ssd"].__getitem__)
