@@ -118,6 +118,7 @@ class OrphanSweep:
 
     async def run(self) -> None:
         """Start a pass if one is due, or resume the current one."""
+        self._has_compared_mark = False  # The database may have been rolled back since the last call.
         state = await self._passes.run(
             self._name, self._work, due=lambda state: state.due(self._passes.now(), self._interval_seconds)
         )

@@ -315,6 +315,20 @@ async def test_an_unknown_sweep_mark_is_accepted_after_a_pass_without_orphans(be
     assert bench.files() == 5
 
 
+async def test_a_rollback_under_a_running_node_is_still_detected(bench: PassBench) -> None:
+    sweep = bench.orphan_sweep(1)
+    await sweep.run()
+    [(older,)] = rows(bench.url, "SELECT cursor::text FROM lease WHERE name = 'orphans/1'")
+    assert await request_pass(bench.leases, "orphans/1", "a command")
+    await sweep.run()
+    await bench.orphan()
+    execute(bench.url, "UPDATE lease SET cursor = %s WHERE name = 'orphans/1'", older)
+    await sweep.run()  # No pass is due yet.
+    bench.clock.ahead_seconds = GRACE + SETTINGS.sweep_interval_seconds
+    await sweep.run()
+    assert bench.files() == 6
+
+
 async def test_sweeps_continue_after_a_clock_that_was_ahead_is_corrected(bench: PassBench) -> None:
     sweep = bench.orphan_sweep(1)
     for bench.clock.ahead_seconds in (365 * 86400, 0):
