@@ -32,7 +32,8 @@ _LACKING = re.compile(r"lacks the content of '(.+)' in (\w+)(?: \(version (\S+)\
 
 def back_up(world: World, chance: random.Random) -> None:
     """A backup lacks only lost content, says so, and never costs the last good copy of that."""
-    flags = [*chance.choice(((), ("--keep", 1), ("--keep", 1), ("--keep", 2))), *chance.choice(((), ("--verify",)))]
+    keep = 1 if world.is_damaged else chance.choice((1, 2, 100))
+    flags = ["--keep", keep, *chance.choice(((), ("--verify",)))]
     flags += [] if world.owns_place else ["--adopt"]
     world.owns_place = True
     lost, began = lost_in(world.model.state), time.time()
@@ -49,9 +50,13 @@ def back_up(world: World, chance: random.Random) -> None:
 
 def back_up_without_the_key(world: World, chance: random.Random) -> None:
     """A shell without the server key, or with another one, must not replace the good backups."""
-    options = {name: value for name, value in world.deployment.options.items() if name not in (KEY, KEY_ID)}
-    if not world.deployment.is_concurrent and chance.random() < 0.5:
-        options = world.deployment.options | {KEY: secrets.token_hex(32)}
+    options = world.deployment.options
+    _back_up_with(world, {name: value for name, value in options.items() if name not in (KEY, KEY_ID)})
+    if not world.deployment.is_concurrent:
+        _back_up_with(world, options | {KEY: secrets.token_hex(32)})
+
+
+def _back_up_with(world: World, options: dict[str, str]) -> None:
     began = time.time()
     outcome = world.deployment.command("backup", "create", world.place, "--keep", 1, options=options, status=None)
     if outcome.status == 0:  # A member of a self-managed cluster has saved the key that it joined with.

@@ -96,9 +96,15 @@ _FAULTS = (
     "cut_off_machine replace_machine"
 )
 _STORIES = (
-    ("back_up", _MOVES, "lose_data", "back_up", "restore repair_from_backups repair_from_backups"),
+    ("back_up", "pack", "lose_data", "back_up", "restore repair_from_backups repair_from_backups"),
     ("take_snapshot set_recovery_window", "take_snapshot", "pack", f"move_to_tier {_MOVES}", "recover"),
-    ("move_to_tier", "fail_remote_store", "back_up_without_the_key damage_backups", "restore back_up restore_bucket"),
+    (
+        "move_to_tier",
+        "fail_remote_store",
+        "back_up_without_the_key",
+        "damage_backups",
+        "restore back_up restore_bucket",
+    ),
     (_MOVES, _FAULTS, _FAULTS, "replicate undo_changes restore_bucket"),
     ("add_or_remove_drive jump_clock undo_changes replicate scrub restart", _FAULTS, f"back_up {_MOVES}"),
 )

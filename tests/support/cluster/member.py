@@ -180,5 +180,6 @@ def clock_options(offset: str) -> dict[str, str]:
         "LD_PRELOAD": found.stdout.strip(),
         "FAKETIME": offset,
         "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+        "FAKETIME_FORCE_MONOTONIC_FIX": "0",  # Otherwise threads that wait for Python's lock occupy a core.
         "PYTHONPATH": str(Path(__file__).parents[1] / "skewed_clock"),
     }
