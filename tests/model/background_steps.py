@@ -23,7 +23,7 @@ def pack(world: World, chance: random.Random) -> None:
 
 def move_to_tier(world: World, chance: random.Random) -> None:
     world.deployment.rest("PATCH", f"tiers/{TIER}/", paused=False)
-    _wait_for_tasks(world, "PlaceBlob")
+    wait_for_tasks(world, "PlaceBlob")
     world.reset_transfers()
 
 
@@ -128,7 +128,7 @@ def scrub(world: World, chance: random.Random) -> None:
     world.heal()
 
 
-def _wait_for_tasks(world: World, kind: str) -> None:
+def wait_for_tasks(world: World, kind: str) -> None:
     def is_idle() -> bool:
         tasks = world.deployment.rest("GET", f"tasks/?kind={kind}")["results"]
         return not any(task["state"] in ("pending", "running") for task in tasks)

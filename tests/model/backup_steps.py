@@ -8,8 +8,8 @@ import secrets
 import time
 from datetime import datetime
 
-from tests.model.background_steps import pack, take_snapshot
-from tests.model.clients import TIER
+from tests.model.background_steps import pack, take_snapshot, wait_for_tasks
+from tests.model.clients import TIER, Client
 from tests.model.deployment import KEY, KEY_ID, Outcome
 from tests.model.observation import abort_uploads, observe
 from tests.model.reference import (
@@ -124,6 +124,9 @@ def recover(world: World, chance: random.Random) -> None:
     assert isinstance(node, SingleNode)
     if not world.has_snapshot:
         take_snapshot(world, chance)
+    for operation in (Client.commit_table, Client.delete, Client.put) * 3:  # The snapshot refers to what they release.
+        world.client(chance).run(operation)
+    wait_for_tasks(world, "DeleteObject")
     before = {(*name, version.digest) for name, version in by_version(world.model.state).items()}
     node.kill()
     node.erase(*(store / name for store in node.stores for name in ("postgres", "mirror")))

@@ -41,7 +41,7 @@ MARKER = Version(is_marker=True)
 _OBJECT_BUCKETS = (PLAIN, PLAIN, *VERSIONED_BUCKETS)
 _THRESHOLDS = (1, 1024, 64 << 10, 64 << 10, MIB, MIB, 2 * MIB)
 """The sizes at which objects are packed, get shards of their own, and get another segment."""
-_TABLE_FILE_BYTES = (3000, 100_000, MIB + 1)
+_TABLE_FILE_BYTES = (3000, 100_000, MIB + 1, MIB + 1)
 _MAX_VERSIONS = 3
 _MAX_SNAPSHOTS = 3
 _MIN_PART_BYTES = 5 * MIB
