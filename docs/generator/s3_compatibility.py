@@ -54,6 +54,30 @@ DIFFERENCES = (
 )
 """Where an answer is another one on purpose: the request, AWS's answer, ours and why."""
 
+IGNORED = (
+    ("x-amz-request-payer", "Nobody is charged for requests."),
+    ("x-amz-mfa", "MFA delete cannot be enabled."),
+    ("x-amz-bucket-object-lock-token", "Object Lock needs no token."),
+    ("x-amz-confirm-remove-self-bucket-access", "A policy cannot lock the bucket's owner out of changing it."),
+    ("x-amz-object-annotation-directive", "Objects have no annotations to copy."),
+    ("AllowQuotedRecordDelimiter", "S3 Select always allows it."),
+    ("DisplayName", "The ID identifies an owner or a grantee."),
+    ("Description", "It is a comment on a restore."),
+)
+"""The headers and elements of S3 that have no effect, each with the reason why that does no harm. A test checks it."""
+REFUSALS = """\
+Anvil refuses what it does not understand, so that a request never seems to do more than it does.
+
+- An unknown or repeated XML element gets 400 `MalformedXML`. An element or header of a missing feature, such as an
+  event hold, gets 501.
+- An unknown query parameter without a value gets 501, because it may name another operation. So does a misspelled one,
+  such as `?uploadid=`. Unknown parameters with a value, such as `x-id=PutObject`, are ignored. GetObject and HeadObject
+  ignore all unknown parameters.
+- `TargetGrants` of access logs get 501, unless they name only the target bucket's owner, who has full access anyway.
+- A replication rule's `Role`, `Account`, `Metrics` and `ReplicationTime` are stored and returned, but have no effect.
+
+These are accepted and ignored:"""
+
 
 def _request(operation: Operation) -> str:
     place = operation.path.decode() or PLACE[operation.scope]
@@ -90,4 +114,7 @@ def s3_compatibility_page() -> str:
         table(("operation", "state", "request", "right"), rows),
         "## Where answers differ from AWS's",
         table(("request", "AWS", "here"), DIFFERENCES),
+        "## Unknown and ignored parts of a request",
+        REFUSALS,
+        table(("header or element", "why it does no harm"), [(code(name), reason) for name, reason in IGNORED]),
     )

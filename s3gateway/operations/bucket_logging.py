@@ -17,7 +17,7 @@ from s3gateway.operations.call import Call
 from s3gateway.routing.addressing import RESERVED_PREFIX
 from s3gateway.settings import MAX_KEY_BYTES
 from s3gateway.shapes.default_encryption import read_default_encryption
-from s3gateway.shapes.logging import flushed_document, logging_document, parse_logging
+from s3gateway.shapes.logging import flushed_document, logging_document, parse_logging, require_no_target_grants
 from s3gateway.shapes.rules.logging_rule import LoggingRule, has_valid_keys, read_rule, write_rule
 from s3gateway.xml.reader import parse
 
@@ -34,8 +34,11 @@ async def get_bucket_logging(call: Call) -> Response:
 
 async def put_bucket_logging(call: Call) -> Response:
     """Set or disable access logging, and deliver the pending lines according to the previous rule."""
-    rule = parse_logging(await call.xml_body())
+    document = await call.xml_body()
+    rule = parse_logging(document)
     target = None if rule is None else await _check_target(call, rule)
+    if target is not None:
+        require_no_target_grants(document, target.tenant_name)
     if target is not None and target.tenant_id != call.bucket.tenant_id:
         await call.store_document(DocumentKind.LOGGING_TARGET, target.name.encode(), str(target.id))
     before = await rule_of(call.directory, call.bucket)

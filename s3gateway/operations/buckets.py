@@ -18,7 +18,7 @@ from s3gateway.routing.addressing import check_bucket_name
 from s3gateway.shapes.buckets import buckets_document, location_document, parse_new_bucket
 from s3gateway.shapes.listing_tokens import BUCKETS, decode_token, encode_token
 from s3gateway.shapes.tagging import tagging_document
-from s3gateway.xml.reader import parse
+from s3gateway.xml.request_documents import parse_request
 
 MAX_BUCKETS_IN_PAGE: Final = 10_000
 """S3's upper limit for `max-buckets`, which is also the default page size."""
@@ -103,7 +103,7 @@ async def create_bucket(call: Call) -> Response:
     if namespace is not None and namespace != "global":
         raise not_implemented(f"x-amz-bucket-namespace: {namespace}")
     document = await _configuration(call)
-    constraint, tags = parse_new_bucket(parse(document)) if document.strip() else ("", {})
+    constraint, tags = parse_new_bucket(parse_request(document)) if document.strip() else ("", {})
     _check_region(call, constraint, document)
     lock = (call.request.header(b"x-amz-bucket-object-lock-enabled") or "false").lower()
     if lock not in ("true", "false"):

@@ -26,7 +26,8 @@ from s3gateway.http.request import S3Request
 from s3gateway.http.response import Response, xml_response
 from s3gateway.http.stream import RequestStream
 from s3gateway.services import GatewayServices
-from s3gateway.xml.reader import Element, parse
+from s3gateway.xml.reader import Element
+from s3gateway.xml.request_documents import parse_request
 
 
 class Call:
@@ -133,7 +134,7 @@ class Call:
         data = await self.body.read_all(self.settings.max_xml_bytes if limit_bytes is None else limit_bytes)
         if not data:
             raise S3Error("MissingRequestBodyError")
-        return parse(data)
+        return parse_request(data)
 
     async def document_response(self, kind: DocumentKind, absent: str, name: str = "") -> Response:
         """Respond with a current configuration document of the bucket, or raise the error code `absent`."""

@@ -21,7 +21,7 @@ from s3gateway.body.checksums import (
 )
 from s3gateway.body.reader import open_body
 from s3gateway.http.client_address import client_scheme
-from s3gateway.http.errors import S3Error, invalid_argument
+from s3gateway.http.errors import S3Error, invalid_argument, not_implemented
 from s3gateway.http.preconditions import write_conditions
 from s3gateway.http.request import header_text
 from s3gateway.http.response import Headers, Response, xml_response
@@ -40,11 +40,12 @@ from s3gateway.shapes.multipart import (
     upload_completed_document,
     upload_started_document,
 )
-from s3gateway.xml.reader import parse
+from s3gateway.xml.request_documents import parse_request
 
 MAX_COMPLETE_BYTES: Final = 4 * 1024 * 1024
 """The maximum size of a completion request. It fits 10,000 indented parts with the longest ETags and checksums."""
 MP_OBJECT_SIZE: Final = "x-amz-mp-object-size"
+_IF_INITIATED: Final = "x-amz-if-match-initiated-time"
 _NO_VALUES: Final = frozenset((b"x-amz-checksum-algorithm", b"x-amz-checksum-type", b"x-amz-checksum-mode"))
 
 
@@ -130,7 +131,7 @@ async def complete_multipart_upload(call: Call) -> Response:
     kind = _declared_type(call)
     declared = _declared_checksum(call, kind)
     body = open_body(call.stream, call.request, call.context.payload, call.settings, checksum_headers=False)
-    parts = parse_complete(parse(await body.read_all(MAX_COMPLETE_BYTES)))
+    parts = parse_complete(parse_request(await body.read_all(MAX_COMPLETE_BYTES)))
     try:
         upload = await call.objects.upload(call.bucket, call.key, upload_id)
     except NoSuchUpload:
@@ -197,6 +198,8 @@ async def _completed_version(call: Call, version_id: str | None) -> ObjectVersio
 
 async def abort_multipart_upload(call: Call) -> Response:
     """Abort the upload, free the space of its parts, and respond with 204."""
+    if _IF_INITIATED.encode() in call.request.headers:
+        raise not_implemented(_IF_INITIATED, "As at AWS, only directory buckets have this condition.")
     await call.objects.abort_upload(call.bucket, call.key, call.request.query.get("uploadId"))
     return Response(204)
 

@@ -36,7 +36,7 @@ from s3gateway.operations.request_acl import new_attributes
 from s3gateway.routing.addressing import check_key
 from s3gateway.shapes.multipart import object_location
 from s3gateway.shapes.tagging import parse_tagging
-from s3gateway.xml.reader import parse
+from s3gateway.xml.request_documents import parse_request
 from s3gateway.xml.writer import XmlWriter
 
 _HEADER_FIELDS: Final = frozenset(
@@ -75,7 +75,7 @@ async def post_object(call: Call) -> Response:
     call.bind_change_origin()
     call.request.signature = form_signature(fields, now_seconds)
     headers = _headers(fields)
-    tags = parse_tagging(parse(fields["tagging"].encode())) if fields.get("tagging") else None
+    tags = parse_tagging(parse_request(fields["tagging"].encode())) if fields.get("tagging") else None
     await _authorize(call, headers, tags)
 
     attributes = await new_attributes(call, headers)

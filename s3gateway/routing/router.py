@@ -1,20 +1,33 @@
 """Selects a request's operation by its method, scope, subresource and required parameters.
 
 Strict matching protects data: `DELETE /bucket?versioning` must never be treated as DeleteBucket. An S3 subresource that
-the method does not support is therefore rejected. Parameters that are unknown to S3 are ignored.
+the method does not support is therefore rejected, and so is a parameter that looks like an unknown subresource. Other
+unknown parameters are ignored, because clients add their own.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Final
 
 from dataplane.contracts.minio_differences import MinioDifference
-from s3gateway.http.errors import S3Error
+from s3gateway.http.errors import S3Error, not_implemented
 from s3gateway.http.minio_clients import REPLICATION_PARAMETERS, minio_refusal
 from s3gateway.http.request import QueryParams, S3Request
 from s3gateway.routing.spec import Operation, ResourceScope
 
 COPY_SOURCE = b"x-amz-copy-source"
+_MAY_BE_EMPTY: Final = frozenset(
+    (
+        *("versionid", "prefix", "suffix", "delimiter", "encoding-type", "fetch-owner", "metadata", "list-type"),
+        *("marker", "start-after", "continuation-token", "bucket-region", "events", "ping", "max-keys", "max-parts"),
+        *("max-buckets", "max-uploads", "key-marker", "version-id-marker", "upload-id-marker", "part-number-marker"),
+        *("after", "initial", "last-event-id"),
+    )
+)
+"""The parameters, in lower case, that clients send without a value although they select no operation."""
+_HEADER_PREFIXES: Final = ("x-", "content-", "cache-", "response-", "expires")
+"""The beginnings of the headers that a presigned URL can carry as parameters."""
 
 
 class _RouteGroup:
@@ -61,6 +74,7 @@ class Router:
             group.seal()
         self._subresources = frozenset(row.subresource for row in operations if row.subresource)
         self._strict = self._subresources | {"uploadId"}
+        self._spellings = {name.lower(): name for name in (*self._strict, "partNumber", "versionId")}
 
     def match_path(self, method: str, raw_path: bytes) -> Operation | None:
         """Return the operation that has this fixed path instead of a bucket address, or None."""
@@ -79,7 +93,8 @@ class Router:
     def match(self, request: S3Request, scope: ResourceScope) -> Operation:
         """Return the request's operation.
 
-        Raises MethodNotAllowed, or InvalidArgument for conflicting or missing parameters.
+        Raises MethodNotAllowed, NotImplemented for an unknown subresource, or InvalidArgument for conflicting or
+        missing parameters.
         """
         group = self._groups.get((request.method, scope))
         if group is None:
@@ -109,7 +124,7 @@ class Router:
                 (not row.subresource or row.subresource in subresources)
                 and (not row.copy_source or copy)
                 and all(name in query for name in row.required)
-                and all(query.get(name) == value for name, value in row.equals)
+                and all(query.find(name) == value for name, value in row.equals)
             ):
                 found = row
                 break
@@ -120,7 +135,24 @@ class Router:
                 raise self._not_allowed(method, scope, scope.value)
             found = plain
         self._reject_unused_parameters(method, scope, group, query, frozenset((found.subresource, *found.required)))
+        # Links to objects get all kinds of parameters, for example to bypass caches, and reading one does no harm.
+        if not found.subresource and found.name not in ("GetObject", "HeadObject"):
+            self._reject_unknown_subresources(found, query)
         return found
+
+    def _reject_unknown_subresources(self, found: Operation, query: QueryParams) -> None:
+        """Reject parameters without a value, and misspelled selectors. Either may ask for another operation."""
+        for name, value in query.pairs:
+            if name in found.required or (name, value) in found.equals:
+                continue
+            lower = name.lower()
+            if self._spellings.get(lower, name) != name:
+                advice = f"Did you mean {self._spellings[lower]}?"
+            elif name and not value and lower not in _MAY_BE_EMPTY and not lower.startswith(_HEADER_PREFIXES):
+                advice = f"To call {found.name}, omit it."
+            else:
+                continue
+            raise not_implemented(f"The parameter ?{name[:100]}", advice)
 
     def _reject_unused_parameters(
         self, method: str, scope: ResourceScope, group: _RouteGroup, query: QueryParams, used: frozenset[str]

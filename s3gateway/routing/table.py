@@ -253,6 +253,8 @@ _MULTIPART = (
         "AbortMultipartUpload", "DELETE", OBJECT_WRITE, module="multipart", support=_SERVED, required=("uploadId",)
     ),
     _object("ListParts", "GET", OBJECT_WRITE, module="multipart_list", support=_SERVED, required=("uploadId",)),
+    # `part` is not a subresource here, so that links to objects may keep a parameter of that name.
+    _object("GetPart", "GET", OBJECT_READ, required=("uploadId",), equals=(("part", ""),)),
 )
 
 _CONFIGURATION = (
@@ -268,8 +270,17 @@ _CONFIGURATION = (
     ),
     _bucket("GetBucketAcl", "GET", BUCKET_READ, "acl", module="acl", support=_SERVED),
     _bucket("PutBucketAcl", "PUT", BUCKET_WRITE, "acl", module="acl", support=_SERVED, body=_XML),
-    _bucket("GetBucketAbac", "GET", BUCKET_READ, "abac"),
+    _bucket("GetBucketAbac", "GET", BUCKET_READ, "abac", module="fixed_settings", support=_SERVED),
     _bucket("PutBucketAbac", "PUT", BUCKET_WRITE, "abac", body=_XML),
+    _bucket(
+        "GetBucketDefaultStorageClass",
+        "GET",
+        BUCKET_READ,
+        "default-storage-class",
+        module="fixed_settings",
+        support=_SERVED,
+    ),
+    _bucket("PutBucketDefaultStorageClass", "PUT", BUCKET_WRITE, "default-storage-class", body=_XML),
     _bucket(
         "GetBucketAccelerateConfiguration", "GET", BUCKET_READ, "accelerate", **_stored_only(DocumentKind.ACCELERATE)
     ),

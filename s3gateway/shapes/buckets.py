@@ -59,9 +59,21 @@ def location_document(region: str) -> bytes:
     return xml.document()
 
 
+def abac_document() -> bytes:
+    xml = XmlWriter("AbacStatus")
+    xml.text("Status", "Disabled")
+    return xml.document()
+
+
+def default_storage_class_document() -> bytes:
+    xml = XmlWriter("DefaultStorageClassConfiguration")
+    xml.text("DefaultStorageClass", "STANDARD")
+    return xml.document()
+
+
 def parse_versioning(root: Element) -> Versioning:
     root.require_name("VersioningConfiguration")
-    mfa_delete = root.text_of("MfaDelete", "Disabled")
+    mfa_delete = root.text_of("MfaDelete", root.text_of("MFADelete", "Disabled"))
     if mfa_delete not in ("Enabled", "Disabled"):
         raise root.malformed("needs Enabled or Disabled in <MfaDelete>")
     if mfa_delete == "Enabled":

@@ -48,6 +48,15 @@ def parse_logging(root: Element) -> LoggingRule | None:
     )
 
 
+def require_no_target_grants(root: Element, owner: str) -> None:
+    """Refuse grants on log objects, except for those to `owner`, the target's tenant, which has all access anyway."""
+    lists = (grants for enabled in root.all("LoggingEnabled") for grants in enabled.all("TargetGrants"))
+    for grant in (grant for grants in lists for grant in grants.children):
+        grantee = grant.child("Grantee")
+        if grantee is None or grantee.text_of("ID") != owner or grantee.child("URI") or grantee.child("EmailAddress"):
+            raise not_implemented("LoggingEnabled/TargetGrants", "Grant access with a policy of the target bucket.")
+
+
 def logging_document(rule: LoggingRule | None, roll_seconds: int) -> bytes:
     """Serialize a logging rule. `roll_seconds` is the default to report if the rule sets none."""
     xml = XmlWriter("BucketLoggingStatus")

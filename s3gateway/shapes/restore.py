@@ -9,26 +9,20 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from s3gateway.http.errors import invalid_argument, not_implemented
+from s3gateway.http.errors import invalid_argument
 from s3gateway.xml.reader import Element
 
 MAX_DAYS: Final = 2**31 - 1
 _NUMBER: Final = re.compile(r"[+-]?[0-9]{1,10}", re.ASCII)
 _TIERS: Final = ("Standard", "Bulk", "Expedited")
-_KNOWN: Final = frozenset(("Days", "GlacierJobParameters", "Tier", "Description"))
-_SELECT_ELEMENTS: Final = ("Type", "SelectParameters", "OutputLocation")
-"""The elements of the unsupported SELECT type of restore, which stores a query result as an object."""
 
 
 def parse_restore(root: Element) -> int:
     """Parse a `RestoreRequest` and return its number of days."""
     root.require_name("RestoreRequest")
-    for name in _SELECT_ELEMENTS:
-        if root.text_of(name) is not None:
-            raise not_implemented(f"RestoreRequest/{name}")
     days = root.text_of("Days")
-    if days is None or any(child.name not in _KNOWN for child in root.children):
-        raise root.malformed(f"needs <Days>, and can contain only {', '.join(sorted(_KNOWN))}")
+    if days is None:
+        raise root.malformed("needs <Days>")
     _check_tier(root)
     number = int(days) if _NUMBER.fullmatch(days) else None
     if number is None or number > MAX_DAYS:

@@ -13,7 +13,7 @@ from s3gateway.routing.spec import Operation, SupportLevel
 from s3gateway.routing.table import OPERATIONS
 from tests.tidy import repository
 
-KNOWN_OPERATIONS = 116
+KNOWN_OPERATIONS = 119
 SERVED = [operation for operation in OPERATIONS if operation.support is not SupportLevel.REFUSED]
 
 

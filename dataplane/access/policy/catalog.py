@@ -24,7 +24,7 @@ _BUCKET_ACTIONS: Final = """
     CreateBucket DeleteBucket ListBucket ListBucketMultipartUploads ListBucketVersions
     GetAccelerateConfiguration PutAccelerateConfiguration
     GetAnalyticsConfiguration PutAnalyticsConfiguration
-    GetBucketAbac PutBucketAbac
+    GetBucketAbac PutBucketAbac GetBucketDefaultStorageClass PutBucketDefaultStorageClass
     GetBucketAcl PutBucketAcl
     GetBucketCORS PutBucketCORS
     GetBucketLocation

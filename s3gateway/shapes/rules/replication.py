@@ -1,7 +1,7 @@
 """Parses `ReplicationConfiguration` into rules, with the same validation as S3.
 
-Unsupported features are rejected, except for elements that make no difference in Anvil (`Role`, `Metrics` and
-`ReplicationTime`).
+Unsupported features are rejected, except for elements that make no difference in Anvil (`Role`, `Account`, `Metrics`
+and `ReplicationTime`).
 """
 
 from __future__ import annotations
@@ -43,6 +43,7 @@ _MAX_PRIORITY: Final = 2**31 - 1
 def parse_replication(root: Element, since: datetime, new_id: Callable[[], str]) -> ReplicationConfig:
     """Parse rules that replicate versions from `since` onwards. `new_id` generates IDs for rules that have none."""
     document = normalize_config(_SCHEMA, root, "")
+    children_by_name(root, _SCHEMA.required, repeated=("Rule",))
     rules = tuple(_rule(element, since, new_id) for element in root.all("Rule"))
     if len(rules) > MAX_RULES or len({rule.id for rule in rules}) < len(rules):
         raise S3Error("InvalidRequest", f"A configuration has at most {MAX_RULES} rules, each with an ID of its own.")
@@ -88,6 +89,11 @@ def _rule(element: Element, since: datetime, new_id: Callable[[], str]) -> Repli
     if "EncryptionConfiguration" in destination:
         raise not_implemented("Replication with another key of KMS")
     remote, bucket = _parse_destination(destination)
+    if "AccessControlTranslation" in destination and not remote:  # A remote replica belongs to the remote's key.
+        raise not_implemented(
+            "Destination/AccessControlTranslation",
+            "A replica in this region keeps its owner, unless the destination's ownership is BucketOwnerEnforced.",
+        )
     return ReplicationRule(
         name or new_id(),
         _status(element) == "Enabled",
