@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import time
 import uuid
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any, Final
 
@@ -37,6 +37,7 @@ from dataplane.tables.documents import (
     properties_field,
 )
 from dataplane.tables.errors import CatalogError, bad_request, conflict
+from dataplane.tables.load_rules import load_problems, log_problems
 from dataplane.tables.names import DEFAULT_PREFIX, location_of, require_inside, table_prefix
 
 _UPDATE: Final[pydantic.TypeAdapter[iceberg.TableUpdate]] = pydantic.TypeAdapter(iceberg.TableUpdate)
@@ -78,7 +79,9 @@ def create(bucket: str, request: Document) -> MetadataFile:
             properties,
             table_uuid,
         )
-        return _to_file(bucket, _to_document(metadata))
+        document = _to_document(metadata)
+        _refuse(load_problems(document, ()))
+        return _to_file(bucket, document)
 
 
 def validate(bucket: str, text: bytes) -> MetadataFile:
@@ -87,9 +90,11 @@ def validate(bucket: str, text: bytes) -> MetadataFile:
         document = from_json(text, allow_inf_nan=False)
         _check_version(document["format-version"])
         _check_integer(document, "last-updated-ms")
-        TableMetadataUtil.parse_obj(dict(document))
+        TableMetadataUtil.parse_obj(from_json(text))  # pyiceberg adds defaults to what it parses.
         file = _to_file(bucket, document)
         _check_snapshots(bucket, file.prefix, document.get("snapshots", ()))
+        _refuse(load_problems(document, document.get("snapshots", ())))
+        _refuse(log_problems(document))
         return MetadataFile(text, file.uuid, file.prefix)
 
 
@@ -123,11 +128,18 @@ def commit(bucket: str, text: bytes, location: str, change: TableChange) -> Meta
         if base is not None:
             _check_identity(bucket, base, metadata)
         new = _to_document(metadata)
+        added = new["snapshots"][len(start.snapshots) :]
         removals = [each for each in updates if isinstance(each, iceberg.RemoveSnapshotsUpdate)]
-        history.merge_snapshots(new, old, {number for each in removals for number in each.snapshot_ids})
-        new["last-updated-ms"] = max(new["last-updated-ms"], start.last_updated_ms, time.time_ns() // 1_000_000)
-        file = _to_file(bucket, new, history.extend_metadata_log(new, old, location) if old else ())
+        now_ms = time.time_ns() // 1_000_000
+        history.merge_snapshots(new, old, {number for each in removals for number in each.snapshot_ids}, now_ms)
+        expired = history.extend_metadata_log(new, old, location, now_ms) if old else ()
+        new["last-updated-ms"] = history.update_time(new, now_ms)
+        file = _to_file(bucket, new, expired)
         _check_snapshots(bucket, file.prefix, [update["snapshot"] for update in change.updates_of("add-snapshot")])
+        if problems := list(load_problems(new, added)):
+            # A table that an earlier release has accepted stays writable, so that a commit can also correct it.
+            inherited = set(load_problems(old, ())) if old else set()
+            _refuse(problem for problem in problems if problem not in inherited)
         return file
 
 
@@ -151,6 +163,11 @@ def _describe(error: Exception) -> str:
     if isinstance(error, StopIteration):
         return "the table needs a current schema and a default partition spec"
     return f"the field {error} is missing" if isinstance(error, KeyError) else str(error)
+
+
+def _refuse(problems: Iterable[str]) -> None:
+    for problem in problems:
+        raise ValueError(f"{problem}. Engines such as Spark and Trino could not load the table.")
 
 
 def _check_version(version: object) -> None:

@@ -25,6 +25,10 @@ MAX_TRANSACTION_BYTES: Final = 2 * MAX_METADATA_BYTES
 GC_ENABLED: Final = "gc.enabled"
 
 
+def no_table(name: TableName) -> CatalogError:
+    return CatalogError(ErrorKind.NO_TABLE, f"The table '{name}' does not exist.")
+
+
 class CatalogAccess(Protocol):
     async def require(self, right: TableRight, subject: TableName | str, key: str = "") -> None:
         """Raise `AccessDenied` unless the caller has the right on a table or namespace, and on the file `key`."""
@@ -64,7 +68,17 @@ class Warehouse:
             await self.access.require(table_rights.LIST_TABLES, name.namespace)
         except AccessDenied:
             await self.access.require(right, name)
-        raise CatalogError(ErrorKind.NO_TABLE, f"The table '{name}' does not exist.")
+        raise no_table(name)
+
+    async def permits(self, name: TableName, right: TableRight) -> bool:
+        """Return whether the table exists and the caller has the right on it."""
+        if (table := await self.rows.table(name)) is None:
+            return False
+        try:
+            await self.access.require(right, name, table.metadata_key)
+        except AccessDenied:
+            return False
+        return True
 
     async def load(self, name: TableName) -> LoadedTable:
         return await self._read(await self.find(name, table_rights.READ))

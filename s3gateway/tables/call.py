@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Final
 
 from dataplane.access.mandates import Mandate
 from dataplane.contracts.principals import Principal
 from dataplane.tables.documents import Document
+from dataplane.tables.errors import CatalogError, ErrorKind
 from dataplane.tables.names import TableName, check_name, parse_namespace
 from dataplane.tables.warehouse import Warehouse
 from s3gateway.http.request import S3Request
@@ -30,11 +32,31 @@ class CatalogCall:
 
     @property
     def namespace(self) -> str:
-        return namespace_in_url(self.path["namespace"])
+        with self._looking_up(ErrorKind.NO_NAMESPACE):
+            return namespace_in_url(self.path["namespace"])
 
     @property
     def table(self) -> TableName:
-        return TableName(self.namespace, check_name(self.path["table"], "table"))
+        with self._looking_up(ErrorKind.NO_TABLE):
+            return TableName(namespace_in_url(self.path["namespace"]), check_name(self.path["table"], "table"))
+
+    @property
+    def base_table(self) -> TableName | None:
+        """The table that the URL's namespace would name. Engines ask for `TABLE.snapshots` in such a namespace."""
+        namespace, _, name = self.path["namespace"].rpartition(
+            SEPARATOR if SEPARATOR in self.path["namespace"] else "."
+        )
+        return TableName(namespace_in_url(namespace), name) if namespace else None
+
+    @contextmanager
+    def _looking_up(self, absent: ErrorKind) -> Iterator[None]:
+        """Report an invalid name in a lookup as absent, because engines try several readings of a name in turn."""
+        try:
+            yield
+        except CatalogError as error:
+            if self.request.method in ("GET", "HEAD"):
+                raise CatalogError(absent, str(error)) from None
+            raise
 
 
 def namespace_in_url(text: str) -> str:

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
 from functools import partial
 from typing import Final
 from urllib.parse import unquote
 
 from dataplane.access import table_rights
+from dataplane.access.table_rights import TableRight
+from dataplane.errors import AccessDenied
 from dataplane.tables.documents import (
     field,
     identifier_field,
@@ -19,7 +22,7 @@ from dataplane.tables.documents import (
 )
 from dataplane.tables.errors import CatalogError, ErrorKind, bad_request
 from dataplane.tables.names import TableName, check_name, location_of, parse_namespace
-from dataplane.tables.warehouse import LoadedTable
+from dataplane.tables.warehouse import LoadedTable, no_table
 from s3gateway.http.response import Response
 from s3gateway.tables.call import CatalogCall, namespace_in_url
 from s3gateway.tables.credentials import storage_fields, vend
@@ -91,11 +94,14 @@ async def register_table(call: CatalogCall) -> Response:
 
 
 async def load_table(call: CatalogCall) -> Response:
-    return await _table_response(call, await call.warehouse.load(call.table))
+    async with _admitting_metadata_tables(call, table_rights.READ):
+        table = await call.warehouse.load(call.table)
+    return await _table_response(call, table)
 
 
 async def table_exists(call: CatalogCall) -> Response:
-    await call.warehouse.find(call.table, table_rights.EXISTS)
+    async with _admitting_metadata_tables(call, table_rights.EXISTS):
+        await call.warehouse.find(call.table, table_rights.EXISTS)
     return Response(204)
 
 
@@ -128,6 +134,21 @@ async def drop_table(call: CatalogCall) -> Response:
         raise bad_request(f"purgeRequested must be true or false, not {purge!r}.")
     await call.warehouse.drop(call.table, call.mandate if purge == "true" else None)
     return Response(204)
+
+
+@asynccontextmanager
+async def _admitting_metadata_tables(call: CatalogCall, right: TableRight) -> AsyncIterator[None]:
+    """Report `TABLE.NAME` as absent, not as forbidden, to a caller who has the right on TABLE.
+
+    Java engines build tables such as `TABLE.snapshots` themselves, but only after that answer. The caller gets it even
+    if a namespace of that name has such a table, and so learns nothing about the namespace.
+    """
+    try:
+        yield
+    except AccessDenied:
+        if (base := call.base_table) is not None and await call.warehouse.permits(base, right):
+            raise no_table(call.table) from None
+        raise
 
 
 def _new_name(call: CatalogCall) -> TableName:
