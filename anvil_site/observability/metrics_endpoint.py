@@ -8,6 +8,7 @@ files in a thread.
 from __future__ import annotations
 
 import asyncio
+import math
 import os
 import platform
 import shutil
@@ -211,13 +212,16 @@ class MetricsRenderer:
             return self._page
 
     def collect(self) -> Iterator[Metric]:
-        yield from self._registry.collect()
+        for family in self._registry.collect():
+            if family.type == "gauge":  # See `metrics.ENDED`.
+                family.samples = [sample for sample in family.samples if not math.isnan(sample.value)]
+            yield family
         yield from self._node_registry.collect()
 
     def render(self) -> bytes:
         from prometheus_client import generate_latest  # noqa: PLC0415
 
-        return generate_latest(self._registry) + generate_latest(self._node_registry)
+        return generate_latest(self)
 
 
 _BY_NAME = {metric.name: metric for metric in NODE_METRICS}

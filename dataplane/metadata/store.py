@@ -48,7 +48,7 @@ from dataplane.metadata.listings.inventory import Inventory
 from dataplane.metadata.packs.staging import StagingRows
 from dataplane.metadata.records import lookup, range_lookup
 from dataplane.metadata.records.lookup import KeyLookup
-from dataplane.metadata.tiers.lookups import has_remote_part, tier_ids
+from dataplane.metadata.tiers.lookups import has_remote_part, remote_among, tier_ids
 from dataplane.metadata.uploads import multipart, upload_listing
 from dataplane.metadata.versions import blob_refs, commit, put_batch, put_batch_versioned, removal, renaming
 from dataplane.metadata.versions.batch_items import BatchFallback, identity, weight_bytes
@@ -315,6 +315,9 @@ class MetadataStore:
 
     async def has_remote_part(self, version: ObjectVersion) -> bool:
         return await has_remote_part(self.reads, version.row_id)
+
+    async def remote_among(self, bucket: BucketRecord, versions: Sequence[tuple[str, str | None]]) -> list[int]:
+        return await remote_among(self.reads, bucket.id, versions)
 
     async def restore(self, bucket: BucketRecord, version: ObjectVersion, until: datetime) -> None:
         """Mark an archived version as restored until `until`. Raises the same errors as `put_acl`."""

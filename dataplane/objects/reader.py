@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Collection
+from collections.abc import AsyncGenerator, Collection, Sequence
 
 from dataplane.contracts.buckets import BucketRecord, BucketState
 from dataplane.contracts.objects import ObjectVersion
@@ -93,6 +93,10 @@ class ObjectReader:
         if blob is not None:
             return blob.is_remote
         return version.part_count > 0 and await self._metadata.has_remote_part(version)
+
+    async def remote_among(self, bucket: BucketRecord, versions: Sequence[tuple[str, str | None]]) -> list[int]:
+        """Return the positions of the (key, version ID) pairs that are remote. The ID None means the current one."""
+        return await self._metadata.remote_among(bucket, versions) if versions else []
 
     async def bucket_state(self, bucket: BucketRecord) -> BucketState:
         """Return the bucket's regional state. Raises `NoSuchBucket` if it is unknown in this region or deleted."""

@@ -7,6 +7,7 @@ the first import, a scrape sums the values of all processes. Gauges are combined
 
 from __future__ import annotations
 
+import math
 from typing import Literal, NamedTuple
 
 from prometheus_client import Counter, Gauge, Histogram
@@ -16,6 +17,8 @@ from dataplane.telemetry.metric_values import defer_increments
 defer_increments()
 
 GaugeMode = Literal["livesum", "livemax", "livemin", "livemostrecent"]
+ENDED = math.nan
+"""The value that removes a gauge's series from `/metrics`. The library cannot delete one in multiprocess mode."""
 
 LATENCY_BUCKETS_SECONDS = (0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 120.0)
 

@@ -42,6 +42,10 @@ TASKS: Final[Mapping[TaskKind, tuple[str, str]]] = {
         "a write, transition or restore of an object outside the `STANDARD` class",
         "moves its data to the drives or the [tier](../operate/tiers.md) of its class",
     ),
+    TaskKind.REPORT_MOVE: (
+        "an object that moves to a tier, or a restore from one",
+        "waits for the move, and then causes its [event](../use/notifications.md#events)",
+    ),
     TaskKind.DELETE_TIER_COPY: ("data leaving a tier, or an interrupted upload", "deletes the data from the tier"),
     TaskKind.NOTIFY_WEBHOOK: (
         "[event notifications](../use/notifications.md)",

@@ -168,6 +168,7 @@ _TABLE: dict[str, ErrorKind] = {
         "Your socket connection to the server was not read from or written to within the timeout period. "
         "Idle connections will be closed.",
     ),
+    "RestoreAlreadyInProgress": ErrorKind(409, "Object restore is already in progress"),
     "ServerSideEncryptionConfigurationNotFoundError": ErrorKind(
         404, "The server side encryption configuration was not found"
     ),

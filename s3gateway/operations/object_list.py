@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Final
 
-from dataplane.contracts.pages import ObjectPage, VersionPage
+from dataplane.access.actions import BUCKET_READ
+from dataplane.contracts.objects import restore_expiry
+from dataplane.contracts.pages import ListedObject, ListedVersion, ObjectPage, VersionPage
 from s3gateway.authorization.policies import enforced_owner
+from s3gateway.authorization.stages import ResourceAccess
 from s3gateway.http.errors import invalid_argument
-from s3gateway.http.headers import parse_version_id
+from s3gateway.http.headers import Header, parse_version_id
 from s3gateway.http.minio_clients import is_minio_client
 from s3gateway.http.request import QueryParams
 from s3gateway.http.response import Response, xml_response
@@ -27,6 +31,7 @@ from s3gateway.shapes.listing_tokens import OBJECTS, decode_token, encode_token
 
 MAX_KEYS: Final = 1000
 _MAX_INTEGER: Final = 2**31 - 1
+_VERSIONING: Final = "x-anvil-versioning"
 
 
 def parse_limit(query: QueryParams, name: str, argument: str) -> int:
@@ -71,11 +76,25 @@ async def _page(call: Call, request: ListingRequest, after: str) -> ObjectPage:
     )
 
 
+async def _with_restores(
+    call: Call, request: ListingRequest, entries: Sequence[ListedObject | ListedVersion]
+) -> ListingRequest:
+    """Find out which restores are still under way, if the client has asked for their status."""
+    if (moment := request.restores_at) is None:
+        return request
+    restored = [entry for entry in entries if restore_expiry(moment, entry.restored_until)]
+    names = [(each.key, each.version_id if isinstance(each, ListedVersion) else None) for each in restored]
+    return replace(
+        request, restoring={restored[place] for place in await call.objects.remote_among(call.bucket, names)}
+    )
+
+
 async def list_objects(call: Call) -> Response:
     """List objects with version 1 pagination, which uses `marker` and returns NextMarker if there is a delimiter."""
     request = _listing_request(call)
     marker = call.request.query.get("marker")
     page = await _page(call, request, marker)
+    request = await _with_restores(call, request, page.objects)
     return xml_response(
         objects_document_v1(request, page, marker=marker, sole_owner=await enforced_owner(call.directory, call.bucket))
     )
@@ -89,6 +108,7 @@ async def list_objects_v2(call: Call) -> Response:
     fetch_owner = query.get("fetch-owner").lower() == "true"
     after = decode_token(OBJECTS, token) if token else start_after or ""
     page = await _page(call, request, after)
+    request = await _with_restores(call, request, page.objects)
     if query.get("metadata") == "true":
         request = replace(request, metadata=await listed_metadata(call, page.objects))
     document = objects_document_v2(
@@ -124,6 +144,7 @@ async def list_object_versions(call: Call) -> Response:
             after_version_id=parse_version_id(version_marker) if version_marker else None,
             limit=request.limit,
         )
+    request = await _with_restores(call, request, page.versions)
     if query.get("metadata") == "true":
         request = replace(request, metadata=await listed_metadata(call, page.versions))
     document = versions_document(
@@ -134,4 +155,15 @@ async def list_object_versions(call: Call) -> Response:
         bucket_owner=call.bucket.tenant_name,
         sole_owner=await enforced_owner(call.directory, call.bucket),
     )
-    return xml_response(document)
+    return xml_response(document, headers=await _versioning_headers(call) if _VERSIONING in query else [])
+
+
+async def _versioning_headers(call: Call) -> list[Header]:
+    """Tell the bucket's versioning status to a caller who may list versions, unless a policy denies that.
+
+    Access to objects does not include GetBucketVersioning, but undoing changes is safe only with versioning.
+    """
+    if call.authorization.denies(ResourceAccess(BUCKET_READ, ("s3:GetBucketVersioning",), call.bucket)):
+        return []
+    versioning = (await call.objects.bucket_state(call.bucket)).versioning
+    return [(_VERSIONING.encode(), versioning.name.capitalize().encode())]

@@ -36,8 +36,8 @@ def require_restored_source(settings: GatewaySettings, version: ObjectVersion) -
 async def restore_object(call: Call) -> Response:
     """Restore an archived object and respond with 202.
 
-    If it is already restored, the period restarts and the status is 200. An object that is neither archived nor in
-    the class of a tier gets 403.
+    If it is already restored, the period restarts and the status is 200. While an earlier restore waits for a tier,
+    the status is 409. An object that is neither archived nor in the class of a tier gets 403.
     """
     days = parse_restore(await call.xml_body())
     version = await call.find_object()
@@ -48,5 +48,8 @@ async def restore_object(call: Call) -> Response:
             fields={"StorageClass": version.storage_class},
         )
     now = datetime.now(UTC)
+    is_repeated = restore_expiry(now, version.restored_until) is not None
+    if is_repeated and await call.objects.is_remote(version):
+        raise S3Error("RestoreAlreadyInProgress")
     await call.objects.restore(call.bucket, version, REAL_DAYS.after(now, days))
-    return Response(202 if restore_expiry(now, version.restored_until) is None else 200)
+    return Response(200 if is_repeated else 202)

@@ -6,7 +6,7 @@ A page can have 1,000 entries, so each is built from a single string template.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime
 from urllib.parse import quote, urlencode
@@ -44,6 +44,8 @@ class ListingRequest:
     url_encoded: bool
     restores_at: datetime | None = None
     """The time for which to report each object's restore status, or None if it was not requested."""
+    restoring: Collection[ListedObject | ListedVersion] = ()
+    """The entries whose restore still waits for a tier."""
     milliseconds: bool = False
     """Whether times have milliseconds, as in MinIO's listings. `mc mirror` compares them to detect changes."""
     metadata: Mapping[ListedObject | ListedVersion, str] | None = None
@@ -69,10 +71,12 @@ def _checksum(checksum: Checksum | None) -> str:
     )
 
 
-def _restore(item: ListedObject | ListedVersion, moment: datetime | None) -> str:
-    until = None if moment is None else restore_expiry(moment, item.restored_until)
+def _restore(item: ListedObject | ListedVersion, request: ListingRequest) -> str:
+    until = None if request.restores_at is None else restore_expiry(request.restores_at, item.restored_until)
     if until is None:
         return ""
+    if item in request.restoring:
+        return "<RestoreStatus><IsRestoreInProgress>true</IsRestoreInProgress></RestoreStatus>"
     return (
         "<RestoreStatus><IsRestoreInProgress>false</IsRestoreInProgress>"
         f"<RestoreExpiryDate>{iso_date(until)}</RestoreExpiryDate></RestoreStatus>"
@@ -98,13 +102,13 @@ def tags_element(tags: Mapping[str, str]) -> str:
 
 
 def _contents(request: ListingRequest, objects: Iterable[ListedObject], *, with_owner: bool, sole_owner: str) -> str:
-    encode, moment, metadata = request.encode, request.restores_at, request.metadata
+    encode, metadata = request.encode, request.metadata
     time_text = iso_date if request.milliseconds else last_modified_text
     return "".join(
         f"<Contents><Key>{escape(encode(item.key))}</Key><LastModified>{time_text(item.last_modified)}</LastModified>"
         f"<ETag>&quot;{item.etag}&quot;</ETag>{_checksum(item.checksum)}<Size>{item.size}</Size>"
         f"{_owner(sole_owner or item.owner) if with_owner else ''}"
-        f"<StorageClass>{item.storage_class}</StorageClass>{_restore(item, moment)}"
+        f"<StorageClass>{item.storage_class}</StorageClass>{_restore(item, request)}"
         f"{metadata.get(item, '') if metadata else ''}</Contents>"
         for item in objects
     )
@@ -178,7 +182,7 @@ def _version(request: ListingRequest, item: ListedVersion, bucket_owner: str, so
         return f"<DeleteMarker>{head}{_owner(bucket_owner)}</DeleteMarker>"
     return (
         f"<Version>{head}<ETag>&quot;{item.etag}&quot;</ETag>{_checksum(item.checksum)}<Size>{item.size}</Size>"
-        f"<StorageClass>{item.storage_class}</StorageClass>{_restore(item, request.restores_at)}"
+        f"<StorageClass>{item.storage_class}</StorageClass>{_restore(item, request)}"
         f"{_owner(sole_owner or item.owner)}{request.metadata.get(item, '') if request.metadata else ''}</Version>"
     )
 

@@ -1,6 +1,18 @@
 -- Generated from the migrations by `make schema`. Do not edit.
 SET LOCAL check_function_bodies = false;
 CREATE EXTENSION IF NOT EXISTS vector WITH SCHEMA public;
+CREATE FUNCTION public.await_transition() RETURNS trigger
+    LANGUAGE plpgsql
+    SET search_path TO '$user', 'public'
+    AS $$
+BEGIN
+    INSERT INTO task (kind, payload, key, due)
+    SELECT 'ReportMove', jsonb_build_object('row_id', NEW.id, 'event', 7), NEW.id || '/7',
+        clock_timestamp() + CASE WHEN NEW.size <= 1024 THEN interval '0' ELSE interval '1 hour' END
+    FROM tier WHERE name = NEW.storage_class
+    ON CONFLICT DO NOTHING;
+    RETURN NULL;
+END $$;
 CREATE FUNCTION public.blob_store_keys(uuid, smallint[]) RETURNS bigint[]
     LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE
     AS $_$
@@ -836,12 +848,13 @@ INSERT INTO public.django_migrations VALUES
 	(43, 'metadata', '0043_iceberg', now()),
 	(44, 'metadata', '0044_compression', now()),
 	(45, 'metadata', '0045_storage_classes', now()),
-	(46, 'metadata', '0046_snapshot_holds', now());
+	(46, 'metadata', '0046_snapshot_holds', now()),
+	(47, 'metadata', '0047_awaited_moves', now());
 INSERT INTO public.journal_cursor VALUES
 	('recount', '0', 0, now(), NULL);
 SELECT pg_catalog.setval('public.access_log_id_seq', 1, false);
 SELECT pg_catalog.setval('public.compression_change_id_seq', 1, false);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 46, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 47, true);
 SELECT pg_catalog.setval('public.iceberg_namespace_id_seq', 1, false);
 SELECT pg_catalog.setval('public.iceberg_table_id_seq', 1, false);
 SELECT pg_catalog.setval('public.journal_id_seq', 1, false);
@@ -1032,6 +1045,8 @@ CREATE TRIGGER pack_update AFTER UPDATE OF id, body, blob_id, pack_id ON public.
 CREATE TRIGGER track_delete AFTER DELETE ON public.vector_item REFERENCING OLD TABLE AS old_rows FOR EACH STATEMENT EXECUTE FUNCTION public.vector_track_usage();
 CREATE TRIGGER track_insert AFTER INSERT ON public.vector_item REFERENCING NEW TABLE AS new_rows FOR EACH STATEMENT EXECUTE FUNCTION public.vector_track_usage();
 CREATE TRIGGER track_update AFTER UPDATE ON public.vector_item REFERENCING OLD TABLE AS old_rows NEW TABLE AS new_rows FOR EACH STATEMENT EXECUTE FUNCTION public.vector_track_usage();
+CREATE TRIGGER transition_insert AFTER INSERT ON public.object_version FOR EACH ROW WHEN ((new.storage_class IS NOT NULL)) EXECUTE FUNCTION public.await_transition();
+CREATE TRIGGER transition_update AFTER UPDATE OF storage_class ON public.object_version FOR EACH ROW WHEN (((new.storage_class IS NOT NULL) AND ((new.storage_class IS DISTINCT FROM old.storage_class) OR (new.created <> old.created)))) EXECUTE FUNCTION public.await_transition();
 CREATE TRIGGER warehouse_delete AFTER DELETE ON public.object_version FOR EACH ROW WHEN (((old.blob_id IS NOT NULL) OR (old.part_count > 0))) EXECUTE FUNCTION public.warehouse_track();
 CREATE TRIGGER warehouse_pack AFTER DELETE ON public.pack FOR EACH ROW EXECUTE FUNCTION public.warehouse_track();
 CREATE TRIGGER warehouse_update AFTER UPDATE OF blob_id ON public.object_version FOR EACH ROW WHEN ((((old.blob_id IS NOT NULL) OR (old.part_count > 0)) AND (new.pack_id IS NULL))) EXECUTE FUNCTION public.warehouse_track();

@@ -11,11 +11,12 @@ from dataplane.jobs.redundancy.recode import BlobRecoder
 from dataplane.jobs.tiering.transfers import RETRY_FOREVER, WAITING_PRIORITY, TierTransfers
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.tasks.kinds import TaskKind
+from dataplane.metadata.tiers.awaited_moves import RECHECK_SECONDS, AwaitedMoves
 from dataplane.metadata.tiers.blob_classes import BlobClassRows, BlobUse
 from dataplane.metadata.tiers.copy_rows import TierCopyRows
 from dataplane.metadata.tiers.lookups import tier_ids
 from dataplane.placement.balance import RebalancePlanner
-from dataplane.tasks.registry import FailedWithPriority, TaskDefinition, TaskPayload
+from dataplane.tasks.registry import FailedWithPriority, TaskDefinition, TaskPayload, TaskPostponed
 
 MAX_STEPS = 8
 """The number of steps in one attempt. A move between two tiers takes five."""
@@ -34,6 +35,7 @@ class PlaceBlobHandler:
         self._pool = pool
         self._classes = BlobClassRows(pool)
         self._copies = TierCopyRows(pool)
+        self._awaited = AwaitedMoves(pool)
         self._transfers = transfers
         self._recoder = recoder
         self._planner = planner
@@ -41,6 +43,13 @@ class PlaceBlobHandler:
 
     def task_kind(self) -> TaskDefinition:
         return TaskDefinition(TaskKind.PLACE_BLOB, self.run, RETRY_FOREVER, longest_seconds=LONGEST_SECONDS)
+
+    def report_task(self) -> TaskDefinition:
+        return TaskDefinition(TaskKind.REPORT_MOVE, self.report, RETRY_FOREVER)
+
+    async def report(self, payload: TaskPayload) -> None:
+        if payload and not await self._awaited.report_version(payload["row_id"], payload["event"]):
+            raise TaskPostponed("the data has not moved yet", RECHECK_SECONDS)
 
     async def run(self, payload: TaskPayload) -> None:
         blob_id = UUID(payload["blob_id"])
@@ -75,6 +84,7 @@ class PlaceBlobHandler:
             await self._transfers.drop_shards(blob)
         else:
             await self._copies.set_versions(blob.tier_copy.id, use.versions)
+            await self._awaited.report_blob(blob.id)
             if is_restored:
                 await self._classes.place_at_expiry(use)
             return False

@@ -58,9 +58,9 @@ class TierUpkeep:
     async def check(self) -> None:
         """Check each tier from this node, and publish the results."""
         before, self._known = self._known, await tier_ids(self._pool)
-        for name in before.keys() - self._known.keys():  # A series outlives its tier, and must not keep an alert.
-            metrics.TIER_UP.labels(name).set(1)
-            metrics.TIER_MISSING.labels(name).set(0)
+        for name in before.keys() - self._known.keys():
+            metrics.TIER_UP.labels(name).set(metrics.ENDED)
+            metrics.TIER_MISSING.labels(name).set(metrics.ENDED)
         await asyncio.gather(*(self._check(name, tier_id) for name, tier_id in self._known.items()))
 
     async def _check(self, name: str, tier_id: int) -> None:

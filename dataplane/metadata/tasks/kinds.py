@@ -21,6 +21,7 @@ class JournalKind(enum.IntEnum):
     LOCK = 6
     """A version's retention or legal hold changed."""
     STORAGE_CLASS = 7
+    """A version got another local storage class, or its data has reached the tier of its class."""
     ACL = 8
     COPY = 9
     """An object was created by a copy. COPY and FORM are variants of PUT."""
@@ -32,8 +33,10 @@ class JournalKind(enum.IntEnum):
     EXPIRED_MARKER = 13
     """A lifecycle rule created a delete marker."""
     RESTORE_BEGUN = 14
-    """A client requested the restore of an archived object. RESTORED follows immediately."""
+    """A client requested the restore of an archived object. RESTORED follows when all its data is local."""
     RESTORED = 15
+    TIER_ASSIGNED = 16
+    """A lifecycle rule gave a version the class of a tier. STORAGE_CLASS follows when its data has moved."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,6 +81,8 @@ class TaskKind(enum.StrEnum):
     """Repair a blob's shards. Payload: `{"blob_id": ..., "shards": {"<index>": "<reason>"}}`."""
     PLACE_BLOB = "PlaceBlob"
     """Move a blob to the drives or the tier of its storage class. Payload: `{"blob_id": ...}`."""
+    REPORT_MOVE = "ReportMove"
+    """Write an event when a version's data has moved. Payload: `{"row_id": <id>, "event": <JournalKind>}`."""
     DELETE_TIER_COPY = "DeleteTierCopy"
     """Delete a released copy from its tier. Payload: `{"copy_id": ..., "after": <ID of a blob row to outlast>}`."""
     NOTIFY_WEBHOOK = "NotifyWebhook"

@@ -7,7 +7,7 @@ version as it was scanned, and its transaction checks that again under the key's
 from __future__ import annotations
 
 import enum
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
@@ -17,14 +17,15 @@ from dataplane.contracts.objects import DeleteItem
 from dataplane.errors import ObjectLocked
 from dataplane.lifecycle.rules import Candidates
 from dataplane.metadata.database.arrays import Int8Array, TextArray
+from dataplane.metadata.database.key_locks import LOCK_KEYS
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import OBJECT_VERSION, TASK, columns, statement
 from dataplane.metadata.listings.inventory import PAGE_OF_VERSIONS, InventoryCursor, page_parameters
 from dataplane.metadata.models import ObjectVersionRow
 from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus, TaskKind
 from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
+from dataplane.metadata.tiers.lookups import tier_ids
 from dataplane.metadata.versions.key_lock import LockedRow, lock_key
-from dataplane.metadata.versions.put_batch_versioned import LOCK_KEYS
 from dataplane.metadata.versions.removal import delete_locked
 from dataplane.metadata.versions.updates.row_updates import update_statement
 from dataplane.telemetry.metrics import DATABASE_LIST
@@ -100,6 +101,7 @@ HAS_NONCURRENT = statement(
 )
 
 SET_STORAGE_CLASS = update_statement("storage_class = %(storage_class)s::text", JournalKind.STORAGE_CLASS)
+ASSIGN_TIER = update_statement("storage_class = %(storage_class)s::text", JournalKind.TIER_ASSIGNED)
 
 
 @dataclass(frozen=True, slots=True)
@@ -187,18 +189,21 @@ class ExpiryRows:
 
         Raises NoSuchBucket, OperationAborted or `LeaseLostError`, in which case nothing was changed.
         """
+        tiers = await tier_ids(self._pool) if any(change.storage_class for change in changes) else {}
 
         async def work(connection: Connection) -> list[LifecycleOutcome]:
             # Lock the keys in the same order as batched puts do. Locking each one again later costs nothing.
             keys = [change.seen.key for change in changes]
             locks = {"bucket_id": Int8Array([bucket.id] * len(keys)), "key": TextArray(keys)}
             await connection.execute(LOCK_KEYS, locks)
-            return [await _change(connection, bucket, change) for change in changes]
+            return [await _change(connection, bucket, change, tiers) for change in changes]
 
         return await write_under_lease(self._pool, lease, work, what=f"the bucket {bucket.name!r}")
 
 
-async def _change(connection: Connection, bucket: BucketRecord, change: LifecycleChange) -> LifecycleOutcome:
+async def _change(
+    connection: Connection, bucket: BucketRecord, change: LifecycleChange, tiers: Collection[str]
+) -> LifecycleOutcome:
     seen = change.seen
     locked = await lock_key(connection, bucket, seen.key, seen.version_id)
     row = locked.version(seen.version_id)
@@ -212,7 +217,8 @@ async def _change(connection: Connection, bucket: BucketRecord, change: Lifecycl
             return LifecycleOutcome.LOCKED  # Deleting it would make a version that had to be kept current again.
     if change.storage_class:
         await connection.execute(
-            SET_STORAGE_CLASS, {"row_id": row.id, "storage_class": change.storage_class, "origin": None}
+            ASSIGN_TIER if change.storage_class in tiers else SET_STORAGE_CLASS,
+            {"row_id": row.id, "storage_class": change.storage_class, "origin": None},
         )
         return LifecycleOutcome.DONE
     try:

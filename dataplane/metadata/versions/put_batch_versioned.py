@@ -14,6 +14,7 @@ from typing import Any
 from dataplane.contracts.buckets import Versioning
 from dataplane.contracts.objects import CommitResult, NewVersion, WriteKind
 from dataplane.metadata.database.arrays import BoolArray, Int8Array, PgArray, TextArray, TimeArray
+from dataplane.metadata.database.key_locks import LOCK_KEYS
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import (
     BUCKET_STATE,
@@ -56,14 +57,6 @@ _TYPES = ITEM_TYPES | {
 }
 
 _ITEMS = "unnest(%(bucket_id)s::bigint[], %(key)s::text[]) WITH ORDINALITY AS i (bucket_id, key, place)"
-
-# Locks are taken in the order of their ids, not of the keys, so batches cannot deadlock.
-LOCK_KEYS = statement(
-    f"""
-    SELECT pg_advisory_xact_lock(id)
-    FROM (SELECT hashtextextended(i.key, i.bucket_id) AS id FROM {_ITEMS} ORDER BY 1) locks
-    """
-)
 
 LOCK_BUCKETS = statement(
     f"""

@@ -234,6 +234,9 @@ class MemoryMetadata:
     async def has_remote_part(self, version: ObjectVersion) -> bool:
         return False
 
+    async def remote_among(self, bucket: BucketRecord, versions: Sequence[tuple[str, str | None]]) -> list[int]:
+        return []
+
     async def restore(self, bucket: BucketRecord, version: ObjectVersion, until: datetime) -> None:
         locked = self._lock(bucket, version.key)
         self._change(locked, require_unchanged(locked, version), restored_until=until)

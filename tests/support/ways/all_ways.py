@@ -49,6 +49,7 @@ NO_WAYS: Final[Mapping[str, tuple[str, ...]]] = {
         "task DeleteObject",
         "task RepairBlob",
         "task PlaceBlob",
+        "task ReportMove",
         "task DeleteTierCopy",
         "lease storage-classes",
         "lease tier-scrub",

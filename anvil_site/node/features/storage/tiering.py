@@ -34,7 +34,7 @@ def tiering_tasks(options: Options, engine: Engine, throttle: RepairThrottle) ->
         lambda: RebalancePlanner(transport.policy, engine.stores.conditions()),
         dict(options.storage_class_profiles),
     )
-    return [placing.task_kind(), transfers.deletion_task()]
+    return [placing.task_kind(), placing.report_task(), transfers.deletion_task()]
 
 
 def tiering_jobs(options: Options, engine: Engine, passes: PassRunner) -> list[PeriodicJob]:

@@ -7,24 +7,30 @@ from datetime import datetime
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.objects import ObjectVersion
 from dataplane.metadata.database.pool import Connection
-from dataplane.metadata.journal.event_details import (
-    origin_parameter,
-)
+from dataplane.metadata.database.tables import OBJECT_VERSION, statement
+from dataplane.metadata.journal.event_details import origin_parameter
 from dataplane.metadata.tasks.kinds import JournalKind
+from dataplane.metadata.tiers.awaited_moves import await_restore
+from dataplane.metadata.tiers.lookups import IS_REMOTE
 from dataplane.metadata.versions.key_lock import lock_key
 from dataplane.metadata.versions.updates.row_updates import require_unchanged, update_statement
 
 _ASSIGNMENT = "restored_until = %(until)s::timestamptz"
 BEGIN_RESTORE = update_statement(_ASSIGNMENT, JournalKind.RESTORE_BEGUN)
 END_RESTORE = update_statement(_ASSIGNMENT, JournalKind.RESTORED)
+NEEDS_RECALL = statement(f"SELECT FROM {OBJECT_VERSION} v WHERE id = %(row_id)s::bigint AND {IS_REMOTE}")
 
 
 async def restore(connection: Connection, bucket: BucketRecord, version: ObjectVersion, until: datetime) -> None:
     """Mark a version as restored until `until`. Must be called inside a transaction.
 
-    Two journal rows are written, so that subscribers are notified of both the start and the completion.
+    The journal records the start now, and the completion as soon as all of the version's data is local.
     """
     locked = await lock_key(connection, bucket, version.key, version.version_id)
-    parameters = {"row_id": require_unchanged(locked, version).id, "until": until, **origin_parameter()}
+    row_id = require_unchanged(locked, version).id
+    parameters = {"row_id": row_id, "until": until, **origin_parameter()}
     await connection.execute(BEGIN_RESTORE, parameters)
-    await connection.execute(END_RESTORE, parameters)
+    if (await connection.execute(NEEDS_RECALL, parameters)).rowcount:
+        await await_restore(connection, row_id)
+    else:
+        await connection.execute(END_RESTORE, parameters)
