@@ -15,7 +15,17 @@ from typing import IO, Any, Final
 
 from anvil.s3.errors import CommandFailed, FatalError, S3ResponseError, UsageError
 from anvil.s3.protocol import Version
-from anvil.s3.undo import CHANGED_SINCE_PLAN, PLANNERS, Change, apply_change, histories, is_needed
+from anvil.s3.table_folders import TableFolders
+from anvil.s3.undo import (
+    CHANGED_SINCE_PLAN,
+    PLANNERS,
+    Change,
+    apply_change,
+    endangered_table,
+    histories,
+    is_needed,
+    listed_versioning,
+)
 from anvil_cli.commands.pattern_checks import refuse_misplaced_patterns
 from anvil_cli.names import escape_unprintable
 from anvil_cli.output import counted, readable_size
@@ -52,14 +62,16 @@ class _UndoCommand:
 
     def _require_versioning(self) -> None:
         bucket = self._objects.bucket
+        status: str | None
         try:
             status = self._store.versioning(bucket)
         except S3ResponseError as error:
             if error.code != "AccessDenied":
                 raise
-            raise CommandFailed(
-                f"the versioning of {bucket} cannot be checked ({error}): allow s3:GetBucketVersioning"
-            ) from None
+            if (status := listed_versioning(self._objects, self._location.folder().place.key)) is None:
+                raise CommandFailed(
+                    f"the versioning of {bucket} cannot be checked ({error}): allow s3:GetBucketVersioning"
+                ) from None
         if not status:
             raise CommandFailed(
                 f"the bucket {bucket} never had versioning, so it has no old versions: restore a backup"
@@ -71,11 +83,21 @@ class _UndoCommand:
         place, folder = self._location.place, self._location.folder().place
         named = self._store.versions_of_key(place) if place != folder else ()
         plan, is_empty = PLANNERS[self._arguments.command], True
+        tables, kept = TableFolders(self._objects), Counter[str]()
         for current, older in histories(chain(named, self._store.versions_below(folder))):
             is_empty = False
             change = plan(current, older, self._arguments.moment)
             if change and name_filter(current.key[len(folder.key) :] or current.key):
-                yield change
+                if (table := endangered_table(tables, change)) is None:
+                    yield change
+                else:
+                    kept[table] += 1
+        for table, count in kept.items():
+            reason = (
+                f"this Iceberg table keeps its {counted(count, 'newer file')}, because it would be unreadable without "
+                "them: roll it back with a query engine, and leave it out here with --exclude"
+            )
+            self._session.output.failure(str(self._location.at(table)), CommandFailed(reason))
         if is_empty and place.key:
             raise CommandFailed(f"there are no versions at {self._location}: check the name with `anvil ls --versions`")
 

@@ -15,7 +15,7 @@ from anvil_durability.node_state.primary_store import find_layout, survey_for_co
 from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
-from anvil_site.node.drives.storage_lock import is_claimed
+from anvil_site.node.drives.storage_lock import has_supervisor, is_claimed
 from anvil_site.node.processes.running_node import RunningNode, read_running_node
 from control.management.output import EXIT_FAILURE, EXIT_USAGE
 
@@ -61,7 +61,9 @@ def _not_running_message(paths: Sequence[Path], layout: StorageLayout, error: Ex
     lost = [survey.describe_absence(store_id) for store_id in recorded if survey.path_of(store_id) is None]
     stores = f" These stores are lost: {', '.join(lost)}." if lost else ""
     if is_claimed(survey.paths):
-        return f"The node is starting, or recovering from the loss of a drive; try again in a moment.{stores}"
+        starting = "The node is starting, or recovering from the loss of a drive; try again in a moment."
+        doubt = "" if has_supervisor(survey.paths) else " If only another command runs, start the node."
+        return f"{starting}{doubt}{stores}"
     if isinstance(error, FileNotFoundError):
         return f"No node runs on {layout.root}. Start it, or set STORAGE_PATH or ENV_FILE to that of your node.{stores}"
     return f"No node runs on {layout.root}: {error}.{stores}"

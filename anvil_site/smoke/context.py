@@ -26,7 +26,7 @@ from dataplane.metadata.models import VectorBucketRow
 PREFIX: Final = "smoke-"
 GROUP: Final = "group"
 """The name of the PersonalDB group that the checks create in their bucket."""
-ORIGIN: Final = AuditOrigin("command:smoke")
+ORIGIN: Final = AuditOrigin(tenants.TEMPORARY_ACTOR)
 STALE_AFTER: Final = timedelta(hours=1)
 """The age after which a smoke tenant is assumed to be left over from a killed run."""
 

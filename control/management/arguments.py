@@ -7,8 +7,10 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from django.core.management.base import CommandError
+
 from anvil.s3.text_files import read_text_file
-from control.management.output import MAX_LIST_LIMIT
+from control.management.output import EXIT_USAGE, MAX_LIST_LIMIT
 from control.sizes import parse_size
 from dataplane.errors import InvalidArgument
 
@@ -164,6 +166,20 @@ def add_chosen_secret(parser: ArgumentParser) -> None:
         type=Path,
         help="a file with the secret to use, of 8 to 256 characters; - reads standard input; default: generated",
     )
+
+
+def read_remote_secret(path: Path) -> str:
+    """Return the secret key of a tier or a remote from its file."""
+    secret = read_text_file(path, secret=True).strip()
+    if not secret or not secret.isprintable() or " " in secret:
+        source = "Standard input" if str(path) == "-" else f"The file {path}"
+        problem = "has spaces or several lines" if secret else "is empty"
+        raise CommandError(
+            f"{source} {problem}. It must contain only the secret key. If you have a CSV file of keys, copy the "
+            "secret access key from it.",
+            returncode=EXIT_USAGE,
+        )
+    return secret
 
 
 def chosen_secret(options: Mapping[str, Any]) -> str | None:

@@ -8,7 +8,7 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from anvil.s3.text_files import read_text_file
+from control.management.arguments import read_remote_secret
 
 if TYPE_CHECKING:
     from dataplane.metadata.models import TierRow
@@ -33,7 +33,7 @@ def tier_settings(options: Mapping[str, Any]) -> dict[str, str]:
     given = {name: options[name] for name in ("url", "bucket", "prefix", "remote_class", "access_key")}
     given["region"] = options["remote_region"]
     if options["secret_key_file"] is not None:
-        given["secret_key"] = read_text_file(options["secret_key_file"], secret=True).strip()
+        given["secret_key"] = read_remote_secret(options["secret_key_file"])
     return {name: value for name, value in given.items() if value is not None}
 
 

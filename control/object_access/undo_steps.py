@@ -14,7 +14,8 @@ from typing import Final
 
 from anvil.s3.errors import S3ResponseError
 from anvil.s3.protocol import Version, versions_query
-from anvil.s3.undo import CHANGED_SINCE_PLAN, PLANNERS, Change, apply_change, histories, is_needed
+from anvil.s3.table_folders import TableFolders
+from anvil.s3.undo import CHANGED_SINCE_PLAN, PLANNERS, Change, apply_change, endangered_table, histories, is_needed
 from control.object_access.client import BucketClient
 from control.object_access.selections import Selection
 
@@ -88,9 +89,14 @@ class SelectionUndo:
         """Yield batches of changes until the step's time is up, and set its cursor."""
         plan, deadline = PLANNERS[self.mode], time.monotonic() + STEP_SECONDS
         keys = ((current.key, plan(current, older, self.moment)) for current, older in histories(self._versions(after)))
+        tables = TableFolders(self.objects)
         while batch := list(islice(keys, _KEYS_PER_BATCH)):
             self.require_versioning()
-            yield [change for _, change in batch if change]
+            changes = [change for _, change in batch if change]
+            harmless = [change for change in changes if endangered_table(tables, change) is None]
+            if len(harmless) < len(changes):
+                step.counts["table_files"] += len(changes) - len(harmless)
+            yield harmless
             if time.monotonic() >= deadline and len(batch) == _KEYS_PER_BATCH:
                 step.next = batch[-1][0]
                 return

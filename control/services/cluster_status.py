@@ -21,6 +21,7 @@ from control.services.repair.repair_status import RepairStatus, StoreStatus
 from control.services.repair.repair_totals import RepairTotals
 from control.services.topology import clock_skew, drive_performance, secret_rotation, shard_counts, striping
 from control.services.topology.capacity import Capacity, total_capacity
+from control.services.topology.node_names import name_of
 from control.services.topology.shard_counts import ShardCount
 from control.services.topology.striping import Striping
 from dataplane.contracts.storage import RepairReason, StoreState
@@ -51,7 +52,8 @@ class NodeStatus:
     @property
     def label(self) -> str:
         """The name for messages. It includes the ID, because nodes on one machine share its name."""
-        return f"{self.row.hostname} ({self.row.node_id})" if self.row.hostname else self.row.node_id
+        name = name_of(self.row)
+        return name if name == self.row.node_id else f"{name} ({self.row.node_id})"
 
     @property
     def state(self) -> str:

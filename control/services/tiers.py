@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Final
@@ -16,7 +16,7 @@ from django.db.models import Count, Exists, OuterRef, Q, Sum
 from django.db.models.functions import Now
 
 from control.deployment import get_deployment
-from control.models import BucketDocument
+from control.models import BucketDocument, Node
 from control.services import audit
 from control.services.accounts.remotes import DEFAULT_REGION, validate_endpoint
 from control.services.accounts.webhooks import is_same_server
@@ -125,8 +125,8 @@ def update(tier: TierRow, given: Mapping[str, str], *, origin: AuditOrigin, paus
             "url", row.url, f"the stored secret key is for {before['url']}. Supply the secret key too."
         )
     if "secret_key" in given or audit.snapshot(row, *_AUDITED) != before:
-        # The key of a tier must be replaceable even if its bucket has become versioned, or its reads would end.
-        is_versioned = check(row, _sample(row) if is_moved else (), accepts_versioning=not is_moved)
+        # The key of a tier must be replaceable even if its bucket has become unsuitable, or its reads would end.
+        is_versioned = check(row, _sample(row) if is_moved else (), is_in_use=not is_moved)
         row.problem = versioning_problem(row.name) if is_versioned else ""
     with _transactions():
         if not TierRow.objects.select_for_update().filter(pk=row.pk, revision=row.revision):
@@ -168,14 +168,17 @@ def delete(tier: TierRow, *, origin: AuditOrigin, force: bool = False) -> None:
     _retry_waiting_tasks()
 
 
-def check(tier: TierRow, expected: Sequence[CopyLayout] = (), *, accepts_versioning: bool = False) -> bool:
+def check(tier: TierRow, expected: Sequence[CopyLayout] = (), *, is_in_use: bool = False) -> bool:
     """Raise `InvalidArgument` unless the tier's bucket is fit for use and holds the `expected` copies.
 
-    Return whether the bucket is versioned.
+    With `is_in_use`, the bucket only has to work. Return whether it is versioned.
     """
+    own_nodes = set(
+        Node.objects.filter(region__name=get_deployment().regional.region).values_list("node_id", flat=True)
+    )
     secrets = TierSecrets.of(tier, get_deployment().key_ring)
     try:
-        return asyncio.run(_check(tier, secrets, expected, accepts_versioning=accepts_versioning))
+        return asyncio.run(_check(tier, secrets, expected, own_nodes, is_in_use=is_in_use))
     except TierUnavailable as error:
         advice = "Check the URL, the region, the bucket, and that the key may list, read, write and delete in it."
         raise InvalidArgument("tier", tier.name, f"{error.reason.rstrip('.')}. {advice}") from None
@@ -199,7 +202,7 @@ def problems() -> list[str]:
 
 
 async def _check(
-    tier: TierRow, secrets: TierSecrets, expected: Sequence[CopyLayout], *, accepts_versioning: bool
+    tier: TierRow, secrets: TierSecrets, expected: Sequence[CopyLayout], own_nodes: Collection[str], *, is_in_use: bool
 ) -> bool:
     from dataplane.tiers.bucket import TierBucket  # noqa: PLC0415 - loading aiohttp slows every command
     from dataplane.transport.remote_s3 import RemoteS3Client  # noqa: PLC0415
@@ -209,10 +212,14 @@ async def _check(
     try:
         async with asyncio.timeout(_CHECK_SECONDS):
             await bucket.check_reads()
+            if not is_in_use:
+                _require_safe_place(
+                    tier, await bucket.harmful_rule(), is_own=await bucket.responding_host() in own_nodes
+                )
             await bucket.check_versioning()
-            if accepts_versioning or not bucket.versioning.keeps_deleted_objects:
+            if is_in_use or not bucket.versioning.keeps_deleted_objects:
                 await bucket.check_writes()
-            if bucket.versioning.keeps_deleted_objects and not accepts_versioning:
+            if bucket.versioning.keeps_deleted_objects and not is_in_use:
                 reason = "it has versioning enabled, so deleted data would stay in it. Use an unversioned bucket."
                 raise InvalidArgument("bucket", tier.bucket, reason)
             for copy in expected:
@@ -225,6 +232,19 @@ async def _check(
         bucket.close()
         await client.close()
     return bucket.versioning.keeps_deleted_objects
+
+
+def _require_safe_place(tier: TierRow, harmful_rule: str | None, *, is_own: bool) -> None:
+    if is_own:
+        reason = "it leads to this cluster, whose rules would move the tier's own objects again. Use another store."
+        raise InvalidArgument("url", tier.url, reason)
+    if harmful_rule is not None:
+        raise InvalidArgument(
+            "bucket",
+            tier.bucket,
+            f"its lifecycle rule {harmful_rule!r:.100} would expire or archive the tier's data. Remove that rule, or "
+            "use a prefix that it does not cover.",
+        )
 
 
 def _apply(tier: TierRow, given: Mapping[str, str], secrets: TierSecrets) -> None:

@@ -14,6 +14,7 @@ from dataplane.metadata.models import TierRow
 from dataplane.runtime.piece_buffer import in_blocks
 from dataplane.telemetry import metrics
 from dataplane.tiers.layout import BLOCK_BYTES, SEALED_BLOCK_BYTES, CopyLayout, RemoteExtent
+from dataplane.tiers.remote_rules import harmful_rule
 from dataplane.tiers.requests import RemoteObjectMissing, TierRequests
 from dataplane.tiers.retries import CHECK, PATIENT, RetryLimits
 from dataplane.tiers.secrets import TierSecrets
@@ -116,11 +117,23 @@ class TierBucket:
     async def check_versioning(self) -> None:
         """Ask for the bucket's versioning status, unless the store has refused to tell it before."""
         if not self.versioning.is_status_refused:
-            path, query = f"/{self.tier.bucket}", {"versioning": ""}
-            response = await self._requests.send(
-                "GetBucketVersioning", "GET", path, query, limits=CHECK, tolerates=lambda _: True
-            )
+            response = await self._ask("GetBucketVersioning", {"versioning": ""})
             self.versioning.record_status(None if response is None else response.body)
+
+    async def responding_host(self) -> str:
+        """Return the `x-amz-id-2` of a response. An Anvil node sends its ID there."""
+        query = {"list-type": "2", "prefix": self.tier.prefix, "max-keys": "1"}
+        return _headers(await self._ask("ListObjectsV2", query)).get("x-amz-id-2", "")
+
+    async def harmful_rule(self) -> str | None:
+        """Return the ID of a lifecycle rule that would take the data away, if the key may read the rules."""
+        response = await self._ask("GetBucketLifecycleConfiguration", {"lifecycle": ""})
+        return None if response is None else harmful_rule(response.body, self.tier.prefix)
+
+    async def _ask(self, operation: str, query: Mapping[str, str]) -> RemoteResponse | None:
+        """Read something about the bucket, or return None if the store refuses."""
+        path = f"/{self.tier.bucket}"
+        return await self._requests.send(operation, "GET", path, query, limits=CHECK, tolerates=lambda _: True)
 
     async def _encrypt(
         self, copy: CopyLayout, extent: RemoteExtent, blocks: AsyncIterator[bytes]

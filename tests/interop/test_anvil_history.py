@@ -11,6 +11,7 @@ import pytest
 from anvil.s3 import version_restore
 from anvil_cli.commands import undo
 from tests.interop.test_anvil_any_store import Bucket, anvil_store, new_bucket
+from tests.support.iceberg import ORDERS, Catalog, append, path_of
 from tests.support.identities import allow, document, new_user
 from tests.support.programs.other_stores import garage, minio, seaweedfs
 from tests.support.programs.user_commands import Anvil, anvil, read_files
@@ -190,3 +191,36 @@ def test_du_shows_no_more_than_a_listing_would(anvil: Anvil, bucket: Bucket, s3_
     assert (found["size"], found["old_versions"], found["uploads"]) == (1, None, None)
     assert user.raw("GET", f"/{bucket.name}", query="delimiter=%2F&versions=&x-anvil-usage=2").code == "InvalidArgument"
     assert s3_node.other.raw("GET", f"/{bucket.name}", query="versions=&x-anvil-usage=2").status == 403
+
+
+def test_rewind_keeps_a_table_readable_and_says_so(anvil: Anvil, bucket: Bucket, s3_node: S3Node) -> None:
+    catalog = Catalog(s3_node.main, bucket.name)
+    table = catalog.create()
+    folder, then = table["metadata"]["location"], next_second()[0].isoformat()
+    table = catalog.call("POST", ORDERS, append(table))
+    s3_node.main.raw("PUT", path_of(f"{folder}/data/rows.parquet"), body=b"rows")
+    bucket.fill({"site/data/new": "n"})
+    for place, kept in ((f"{folder}/data/", "1 newer file"), (bucket, "2 newer files")):
+        done = anvil("rewind", str(place), "--to", then, "--yes")
+        assert (done.status, f"{folder}/: this Iceberg table keeps its {kept}" in done.errors) == (1, True), done.errors
+    assert catalog.call("GET", ORDERS)["metadata"] == table["metadata"]
+    assert (bucket.contents("site/"), s3_node.main.raw("GET", path_of(f"{folder}/data/rows.parquet")).body) == (
+        {},
+        b"rows",
+    )
+    anvil.succeeds("rewind", str(bucket), "--to", then, "--yes", "--exclude", "tables/")
+
+
+@pytest.mark.parametrize("folder", ["", "f/"])
+def test_read_and_write_access_is_enough_to_undelete(
+    anvil: Anvil, bucket: Bucket, s3_node: S3Node, folder: str
+) -> None:
+    since, objects = damage(bucket)[1], f"{bucket.name}/{folder}*"
+    listing = ("object:list", objects) if folder else ("bucket:list", bucket.name)
+    app = s3_node.add_app("default", listing, *((f"object:{verb}", objects) for verb in ("read", "write", "delete")))
+    anvil.set(AWS_ACCESS_KEY_ID=app.access_key, AWS_SECRET_ACCESS_KEY=app.secret_key)
+    command = ("undelete", f"{bucket}/f/", "--since", since, "--yes")
+    set_versioning(bucket, "Suspended")
+    assert "is suspended" in anvil(*command).errors
+    set_versioning(bucket, "Enabled")
+    assert len(anvil.succeeds(*command).splitlines()) == 3

@@ -6,6 +6,7 @@ import json
 import random
 import secrets
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +21,7 @@ from tests.support.programs.faulty_proxy import Fault, faulty_proxy
 from tests.support.programs.mc_admin import McAdmin
 from tests.support.programs.minio_access import admin_session, rule, secret_of
 from tests.support.programs.other_stores import OtherStore, minio
+from tests.support.programs.webhook_receiver import webhook_receiver
 from tests.support.remote_tiers import (
     BODIES,
     OPTIONS,
@@ -31,6 +33,7 @@ from tests.support.remote_tiers import (
     is_restored,
     read_all,
     rest,
+    transition,
     wait_until_remote,
 )
 from tests.support.requests import replication
@@ -170,8 +173,11 @@ def test_a_tier_that_fails_some_requests_serves_clients_checks_and_backups(
         for command in (("verify", "--read", bucket), ("backup_create", str(tmp_path / "backups"))):
             proxy.fail(Fault.RESET, times=12)  # This opens the breaker.
             node.command(*command)
-        assert tier.request("GET").json()["problem"] == ""
         proxy.recover()
+        # A periodic check may have come while the breaker was open.
+        wait_until(
+            lambda: tier.request("GET").json()["problem"] == "", "the tier counts as available", pause_seconds=0.2
+        )
         delete_all(s3, bucket)
         wait_until(lambda: tier.request("DELETE").status_code == 204, "the tier is empty and can be deleted")
 
@@ -360,3 +366,88 @@ def test_compressed_objects_stay_compressed_on_a_tier(node: DriveNode, minio: Ot
     assert (
         s3.get_object(Bucket=bucket, Key="large", Range="bytes=1500000-")["Body"].read() == bodies["large"][1_500_000:]
     )
+
+
+def test_events_and_listings_report_a_move_only_when_it_has_happened(
+    node: DriveNode, minio: OtherStore, s3: Any, bucket: str
+) -> None:
+    with webhook_receiver() as receiver, faulty_proxy(minio.url) as proxy:
+        tier = Tier(node, replace(minio, url=proxy.url)).create()
+        assert rest(node, "POST", "webhooks/", tenant="default", name=bucket, url=receiver.url).ok
+        events = ["s3:LifecycleTransition", "s3:ObjectRestore:*", "s3:ObjectTagging:Put"]
+        topics = [{"TopicArn": f"arn:aws:sns:us-east-1:default:{bucket}", "Events": events}]
+        s3.put_bucket_notification_configuration(
+            Bucket=bucket, NotificationConfiguration={"TopicConfigurations": topics}
+        )
+
+        def told(event: str) -> list[str]:
+            return sorted(key for name, key in receiver.told(bucket) if name == event)
+
+        def flush() -> None:
+            """Wait until all earlier events have arrived."""
+            count = len(told("ObjectTagging:Put"))
+            s3.put_object_tagging(Bucket=bucket, Key="small", Tagging={"TagSet": [{"Key": "a", "Value": "b"}]})
+            wait_until(lambda: len(told("ObjectTagging:Put")) > count, "a later event has arrived")
+
+        def in_progress() -> set[bool]:
+            asked = {"Bucket": bucket, "OptionalObjectAttributes": ["RestoreStatus"]}
+            entries = [*s3.list_objects_v2(**asked)["Contents"], *s3.list_object_versions(**asked)["Versions"]]
+            return {each["RestoreStatus"]["IsRestoreInProgress"] for each in entries if each["Key"] in BODIES}
+
+        tier.request("PATCH", paused=True)
+        fill(s3, bucket)
+        transition(s3, bucket, tier.name)
+        s3.put_object(Bucket=bucket, Key="later", Body=BODIES["large"])
+        s3.put_object(Bucket=bucket, Key="tiny", Body=b"stays in the database")
+        classes = s3.get_paginator("list_objects_v2").paginate(Bucket=bucket)
+        wait_until(lambda: set(classes.search("Contents[].StorageClass")) == {tier.name}, "the rule has been applied")
+        wait_until(lambda: told("LifecycleTransition"), "the object that never moves is reported")
+        flush()
+        assert told("LifecycleTransition") == ["tiny"]
+        tier.request("PATCH", paused=False)
+        moved = sorted([*BODIES, "later", "tiny"])
+        wait_until(lambda: told("LifecycleTransition") == moved, "each move is reported")
+        assert is_remote(node)
+
+        proxy.fail(Fault.RESET)
+        requests = [{"Bucket": bucket, "Key": key, "RestoreRequest": {"Days": 1}} for key in BODIES]
+        assert {s3.restore_object(**each)["ResponseMetadata"]["HTTPStatusCode"] for each in requests} == {202}
+        assert {refusal(s3.restore_object, **each) for each in requests} == {(409, "RestoreAlreadyInProgress")}
+        flush()
+        assert (told("ObjectRestore:Post"), told("ObjectRestore:Completed")) == (sorted(BODIES), [])
+        assert in_progress() == {True}
+        proxy.recover()
+        wait_until(lambda: told("ObjectRestore:Completed") == sorted(BODIES), "each restore is reported")
+        assert in_progress() == {False}
+        assert told("LifecycleTransition") == moved
+        assert not rows(node.databases.regional_url, "SELECT FROM task WHERE kind = 'ReportMove' AND key LIKE '%%/15'")
+        s3.delete_bucket_lifecycle(Bucket=bucket)
+        delete_all(s3, bucket)
+        tier.wait_until_empty()
+
+
+@pytest.mark.long
+def test_a_deleted_tier_has_no_gauge(node: DriveNode, minio: OtherStore) -> None:
+    tier = Tier(node, minio).create()
+
+    def is_measured() -> bool:
+        return f'anvil_tier_up{{tier="{tier.name}"}}'.encode() in node.life.get("/metrics")[1]
+
+    wait_until(is_measured, "the tier has been checked", pause_seconds=1)
+    assert tier.request("DELETE").ok
+    wait_until(lambda: not is_measured(), "the gauge is gone", pause_seconds=1)
+
+
+def test_a_tier_is_refused_where_rules_would_multiply_or_expire_its_data(
+    node: DriveNode, minio: OtherStore, tmp_path: Path
+) -> None:
+    own = Tier(node, OtherStore(node.app.url, node.app.access_key, node.app.secret_key))
+    assert "leads to this cluster" in rest(node, "POST", "tiers/", **own.settings).text
+    tier = Tier(node, minio)
+    rules = [{"ID": "tidy", "Status": "Enabled", "Filter": {"Prefix": "a b/"}, "Expiration": {"Days": 30}}]
+    tier.remote.put_bucket_lifecycle_configuration(Bucket=tier.bucket, LifecycleConfiguration={"Rules": rules})
+    assert "its lifecycle rule 'tidy' would expire" in rest(node, "POST", "tiers/", **tier.settings).text
+    assert rest(node, "POST", "tiers/", **tier.settings | {"prefix": "elsewhere"}).ok
+    (file := tmp_path / "keys.csv").write_text("Access key ID,Secret access key\r\nKEY,SECRET\r\n")
+    done = node.command("admin", "tiers", "update", tier.name, "--secret-key-file", str(file), check=False)
+    assert f"The file {file} has spaces or several lines. It must contain only the secret key." in done.stderr

@@ -19,6 +19,8 @@ _LOCK_FILE = "node.lock"
 _LOCK_FLAGS = os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW
 _WAIT_SECONDS = 20.0
 """How long the children of a killed supervisor, or a command that runs the database, may take to end."""
+_held_here: set[tuple[int, int]] = set()
+"""The device and inode of each file that this process has locked."""
 
 
 class StorageInUse(StorageError):
@@ -77,6 +79,7 @@ class StorageLock:
         for descriptor in self._held.values():
             fcntl.flock(descriptor, fcntl.LOCK_UN)
             os.close(descriptor)
+        _held_here.difference_update(self._held)
         self._held.clear()
 
     def _take(self, descriptor: int, file_id: tuple[int, int], path: Path) -> int:
@@ -95,6 +98,7 @@ class StorageLock:
                 )
             time.sleep(0.05)
         self._held[file_id] = descriptor
+        _held_here.add(file_id)
         return descriptor
 
     def _running_supervisor(self) -> str:
@@ -104,16 +108,21 @@ class StorageLock:
 
 
 def is_claimed(paths: Sequence[Path]) -> bool:
-    """Return whether a node or a command holds the lock on any of the paths."""
+    """Return whether a node or another command holds the lock on any of the paths."""
 
     def is_locked(path: Path) -> bool:
-        descriptor, _ = _open(path, os.O_RDONLY | os.O_DIRECTORY)
+        descriptor, file_id = _open(path, os.O_RDONLY | os.O_DIRECTORY)
         try:
-            return not _try_lock(descriptor, fcntl.LOCK_SH)
+            return file_id not in _held_here and not _try_lock(descriptor, fcntl.LOCK_SH)
         finally:
             os.close(descriptor)
 
     return any(found is True for found in call_on_drives(paths, is_locked).values())
+
+
+def has_supervisor(paths: Sequence[Path]) -> bool:
+    """Return whether a node has claimed one of the paths as its primary store. A command never does."""
+    return any(pid and isinstance(pid, str) for pid in call_on_drives(paths, _pid_in_locked_file).values())
 
 
 def _lock_file(store: Path) -> Path:

@@ -14,7 +14,8 @@ from typing import Final, NamedTuple
 
 from anvil.s3.bucket_requests import BucketRequests
 from anvil.s3.errors import CommandFailed, FatalError, S3ResponseError
-from anvil.s3.protocol import Version
+from anvil.s3.protocol import Version, versions_query
+from anvil.s3.table_folders import TableFolders
 from anvil.s3.version_restore import restore_version, version_attributes
 
 CHANGED_SINCE_PLAN: Final = "It was kept because it changed after the plan was made."
@@ -81,6 +82,18 @@ def plan_undelete(current: Version, older: Iterable[Version], since: datetime) -
 
 
 PLANNERS: Final = {"rewind": plan_rewind, "undelete": plan_undelete}
+
+
+def endangered_table(tables: TableFolders, change: Change) -> str | None:
+    """Return the folder of the table that the change would break, or None. The catalog would still name the file."""
+    return tables.folder_of(change.current.key) if change.wanted is None else None
+
+
+def listed_versioning(objects: BucketRequests, prefix: str) -> str | None:
+    """Return the versioning status as Anvil tells it with a listing, or None if the store does not."""
+    name = "x-anvil-versioning"
+    status = objects.send("GET", "", versions_query(prefix, limit=1) | {name: "true"}).headers.get(name)
+    return "" if status == "Unversioned" else status
 
 
 def is_needed(objects: BucketRequests, change: Change) -> bool:

@@ -6,7 +6,7 @@ from argparse import ArgumentParser
 from pathlib import Path
 from typing import Any
 
-from anvil.s3.text_files import read_text_file
+from control.management.arguments import read_remote_secret
 from control.management.output import ControlCommand
 
 
@@ -34,7 +34,7 @@ class Command(ControlCommand):
             "url": options["url"],
             "region": options["remote_region"],
             "access_key": options["access_key"],
-            "secret_key": read_text_file(options["secret_key_file"], secret=True).strip(),
+            "secret_key": read_remote_secret(options["secret_key_file"]),
         }
         tenant = get_tenant_or_only(options["tenant_name"])
         remote = remotes.create(

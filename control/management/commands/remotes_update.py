@@ -6,7 +6,7 @@ from argparse import ArgumentParser
 from pathlib import Path
 from typing import Any
 
-from anvil.s3.text_files import read_text_file
+from control.management.arguments import read_remote_secret
 from control.management.output import ControlCommand
 
 
@@ -33,7 +33,7 @@ class Command(ControlCommand):
             "url": options["url"],
             "region": options["remote_region"],
             "access_key": options["access_key"],
-            "secret_key": None if file is None else read_text_file(file, secret=True).strip(),
+            "secret_key": None if file is None else read_remote_secret(file),
         }
         remote = remotes.update(
             get_remote(options["name"], tenant_name=options["tenant_name"]),

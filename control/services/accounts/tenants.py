@@ -25,6 +25,9 @@ from dataplane.errors import AlreadyExists, Conflict, InUse, InvalidArgument, No
 BUCKET_LIMIT_CEILING = 1_000_000
 """The highest allowed bucket limit. Above it, counting a tenant's buckets would noticeably slow each creation."""
 
+TEMPORARY_ACTOR = "command:smoke"
+"""The actor that creates and deletes temporary tenants."""
+
 _MAX_NAMED = 5
 """The maximum number of console users listed in the error when they block a tenant's deletion."""
 _AUDITED = ("name", "enabled", "bucket_limit", "email")
@@ -44,10 +47,19 @@ def find(names: Collection[str]) -> dict[str, str]:
 
 
 def has_always_been_alone(name: str) -> bool:
-    """Return whether no other tenant exists or has existed, not even an earlier one with the same name."""
-    return not (
-        Tenant.objects.exclude(name=name).exists() or AuditEntry.objects.filter(action="tenant.delete").exists()
+    """Return whether no other tenant exists or has existed, not even an earlier one with the same name.
+
+    The temporary tenants of `anvil smoke` and `anvil speedtest` hold nobody's data, and do not count.
+    """
+    creations = AuditEntry.objects.filter(action="tenant.create")
+    temporary = (
+        creations.filter(actor=TEMPORARY_ACTOR)
+        .exclude(tenant__in=creations.exclude(actor=TEMPORARY_ACTOR).values("tenant"))
+        .values("tenant")
     )
+    others = Tenant.objects.exclude(name=name).exclude(name__in=temporary)
+    deletions = AuditEntry.objects.filter(action="tenant.delete").exclude(actor=TEMPORARY_ACTOR)
+    return not (others.exists() or deletions.exclude(tenant__in=temporary).exists())
 
 
 def create(name: str, *, origin: AuditOrigin, bucket_limit: int = DEFAULT_BUCKET_LIMIT, email: str = "") -> Tenant:

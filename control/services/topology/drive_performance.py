@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 
 from control.models import Store
 from control.services.topology.lost_stores import down_nodes, loss_of
+from control.services.topology.node_names import name_of
 from dataplane.contracts.storage import StoreState
 
 SLOW_SECONDS: Final = 0.1
@@ -53,6 +54,6 @@ def slow_notices(region: str) -> list[str]:
 
 def slow_message(store: Store) -> str:
     return (
-        f"Store {store.number} at {store.path} on the node {store.node.hostname or store.node.node_id} is slow: a read "
+        f"Store {store.number} at {store.path} on the node {name_of(store.node)} is slow: a read "
         f"takes {1000 * (store.read_latency_seconds or 0):,.0f} ms. Reads avoid it. Check the drive and the kernel log."
     )

@@ -8,6 +8,7 @@ from typing import Final
 
 from control.deployment import get_deployment_or_none
 from control.models import Store
+from control.services.topology.node_names import name_of
 from control.services.topology.nodes import LOST_AFTER_SECONDS
 from dataplane.contracts.storage import StoreState
 from dataplane.shards.store.store_health import FaultReason
@@ -45,6 +46,8 @@ class LostStore:
     reason: str
     """The reason for the loss: one of `REASONS`, unless a later release reported it."""
     detail: str
+    node_name: str = ""
+    """The node's name for messages, if it is known."""
 
     @property
     def is_readable(self) -> bool:
@@ -54,7 +57,7 @@ class LostStore:
     @property
     def text(self) -> str:
         where = f" at {self.path}" if self.path else ""
-        return f"Store {self.number}{where} on the node {self.node} is lost: {self.detail}."
+        return f"Store {self.number}{where} on the node {self.node_name or self.node} is lost: {self.detail}."
 
     @property
     def advice(self) -> str:
@@ -115,4 +118,6 @@ def recorded_loss(store: Store) -> LostStore | None:
 
 def lost_store(store: Store, reason: str, detail: str) -> LostStore:
     node = store.node
-    return LostStore(store.number, node.hostname or node.node_id, node.node_id, store.path, reason, detail)
+    return LostStore(
+        store.number, node.hostname or node.node_id, node.node_id, store.path, reason, detail, name_of(node)
+    )

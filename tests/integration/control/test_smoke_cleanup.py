@@ -28,3 +28,17 @@ def test_a_customer_with_a_similar_name_stays() -> None:
     tenants.create("smoke-detectors", origin=AuditOrigin("user:alice"))
     Tenant.objects.update(created_at=timezone.now() - 2 * STALE_AFTER)
     assert remove_all("", "us-east-1", "smoke-of-this-run") == ["smoke-0123456789ab"]
+
+
+def test_temporary_tenants_do_not_end_the_operators_rights(tenant: Tenant) -> None:
+    operator = AuditOrigin("user:alice")
+    tenants.create("smoke-finished", origin=ORIGIN)
+    left_over = tenants.create("smoke-killed", origin=ORIGIN)
+    remove_all("", "us-east-1", "smoke-finished")
+    assert tenants.has_always_been_alone(tenant.name)
+    tenants.delete(left_over, origin=operator)
+    assert tenants.has_always_been_alone(tenant.name)
+    customer = tenants.create("smoke-finished", origin=operator)
+    assert not tenants.has_always_been_alone(tenant.name)
+    tenants.delete(customer, origin=operator)
+    assert not tenants.has_always_been_alone(tenant.name)

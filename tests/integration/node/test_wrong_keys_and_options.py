@@ -191,7 +191,9 @@ def test_commands_need_the_databases_and_the_cluster_secret_of_their_node(
 def test_a_stopped_node_and_a_lost_key(start_node: StartNode, tmp_path: Path) -> None:
     node, place = started(start_node, "a", RIGHT), tmp_path / "place"
     fill(node)
+    node.command("backup_create", str(earlier := tmp_path / "earlier"))
     assert node.stop() == 0
+    assert "No node runs on" in refusal(shell(node, "backup_restore", earlier, "--bucket", "photos", **RIGHT))
     assert "from its environment or command line" in refusal(shell(node, "backup_create", place))
     assert "from its environment or command line" in snapshots.refused_start(start_node("a"))
     assert "needs the server key 'primary'" in snapshots.refused_start(start_node("a", NEW))
