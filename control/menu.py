@@ -90,7 +90,11 @@ ADMIN_MENU: Final = (
         "lan",
         MenuPage("Status", "control_cluster"),
         MenuPage("Repair", "control_repair"),
-        MenuPage("Stores", "control_store_changelist", "A store is a data directory, normally on its own drive."),
+        MenuPage(
+            "Drives",
+            "control_store_changelist",
+            "Each drive holds a numbered data directory, which commands call a store.",
+        ),
         MenuPage("Nodes", "control_node_changelist"),
         MenuPage("Regions", "control_region_changelist"),
         MenuPage("Tasks", "metadata_taskrow_changelist", "Tasks are queued background work, such as repairs."),

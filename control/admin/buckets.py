@@ -215,7 +215,7 @@ class BucketAdmin(ConsoleAdmin):
         facts = {
             "Size of all versions": self.size(row),
             "Saved by compression": _saving_label(row),
-            "Objects": self.object_count(row),
+            "Objects": self.object_count(row, explains_versions=True),
             "Versioning": usage_of(row) and versioning_of(row).capitalize(),
             "Object lock": self.lock(row),
             "Tenant": row.tenant.name,
@@ -270,12 +270,14 @@ class BucketAdmin(ConsoleAdmin):
         return "Enabled" if row.object_lock else "Disabled"
 
     @admin.display(description="Objects")
-    def object_count(self, row: Bucket) -> str | None:
+    def object_count(self, row: Bucket, *, explains_versions: bool = False) -> str | None:
         if (usage := usage_of(row)) is None:
             return None
         current = getattr(row, "object_count", None)
         held = f"{usage.versions:,}" if current == usage.versions else count_label(usage.versions, "version")
         total = format_with_quota(held, row.quota_objects, "{:,}".format)
+        if explains_versions and current != usage.versions:
+            total += ", counting current objects, old versions and delete markers"
         return total if current in (None, usage.versions) else f"{current:,} ({total})"
 
     @admin.display(description="Size")

@@ -67,6 +67,7 @@ class Store(models.Model):
 
     class Meta:
         ordering = ["region", "number"]
+        verbose_name = "drive"
         constraints = [
             models.UniqueConstraint(fields=["store_id"], name="store_store_id_unique"),
             models.UniqueConstraint(fields=["region", "number"], name="store_region_number_unique"),

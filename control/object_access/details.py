@@ -131,6 +131,14 @@ def restore(objects: BucketClient, key: str, version: str) -> None:
     restore_version(objects, key, version, is_empty=is_link, conditions={})
 
 
+def restore_copy(objects: BucketClient, key: str, version: str, days: str) -> None:
+    """Ask for a local copy of an archived or tiered version, for the number of days that a user has typed."""
+    if not (days.isascii() and days.isdecimal()):
+        raise GatewayError(HTTPStatus.BAD_REQUEST, "", "Enter the number of days as a whole number.")
+    body = f"<RestoreRequest><Days>{days}</Days></RestoreRequest>".encode()
+    send_document(objects, "POST", key, "restore", body, version=version)
+
+
 def delete(objects: BucketClient, items: Sequence[tuple[str, str]]) -> list[str]:
     """Delete up to `MAX_DELETES` (key, version) pairs, and return the failures as `key: reason`.
 

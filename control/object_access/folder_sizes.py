@@ -30,12 +30,15 @@ def count_folders(
     return totals, after
 
 
-def with_deleted_objects(objects: BucketClient, prefix: str, subfolders: tuple[str, ...]) -> list[str]:
-    """Return the subfolders that hold deleted objects, and those that cannot be ruled out in one step."""
+def with_deleted_objects(objects: BucketClient, prefix: str, subfolders: tuple[str, ...]) -> dict[str, int | None]:
+    """Return the subfolders that hold deleted objects, with their number. It is None if one step cannot tell."""
     if not subfolders:
-        return []
+        return {}
     try:
         totals, last = count_folders(objects, prefix, subfolders, subfolders[0][:-1])
     except S3ResponseError:
-        return list(subfolders)  # The identity may be limited to listing one level at a time.
-    return [each for each in subfolders if totals[each]["deleted_objects"] or (last and each >= last[: len(each)])]
+        return dict.fromkeys(subfolders)  # The identity may be limited to listing one level at a time.
+    counts = {
+        each: None if last and each >= last[: len(each)] else totals[each]["deleted_objects"] for each in subfolders
+    }
+    return {folder: count for folder, count in counts.items() if count != 0}

@@ -27,6 +27,8 @@ class Entry(NamedTuple):
     version: str = ""
     """The version ID, or an empty string for the current version."""
     is_folder: bool = False
+    storage_class: str = ""
+    """The class of a current object, unless it is STANDARD."""
 
 
 class Cursor(NamedTuple):
@@ -78,7 +80,15 @@ class Scanner:
                 prefix or None, delimiter=delimiter, limit=self.page_size, token=token, after="" if token else after.key
             )
             page = self.objects.list_objects(query)
-            entries = [Entry(each.key, each.size, each.modified) for each in page.objects]
+            entries = [
+                Entry(
+                    each.key,
+                    each.size,
+                    each.modified,
+                    storage_class="" if each.storage_class == "STANDARD" else each.storage_class,
+                )
+                for each in page.objects
+            ]
             entries += [Entry(key, is_folder=True) for key in page.folders if key != after.key]
             entries.sort()
             self.budget -= len(entries) or 1

@@ -18,6 +18,7 @@ MEMBER_PAGES: Final = frozenset(
     for name in (
         "control_archive",
         "control_archive_check",
+        "control_bucket_tables",
         "control_deletion",
         "control_deletion_count",
         "control_download",

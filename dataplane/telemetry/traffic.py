@@ -62,7 +62,7 @@ class RequestTotals:
         self.received_bytes += received_bytes
         self.sent_bytes += sent_bytes
         if code >= "4":
-            if code < "5":
+            if code < "5" or code == "501":  # A request for a feature that does not exist is no fault of the node.
                 self.client_errors += 1
             else:  # 5xx, or `cut`
                 self.server_errors += 1

@@ -10013,10 +10013,10 @@ components:
           type: integer
         client_errors:
           type: integer
-          description: Status 4xx.
+          description: Status 4xx and 501.
         server_errors:
           type: integer
-          description: Status 5xx, and replies that broke off.
+          description: Status 5xx except 501, and replies that broke off.
         p50_seconds:
           type: number
           format: double

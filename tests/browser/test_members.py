@@ -18,6 +18,7 @@ from selenium.webdriver.remote.webdriver import WebDriver
 from tests.browser.test_console import admin_url, await_text, broken_rules
 from tests.support.console import PASSWORD
 from tests.support.console_person import ConsolePerson
+from tests.support.iceberg import Catalog
 from tests.support.identities import allow, document, name, trust
 from tests.support.node_process import RunningNode
 from tests.support.s3_node import App
@@ -194,3 +195,15 @@ def test_an_assumed_role_ends_with_the_members_access(node: RunningNode, admin: 
     assert can_list(assumed, bucket)
     node.manage("apps_disable", "--tenant-name", "default", "--app-name", username)
     wait_until(lambda: not can_list(assumed, bucket), "the role's credentials are revoked")
+
+
+def test_a_member_sees_the_tables_that_the_catalog_lists(node: RunningNode, admin: ConsolePerson, bucket: str) -> None:
+    Catalog(App(node.url, node.region, node.access_key, node.secret_key), bucket).create()
+    tables = f"control/bucket/tables/{bucket}/"
+    reader, outsider = (ConsolePerson(node, *new_member(node, admin, bucket, each)) for each in ("", "teams/blue"))
+    assert tables in reader.get(f"{OBJECTS}{bucket}/")[1]
+    assert "sales.orders" in reader.get(tables)[1]
+    assert "Snapshots (0)" in reader.get(f"{tables}?namespace=sales&table=orders")[1]
+    status, page = outsider.get(tables)
+    assert (status, "orders" in page.partition("Connect a client")[0]) == (200, False)
+    assert outsider.get(f"{tables}?namespace=sales&table=orders")[0] == 403

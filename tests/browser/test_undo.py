@@ -16,8 +16,10 @@ from selenium.webdriver.support.wait import WebDriverWait
 
 from tests.browser.test_console import admin_url, await_text, broken_rules
 from tests.browser.test_objects import await_names, click, folder, names
+from tests.support.iceberg import ORDERS, Catalog, append
 from tests.support.identities import allow, document
-from tests.support.s3_node import refusal
+from tests.support.node_process import RunningNode
+from tests.support.s3_node import App, refusal
 from tests.support.waiting import next_second
 
 ZONE = "America/St_Johns"
@@ -129,3 +131,32 @@ def test_a_folder_is_rewound_to_a_local_time(console: WebDriver, s3: Any, bucket
     await_text(console, "f/unplanned: It was kept because it changed after the plan was made.")
     assert list(listing(s3, bucket)) == ["f/changed", "f/unplanned"]
     assert s3.get_object(Bucket=bucket, Key="f/changed")["Body"].read() == b"old"
+
+
+def test_all_listed_deletions_are_restored_by_default(console: WebDriver, s3: Any, bucket: str) -> None:
+    for key in ("f/a", "f/b", "c"):
+        s3.put_object(Bucket=bucket, Key=key, Body=b"text")
+        s3.delete_object(Bucket=bucket, Key=key)
+    folder(console, bucket)
+    if not console.find_elements(By.LINK_TEXT, "Deleted objects"):
+        assert console.execute_script("return innerWidth") < 768
+        click(console, "#more-actions summary")
+    console.find_element(By.LINK_TEXT, "Deleted objects").click()
+    await_text(console, "2 objects, the last on")
+    click(console, "#undo-folder")
+    await_text(console, "3 deleted objects will be restored")
+    assert console.find_element(By.ID, "undo-time").get_property("value") == ""
+    assert broken_rules(console) == []
+
+
+def test_a_rewind_leaves_tables_alone(console: WebDriver, node: RunningNode, s3: Any, bucket: str) -> None:
+    catalog = Catalog(App(node.url, node.region, node.access_key, node.secret_key), bucket)
+    table, then = catalog.create(), next_second()[0]
+    table = catalog.call("POST", ORDERS, append(table))
+    s3.put_object(Bucket=bucket, Key="added", Body=b"new")
+    console.get(admin_url(console, f"control/bucket/objects/{bucket}/?at={then:%Y-%m-%dT%H:%M:%S}"))
+    click(console, "#undo-folder")
+    await_text(console, "Iceberg tables are not rewound: they need their 1 newer file.")
+    click(console, "#undo-start")
+    await_text(console, "Finished: 1 of 1 change made.")
+    assert catalog.call("GET", ORDERS)["metadata"] == table["metadata"]

@@ -73,6 +73,7 @@ class TierAdmin(ConsoleAdmin):
             return "unavailable" if tiers.is_unavailable(tier) else "versioned"
         return "paused" if tier.paused else "available"
 
+    @admin.display(description="Stored, after compression")
     def content(self, tier: TierRow) -> str:
         usage = tiers.usage(tier)
         missing = f", {count_label(usage.missing, 'blob')} missing" if usage.missing else ""

@@ -9,6 +9,7 @@ from django.urls import reverse
 from control.admin.object_browser.views import FOLDER
 from control.bucket_settings.tabs import TABS
 from control.models import Bucket
+from dataplane.metadata.models import IcebergTableRow
 
 _ACCESS_SETTINGS: Final = ("policy", "cors")
 
@@ -39,6 +40,12 @@ def tab_links(bucket: Bucket, current: str, query: str = "") -> list[TabLink]:
         _group("Access", query, link("access", "People and apps", "control_give_access", bucket.name), *access),
         _group("Settings", query, link("general", "General", "control_bucket_change", bucket.pk), *settings.values()),
     ]
+
+
+def member_tab_links(bucket: Bucket, current: str) -> list[TabLink]:
+    """Return the tabs for a member, who has a choice only in a bucket with tables."""
+    has_tables = IcebergTableRow.objects.filter(bucket_id=bucket.pk).exists()
+    return tab_links(bucket, current)[:2] if has_tables or current == "tables" else []
 
 
 def _group(title: str, query: str, *pages: TabLink) -> TabLink:

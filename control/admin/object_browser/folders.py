@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import timedelta
+from http import HTTPStatus
 from typing import Any
 
 from django.contrib import messages
@@ -11,7 +11,6 @@ from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.template.response import TemplateResponse
 from django.urls import URLPattern, path
-from django.utils import timezone
 from django.utils.decorators import method_decorator
 from django.views.decorators.csrf import csrf_protect
 from django.views.generic import View
@@ -22,7 +21,7 @@ from control.admin.object_browser.deletions import DeletionCountView, DeletionVi
 from control.admin.object_browser.folder_sizes import FolderSizesView
 from control.admin.object_browser.listing import ListingPage
 from control.admin.object_browser.object_detail import OBJECT, ObjectView
-from control.admin.object_browser.pages import ARCHIVE, ARCHIVE_CHECK, DELETION_COUNT, UNDO, USAGE
+from control.admin.object_browser.pages import ARCHIVE, ARCHIVE_CHECK, DELETION_COUNT, UNDO, USAGE, last_deletion
 from control.admin.object_browser.search import SearchView
 from control.admin.object_browser.undo import UndoView
 from control.admin.object_browser.uploads import UploadView
@@ -109,17 +108,20 @@ class FolderView(ListingPage):
             "prefix": prefix,
             "after": after,
             "crumbs": self.crumbs(prefix),
-            "deleted": [
-                *(
-                    (each, each[len(prefix) :], self.address(FOLDER, prefix=each, deleted="1"), None)
-                    for each in with_deleted_objects(self.objects, prefix, page.folders)
-                ),
-                *(
-                    (each.key, each.key[len(prefix) :], self.address(OBJECT, key=each.key), each.modified)
-                    for each in page.versions
-                ),
+            "deleted_folders": [
+                (
+                    key,
+                    key[len(prefix) :],
+                    self.address(FOLDER, prefix=key, deleted="1"),
+                    count,
+                    count and last_deletion(self.bucket, key),
+                )
+                for key, count in with_deleted_objects(self.objects, prefix, page.folders).items()
             ],
-            "since": timezone.now() - timedelta(hours=1),
+            "deleted": [
+                (each.key, each.key[len(prefix) :], self.address(OBJECT, key=each.key), each.modified)
+                for each in page.versions
+            ],
             "folder_url": self.address(FOLDER, prefix=prefix),
             "next_url": self.address(FOLDER, **next_params) if page.next_key else "",
         }
@@ -149,9 +151,13 @@ class DownloadView(BucketView):
 
     def get(self, request: HttpRequest) -> HttpResponse:
         key, version = self.key_of(request), request.GET.get("version", "")
-        query = [("response-content-disposition", attachment(download_name(key)))]
-        if version:
-            query.append(("versionId", version))
+        query = [("versionId", version)] if version else []
+        try:  # The browser would show the store's error as XML, so the first byte is tried here.
+            self.objects.request("GET", key, query=query, headers={"range": "bytes=0-0"})
+        except GatewayError as error:
+            if error.status != HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE:  # The object is empty.
+                raise GatewayError(error.status, "", f"{download_name(key)} cannot be downloaded. {error}") from error
+        query.append(("response-content-disposition", attachment(download_name(key))))
         endpoint = store_endpoint(request, self.objects.access)
         url = self.objects.url(endpoint, "GET", key, query=query, expires_seconds=DOWNLOAD_SECONDS)
         return HttpResponseRedirect(url)

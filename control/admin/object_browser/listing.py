@@ -90,6 +90,7 @@ class ListingPage(BrowserPage):
         return {
             "links": links_among(self.bucket, empty),
             "entries": [self._entry_row(entry) for entry in entries[offset:end]],
+            "shows_classes": any(entry.storage_class for entry in entries[offset:end]),
             "columns": [self._column(name) for name in SORT_COLUMNS],
             "batch": batch,
             "batch_size": f"{len(entries):,}",

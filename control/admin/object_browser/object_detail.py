@@ -25,6 +25,8 @@ from control.object_access.file_icons import icon_of
 from control.object_access.listings import parent_folder
 from control.object_access.locks import MODES, parse_lock_headers, set_legal_hold, set_retention
 from control.object_access.previews import TEXT_TYPE, download_name, preview_of
+from dataplane.contracts.objects import ARCHIVE_CLASSES
+from dataplane.metadata.models import TierRow
 
 OBJECT = "control_object"
 PREVIEW_SECONDS = 6 * 3600
@@ -38,8 +40,8 @@ LINK_REFUSALS = {
     403: "This is a link to another object, and you do not have access to both. Ask an administrator if you need it.",
     404: "This is a link whose target does not exist, or is itself a link.",
 }
-LOCK_ACTIONS = ("retain", "hold", "release")
-"""The Object Lock actions, which modify a version in place and redirect back to that version's page."""
+IN_PLACE_ACTIONS = ("retain", "hold", "release", "restore_copy")
+"""The actions that modify a version in place and redirect back to that version's page."""
 MAX_TAGS = 10
 BLANK_METADATA_FIELDS = 5
 """The number of empty fields offered for new metadata."""
@@ -90,7 +92,11 @@ class ObjectView(BrowserPage):
     def _object_context(self, key: str, version: str, found: ObjectDetails | None) -> dict[str, Any]:
         tags = details.tags_if_allowed(self.objects, key, version) if found else None
         target = details.link_target(self.objects, found) if found else None
+        storage_class = found.headers.get("x-amz-storage-class", "") if found and target is None else ""
         return {
+            "storage_class": storage_class,
+            "is_restorable": storage_class
+            and (storage_class in ARCHIVE_CLASSES or TierRow.objects.filter(name=storage_class).exists()),
             "link_target": target,
             "link_url": self.address(OBJECT, key=target or ""),
             "key": key,
@@ -181,7 +187,9 @@ class ObjectView(BrowserPage):
             messages.success(request, message)
             if action == "delete_version" and not details.versions_if_allowed(self.objects, key):
                 return HttpResponseRedirect(self.address(FOLDER, prefix=parent_folder(key)))
-        return HttpResponseRedirect(self.address(OBJECT, key=key, version=version if action in LOCK_ACTIONS else ""))
+        return HttpResponseRedirect(
+            self.address(OBJECT, key=key, version=version if action in IN_PLACE_ACTIONS else "")
+        )
 
     def _apply_action(self, request: HttpRequest, key: str, version: str, action: str) -> str:
         """Apply an action to the object and return a confirmation message."""
@@ -199,6 +207,9 @@ class ObjectView(BrowserPage):
             case "restore":
                 details.restore(self.objects, key, version)
                 return "The version is the newest one now."
+            case "restore_copy":
+                details.restore_copy(self.objects, key, version, request.POST.get("days", ""))
+                return "The restore was requested. The property “Restore” shows when it is complete."
             case "delete_version" | "undelete":  # Undeleting removes the delete marker.
                 refused = details.delete(self.objects, [(key, version)])
                 if refused:

@@ -6,10 +6,11 @@ from datetime import datetime
 from http import HTTPStatus
 from typing import Any, cast
 
+from django.db.models import Max
 from django.http import HttpRequest
 from django.template.response import TemplateResponse
 
-from control.admin.object_browser.bucket_tabs import tab_links
+from control.admin.object_browser.bucket_tabs import member_tab_links, tab_links
 from control.admin.object_browser.views import FOLDER, BucketView, may_write
 from control.models import AdminUser, Bucket
 from control.object_access.client import GatewayError
@@ -38,6 +39,13 @@ def links_among(bucket: Bucket, listed_keys: list[str]) -> set[str]:
     return set(rows.filter(user_metadata__has_key=LINK_METADATA).values_list("key", flat=True))
 
 
+def last_deletion(bucket: Bucket, folder: str) -> datetime | None:
+    """Return when the last of a folder's deleted objects was deleted. The user must have listed all its versions."""
+    rows = ObjectVersionRow.objects.filter(bucket_id=bucket.pk, key__gte=folder, key__lt=f"{folder[:-1]}0")
+    found: datetime | None = rows.filter(is_current=True, delete_marker=True).aggregate(last=Max("created"))["last"]
+    return found
+
+
 def past_time(request: HttpRequest) -> datetime | None:
     """Return the time in the `at` parameter, or None for the present. It is in UTC without an offset or a `zone`."""
     text = request.GET.get("at", "")
@@ -56,11 +64,14 @@ class BrowserPage(BucketView):
     ) -> TemplateResponse:
         own_url, past = self.address(FOLDER), {name: request.GET.get(name, "") for name in ("at", "zone")}
         _, mark, query = own_url.partition("?")
-        tabs = tab_links(self.bucket, "objects", mark + query)
+        is_member = cast(AdminUser, request.user).is_member
+        tabs = (
+            member_tab_links(self.bucket, "objects") if is_member else tab_links(self.bucket, "objects", mark + query)
+        )
         shared = {
             "title": f"Objects in {self.bucket.name}",
             "subtitle": None,
-            "tabs": [] if cast(AdminUser, request.user).is_member else tabs,
+            "tabs": tabs,
             "may_read": may_write(request),  # Only viewers, who cannot write either, are barred from contents.
             "is_versioned": versioning_of(self.bucket) != "unversioned",
             "archive_url": self.address(ARCHIVE, **past),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from datetime import UTC, datetime
 from http import HTTPStatus
 
 from django.core.exceptions import PermissionDenied
@@ -21,11 +22,14 @@ from control.object_access.selections import parse_selection
 from control.object_access.undo_steps import SelectionUndo
 from control.time_zones import parse_form_time
 
+_BEGINNING = datetime.fromtimestamp(0, UTC)
+
 
 class UndoView(BucketJsonView):
     """A view that runs one step. The body is `{"items": [...], "mode": "undelete", "time": ..., "after": KEY}`.
 
-    It only plans, unless the body also has `newest` from the plan. `links` selects the second pass.
+    It only plans, unless the body also has `newest` from the plan. `links` selects the second pass. An undelete with
+    an empty time covers all deletions.
     """
 
     @method_decorator(csrf_protect)
@@ -39,7 +43,8 @@ class UndoView(BucketJsonView):
                 body["mode"],
                 body.get("after", "").encode().decode(),
             )
-            moment = parse_form_time(body["time"], body.get("zone", ""))
+            is_unlimited = mode == "undelete" and body["time"] == ""
+            moment = _BEGINNING if is_unlimited else parse_form_time(body["time"], body.get("zone", ""))
             newest, links = float(body["newest"]) if "newest" in body else None, body.get("links") is True
             if mode not in PLANNERS:
                 return self.malformed_request()

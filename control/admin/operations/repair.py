@@ -139,7 +139,8 @@ def repair_card() -> dict[str, Any]:
             url = reverse("admin:metadata_tierrow_changelist")
     if lost_objects_problem:
         kind, text = "danger", f"{lost_objects_problem} {text}"
-    return {"kind": kind, "url": url, "text": text, "protection": protection, "lost": summary.lost}
+    details = None if summary.single_store else protection  # With one store, the text says all there is to say.
+    return {"kind": kind, "url": url, "text": text, "protection": details, "lost": summary.lost}
 
 
 class RepairView(View):

@@ -8,6 +8,7 @@ from django import forms
 from django.contrib import admin
 from django.http import HttpRequest
 from django.urls import URLPattern
+from django.utils.html import format_html, format_html_join
 from unfold.widgets import UnfoldAdminSelectWidget
 
 from control.admin.base import ConsoleAdmin, ServiceForm, label_column
@@ -119,6 +120,7 @@ class StoreAdmin(ConsoleAdmin):
         "number", "condition", "storage_path", "drive_type", "free", "capacity", "latency", "busy", "errors", "host",
         "region",
     )  # fmt: skip
+    ordering = ("number",)
     list_filter = ("region", "state", "read_only")
     list_select_related = ("region", "node")
     readonly_fields = (
@@ -170,7 +172,9 @@ class StoreAdmin(ConsoleAdmin):
 
     @admin.display(description="Path", ordering="path")
     def storage_path(self, store: Store) -> str:
-        return store.path or "unknown"
+        """Return the path, which may wrap only after a slash."""
+        *folders, name = (store.path or "unknown").split("/")
+        return format_html("{}{}", format_html_join("", "{}/<wbr>", ((each,) for each in folders)), name)
 
     @admin.display(description="Problem")
     def problem(self, store: Store) -> str:

@@ -25,22 +25,38 @@ class SnapshotSummary(NamedTuple):
 
 
 def load_metadata(client: BucketClient, namespace: str, name: str) -> Document:
-    path = f"/_iceberg/v1/{client.bucket}/namespaces/{quote(namespace, safe='')}/tables/{quote(name, safe='')}"
-    key = client.signing_key
+    return dict(_read(client, f"namespaces/{quote(namespace, safe='')}/tables/{quote(name, safe='')}")["metadata"])
+
+
+def may_list(client: BucketClient, namespace: str) -> bool:
+    """Return whether the catalog lets the identity list the tables of a namespace."""
+    try:
+        _read(client, f"namespaces/{quote(namespace, safe='')}/tables", "pageSize=1")
+    except GatewayError as error:
+        if error.status not in (403, 404):
+            raise
+        return False
+    return True
+
+
+def _read(client: BucketClient, resource: str, query: str = "") -> Document:
+    path, key = f"/_iceberg/v1/{client.bucket}/{resource}", client.signing_key
     headers = signed_headers(
         Credential(key.access_key, key.secret_key, key.token),
         key.region,
         method="GET",
         path=path,
-        query="",
+        query=query,
         headers={"host": "127.0.0.1", "x-amz-content-sha256": hashlib.sha256().hexdigest()},
         now=datetime.now(UTC),
     )
-    reply = client.access.send(StoreRequest("GET", path, headers, client_host=client.client_host))
-    document = json.loads(reply.body) if reply.headers.get("content-type") == "application/json" else {}
+    reply = client.access.send(
+        StoreRequest("GET", f"{path}?{query}".rstrip("?"), headers, client_host=client.client_host)
+    )
+    document: Document = json.loads(reply.body) if reply.headers.get("content-type") == "application/json" else {}
     if reply.status != 200:
         raise GatewayError(reply.status, "", document.get("error", {}).get("message", ""))
-    return dict(document["metadata"])
+    return document
 
 
 def columns_of(metadata: Document) -> list[Document]:

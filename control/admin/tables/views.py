@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from http import HTTPStatus
 from typing import Any, Final
 
@@ -11,10 +12,10 @@ from django.http import Http404, HttpRequest, HttpResponse
 from django.template.response import TemplateResponse
 from django.urls import URLPattern, path
 
-from control.admin.object_browser.bucket_tabs import tab_links, url_name
+from control.admin.object_browser.bucket_tabs import member_tab_links, tab_links, url_name
 from control.admin.object_browser.pages import USAGE
-from control.admin.object_browser.views import FOLDER, BucketView, require_store, store_endpoint
-from control.admin.tables.summary import columns_of, load_metadata, snapshots_of
+from control.admin.object_browser.views import FOLDER, BucketView, may_write, require_store, store_endpoint
+from control.admin.tables.summary import columns_of, load_metadata, may_list, snapshots_of
 from control.object_access.table_snippets import connection_snippets
 from control.services.buckets.table_lifecycle import lifecycle_warnings
 from dataplane.metadata.models import IcebergTableRow
@@ -37,9 +38,12 @@ class TablesView(BucketView):
 
     def _list_tables(self, request: HttpRequest) -> HttpResponse:
         tables = IcebergTableRow.objects.filter(bucket_id=self.bucket.pk).order_by("namespace", "name")
+        if self.member_folders is not None:
+            namespaces = tables.order_by().values_list("namespace", flat=True).distinct()
+            tables = tables.filter(namespace__in=[each for each in namespaces if may_list(self.objects, each)])
         context = {
             "page": Paginator(tables, PAGE_LENGTH).get_page(request.GET.get("page")),
-            "warnings": lifecycle_warnings(self.bucket),
+            "warnings": self._warnings(),
             "is_installed": is_installed(),
             "snippets": connection_snippets(store_endpoint(request, require_store()), self.bucket.name),
         }
@@ -61,18 +65,27 @@ class TablesView(BucketView):
             "current": next((each for each in snapshots if each.id == str(metadata.get("current-snapshot-id"))), None),
             "columns": columns_of(metadata),
             "page": Paginator(snapshots, PAGE_LENGTH).get_page(request.GET.get("page")),
-            "warnings": lifecycle_warnings(self.bucket, prefix=prefix),
+            "warnings": self._warnings(prefix=prefix),
         }
         return self.render(request, "control/admin/tables/table.html", context)
+
+    def _warnings(self, **scope: str) -> Sequence[object]:
+        """Return the warnings about lifecycle rules, which members may not see."""
+        return lifecycle_warnings(self.bucket, **scope) if self.member_folders is None else ()
 
     def render(
         self, request: HttpRequest, template: str, context: dict[str, Any], *, status: int = 200
     ) -> TemplateResponse:
         _, mark, query = self.address(TABLES).partition("?")
+        is_member = self.member_folders is not None
         frame = {
             "title": f"Tables in {self.bucket.name}",
             "subtitle": None,
-            "tabs": tab_links(self.bucket, "tables", mark + query),
+            "tabs": member_tab_links(self.bucket, "tables")
+            if is_member
+            else tab_links(self.bucket, "tables", mark + query),
+            "may_read": may_write(request),  # Only viewers, who cannot write either, are barred from contents.
+            "is_member": is_member,
             "lifecycle_url": self.address(url_name("lifecycle")),
         }
         return super().render(request, template, frame | context, status=status)

@@ -30,8 +30,8 @@ class StatisticsQuerySerializer(StrictFieldsMixin, serializers.Serializer[Any]):
 class StatisticsSerializer(serializers.Serializer[Any]):
     starts = serializers.DateTimeField()
     requests = serializers.IntegerField()
-    client_errors = serializers.IntegerField(help_text="Status 4xx.")
-    server_errors = serializers.IntegerField(help_text="Status 5xx, and replies that broke off.")
+    client_errors = serializers.IntegerField(help_text="Status 4xx and 501.")
+    server_errors = serializers.IntegerField(help_text="Status 5xx except 501, and replies that broke off.")
     p50_seconds = serializers.FloatField(
         allow_null=True, help_text="From the first to the last byte, within 20 %; null: no requests."
     )

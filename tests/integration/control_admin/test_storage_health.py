@@ -17,7 +17,7 @@ from rest_framework.test import APIClient
 from anvil_durability.databases.mirrors.status import DatabaseStatus, MirrorStatus, read_database_status
 from anvil_durability.storage_layout import StorageLayout
 from control import deployment
-from control.models import AdminUser
+from control.models import AdminUser, ClusterMember
 from control.services.topology import store_faults, stores
 from control.services.topology.lost_stores import find_lost, lost_stores
 from control.services.topology.nodes import register_node, register_store
@@ -70,7 +70,7 @@ def test_a_lost_store_is_reported_everywhere_with_its_path_escaped(client: Clien
     for name in ("index", "control_cluster", "control_repair"):
         assert "Store 3 at /data/&lt;b&gt;d3" in page(client, name)
         assert "on the node anvil1 is lost: the directory does not exist." in page(client, name)
-    assert "/data/&lt;b&gt;d3" in page(client, "control_store_changelist")
+    assert "/<wbr>data/<wbr>&lt;b&gt;d3" in page(client, "control_store_changelist")
     assert "No objects need repair" not in page(client, "index")
     status = rest.get("/api/v1/cluster/").json()
     assert (status["well"], status["stores"]["away"]) == (False, [3])
@@ -155,3 +155,9 @@ def test_an_unavailable_tier_is_reported_on_the_overview(client: Client) -> None
         assert "The tier COLD is unavailable: &lt;b&gt;no answer." in page(client, name)
     assert "No objects need repair" not in page(client, "index")
     assert b"&lt;b&gt;no answer." in client.get(reverse("admin:metadata_tierrow_change", args=[tier.pk])).content
+
+
+def test_a_lost_store_names_its_node_as_the_cluster_does(rest: APIClient) -> None:
+    ClusterMember.objects.create(name="node2", address="10.0.0.2", port=7443, role="storage", node_id="n")
+    store_faults.record("n", PROBED, {3: MISSING})
+    assert "on the node node2 is lost" in rest.get("/api/v1/cluster/").content.decode()

@@ -57,10 +57,11 @@ function render(box, rows, state) {
     return element('div', {}, element('dt', {}, kind.title), element('dd', {}, text));
   }));
   rows.forEach((row, index) => {
-    row.querySelector('.is-size').textContent = sizeOf(state, index + 1, KINDS[0]);
-    row.querySelector('.is-modified').textContent = KINDS.slice(1)
+    const others = KINDS.slice(1)
       .filter(({ count }) => state.totals[index + 1][count])
-      .map((kind) => `+ ${sizeOf(state, index + 1, kind)} ${kind.title.toLowerCase()}`).join('\n');
+      .map((kind) => element('small', {}, `+ ${sizeOf(state, index + 1, kind)} ${kind.title.toLowerCase()}`));
+    const current = sizeOf(state, index + 1, KINDS[0]);
+    row.querySelector('.is-size').replaceChildren(...(current ? [current] : []), ...others);
   });
   const time = new Date(state.started).toLocaleTimeString('en-GB');
   box.querySelector('p').hidden = !state.isLarge && !isPartial(state);

@@ -34,7 +34,14 @@ async function runPass(plan, options, handle) {
   return true;
 }
 
+function describeTables({ counts }) {
+  if (!counts.table_files) return '';
+  return ` Iceberg tables are not rewound: they need their ${countText(counts.table_files, 'newer file')}. Roll them back with a query engine.`;
+}
+
 function describe(plan) {
+  if (!totalOf(plan) && plan.counts.table_files) return 'Nothing else differs from that time.';
+  if (!totalOf(plan) && !plan.request.time) return 'There are no deleted objects.';
   if (!totalOf(plan)) return dialog.dataset.mode === 'rewind' ? 'Nothing differs from that time.' : 'Nothing was deleted since that time.';
   const sentences = Object.entries(ACTIONS).filter(([action]) => plan.counts[action]).map(([action, text]) => text(plan.counts[action]));
   return `${sentences.join(' ')} This adds ${sizeText(plan.counts.size)} and keeps all versions.`;
@@ -46,15 +53,16 @@ async function makePlan() {
   currentPlan = plan;
   byId('undo-start').disabled = true;
   byId('undo-lines').replaceChildren();
-  show(plan.request.time ? 'Planning…' : 'Enter a date and a time.');
+  const isValid = !byId('undo-time').validity.badInput;
+  show(isValid ? 'Planning…' : 'Enter a date and a time, or clear the field.');
   try {
-    const isComplete = plan.request.time && await runPass(plan, {}, (step) => {
+    const isComplete = isValid && await runPass(plan, {}, (step) => {
       addCounts(plan.counts, step.counts);
       plan.newest = Math.max(plan.newest, step.newest);
       show(`Planning… ${countText(totalOf(plan), 'change')} so far.`);
     });
     if (!isComplete) return;
-    show(describe(plan));
+    show(totalOf(plan) ? describe(plan) + describeTables(plan) : `${describeTables(plan)} ${describe(plan)}`.trim());
     byId('undo-start').disabled = !totalOf(plan);
   } catch (error) {
     if (plan === currentPlan) show(error.message);
@@ -78,7 +86,7 @@ async function apply(plan) {
     for (const links of plan.counts.links ? [false, true] : [false]) {
       if (!await runPass(plan, { newest: plan.newest, links }, update)) return;
     }
-    show(`Finished: ${progress()}`);
+    show(`Finished: ${progress()}${describeTables(plan)}`);
   } catch (error) {
     show(`${progress()} ${error.message} To resume, restore again with the same time.`);
   }
@@ -87,7 +95,7 @@ async function apply(plan) {
 
 function open(chosen, since) {
   items = chosen;
-  if (since) byId('undo-time').value = since;
+  byId('undo-time').value = since;
   dialog.showModal();
   makePlan();
 }

@@ -41,6 +41,7 @@ def test_reply_that_broke_off_is_an_error_of_the_server() -> None:
     traffic = TrafficCounter(lambda: None)
     traffic.count(None, 0, "cut", 0.01, **NOTHING)
     traffic.count(None, 0, "304", 0.01, **NOTHING)
+    traffic.count(None, 0, "501", 0.01, **NOTHING)
     assert traffic.take("n1")[REGION].server_errors == 1
 
 
