@@ -11,6 +11,7 @@ from tests.model.clients import TIER
 from tests.model.deployment import PACKING, SNAPSHOTS
 from tests.model.observation import call, list_versions
 from tests.model.reference import LOCKED, PLAIN, REPLICATED, VERSIONED_BUCKETS, Name, State, Version, digest_of, require
+from tests.model.single_node import SingleNode
 from tests.model.world import REMOTE, REPLICA_BUCKET, World
 
 
@@ -19,6 +20,12 @@ def pack(world: World, chance: random.Random) -> None:
     world.deployment.enable(PACKING)
     for job in ("packing", "retired-blobs"):
         world.deployment.wait_for_job(job)
+
+
+def stop_packing(world: World, chance: random.Random) -> None:
+    """Let new small objects stay where they are written, so that they move after the next steps."""
+    assert isinstance(world.deployment, SingleNode)
+    world.deployment.disable_jobs()
 
 
 def move_to_tier(world: World, chance: random.Random) -> None:

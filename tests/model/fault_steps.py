@@ -154,7 +154,7 @@ def lose_data(world: World, chance: random.Random) -> None:
         with suppress(FileNotFoundError):
             blobs[file.stem].append((file.stat().st_mtime_ns, file))
     oldest_first = sorted((shards for shards in blobs.values() if len(shards) > LAKE_SHARDS), key=min)
-    for shards in chance.sample(oldest_first, math.ceil(len(oldest_first) / 2)):
+    for shards in chance.sample(oldest_first, math.ceil(len(oldest_first) * 2 / 3)):
         kept = chance.choice((0, len(shards) - PARITY - 1))
         for file in sorted((file for _, file in shards), key=lambda file: file.suffix)[kept:]:
             file.unlink(missing_ok=True)

@@ -113,6 +113,10 @@ class SingleNode(Deployment):
         if not jobs.items() <= self._jobs.items():
             self.restart(jobs)
 
+    def disable_jobs(self) -> None:
+        if self._jobs:
+            self.restart()
+
     def boot(self) -> None:
         self.start()
 

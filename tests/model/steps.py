@@ -55,6 +55,7 @@ KINDS = {operation.__name__: _client_kind(operation) for operation in clients.OP
     kind.run.__name__: kind
     for kind in (
         Kind(background.pack, Trait.WITH_DAMAGE | Trait.ONE_NODE),
+        Kind(background.stop_packing, Trait.ONE_NODE),
         Kind(background.move_to_tier, Trait.ONE_NODE),
         Kind(background.replicate, Trait.EXCLUSIVE),
         Kind(background.apply_lifecycle, Trait.EXCLUSIVE),
@@ -96,8 +97,8 @@ _FAULTS = (
     "cut_off_machine replace_machine"
 )
 _STORIES = (
-    ("back_up", "pack", "lose_data", "back_up", "restore repair_from_backups repair_from_backups"),
-    ("take_snapshot set_recovery_window", "take_snapshot", "pack", f"move_to_tier {_MOVES}", "recover"),
+    ("stop_packing", "back_up", "pack", "lose_data", "back_up", "restore repair_from_backups repair_from_backups"),
+    ("stop_packing set_recovery_window", "take_snapshot", "pack", f"move_to_tier {_MOVES}", "recover"),
     (
         "move_to_tier",
         "fail_remote_store",
@@ -130,7 +131,7 @@ def with_clients(names: Sequence[str], chance: random.Random) -> list[Step]:
 
     def generate() -> Iterator[str]:
         for position, name in enumerate(names):
-            count = chance.randint(5, 25) if position else 50
+            count = chance.randint(10, 30) if position else 50
             yield from (clients.draw_operation(chance).__name__ for _ in range(count))
             yield name
 
