@@ -27,8 +27,10 @@ def _pytest(*names: str, stop_early: bool = False) -> str:
 PROOFS = {
     "model": Proof("Run random steps of all kinds against a reference model", "-m tests.model"),
     "power-loss": Proof(
-        "Cut a node's power at each fail point, on ext4 and XFS", _pytest("model/power_loss", stop_early=True)
+        "Cut a node's power at each fail point, on ext4 and XFS",
+        _pytest("model/power_loss", "model/database_conversions", stop_early=True),
     ),
+    "speed": Proof("Require the README's ratios to MinIO, on a quiet machine", _pytest("performance/speed")),
     "sanitizers": Proof("Test and fuzz the C code under AddressSanitizer and UBSan", "-m tests.sanitizers"),
     "crash": Proof(
         "Kill parts of a loaded node again and again",

@@ -1,4 +1,4 @@
-"""Packed objects on real nodes: kills at every step, backups, and a recovery from a metadata snapshot."""
+"""Packed objects on real nodes: backups, replicas, and a recovery from a metadata snapshot."""
 
 from __future__ import annotations
 
@@ -8,12 +8,11 @@ from typing import Any
 
 import pytest
 
-from tests.faults.kill_cases import PACK_POINTS
 from tests.support import snapshots, text_search
 from tests.support.crashes.crash_load import content
 from tests.support.crashes.drive_node import DriveNode, destroy, drive_node, flip_byte
 from tests.support.metadata import assert_consistent, rows
-from tests.support.packs import PACK_AT_ONCE, Churn, wait_until_packed
+from tests.support.packs import PACK_AT_ONCE, wait_until_packed
 from tests.support.requests import replication
 from tests.support.waiting import wait_until
 
@@ -136,51 +135,3 @@ def test_a_recovery_finds_objects_that_moved_after_its_snapshot(tmp_path: Path) 
         node.start()
         assert read_all(s3) == BODIES | {"deleted": bytes(60_000)}
         node.command("verify", "--read")
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("point", PACK_POINTS)
-def test_kills_during_packing_and_compaction_lose_nothing(tmp_path: Path, point: str) -> None:
-    options, place, bodies = snapshots.snapshot_options() | OPTIONS, str(tmp_path / "backups"), {}
-    options["METADATA_SNAPSHOT_INTERVAL_SECONDS"] = "0"  # Previous copies are then deleted as early as possible.
-    with drive_node(tmp_path / "first", 3, options) as node:
-        node.start(ANVIL_FAILPOINTS=f"{point}=kill@4")
-        url, churn = node.databases.regional_url, Churn(node.app, bodies, point)
-        fill(node).create_bucket(Bucket=Churn.BUCKET)
-        stewards: set[int] = set()
-
-        def was_killed_thrice() -> bool:
-            # This saves the wait for a dead steward's leases, and shows that safety does not depend on them.
-            if not stewards >= (now := {pid for name, pid in node.life.children().items() if "steward" in name}):
-                rows(url, "UPDATE lease SET expires = now() WHERE name ~ '^(packing|compaction)' RETURNING 1")
-                stewards.update(now)
-            return len(stewards) > 3
-
-        with churn.running():
-            wait_until(lambda: was_killed_thrice() or rows(url, "SELECT FROM pack"), "packing has begun")
-            node.command("backup_create", place)
-            wait_until(was_killed_thrice, "the steward was killed three times", pause_seconds=0.2)
-        for key in bodies:
-            churn.check(key)
-        node.command("verify", "--read")
-        node.stop()
-        node.start()
-        for key in bodies:
-            node.app.raw("DELETE", f"/{Churn.BUCKET}/{key}")
-        rows(url, "UPDATE lease SET expires = now() WHERE name ~ '^(packing|compaction)' RETURNING 1")
-        leftovers = """
-            SELECT FROM blob b WHERE NOT EXISTS (SELECT FROM object_version WHERE b.id IN (pack_id, blob_id))
-            UNION ALL SELECT FROM staged_version
-            """
-        wait_until(lambda: not rows(url, leftovers), "the space has returned", pause_seconds=0.2)
-        assert_consistent(url)
-        credentials = node.credentials
-
-    with drive_node(tmp_path / "second", 2, options) as node:
-        node.start()
-        node.command("backup_restore", place)
-        node.command("verify", "--read")
-        node.stop()
-        node.credentials = credentials
-        node.start()
-        assert read_all(node.app.s3()) == BODIES

@@ -86,6 +86,7 @@ def test_the_simulated_power_cut_discards_unsynced_writes(tmp_path: Path) -> Non
         drive.remove()
 
 
+@pytest.mark.long
 def test_acknowledged_writes_survive_power_losses(drives: list[CrashableDrive], seed: str) -> None:
     report = run(PowerCuts(drives, seed=seed), ROUNDS)
     assert not report.problems, "\n".join(report.problems)

@@ -62,8 +62,9 @@ def kill_at(node: DriveNode, trigger: Path, action: Callable[[], object]) -> Non
     rows(url, "UPDATE lease SET expires = now() WHERE holder LIKE %s RETURNING 1", holder)
 
 
-@pytest.mark.parametrize("server", [minio_server, garage_server, anvil_server])
+@pytest.mark.parametrize("server", [garage_server, anvil_server])
 def test_a_kill_at_any_step_loses_nothing_and_leaves_nothing(tmp_path: Path, server: Callable) -> None:
+    """The model test does this with MinIO as the tier."""
     (tmp_path / "remote").mkdir()
     *uploading, recalled, deleted = triggers = [tmp_path / point for point in TIER_POINTS]
     with server(tmp_path / "remote") as store, drive_node(tmp_path, 3, OPTIONS) as node:

@@ -154,3 +154,14 @@ def crash_at(world: World, chance: random.Random, point: str, *, cuts_power: boo
     world.reset_transfers()
     world.heal()
     return sprung.is_set()
+
+
+def survive_power_loss(world: World, point: str, seed: str) -> None:
+    """Cut the power at the fail point, which must be reached, and compare the node with the model."""
+    chance = random.Random(f"{seed}/{point}")
+    world.work(chance, 8)
+    world.may_fail = True
+    is_reached = crash_at(world, chance, point, cuts_power=True)
+    world.may_fail = False
+    world.check()
+    assert is_reached, point

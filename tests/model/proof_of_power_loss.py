@@ -5,12 +5,11 @@ The cases of a file system share one node, so that each also meets what the earl
 
 from __future__ import annotations
 
-import random
 from collections.abc import Iterator
 
 import pytest
 
-from tests.model.crash_steps import POINTS, crash_at
+from tests.model.crash_steps import POINTS, survive_power_loss
 from tests.model.driver import delete_everything, new_world
 from tests.model.world import World
 from tests.support.crashes.crashable_drive import FILE_SYSTEMS
@@ -31,10 +30,4 @@ def world(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFacto
 
 @pytest.mark.parametrize("point", POINTS)
 def test_nothing_is_lost(world: World, point: str, seed: str) -> None:
-    chance = random.Random(f"{seed}/{point}")
-    world.work(chance, 8)
-    world.may_fail = True
-    is_reached = crash_at(world, chance, point, cuts_power=True)
-    world.may_fail = False
-    world.check()
-    assert is_reached
+    survive_power_loss(world, point, seed)

@@ -31,7 +31,7 @@ from tests.support.node_process import (
     read_credentials,
 )
 from tests.support.ports import free_ports
-from tests.support.process_tree import family_of, signal_all
+from tests.support.process_tree import freeze_family, signal_all
 from tests.support.s3_node import App
 from tests.support.waiting import wait_until
 
@@ -226,12 +226,7 @@ class SingleNode(Deployment):
         return {ENVIRONMENT_NAME: armed} if self.software == PRESENT else {}
 
     def _freeze(self) -> set[int]:
-        """Stop all processes of the node, so that none reacts to what happens to another."""
-        stopped: set[int] = set()
-        while self._process and self._process.poll() is None and (more := {*family_of(self._process.pid)} - stopped):
-            signal_all(more, signal.SIGSTOP)
-            stopped |= more
-        return stopped
+        return freeze_family(self._process.pid) if self._process and self._process.poll() is None else set()
 
     def _end(self, family: set[int]) -> None:
         signal_all(family, signal.SIGKILL)

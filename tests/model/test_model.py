@@ -7,11 +7,19 @@ from pathlib import Path
 
 import pytest
 
-from tests.model.driver import run
+from tests.faults.kill_cases import PACK_POINTS
+from tests.model.crash_steps import survive_power_loss
+from tests.model.driver import delete_everything, new_world, run
 from tests.model.steps import with_clients
 from tests.support.crashes.volatile_drive import why_not_volatile
 
 pytestmark = pytest.mark.timeout(1800)
+
+
+@pytest.fixture(autouse=True)
+def needs_volatile_drives(tmp_path: Path) -> None:
+    if reason := why_not_volatile(tmp_path):
+        pytest.skip(reason)
 
 
 @pytest.mark.parametrize(
@@ -24,6 +32,12 @@ pytestmark = pytest.mark.timeout(1800)
     ids=["power_loss", "lost_data", "recovery"],
 )
 def test_the_node_equals_the_model(tmp_path: Path, file_system: str, names: str) -> None:
-    if reason := why_not_volatile(tmp_path):
-        pytest.skip(reason)
     run(tmp_path, file_system, with_clients(names.split(), random.Random(1)))
+
+
+@pytest.mark.long
+def test_packing_survives_a_power_loss_at_each_step(tmp_path: Path, seed: str) -> None:
+    with new_world(tmp_path, "ext4") as world:
+        for point in PACK_POINTS:
+            survive_power_loss(world, point, seed)
+        delete_everything(world)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import signal
 from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
@@ -47,3 +48,12 @@ def _read(pid: int, name: str) -> str:
         return Path(f"/proc/{pid}/{name}").read_text()
     except (FileNotFoundError, ProcessLookupError):
         return ""
+
+
+def freeze_family(pid: int) -> set[int]:
+    """Stop a process and its descendants, so that none reacts to what happens to another, and return them."""
+    stopped: set[int] = set()
+    while more := {*family_of(pid)} - stopped:
+        signal_all(more, signal.SIGSTOP)
+        stopped |= more
+    return stopped
