@@ -34,8 +34,10 @@ from tests.support.gateway import Fixture
 from tests.support.programs.otlp_spans import Span, collector, endpoint, spans
 from tests.support.requests.asgi_client import exchange
 from tests.support.requests.signing import signed
+from tests.support.temporary_files import tmp_path_on_a_drive
 from tests.support.waiting import wait_until
 
+__all__ = ["tmp_path_on_a_drive"]  # A read from tmpfs always takes a thread, which adds a span.
 CALLER = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 NOT_SAMPLED = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-00"
 HEADER = b"h" * SHARD_HEADER_BYTES
