@@ -70,9 +70,9 @@ Anvil refuses what it does not understand, so that a request never seems to do m
 
 - An unknown or repeated XML element gets 400 `MalformedXML`. An element or header of a missing feature, such as an
   event hold, gets 501.
-- An unknown query parameter without a value gets 501, because it may name another operation. So does a misspelled one,
-  such as `?uploadid=`. Unknown parameters with a value, such as `x-id=PutObject`, are ignored. GetObject and HeadObject
-  ignore all unknown parameters.
+- An unknown query parameter without a value gets 501, because it may name another operation. So does a write or delete
+  with a nearly correct one, such as `?uploadid=3` or `?taging=true`. Other unknown parameters with a value, such as
+  `x-id=PutObject`, are ignored. GetObject and HeadObject ignore all unknown parameters.
 - `TargetGrants` of access logs get 501, unless they name only the target bucket's owner, who has full access anyway.
 - A replication rule's `Role`, `Account`, `Metrics` and `ReplicationTime` are stored and returned, but have no effect.
 

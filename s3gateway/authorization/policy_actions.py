@@ -66,6 +66,7 @@ _ACTION_OVERRIDES: Final[Mapping[str, str]] = {
     "ListObjects": "s3:ListBucket",
     "ListObjectsV2": "s3:ListBucket",
     "ListObjectVersions": "s3:ListBucketVersions",
+    "GetPart": "s3:GetObject",
     "ListParts": "s3:ListMultipartUploadParts",
     "PostBucketLogging": "s3:PutBucketLogging",
     "PostObject": "s3:PutObject",

@@ -130,7 +130,7 @@ async def list_object_versions(call: Call) -> Response:
     request = _listing_request(call)
     query = call.request.query
     key_marker, version_marker = query.get("key-marker"), query.find("version-id-marker")
-    if version_marker is not None and not key_marker:
+    if version_marker and not key_marker:
         raise invalid_argument(
             "version-id-marker", version_marker, "A version-id marker cannot be specified without a key marker."
         )

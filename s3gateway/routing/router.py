@@ -8,6 +8,7 @@ unknown parameters are ignored, because clients add their own.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from difflib import get_close_matches
 from typing import Final
 
 from dataplane.contracts.minio_differences import MinioDifference
@@ -28,18 +29,21 @@ _MAY_BE_EMPTY: Final = frozenset(
 """The parameters, in lower case, that clients send without a value although they select no operation."""
 _HEADER_PREFIXES: Final = ("x-", "content-", "cache-", "response-", "expires")
 """The beginnings of the headers that a presigned URL can carry as parameters."""
+_MISSPELLING_SIMILARITY: Final = 0.85
 
 
 class _RouteGroup:
     """The operations of one method and scope: the default, its copy variant, and the rest, most specific first."""
 
-    __slots__ = ("bare_required", "plain", "plain_copy", "rows")
+    __slots__ = ("bare_required", "plain", "plain_copy", "rows", "selectors")
 
     def __init__(self) -> None:
         self.plain: Operation | None = None
         self.plain_copy: Operation | None = None
         self.rows: list[Operation] = []
         self.bare_required: frozenset[str] = frozenset()
+        self.selectors: dict[str, str] = {}
+        """The parameters that change what a request does, by their names in lower case."""
 
     def add(self, row: Operation) -> None:
         if row.subresource or row.required or row.equals:
@@ -54,6 +58,14 @@ class _RouteGroup:
             key=lambda row: (bool(row.subresource), len(row.required) + len(row.equals), row.copy_source), reverse=True
         )
         self.bare_required = frozenset(name for row in self.rows if not row.subresource for name in row.required)
+        self.selectors = {name.lower(): name for row in self.rows for name in (row.subresource, *row.required) if name}
+        if self.plain is not None and self.plain.name == "DeleteObject":
+            self.selectors["versionid"] = "versionId"
+
+    def misspelled_as(self, lower: str) -> str | None:
+        """Return the selector that a parameter's name, in lower case, resembles."""
+        similar = get_close_matches(lower, self.selectors, 1, _MISSPELLING_SIMILARITY)
+        return self.selectors[similar[0]] if similar and similar[0] != lower else None
 
 
 class Router:
@@ -137,10 +149,10 @@ class Router:
         self._reject_unused_parameters(method, scope, group, query, frozenset((found.subresource, *found.required)))
         # Links to objects get all kinds of parameters, for example to bypass caches, and reading one does no harm.
         if not found.subresource and found.name not in ("GetObject", "HeadObject"):
-            self._reject_unknown_subresources(found, query)
+            self._reject_unknown_subresources(found, group, query)
         return found
 
-    def _reject_unknown_subresources(self, found: Operation, query: QueryParams) -> None:
+    def _reject_unknown_subresources(self, found: Operation, group: _RouteGroup, query: QueryParams) -> None:
         """Reject parameters without a value, and misspelled selectors. Either may ask for another operation."""
         for name, value in query.pairs:
             if name in found.required or (name, value) in found.equals:
@@ -148,8 +160,12 @@ class Router:
             lower = name.lower()
             if self._spellings.get(lower, name) != name:
                 advice = f"Did you mean {self._spellings[lower]}?"
-            elif name and not value and lower not in _MAY_BE_EMPTY and not lower.startswith(_HEADER_PREFIXES):
-                advice = f"To call {found.name}, omit it."
+            elif not name or lower in _MAY_BE_EMPTY or lower.startswith(_HEADER_PREFIXES):
+                continue
+            elif (not value or found.method not in ("GET", "HEAD")) and (meant := group.misspelled_as(lower)):
+                advice = f"Did you mean {meant}?"
+            elif not value:
+                advice = f"Check its spelling. Without it, this request would call {found.name}."
             else:
                 continue
             raise not_implemented(f"The parameter ?{name[:100]}", advice)

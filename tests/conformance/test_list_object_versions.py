@@ -53,4 +53,5 @@ def test_prefixes(s3: Any, bucket: str, history: list[tuple[str, str]]) -> None:
 
 def test_refusals(s3_node: S3Node, s3: Any, bucket: str) -> None:
     assert refusal(s3.list_object_versions, Bucket=bucket, VersionIdMarker="x") == (400, "InvalidArgument")
+    assert not s3.list_object_versions(Bucket=bucket, KeyMarker="", VersionIdMarker="")["IsTruncated"]
     assert refusal(s3_node.other.s3().list_object_versions, Bucket=bucket) == (403, "AccessDenied")

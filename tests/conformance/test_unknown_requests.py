@@ -77,7 +77,27 @@ def test_an_unknown_subresource_is_not_taken_for_the_plain_operation(
     assert s3_node.main.raw("GET", f"/{bucket}/key", query).body == b"kept"
 
 
-@pytest.mark.parametrize("query", ["x-id=PutObject", "uploaded-by=bea", "x-amz-meta-note=", "content-type="])
+@pytest.mark.parametrize(
+    ("method", "key", "query", "meant"),
+    [
+        ("PUT", "/key", "taging=true", "tagging"),
+        ("DELETE", "/key", "versonId=abc", "versionId"),
+        ("DELETE", "/key", "version=abc", "versionId"),
+        ("DELETE", "/key", "upload-id=abc", "uploadId"),
+        ("DELETE", "", "lifecyle=true", "lifecycle"),
+        ("DELETE", "", "lifecyle", "lifecycle"),
+    ],
+)
+def test_a_misspelled_parameter_changes_nothing(
+    s3_node: S3Node, s3: Any, bucket: str, *, method: str, key: str, query: str, meant: str
+) -> None:
+    s3.put_object(Bucket=bucket, Key="key", Body=b"kept")
+    reply = s3_node.main.raw(method, f"/{bucket}{key}", query)
+    assert (reply.status, f"Did you mean {meant}?" in reply.body.decode()) == (501, True)
+    assert s3.get_object(Bucket=bucket, Key="key")["Body"].read() == b"kept"
+
+
+@pytest.mark.parametrize("query", ["x-id=PutObject", "v=2", "uploaded-by=bea", "x-amz-meta-note=", "content-type="])
 def test_parameters_that_clients_add_are_ignored(s3_node: S3Node, bucket: str, query: str) -> None:
     assert s3_node.main.raw("PUT", f"/{bucket}/key", query, body=b"new").status == 200
     assert s3_node.main.raw("GET", f"/{bucket}", f"{query}&prefix=&delimiter=&marker=").xml.findtext(".//Key") == "key"

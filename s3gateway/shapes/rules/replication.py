@@ -79,8 +79,9 @@ def _rule(element: Element, since: datetime, new_id: Callable[[], str]) -> Repli
         raise invalid_argument("ID", name, f"ID length should not exceed allowed limit of {MAX_ID_CHARACTERS}")
     old_form = "Filter" not in fields
     rule_filter = _filter(fields)
-    if any(_is_on(each) for each in element.all("SourceSelectionCriteria") for each in each.children):
-        raise not_implemented("Replication of objects with keys of KMS, or of changes to replicas")
+    for criterion in (each for criteria in element.all("SourceSelectionCriteria") for each in criteria.children):
+        if _is_on(criterion):
+            raise not_implemented(f"The replication criterion {criterion.name}", "Disable or omit it.")
     # As on AWS, rules in the legacy format replicate delete markers by default.
     markers = _is_enabled(fields, "DeleteMarkerReplication") or (old_form and "DeleteMarkerReplication" not in fields)
     if markers and rule_filter.tags:

@@ -51,7 +51,7 @@ def test_what_is_gone_has_no_size(kind: JournalKind) -> None:
 
 def test_every_event_of_the_journal_can_be_asked_for() -> None:
     assert set(EVENT_NAMES.values()) <= SUPPORTED_EVENTS
-    assert set(JournalKind) - set(EVENT_NAMES) == {JournalKind.LOCK}
+    assert set(JournalKind) - set(EVENT_NAMES) == {JournalKind.LOCK, JournalKind.TIER_ASSIGNED}
 
 
 def test_only_the_bucket_tenants_own_webhook_is_meant() -> None:
