@@ -371,6 +371,8 @@ def _connect(command: str) -> None:
     except PermissionError as error:
         _exit(FAILED, f"{error}: run the command as the account that runs the node.")
 
+    if command == "repair_status" and given.embedded_database and not is_served:
+        sys.stderr.write(f"anvil: No node runs on {layout.root}, so this is the last recorded state.\n")
     if COMMAND_TABLE[command].read_only:
         os.environ[READ_ONLY_VARIABLE] = "1"
 

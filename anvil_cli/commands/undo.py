@@ -81,7 +81,7 @@ class _UndoCommand:
 
     def _candidates(self, name_filter: NameFilter) -> Iterator[Change]:
         place, folder = self._location.place, self._location.folder().place
-        named = self._store.versions_of_key(place) if place != folder else ()
+        named = self._versions_of_named_key() if place != folder else ()
         plan, is_empty = PLANNERS[self._arguments.command], True
         tables, kept = TableFolders(self._objects), Counter[str]()
         for current, older in histories(chain(named, self._store.versions_below(folder))):
@@ -100,6 +100,16 @@ class _UndoCommand:
             self._session.output.failure(str(self._location.at(table)), CommandFailed(reason))
         if is_empty and place.key:
             raise CommandFailed(f"there are no versions at {self._location}: check the name with `anvil ls --versions`")
+
+    def _versions_of_named_key(self) -> Iterator[Version]:
+        try:
+            yield from self._store.versions_of_key(self._location.place)
+        except S3ResponseError as error:
+            if error.code != "AccessDenied":
+                raise
+            raise CommandFailed(
+                f"the versions of {self._location} cannot be listed ({error}): if you mean the folder, add a slash"
+            ) from None
 
     def _write_plan(self, name_filter: NameFilter) -> bool:
         """Save and show the plan, and return whether it has any changes."""

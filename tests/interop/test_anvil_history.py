@@ -223,4 +223,6 @@ def test_read_and_write_access_is_enough_to_undelete(
     set_versioning(bucket, "Suspended")
     assert "is suspended" in anvil(*command).errors
     set_versioning(bucket, "Enabled")
+    if folder:
+        assert "add a slash" in anvil("undelete", f"{bucket}/f", *command[2:]).errors
     assert len(anvil.succeeds(*command).splitlines()) == 3

@@ -194,6 +194,7 @@ def test_a_stopped_node_and_a_lost_key(start_node: StartNode, tmp_path: Path) ->
     node.command("backup_create", str(earlier := tmp_path / "earlier"))
     assert node.stop() == 0
     assert "No node runs on" in refusal(shell(node, "backup_restore", earlier, "--bucket", "photos", **RIGHT))
+    assert "this is the last recorded state" in shell(node, "repair_status", **RIGHT).stderr
     assert "from its environment or command line" in refusal(shell(node, "backup_create", place))
     assert "from its environment or command line" in snapshots.refused_start(start_node("a"))
     assert "needs the server key 'primary'" in snapshots.refused_start(start_node("a", NEW))
