@@ -48,9 +48,13 @@ def test_a_tiered_object_shows_its_class_its_outage_and_its_restore(
     console.get(admin_url(console, f"control/bucket/objects/{bucket}/download/?key=film"))
     await_text(console, "film cannot be downloaded.")
     await_text(console, tier)
+    console.find_element(By.LINK_TEXT, "Back to the folder").click()
+    await_text(console, "notes")
     console.get(admin_url(console, f"control/bucket/objects/{bucket}/object/?key=film"))
+    assert tier in console.find_element(By.CSS_SELECTOR, "[aria-label=Versions]").text
     click(console, "#tier-restore button")
     await_text(console, "in progress")
+    assert not console.find_elements(By.ID, "tier-restore")
     assert broken_rules(console) == []
     proxy.recover()
     wait_until(lambda: "expiry-date" in app.raw("HEAD", f"/{bucket}/film").headers["x-amz-restore"], "it is restored")

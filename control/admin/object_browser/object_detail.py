@@ -16,7 +16,7 @@ from django.views.decorators.csrf import csrf_protect
 from anvil.s3.errors import S3ResponseError
 from anvil.s3.protocol import Version
 from control.admin.base import count_label, origin_of
-from control.admin.object_browser.pages import BrowserPage, links_among
+from control.admin.object_browser.pages import BrowserPage, classes_of, links_among
 from control.admin.object_browser.views import FOLDER, may_write, page_origin, store_endpoint
 from control.object_access import audit_trail, details
 from control.object_access.client import DELIMITER, GatewayError
@@ -51,6 +51,7 @@ class VersionRow(NamedTuple):
     version: Version
     url: str
     download_url: str
+    storage_class: str
 
 
 class ObjectView(BrowserPage):
@@ -74,12 +75,13 @@ class ObjectView(BrowserPage):
                 refusal = LINK_REFUSALS[error.status]
             if not may_write(request):
                 refusal = "Read-only viewers see names, sizes and dates, not what is in an object."
+        classes = classes_of(self.bucket, key, [each.id for each in versions])
         context = {
             "refusal": refusal,
             "is_old_version": any(each.id == version and not each.is_latest for each in versions),
             "has_more_versions": len(versions) == details.MAX_VERSIONS,
             "download_url": self.address("control_download", key=key, version=version),
-            "versions": [self._row(key, each) for each in versions],
+            "versions": [self._row(key, each, classes.get(each.id, "")) for each in versions],
             "shared_url": self._shared_url(request, key, version),
             **_share_context(self.shared_seconds or SHARE_UNITS["hour"]),
             **self._object_context(key, version, found),
@@ -96,6 +98,7 @@ class ObjectView(BrowserPage):
         return {
             "storage_class": storage_class,
             "is_restorable": storage_class
+            and not (found and 'ongoing-request="true"' in found.headers.get("x-amz-restore", ""))
             and (storage_class in ARCHIVE_CLASSES or TierRow.objects.filter(name=storage_class).exists()),
             "link_target": target,
             "link_url": self.address(OBJECT, key=target or ""),
@@ -117,11 +120,12 @@ class ObjectView(BrowserPage):
             "lock_modes": MODES,
         }
 
-    def _row(self, key: str, version: Version) -> VersionRow:
+    def _row(self, key: str, version: Version, storage_class: str) -> VersionRow:
         return VersionRow(
             version,
             self.address(OBJECT, key=key, version=version.id),
             self.address("control_download", key=key, version=version.id),
+            storage_class,
         )
 
     def _preview(self, request: HttpRequest, found: ObjectDetails, version: str) -> dict[str, Any]:

@@ -39,6 +39,14 @@ def links_among(bucket: Bucket, listed_keys: list[str]) -> set[str]:
     return set(rows.filter(user_metadata__has_key=LINK_METADATA).values_list("key", flat=True))
 
 
+def classes_of(bucket: Bucket, key: str, listed_versions: list[str]) -> dict[str, str]:
+    """Return the storage class of each version that has another than the default. The user must have listed them."""
+    ids = {"" if each == "null" else each: each for each in listed_versions}
+    rows = ObjectVersionRow.objects.filter(bucket_id=bucket.pk, key=key, version_id__in=ids)
+    found = rows.values_list("version_id", "storage_class")
+    return {ids[version]: name for version, name in found if name and name != "STANDARD"}
+
+
 def last_deletion(bucket: Bucket, folder: str) -> datetime | None:
     """Return when the last of a folder's deleted objects was deleted. The user must have listed all its versions."""
     rows = ObjectVersionRow.objects.filter(bucket_id=bucket.pk, key__gte=folder, key__lt=f"{folder[:-1]}0")

@@ -20,6 +20,7 @@ from control.deployment import get_deployment
 from control.models import AdminUser, Bucket, BucketPhase
 from control.object_access.client import DELIMITER, BucketClient, GatewayError
 from control.object_access.identities import ActingIdentity, get_identity, list_identities, member_identity, signing_key
+from control.object_access.listings import parent_folder
 from control.object_access.member_folders import MemberFolders, member_principal, tenant_buckets
 from control.object_access.signing import SigningKey
 from control.store_access import StoreAccess, StoreTimeout, browser_endpoint
@@ -190,7 +191,13 @@ class BucketView(View):
 
     def refuse(self, request: HttpRequest, status: int, text: str) -> HttpResponse:
         status = max(status, HTTPStatus.BAD_REQUEST)  # A browser cannot follow an S3 redirect to another region.
-        context = {"refusal": text, "denied": status == HTTPStatus.FORBIDDEN}
+        key = request.GET.get("key", "")
+        context = {
+            "refusal": text,
+            "denied": status == HTTPStatus.FORBIDDEN,
+            "is_outage": status >= HTTPStatus.INTERNAL_SERVER_ERROR,
+            "folder_url": key and self.address(FOLDER, prefix=parent_folder(key)),
+        }
         template = _MEMBER_TEMPLATE if cast(AdminUser, request.user).is_member else "control/admin/objects_refused.html"
         return self.render(request, template, context, status=status)
 

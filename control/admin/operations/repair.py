@@ -103,7 +103,7 @@ def repair_card() -> dict[str, Any]:
     try:
         summary = repair_status.summarize(get_deployment().regional.region)
         protection = current_protection(get_deployment().regional.region)
-        tier_problems = " ".join(tiers.problems())
+        tier_problems = "\n".join(tiers.problems())
         lost_objects_problem = lost_objects.problem()
     except (DatabaseError, InterfaceError):
         return {"kind": "danger", "url": url, "text": "The regional database is unreachable."}
@@ -134,13 +134,13 @@ def repair_card() -> dict[str, Any]:
         else "success"
     )
     if tier_problems:
-        kind, text = "danger", f"{tier_problems} {text}"
+        kind, text = "danger", f"{tier_problems}\n{text}"
         if not (summary.lost or summary.waiting):
             url = reverse("admin:metadata_tierrow_changelist")
     if lost_objects_problem:
-        kind, text = "danger", f"{lost_objects_problem} {text}"
+        kind, text = "danger", f"{lost_objects_problem}\n{text}"
     details = None if summary.single_store else protection  # With one store, the text says all there is to say.
-    return {"kind": kind, "url": url, "text": text, "protection": details, "lost": summary.lost}
+    return {"kind": kind, "url": url, "text": text.strip(), "protection": details, "lost": summary.lost}
 
 
 class RepairView(View):

@@ -154,6 +154,10 @@ class StoreAdmin(ConsoleAdmin):
     def condition(self, store: Store) -> str:
         return getattr(store, "label", "") or StoreHealth().label(store)
 
+    @admin.display(description="Drive type")
+    def drive_type(self, store: Store) -> str:
+        return store.drive_type or "-"
+
     @admin.display(description="Weight")
     def rounded_weight(self, store: Store) -> str:
         return f"{store.weight:.4g}"
