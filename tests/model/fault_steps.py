@@ -161,6 +161,9 @@ def lose_data(world: World, chance: random.Random) -> None:
     for key in sorted(world.tier_keys())[: chance.randint(0, 2)]:
         world.remote.delete_object(Bucket=TIER_BUCKET, Key=key)
     world.shards_lost_since_snapshot, world.is_damaged = math.inf, True
+    findings = world.deployment.command("verify", status=None).json["findings"]
+    if any(row["state"] == "lost" for row in findings):  # No read has met the loss yet.
+        world.deployment.command("cluster", "status", status=1)
     world.check(accept_losses=True)
     world.verify()
     for _ in range(3):
