@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 from typing import Any, Final
 
@@ -52,6 +53,8 @@ def describe_failure(error: BaseException) -> str:
         return "the server does not use TLS on this port; try http://"
     if isinstance(error, ConnectionError) and error.errno:
         return os.strerror(error.errno)
+    if isinstance(error, aiohttp.ClientOSError) and error.errno == errno.ECONNRESET:
+        return os.strerror(errno.ECONNRESET)
     if isinstance(error, (aiohttp.ClientError, HttpProcessingError)):
         return type(error).__name__
     return str(error) or type(error).__name__

@@ -145,9 +145,7 @@ def recover(world: World, chance: random.Random) -> None:
         has_window = "RECOVERY_WINDOW_SECONDS" in node.options
         kept = {name for name in lost if has_window or name[0] == LAKE or (*name, versions[name].digest) in before}
         require(not kept, f"The recovery has lost versions that had to be kept: {sorted(kept)}. {outcome}")
-    pages = world.remote.get_paginator("list_objects_v2").paginate(Bucket=TIER_BUCKET)
-    entries = [entry for page in pages for entry in page.get("Contents", [])]
-    world.abandoned_on_tier |= {entry["Key"] for entry in entries if entry["LastModified"].timestamp() >= instant // 1}
+    world.abandoned_on_tier |= world.tier_keys(since=instant // 1)
     world.reset_transfers()
     world.is_damaged = bool(world.verify())
     world.has_snapshot = False

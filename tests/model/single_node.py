@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import random
 import signal
 import subprocess
@@ -12,7 +11,6 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
-import psutil
 import requests
 
 from dataplane.runtime.failpoints import ENVIRONMENT_NAME, FAILPOINTS
@@ -31,7 +29,7 @@ from tests.support.node_process import (
     read_credentials,
 )
 from tests.support.ports import free_ports
-from tests.support.process_tree import freeze_family, signal_all
+from tests.support.process_tree import freeze_family, signal_all, writes_database_in
 from tests.support.s3_node import App
 from tests.support.waiting import wait_until
 
@@ -150,7 +148,7 @@ class SingleNode(Deployment):
     def destroy_stores(self, stores: list[Path]) -> None:
         """Delete the stores at once, with the database processes that could still write to their deleted files."""
         family = self._freeze()
-        doomed = [pid for pid in family if _writes_database_in(pid, stores)]
+        doomed = [pid for pid in family if writes_database_in(pid, stores)]
         self.erase(*stores)
         signal_all(doomed, signal.SIGKILL)
         signal_all(family, signal.SIGCONT)
@@ -258,13 +256,3 @@ class SingleNode(Deployment):
 
     def _request(self, method: str, path: str, **arguments: Any) -> requests.Response:
         return requests.request(method, f"http://127.0.0.1:{self._admin_port}/api/v1/{path}", timeout=120, **arguments)
-
-
-def _writes_database_in(pid: int, stores: list[Path]) -> bool:
-    try:
-        process = psutil.Process(pid)
-        paths = [Path(text) for text in (os.readlink(f"/proc/{pid}/cwd"), *process.cmdline())]
-        is_writer = process.name() in ("postgres", "pg_receivewal")
-    except (psutil.Error, OSError):
-        return False
-    return is_writer and any(path.is_relative_to(store) for path in paths for store in stores)

@@ -140,9 +140,10 @@ class World:
         for path in (f"tiers/{TIER}/", f"remotes/default/{REMOTE}/"):
             self.deployment.rest("PATCH", path, paused=not self.deployment.is_concurrent)
 
-    def tier_keys(self) -> set[str]:
+    def tier_keys(self, since: float = 0) -> set[str]:
         pages = self.remote.get_paginator("list_objects_v2").paginate(Bucket=TIER_BUCKET)
-        return {entry["Key"] for page in pages for entry in page.get("Contents", [])}
+        entries = (entry for page in pages for entry in page.get("Contents", []))
+        return {entry["Key"] for entry in entries if entry["LastModified"].timestamp() >= since}
 
     def check(self, *, accept_losses: bool = False) -> None:
         """Require that all reads and listings equal the model."""

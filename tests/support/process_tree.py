@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from contextlib import suppress
 from pathlib import Path
 
@@ -57,3 +57,13 @@ def freeze_family(pid: int) -> set[int]:
         signal_all(more, signal.SIGSTOP)
         stopped |= more
     return stopped
+
+
+def writes_database_in(pid: int, stores: Collection[Path]) -> bool:
+    """Return whether a process is part of a database or a mirror in one of the stores."""
+    try:
+        paths = [Path(text) for text in (os.readlink(f"/proc/{pid}/cwd"), *_read(pid, "cmdline").split("\0"))]
+    except OSError:
+        return False
+    is_writer = name_of(pid) in ("postgres", "etcd", "pg_receivewal")
+    return is_writer and any(path.is_relative_to(store) for path in paths for store in stores)

@@ -7,13 +7,11 @@ import re
 import shutil
 import signal
 from collections.abc import Collection, Sequence
-from contextlib import suppress
 from pathlib import Path
-
-import psutil
 
 from tests.support.cluster.production import ClusterMachine, ProductionCluster
 from tests.support.node_process import READY_SECONDS
+from tests.support.process_tree import signal_all, writes_database_in
 from tests.support.waiting import wait_until
 
 DATABASE_COPIES = 6
@@ -22,24 +20,13 @@ _HEALING_SECONDS = 900
 
 def destroy(cluster: ProductionCluster, drives: Collection[Path]) -> None:
     """Delete the drives, and kill the database processes that use them: they could still write to deleted files."""
-    doomed = []
-    for process in (each for machine in cluster.machines for each in machine.processes()):
-        with suppress(psutil.Error):
-            paths = [Path(text) for text in (process.cwd(), *process.cmdline())]
-            is_writer = process.name() in ("postgres", "etcd", "pg_receivewal")
-            if is_writer and any(path.is_relative_to(drive) for path in paths for drive in drives):
-                doomed.append(process)
-    _signal(doomed, signal.SIGSTOP)
+    pids = (each.pid for machine in cluster.machines for each in machine.processes())
+    doomed = [pid for pid in pids if writes_database_in(pid, drives)]
+    signal_all(doomed, signal.SIGSTOP)
     removed = [drive.rename(drive.with_name(f"{drive.name}-lost")) for drive in drives]
-    _signal(doomed, signal.SIGKILL)
+    signal_all(doomed, signal.SIGKILL)
     for path in removed:
         wait_until(lambda path=path: shutil.rmtree(path, ignore_errors=True) or not path.exists(), f"{path} is gone")
-
-
-def _signal(processes: Sequence[psutil.Process], number: signal.Signals) -> None:
-    for process in processes:
-        with suppress(psutil.NoSuchProcess):
-            process.send_signal(number)
 
 
 def recover_database(machines: Sequence[ClusterMachine]) -> tuple[ClusterMachine, str]:
