@@ -62,7 +62,7 @@ BROWSER_PAGES = (
 )
 REACHABLE = {
     *("/", "/admin/", "/admin/password_change/", "/admin/password_change/done/", "/admin/second-factor/"),
-    *(OBJECTS, f"{OBJECTS}_mine/", CREDENTIALS),
+    *(OBJECTS, f"{OBJECTS}_mine/", CREDENTIALS, "/admin/control/bucket/tables/ours-bucket/"),
     *(f"{OBJECTS}ours-bucket/{page}" for page in BROWSER_PAGES),
 }
 
