@@ -129,8 +129,7 @@ def test_a_reader_learns_no_other_name(node: RunningNode, admin: ConsolePerson, 
     assert {bea.get(f"{pages}object/?key={key}")[0] for key in ("payroll.txt", "missing.txt")} == {403}
     with urllib.request.urlopen(bea.get(f"{pages}download/?key=teams/blue/plan.txt")[1]) as reply:
         assert reply.read() == b"text"
-    with pytest.raises(urllib.error.HTTPError, match="403"):
-        urllib.request.urlopen(bea.get(f"{pages}download/?key=payroll.txt&as=app:root")[1])
+    assert bea.get(f"{pages}download/?key=payroll.txt&as=app:root")[0] == 403
 
     client = temporary_client(node, bea)
     assert [each["Name"] for each in client.list_buckets()["Buckets"]] == [bucket]
