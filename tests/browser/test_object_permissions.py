@@ -49,10 +49,7 @@ def test_viewer_sees_names_and_no_contents(node: RunningNode, admin: ConsolePers
     assert status == 200
     assert "here" in page
     assert "Upload files" not in page
-    status, url = viewer.get(f"{PAGES}download/?key=here")
-    assert status == 302
-    with pytest.raises(urllib.error.HTTPError, match="403"):
-        urllib.request.urlopen(url)
+    assert viewer.get(f"{PAGES}download/?key=here")[0] == 403
     assert "not what is in an object" in viewer.get(f"{PAGES}object/?key=here")[1]
     assert viewer.post(f"{PAGES}object/?key=here", action="share", share="3600")[0] == 403
     for path, question in (
