@@ -50,6 +50,9 @@ HARMLESS = {
     ("metadata.0046_snapshot_holds", "version_part"): "only the body of a function reads it",
     ("metadata.0046_snapshot_holds", "iceberg_namespace"): "only the body of a function reads it",
     ("metadata.0046_snapshot_holds", "pack"): "adds a trigger, which reads no existing row",
+    ("metadata.0047_awaited_moves", "object_version"): "adds triggers, which read no existing row",
+    ("metadata.0047_awaited_moves", "task"): "only the body of a function uses it",
+    ("metadata.0047_awaited_moves", "tier"): "only the body of a function reads it",
 }
 """Why a migration may do to a table what `dangers` objects to."""
 
