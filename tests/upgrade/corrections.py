@@ -15,6 +15,9 @@ CORRECTIONS: dict[str, str] = {
     r"/attributes/Checksum/Checksum\w+: was '([^'-]+)-\d+', is '\1'$": (
         "GetObjectAttributes returns a composite checksum without the part count, as on AWS"
     ),
+    r"^buckets/[^/]+/GetBucketDefaultStorageClass/Error: was '500', is not there any more$": (
+        "the unknown subresource was answered with the bucket's listing, which the SDK could not always parse"
+    ),
     r"^audit/\d+/(before|after)/url: was '(http://[^/]+)/.+', is '\2/\*\*\*'$": (
         "the path and query of a webhook's URL may contain a token; the webhook itself keeps its whole URL"
     ),

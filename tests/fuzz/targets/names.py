@@ -21,7 +21,7 @@ ROUTER = Router(OPERATIONS)
 METHODS = ("GET", "PUT", "POST", "DELETE", "HEAD", "PATCH", "TRACE")
 _NAME = re.compile(r"[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]")
 _ADDRESS_ERRORS = {"InvalidURI", "InvalidBucketName", "KeyTooLongError", "UnauthorizedReservedNamespace"}
-_ROUTE_ERRORS = {"MethodNotAllowed", "InvalidArgument", "InvalidURI"}
+_ROUTE_ERRORS = {"MethodNotAllowed", "NotImplemented", "InvalidArgument", "InvalidURI"}
 
 
 def check_bucket(name: str) -> None:
