@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from selenium.common.exceptions import WebDriverException
 from selenium.webdriver.common.by import By
 from selenium.webdriver.remote.webdriver import WebDriver
+from selenium.webdriver.support.wait import WebDriverWait
 
 from tests.browser.test_console import admin_url
 
@@ -11,8 +13,13 @@ from tests.browser.test_console import admin_url
 def leave_and_return(console: WebDriver) -> None:
     # The listener keeps the page out of the back/forward cache, where it would keep its old digest too.
     console.execute_script("addEventListener('unload', () => {})")
+    url = console.current_url
     console.get(admin_url(console, "control/tenant/"))
-    console.back()
+    # ChromeDriver's own command can fail while such a page changes its process, and so can a script.
+    console.execute_script("setTimeout(() => history.back())")
+    WebDriverWait(console, 60, ignored_exceptions=[WebDriverException]).until(
+        lambda _: console.execute_script("return document.readyState === 'complete' && location.href") == url
+    )
     console.execute_async_script("setTimeout(arguments[0])")  # Values are restored in a task after the load event.
 
 
