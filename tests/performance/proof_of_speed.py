@@ -28,9 +28,12 @@ def ratios_to(peer: str, arguments: str) -> dict[str, float]:
     print(output.stdout)
     assert output.returncode == 0
     table = [[field.strip() for field in line.split("|")] for line in output.stdout.splitlines() if line[:1] == "|"]
-    heading = f"ours : {peer}"
-    start = next(number for number, row in enumerate(table) if heading in row)
-    column = table[start].index(heading)
+    start, column = next(
+        (number, place)
+        for number, row in enumerate(table)
+        for place, field in enumerate(row)
+        if field.startswith(f"ours : {peer}")  # A cluster's heading also has its number of nodes.
+    )
     return {row[1][:3].upper() + row[1][3:]: float(row[column]) for row in table[start + 2 :]}
 
 
