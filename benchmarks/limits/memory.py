@@ -41,8 +41,8 @@ class NodeMemory:
         for pid in self._family():
             with contextlib.suppress(OSError):
                 name = "supervisor" if pid == self._supervisor_pid else _status(pid, "Name")
-                mib = int(_status(pid, "VmHWM").split()[0]) / 1024
-                peaks[name] = max(peaks.get(name, 0.0), mib)
+                if peak := _status(pid, "VmHWM"):  # A process that is exiting has no memory.
+                    peaks[name] = max(peaks.get(name, 0.0), int(peak.split()[0]) / 1024)
         return dict(sorted(peaks.items()))
 
     def _family(self) -> list[int]:

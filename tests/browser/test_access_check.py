@@ -15,6 +15,8 @@ from tests.support.node_process import RunningNode
 from tests.support.s3_node import App
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.long
+
 __all__ = ["admin"]
 
 CHECK = "control/app/access-check/"

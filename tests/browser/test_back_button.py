@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import pytest
 from selenium.common.exceptions import WebDriverException
 from selenium.webdriver.common.by import By
 from selenium.webdriver.remote.webdriver import WebDriver
 from selenium.webdriver.support.wait import WebDriverWait
 
 from tests.browser.test_console import admin_url
+
+pytestmark = pytest.mark.long
 
 
 def leave_and_return(console: WebDriver) -> None:

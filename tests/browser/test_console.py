@@ -91,6 +91,7 @@ def await_text(browser: WebDriver, text: str) -> None:
     waiting.until(lambda page: text in page.find_element(By.TAG_NAME, "body").text)
 
 
+@pytest.mark.long
 def test_every_page_fits_the_screen_and_loads_all_it_names(console: WebDriver, request: pytest.FixtureRequest) -> None:
     is_wide = request.node.callspec.params["browser"] == "desktop"
     for path in PAGES:

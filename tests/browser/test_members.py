@@ -159,6 +159,7 @@ def test_policies_decide_what_a_key_sees(node: RunningNode, admin: ConsolePerson
         assert folders_of(member, bucket) == expected
 
 
+@pytest.mark.long
 def test_access_ends_with_the_password_and_the_bucket(node: RunningNode, admin: ConsolePerson, s3: Any) -> None:
     bucket = name("reused")
     s3.create_bucket(Bucket=bucket)
@@ -182,6 +183,7 @@ def test_the_policy_tab_warns_until_a_deny_covers_versions(admin: ConsolePerson,
         assert ("Add s3:GetObjectVersion" in admin.get(f"control/bucket/settings/{bucket}/policy/")[1]) == is_warned
 
 
+@pytest.mark.long
 def test_an_assumed_role_ends_with_the_members_access(node: RunningNode, admin: ConsolePerson, bucket: str) -> None:
     username, password = new_member(node, admin, bucket, "teams/")
     root, role = App(node.url, node.region, node.access_key, node.secret_key), name("role")
@@ -196,6 +198,7 @@ def test_an_assumed_role_ends_with_the_members_access(node: RunningNode, admin: 
     wait_until(lambda: not can_list(assumed, bucket), "the role's credentials are revoked")
 
 
+@pytest.mark.long
 def test_a_member_sees_the_tables_that_the_catalog_lists(node: RunningNode, admin: ConsolePerson, bucket: str) -> None:
     Catalog(App(node.url, node.region, node.access_key, node.secret_key), bucket).create()
     tables = f"control/bucket/tables/{bucket}/"

@@ -68,6 +68,7 @@ def await_names(console: WebDriver, expected: list[str]) -> None:
     assert names(console) == expected, f"{console.current_url}\n{console.find_element(By.TAG_NAME, 'body').text}"
 
 
+@pytest.mark.long
 def test_folders_lead_to_files_of_any_name(console: WebDriver, s3: Any, bucket: str) -> None:
     for name in FILE_NAMES:
         s3.put_object(Bucket=bucket, Key=f"a folder/{name}", Body=b"text")
@@ -80,6 +81,7 @@ def test_folders_lead_to_files_of_any_name(console: WebDriver, s3: Any, bucket: 
     page_wait(console).until(lambda page: page.find_element(By.ID, "text-preview").text == "text")
 
 
+@pytest.mark.long
 def test_next_page_goes_on_where_the_last_ended(console: WebDriver, s3: Any, bucket: str) -> None:
     for number in range(120):
         s3.put_object(Bucket=bucket, Key=f"{number:03}", Body=bytes(number))
@@ -115,6 +117,7 @@ document.getElementById('drop-zone').dispatchEvent(event);
 """
 
 
+@pytest.mark.long
 def test_dropped_file_arrives_and_the_bucket_is_emptied(console: WebDriver, s3: Any, bucket: str) -> None:
     folder(console, bucket)
     console.execute_script(DROP)
@@ -128,6 +131,7 @@ def test_dropped_file_arrives_and_the_bucket_is_emptied(console: WebDriver, s3: 
     assert "Versions" not in s3.list_object_versions(Bucket=bucket)
 
 
+@pytest.mark.long
 def test_selected_files_are_downloaded_under_their_names(
     console: WebDriver, s3: Any, bucket: str, tmp_path: Path
 ) -> None:
@@ -175,6 +179,7 @@ def test_side_panel_previews_shares_and_deletes(console: WebDriver, s3: Any, buc
     await_text(console, "This folder is empty")
 
 
+@pytest.mark.long
 def test_rewind_shows_and_restores_an_earlier_version(console: WebDriver, s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="old/notes.txt", Body=b"first draft")
     then = datetime.now(UTC).replace(microsecond=0)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
 from selenium.webdriver.common.by import By
 from selenium.webdriver.common.keys import Keys
 from selenium.webdriver.remote.webdriver import WebDriver
@@ -34,6 +35,7 @@ def type_search(console: WebDriver, typed: str) -> None:
     box.send_keys(typed, Keys.ENTER)
 
 
+@pytest.mark.long
 def test_words_and_filters_find_documents_below_the_folder(console: WebDriver, s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="in/a.txt", Body=MARKUP.encode(), Tagging="team=blue")
     s3.put_object(Bucket=bucket, Key="in/deep/b.txt", Body=b"late invoice", Tagging="team=red")
@@ -63,6 +65,7 @@ def test_words_and_filters_find_documents_below_the_folder(console: WebDriver, s
     await_text(console, "its content encoding is gzip")
 
 
+@pytest.mark.long
 def test_next_page_goes_on_where_the_last_ended(console: WebDriver, s3: Any, bucket: str) -> None:
     for number in range(30):
         s3.put_object(Bucket=bucket, Key=f"{number:02}", Body=b"", Tagging="team=blue")

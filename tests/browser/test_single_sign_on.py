@@ -25,6 +25,8 @@ from tests.support.programs.oidc_provider import PASSWORD, OidcProvider, oidc_pr
 from tests.support.tls import Authority, TlsNode, running_tls_node
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.long
+
 OBJECTS = "/admin/control/bucket/objects"
 _FETCH = """
 const [url, form, done] = arguments;
@@ -151,7 +153,6 @@ def assert_unreachable(browser: WebDriver, bucket: str, key: str) -> None:
     browser.back()
 
 
-@pytest.mark.long
 def test_provider_groups_map_to_console_roles(browser: WebDriver, company: Company) -> None:
     def statuses() -> list[int]:
         return [fetch(browser, f"/admin/control/{page}/")[0] for page in ("adminuser", "app")]
@@ -165,7 +166,6 @@ def test_provider_groups_map_to_console_roles(browser: WebDriver, company: Compa
     await_text(browser, "is in no group that may use the console (groups: alumni)")
 
 
-@pytest.mark.long
 def test_the_password_form_works_while_the_provider_is_frozen(browser: WebDriver, company: Company) -> None:
     credentials = company.node.process.credentials
     with company.provider.program.frozen():

@@ -6,6 +6,7 @@ from datetime import datetime
 from typing import Any
 from zoneinfo import ZoneInfo
 
+import pytest
 from selenium.webdriver.common.by import By
 from selenium.webdriver.remote.webdriver import WebDriver
 
@@ -14,6 +15,8 @@ from tests.browser.test_undo import ZONE, use_zone
 from tests.support.iceberg import SCHEMA, TABLES, Catalog, append
 from tests.support.node_process import RunningNode
 from tests.support.s3_node import App
+
+pytestmark = pytest.mark.long
 
 NAME = "orders <b>+ü"
 TAGS = {"type": "list", "element-id": 3, "element": "string", "element-required": False}

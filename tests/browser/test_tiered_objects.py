@@ -18,6 +18,8 @@ from tests.support.programs.other_stores import OtherStore, minio
 from tests.support.s3_node import App
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.long
+
 __all__ = ["minio"]
 
 

@@ -10,6 +10,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 from zoneinfo import ZoneInfo
 
+import pytest
 from selenium.webdriver.common.by import By
 from selenium.webdriver.remote.webdriver import WebDriver
 from selenium.webdriver.support.wait import WebDriverWait
@@ -111,6 +112,7 @@ def test_a_deleted_folder_is_restored(console: WebDriver, s3: Any) -> None:
     assert broken_rules(console) == []
 
 
+@pytest.mark.long
 def test_a_folder_is_rewound_to_a_local_time(console: WebDriver, s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="f/changed", Body=b"old")
     then = next_second()[0]
@@ -133,6 +135,7 @@ def test_a_folder_is_rewound_to_a_local_time(console: WebDriver, s3: Any, bucket
     assert s3.get_object(Bucket=bucket, Key="f/changed")["Body"].read() == b"old"
 
 
+@pytest.mark.long
 def test_all_listed_deletions_are_restored_by_default(console: WebDriver, s3: Any, bucket: str) -> None:
     for key in ("f/a", "f/b", "c"):
         s3.put_object(Bucket=bucket, Key=key, Body=b"text")
@@ -149,6 +152,7 @@ def test_all_listed_deletions_are_restored_by_default(console: WebDriver, s3: An
     assert broken_rules(console) == []
 
 
+@pytest.mark.long
 def test_a_rewind_leaves_tables_alone(console: WebDriver, node: RunningNode, s3: Any, bucket: str) -> None:
     catalog = Catalog(App(node.url, node.region, node.access_key, node.secret_key), bucket)
     table, then = catalog.create(), next_second()[0]

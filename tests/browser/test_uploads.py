@@ -62,6 +62,7 @@ def upload_over_a_cut(
 
 
 @pytest.mark.parametrize("browser", ["desktop"], indirect=True)
+@pytest.mark.long
 def test_upload_goes_on_after_the_network_was_cut(
     console: WebDriver, network: CutRelay, s3: Any, bucket: str, tmp_path: Path
 ) -> None:

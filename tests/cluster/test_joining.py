@@ -55,6 +55,7 @@ def alive(member: Member) -> set[str]:
     return {row["node_id"] for row in shown["members"] if row["state"] == "alive"}
 
 
+@pytest.mark.long
 def test_a_node_joins_and_takes_part_in_storage(cluster: Cluster) -> None:
     [first] = cluster.members
     second = cluster.add(GUIDE)
@@ -82,6 +83,7 @@ def test_a_node_joins_and_takes_part_in_storage(cluster: Cluster) -> None:
     first.wait_ready()
 
 
+@pytest.mark.long
 def test_a_node_that_is_told_no_address_finds_the_others(cluster: Cluster) -> None:
     first = cluster.members[0]
     with cluster.one_more({"ENABLE_MDNS": "true"}) as new:
@@ -116,6 +118,7 @@ def test_two_halves_that_formed_apart_say_so_and_become_one(tmp_path: Path) -> N
         wait_until(lambda: b"unreachable" not in first.get("/health")[1], "none is missed")
 
 
+@pytest.mark.long
 def test_a_region_is_added(cluster: Cluster) -> None:
     first = cluster.members[0]
     url = urlsplit(cluster.databases.regional_url)._replace(path="/anvil_europe").geturl()

@@ -23,7 +23,7 @@ from tests.support.programs.webhook_receiver import Receiver
 from tests.support.s3_node import App
 from tests.support.waiting import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.long, pytest.mark.slow]
 
 NODES = 2
 
@@ -65,7 +65,6 @@ def test_a_shared_database_is_chosen_if_one_exists_or_programs_are_missing(
     assert isinstance(choose_cluster(tmp_path / "new", 3, 50051, shared_database=False), SharedDatabaseCluster)
 
 
-@pytest.mark.long
 @pytest.mark.timeout(1800)
 @pytest.mark.skipif(bool(missing_programs()), reason="etcd or Patroni is not installed")
 def test_a_replicated_cluster_restarts_and_grows_after_all_certificates_have_expired(tmp_path: Path) -> None:

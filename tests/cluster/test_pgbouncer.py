@@ -11,7 +11,7 @@ import pytest
 from tests.support.cluster.cluster import Cluster, running_cluster
 from tests.support.cluster.revocation import seconds_to_revoke
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.long, pytest.mark.slow]
 
 REVOKED_WITHIN_SECONDS = 1.0
 

@@ -14,7 +14,7 @@ from dataplane.relations.relationship import parse_relationship
 from tests.support.cluster.cluster import TENANT, Cluster, running_cluster
 from tests.support.cluster.member import Member
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.long, pytest.mark.slow]
 
 NODES = 2
 ROUNDS = 5

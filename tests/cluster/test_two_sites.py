@@ -10,7 +10,7 @@ import pytest
 from tests.support.sites import BUCKET, Site
 from tests.support.waiting import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.long, pytest.mark.slow]
 
 PART_BYTES = 5 << 20
 

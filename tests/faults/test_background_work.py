@@ -12,6 +12,8 @@ import pytest
 from tests.integration.node.conftest import Node
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.long
+
 SECONDS = 60.0
 PART = os.urandom(1 << 20)
 
@@ -60,7 +62,6 @@ def test_a_deleted_bucket_frees_its_uploads_although_the_steward_is_killed(nodes
         assert node.stop() == 0
 
 
-@pytest.mark.long
 def test_abandoned_uploads_free_their_space(nodes: Callable[..., Node]) -> None:
     node = nodes(ABANDONED_UPLOAD_SECONDS="3")
     try:

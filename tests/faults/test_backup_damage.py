@@ -22,7 +22,7 @@ from tests.support.packs import PACK_AT_ONCE, wait_until_packed
 from tests.support.s3_node import refusal
 from tests.support.waiting import wait_until
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
 OPTIONS = PACK_AT_ONCE | {
     "ANVIL_SECRET_ENCRYPTION_KEY": hashlib.sha256(b"the server key").hexdigest(),
@@ -144,7 +144,6 @@ def test_a_partly_lost_pack_is_saved_restored_and_repaired(node: DriveNode, tmp_
     assert_consistent(node.databases.regional_url)
 
 
-@pytest.mark.long
 def test_the_status_follows_a_repair_that_takes_two_backups(node: DriveNode, tmp_path: Path) -> None:
     url, damaged = node.databases.regional_url, shutil.copytree(tmp_path / "place", tmp_path / "damaged")
     parts = [blob_id for (blob_id,) in rows(url, "SELECT blob_id::text FROM version_part ORDER BY number")]
@@ -162,7 +161,6 @@ def test_the_status_follows_a_repair_that_takes_two_backups(node: DriveNode, tmp
     wait_until(lambda: node.command("cluster_status", check=False).returncode == 0, "the status is healthy")
 
 
-@pytest.mark.long
 def test_damage_in_a_backup_costs_only_the_objects_that_it_touches(node: DriveNode, tmp_path: Path) -> None:
     place, s3 = tmp_path / "packed", node.app.s3()
     run(node, "backup_create", place, status=0)

@@ -23,7 +23,7 @@ from tests.support.crashes.damaged_node import (
     status_of,
 )
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.long, pytest.mark.slow, pytest.mark.timeout(900)]
 
 CLEAN_SECONDS = 30.0
 """How soon a request must be told that it cannot be served."""
@@ -104,7 +104,6 @@ def test_metrics_report_damage_until_it_is_repaired(node: DamagedNode) -> None:
     assert node.metric("anvil_scrub_damaged_shards", store=str(store)) == 0, "the next one finds nothing"
 
 
-@pytest.mark.long
 def test_reads_fail_quickly_without_three_stores_and_work_when_they_return(node: DamagedNode) -> None:
     node.read_all()
     gone = [node.store(number) for number in (2, 4, 6)]
@@ -137,7 +136,6 @@ def test_reads_fail_quickly_without_three_stores_and_work_when_they_return(node:
 
 
 @NEEDS_MOUNTS
-@pytest.mark.long
 def test_a_full_and_a_read_only_drive(tmp_path: Path) -> None:
     directory = tmp_path / "node"
     with ExitStack() as drives:
@@ -192,7 +190,6 @@ def _make_read_only(node: DamagedNode) -> None:
         subprocess.run(["mount", "-o", "remount,rw", str(path)], check=True)
 
 
-@pytest.mark.long
 def test_a_shard_that_a_full_drive_refused_is_rebuilt(tmp_path: Path) -> None:
     """For those who may not mount: the system says that the drive is full, once, in the middle of a write."""
     with damaged_node(tmp_path / "node", options={"ANVIL_FAILPOINTS": "shards.appended=error:28@3"}) as node:

@@ -9,7 +9,7 @@ import pytest
 from tests.faults.database_failover import survivor
 from tests.support.programs.server_pair import server_pair
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.long, pytest.mark.slow, pytest.mark.timeout(900)]
 
 
 def test_no_acknowledged_write_is_lost(tmp_path: Path) -> None:

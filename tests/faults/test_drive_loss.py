@@ -42,6 +42,7 @@ def node_id(node: DriveNode) -> str:
     return str(json.loads(node.life.get("/health", url=node.url)[1])["node_id"])
 
 
+@pytest.mark.long
 def test_six_stores_survive_losing_the_database_and_a_mirror_twice(tmp_path: Path) -> None:
     with drive_node(tmp_path, 6) as node:
         node.start()
@@ -74,6 +75,7 @@ def test_smaller_profiles_survive_losing_the_database_drive(
         assert node.primary not in node.wait_mirrored(parity)
 
 
+@pytest.mark.long
 def test_a_returning_primary_drive_never_serves_its_stale_database(tmp_path: Path) -> None:
     with drive_node(tmp_path, 6) as node:
         node.start()

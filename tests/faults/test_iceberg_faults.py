@@ -17,7 +17,7 @@ from tests.support.packs import PACK_AT_ONCE, wait_until_packed
 from tests.support.postgres import Databases
 from tests.support.waiting import wait_until
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
 END_SESSION = """
     CREATE FUNCTION end_session() RETURNS trigger LANGUAGE plpgsql
@@ -93,7 +93,6 @@ def test_files_that_a_warehouse_loses_after_a_snapshot_are_recovered(tmp_path: P
             wait_until(lambda: before - snapshots.object_files(tmp_path.iterdir()), "newer snapshots end the hold")
 
 
-@pytest.mark.long
 def test_restores_and_recovery_bring_a_table_back(tmp_path: Path, databases: Databases) -> None:
     site, backups = Site(tmp_path, snapshots.snapshot_options(), {}), str(tmp_path / "backups")
     with site.running(databases) as node:

@@ -77,6 +77,7 @@ def test_a_read_that_misses_a_shard_gets_the_whole_store_repaired(node: DamagedN
     assert node.verify() == 0
 
 
+@pytest.mark.long
 def test_a_removed_drive_is_reported_until_it_is_replaced_and_refilled(node: DamagedNode) -> None:
     path, files = node.store(4), node.shards(4)
     [member] = wait_until(lambda: (status := cluster_status(node))["well"] and status["members"], "it is healthy")

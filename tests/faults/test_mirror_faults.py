@@ -99,6 +99,7 @@ def test_kills_while_mirrors_are_built_and_dropped_and_during_recovery(tmp_path:
         assert not list(tmp_path.glob("d*/postgres.restoring"))
 
 
+@pytest.mark.long
 def test_flipped_bytes_in_mirrors_are_never_restored(tmp_path: Path) -> None:
     with drive_node(tmp_path, 6) as node:
         node.start()
@@ -120,6 +121,7 @@ def test_flipped_bytes_in_mirrors_are_never_restored(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("part", ["base backup", *long_cases("WAL")])
+@pytest.mark.long
 def test_a_scrub_replaces_a_damaged_mirror(part: str, tmp_path: Path) -> None:
     with drive_node(tmp_path, 2, {"SCRUB_INTERVAL_SECONDS": "3"}) as node:
         node.start()
@@ -203,6 +205,7 @@ def test_mirrors_stay_bounded_and_follow_the_option(tmp_path: Path) -> None:
 
 @needs_mounts
 @pytest.mark.parametrize("fault", ["full", *long_cases("read-only", "hangs")])
+@pytest.mark.long
 def test_writes_go_on_when_a_mirror_drive_fails(fault: str, tmp_path: Path) -> None:
     with real_drive(tmp_path, "d2") as drive, drive_node(tmp_path, 3) as node, ExitStack() as stack:
         node.start()
@@ -235,6 +238,7 @@ def test_writes_go_on_when_a_mirror_drive_fails(fault: str, tmp_path: Path) -> N
 
 @needs_mounts
 @pytest.mark.parametrize("fault", ["fails", *long_cases("hangs")])
+@pytest.mark.long
 def test_the_database_leaves_a_drive_that_fails_under_it(fault: str, tmp_path: Path) -> None:
     with real_drive(tmp_path, "d1") as drive, drive_node(tmp_path, 4) as node, ExitStack() as stack:
         node.start()

@@ -17,7 +17,7 @@ from tests.support.metadata import rows
 from tests.support.packs import PACK_AT_ONCE, wait_until_packed
 from tests.support.waiting import wait_until
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
 OPTIONS = PACK_AT_ONCE | {"METADATA_SNAPSHOT_INTERVAL_SECONDS": "0", "RECOVERY_WINDOW_SECONDS": "86400"}
 BODIES = {key: content(key, size) for key, size in (("packed", 200_000), ("deleted", 1 << 21), ("replaced", 1 << 21))}

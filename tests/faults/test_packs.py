@@ -16,7 +16,7 @@ from tests.support.packs import PACK_AT_ONCE, wait_until_packed
 from tests.support.requests import replication
 from tests.support.waiting import wait_until
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
 OPTIONS = PACK_AT_ONCE | {"EMBEDDED_DATABASE_MIRRORS": "off"}
 BODIES = {"row": content("row", 5000), "blob": content("blob", 200_000), "text.txt": b"the walrus sleeps " * 200}
@@ -59,7 +59,6 @@ def test_packed_objects_are_searched_and_restored_after_their_packs_are_lost(tmp
         assert read_all(s3) == BODIES
 
 
-@pytest.mark.long
 def test_replicas_of_packed_objects_outlive_the_expiry_of_their_source(tmp_path: Path) -> None:
     options = OPTIONS | {"LIFECYCLE_DAY_SECONDS": "1", "METADATA_SNAPSHOT_INTERVAL_SECONDS": "0"}
     with drive_node(tmp_path, 3, options) as node:
@@ -82,7 +81,6 @@ def test_replicas_of_packed_objects_outlive_the_expiry_of_their_source(tmp_path:
         assert_consistent(url)
 
 
-@pytest.mark.long
 def test_a_backup_repairs_locked_versions_in_place(tmp_path: Path) -> None:
     place, bodies = tmp_path / "backups", [content("packed", 5000), content("large", 2 << 20)]
     with drive_node(tmp_path, 3, OPTIONS) as node:
@@ -109,7 +107,6 @@ def test_a_backup_repairs_locked_versions_in_place(tmp_path: Path) -> None:
         node.command("verify", "--read")
 
 
-@pytest.mark.long
 def test_a_recovery_finds_objects_that_moved_after_its_snapshot(tmp_path: Path) -> None:
     options = snapshots.snapshot_options() | OPTIONS
     with drive_node(tmp_path, 3, options) as node:

@@ -28,7 +28,7 @@ from tests.support.programs.server_pair import ServerPair, server_pair
 from tests.support.s3_node import App
 from tests.support.waiting import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.long, pytest.mark.slow]
 
 BUCKET = "data"
 WRITERS = 3

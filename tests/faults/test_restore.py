@@ -22,7 +22,7 @@ from tests.support.programs.webhook_receiver import Receiver, webhook_receiver
 from tests.support.s3_node import App, refusal
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.long, pytest.mark.slow, pytest.mark.timeout(900)]
 
 OBJECTS = 6
 """The bucket's quota."""

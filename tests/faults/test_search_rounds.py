@@ -9,7 +9,7 @@ import pytest
 from tests.faults.crash_targets import Target
 from tests.faults.search_rounds import SearchRounds
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.long, pytest.mark.slow, pytest.mark.timeout(900)]
 
 
 def test_index_and_bucket_agree_after_kills(tmp_path: Path, seed: str) -> None:

@@ -15,7 +15,7 @@ from tests.faults.mortal_node import MortalNode
 from tests.support.programs.personaldb import SCHEMA, Device
 
 pytest.importorskip("apsw")
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.long, pytest.mark.slow, pytest.mark.timeout(900)]
 
 TARGETS = (Target.WORKER, Target.POSTGRES, Target.SUPERVISOR, Target.BACKEND)
 

@@ -96,6 +96,7 @@ def test_the_database_refuses_a_writer_that_was_stopped_between_its_look_and_its
 
 
 @DIRECT_AND_POOLED
+@pytest.mark.long
 def test_a_writer_that_was_stopped_inside_its_transaction_holds_up_nobody_for_ever(
     databases: Databases, start: Start, way: str
 ) -> None:

@@ -23,7 +23,7 @@ from tests.support.crashes.damaged_node import MIB, OPTIONS, DamagedNode, can_mo
 from tests.support.node_process import running_node
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.long, pytest.mark.slow, pytest.mark.timeout(900)]
 
 CLEAN_SECONDS = 30.0
 LONG_SECONDS = 120.0
@@ -87,7 +87,6 @@ def taken_away(*paths: Path) -> Iterator[None]:
             there.rename(path)
 
 
-@pytest.mark.long
 def test_a_replaced_drive_refills_when_the_operator_says_so(node: DamagedNode) -> None:
     path = node.store(5)
     before = shard_names(node, 5)
@@ -128,7 +127,6 @@ def test_a_removed_store_is_drained_and_no_longer_needed(node: DamagedNode) -> N
     assert stores(node)[3]["state"] == "active"
 
 
-@pytest.mark.long
 def test_without_a_spare_store_a_removal_waits_for_one(node: DamagedNode) -> None:
     admin(node, "remove", "--number", "2")
     until_removed(node, 2)
@@ -228,7 +226,6 @@ def test_without_most_stores_reads_fail_quickly_and_writes_use_the_rest(node: Da
 
 
 @pytest.mark.skipif(not can_mount(), reason="needs to mount file systems: run as root")
-@pytest.mark.long
 def test_an_empty_drive_at_a_known_mount_point_is_adopted_and_refilled(tmp_path: Path) -> None:
     directory = tmp_path / "node"
     place = directory / "d6"

@@ -104,6 +104,7 @@ def split(tree: Mapping[str, str], folder: str) -> tuple[dict[str, str], dict[st
 
 
 @pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.long
 def test_random_trees(anvil: Anvil, bucket: Bucket, seed: int) -> None:
     chance = random.Random(seed)
     first = random_tree(chance, {})
@@ -187,6 +188,7 @@ def test_an_object_that_changes_before_its_deletion_stays(
 
 
 @pytest.mark.parametrize("name", REAL_STORES)
+@pytest.mark.long
 def test_a_large_file_is_moved_through_a_store(
     anvil: Anvil, aws_mock: OtherStore, name: str, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -18,12 +18,12 @@ from tests.support.programs.user_commands import Anvil, anvil, read_files
 from tests.support.s3_node import S3Node
 from tests.support.waiting import next_second
 
+pytestmark = pytest.mark.long
+
 __all__ = ["anvil", "anvil_store", "garage", "minio", "seaweedfs"]
 
 BEFORE = {"a b+ü?": "1", "changed": "old", "same": "s", "sub/gone": "22", "empty": ""}
-also_minio = pytest.mark.parametrize(
-    "bucket", ["anvil_store", pytest.param("minio", marks=pytest.mark.long)], indirect=True
-)
+also_minio = pytest.mark.parametrize("bucket", ["anvil_store", "minio"], indirect=True)
 
 
 @pytest.fixture
@@ -171,7 +171,6 @@ def test_du_separates_objects_versions_and_uploads(anvil: Anvil, bucket: Bucket)
     assert anvil.succeeds("du", f"{bucket}/ü +/2").endswith(" in 1 old version\n")
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("name", ["garage", "seaweedfs"])
 def test_du_works_without_versioning(anvil: Anvil, request: pytest.FixtureRequest, name: str) -> None:
     store = request.getfixturevalue(name)

@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
+import pytest
+
 from tests.interop.conftest import Tree
 from tests.interop.material import MANY_KEYS, BigFile, digests, sha256_of
 from tests.support.identities import trust
@@ -26,6 +28,7 @@ def test_the_first_minute(clients: Clients, tmp_path: Path) -> None:
     assert "photos" not in clients.shell("aws s3 ls")
 
 
+@pytest.mark.long
 def test_objects(clients: Clients, tmp_path: Path) -> None:
     (tmp_path / "letters").write_bytes(b"abcdefghijklmnopqrstuvwxyz")
     clients.shell(
@@ -56,6 +59,7 @@ def test_a_conditional_write_does_not_replace_an_object(clients: Clients, bucket
     assert "PreconditionFailed" in clients.shell(f"{put} >/dev/null; ! {put} 2>&1", cwd=tmp_path)
 
 
+@pytest.mark.long
 def test_an_archived_object_is_readable_only_after_a_restore(clients: Clients, bucket: str, tmp_path: Path) -> None:
     (tmp_path / "old").write_bytes(b"cold")
     copy = f"aws s3 cp --no-progress s3://{bucket}/old back"
@@ -66,6 +70,7 @@ def test_an_archived_object_is_readable_only_after_a_restore(clients: Clients, b
     assert (tmp_path / "back").read_bytes() == b"cold"
 
 
+@pytest.mark.long
 def test_a_copy_in_parts(clients: Clients, big_object: str, big_file: BigFile, bucket: str, tmp_path: Path) -> None:
     clients.shell(
         f"aws s3 cp --no-progress 's3://{big_object}' s3://{bucket}/copy\n"
@@ -76,6 +81,7 @@ def test_a_copy_in_parts(clients: Clients, big_object: str, big_file: BigFile, b
     (tmp_path / "back").unlink()
 
 
+@pytest.mark.long
 def test_a_tree_there_and_back(clients: Clients, tree: Tree, bucket: str, crowded: str, tmp_path: Path) -> None:
     clients.shell(f"aws s3 sync --only-show-errors '{tree.folder}' s3://{bucket}/in/")
     clients.shell(f"aws s3 sync --only-show-errors s3://{bucket}/in/ back", cwd=tmp_path)

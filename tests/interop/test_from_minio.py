@@ -22,6 +22,8 @@ from tests.support.programs.import_command import Importer, content, history, ma
 from tests.support.programs.other_stores import OtherStore, minio_server
 from tests.support.s3_node import App, S3Node, refusal
 
+pytestmark = pytest.mark.long
+
 MIB = 1 << 20
 COMPLIANCE = {"ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": "COMPLIANCE", "Years": 7}}}
 MINIO_RULES = b"""<LifecycleConfiguration>
@@ -96,7 +98,6 @@ def test_the_commands_of_the_page(clients: Clients, minio: OtherStore, old: Any,
         clients.shell(f"{ANVIL} anvil import s3 minio: --to minio:")
 
 
-@pytest.mark.long
 def test_later_runs_without_versioning(importer: Importer, old: Any, new: Any, s3_node: S3Node) -> None:
     bucket = make_bucket(old)
     for key in ("at-target", "at-source", "at-both", "erased", "erased-at-target", "reborn", "tagged", "dir/hidden"):

@@ -16,6 +16,8 @@ from tests.support.programs.clients import ClientFailed, Clients
 from tests.support.programs.other_stores import program
 from tests.support.tls import TlsNode, tls_node
 
+pytestmark = pytest.mark.long
+
 __all__ = ["tls_node"]
 
 CONTENT = os.urandom(1 << 20) * 20 + b"end"

@@ -304,6 +304,7 @@ def test_a_policy_of_mc_anonymous_differs_only_as_reported(migration: Migration,
     assert all(word in detail for word in ("signed", "combined", "listen", "versions", "tags", "legal hold", "403"))
 
 
+@pytest.mark.long
 def test_later_runs_follow_the_source_and_keep_changes_at_the_target(migration: Migration, s3_node: S3Node) -> None:
     old, new = migration.old, migration.new
     reading = Probe("GET", f"/{make_bucket(new.app.s3())}?versioning")
@@ -364,6 +365,7 @@ def test_later_runs_follow_the_source_and_keep_changes_at_the_target(migration: 
     expect(reading, allowed=[new.key("re-untranslatable"), new.key("re-deleted")], refused=[new.key("re-stopped")])
 
 
+@pytest.mark.long
 def test_an_interruption_after_any_write_does_not_widen_rights(migration: Migration) -> None:
     old, new = migration.old, migration.new
     request = MinioAdminClient.request

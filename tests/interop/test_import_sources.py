@@ -21,6 +21,8 @@ from tests.support.programs.import_command import Importer, content, history, ma
 from tests.support.programs.other_stores import garage, seaweedfs
 from tests.support.s3_node import App, S3Node
 
+pytestmark = pytest.mark.long
+
 __all__ = ["garage", "seaweedfs"]
 
 FLAGS = dict.fromkeys(("BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets"), True)

@@ -55,6 +55,7 @@ def servers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Servers]:
 
 
 @pytest.mark.parametrize("name", SCRIPTS)
+@pytest.mark.long
 def test_both_servers_behave_alike(servers: Servers, tmp_path: Path, name: str) -> None:
     node, steps = servers.node, SCRIPTS[name]
     anvil = replace(servers.minio, url=node.url if name.endswith("-https") else node.process.url)

@@ -21,6 +21,8 @@ from tests.support.remote_tiers import rest
 from tests.support.s3_node import App, S3Node
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def mc(s3_node: S3Node, tmp_path: Path) -> McAdmin:
@@ -68,7 +70,6 @@ def test_metrics_need_the_token_of_a_permitted_user(s3_node: S3Node, tmp_path: P
     assert {status(token) for token in ("", "a.b.c", *unsigned, *map(token_of, refused))} == {403}
 
 
-@pytest.mark.long
 def test_metrics_have_minios_names(s3_node: S3Node, mc: McAdmin, bucket: str) -> None:
     s3_node.other.raw("PUT", f"/{bucket}-other")
     s3_node.other.raw("PUT", f"/{bucket}-other/key", body=b"123")
@@ -109,7 +110,6 @@ def test_anvil_trace_finds_an_app_whose_signature_is_wrong(s3_node: S3Node) -> N
         assert all(expected in line for line in output().splitlines() if "/bucket/" in line)
 
 
-@pytest.mark.long
 def test_deleting_the_other_tenants_opens_neither_logs_nor_tiers(tmp_path: Path) -> None:
     with drive_node(tmp_path / "node", 1, {}) as node:
         node.start()

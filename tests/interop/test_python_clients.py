@@ -36,6 +36,7 @@ def test_a_copy_in_parts(clients: Clients, program: str, big_object: str, big_fi
 
 
 @pytest.mark.parametrize("program", PROGRAMS)
+@pytest.mark.long
 def test_a_tree_there_and_back(clients: Clients, program: str, tree: Tree, crowded: str, tmp_path: Path) -> None:
     lines = clients.program(program, "tree", tree.folder, tmp_path / "back", crowded).splitlines()
     assert lines == [f"{MANY_KEYS} keys", "done"]

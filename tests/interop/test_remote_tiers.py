@@ -160,6 +160,7 @@ def test_a_tier_in_use_moves_only_with_its_data(node: DriveNode, minio: OtherSto
     assert read_all(s3, bucket) == {"first": BODIES["large"], "second": BODIES["parts"]}
 
 
+@pytest.mark.long
 def test_a_tier_that_fails_some_requests_serves_clients_checks_and_backups(
     node: DriveNode, minio: OtherStore, s3: Any, bucket: str, tmp_path: Path
 ) -> None:
@@ -244,6 +245,7 @@ def test_a_bucket_that_becomes_versioned_is_reported_and_still_read(
     wait_until(lambda: not tier.request("GET").json()["problem"], "the check notices that too", pause_seconds=0.2)
 
 
+@pytest.mark.long
 def test_verify_tells_unreachable_from_lost_and_the_status_shows_the_lost(
     node: DriveNode, minio: OtherStore, s3: Any, bucket: str
 ) -> None:
@@ -272,6 +274,7 @@ def test_verify_tells_unreachable_from_lost_and_the_status_shows_the_lost(
         wait_until(lambda: tier.request("DELETE").status_code == 204, "the tier is empty and can be deleted")
 
 
+@pytest.mark.long
 def test_the_status_shows_a_packed_object_that_does_not_match_its_checksum(
     node: DriveNode, s3: Any, bucket: str
 ) -> None:

@@ -55,6 +55,7 @@ def test_random_clusters_keep_their_caps_and_survive_what_is_reported(seed: str)
         pytest.param([24] * 16, id="16x24", marks=[pytest.mark.long, pytest.mark.timeout(1800)]),
     ],
 )
+@pytest.mark.long
 def test_drives_fill_within_five_percent_of_their_share(machines: Sequence[int]) -> None:
     stores = cluster(*machines)
     total = sum(store.weight for store in stores)

@@ -108,7 +108,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         items[:] = [item for item in items if item.nodeid not in others]
     # Parallel processes take the files in order. If the last ones are short, neither waits long for the other.
     first = {item.path for item in items if item.get_closest_marker("long") or "upgrade" in item.path.parts}
-    items.sort(key=lambda item: item.path not in first)
+    # The model's drives may be in memory, so it runs before the nodes that other tests share have accumulated.
+    items.sort(key=lambda item: (item.path.parent.name != "model", item.path not in first))
 
 
 class _BrowserTestsTogether(LoadFileScheduling):

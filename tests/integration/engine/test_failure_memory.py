@@ -53,6 +53,7 @@ async def assert_no_buffers_in_cycles(transfer: Callable[[], Awaitable[None]]) -
 
 @pytest.mark.parametrize("shards", [1, 3])
 @pytest.mark.parametrize("damage", ["missing", "cut by a byte", "zeros in the middle"])
+@pytest.mark.long
 async def test_reading_damaged_shards_frees_its_buffers(stored: Stored, damage: str, shards: int) -> None:
     async def read() -> None:
         try:

@@ -90,6 +90,7 @@ async def check(engine: Engine, bucket: BucketRecord, kept: list[Kept]) -> None:
 
 
 @pytest.mark.parametrize("encrypt", [True, pytest.param(False, marks=pytest.mark.long)], ids=["encrypted", "plain"])
+@pytest.mark.long
 async def test_any_two_stores_may_be_lost(databases: Databases, tmp_path: Path, encrypt: bool) -> None:
     bucket = make_bucket(databases.regional_url)
     metadata = MetadataStore(databases.regional_url)

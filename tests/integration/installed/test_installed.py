@@ -25,6 +25,8 @@ from tests.support.ports import free_ports
 from tests.support.s3_node import App
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.long
+
 OF_OTHERS = ("anvil", "control", "dataplane", "gossip")
 LINK = re.compile(r'\s(?:href|src|action)="([^"#]+)')
 NOT_OPENED = re.compile(r"logout|/zip/|/jsi18n/|\?|/api/v1/docs/")
@@ -48,13 +50,11 @@ def test_an_installed_node_serves(sources: Path, tmp_path: Path) -> None:
     assert installed.run("-c", "import control, dataplane, gossip; print(control.OWNER)") == "another\n"
 
 
-@pytest.mark.long
 def test_installing_from_git_gives_the_files_of_the_wheel(sources: Path, tmp_path: Path) -> None:
     from_wheel = Installed(tmp_path / "of-wheel", str(_wheel(sources, tmp_path / "wheels")))
     assert Installed(tmp_path / "of-git", f"git+file://{sources}").files() == from_wheel.files()
 
 
-@pytest.mark.long
 def test_a_node_installed_without_a_compiler_serves(
     sources: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -6,9 +6,13 @@ import os
 import subprocess
 from pathlib import Path
 
+import pytest
+
 from tests.integration.installed.conftest import Installed
 from tests.support.manual.blocks import code_blocks
 from tests.support.node_process import ROOT, compile_once, is_alive
+
+pytestmark = pytest.mark.long
 
 ISOLATION_TESTS = """
 import json, os, pathlib, sys

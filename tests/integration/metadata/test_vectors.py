@@ -63,6 +63,7 @@ async def large(vectors: VectorStore) -> AsyncIterator[VectorIndex]:
     await vectors.buckets.delete_bucket(bucket)
 
 
+@pytest.mark.long
 async def test_graph_search_closely_matches_exact_search(
     store: MetadataStore, vectors: VectorStore, large: VectorIndex, regional_url: str
 ) -> None:

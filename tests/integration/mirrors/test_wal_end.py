@@ -76,6 +76,7 @@ def received(written: tuple[Path, int, int], tmp_path: Path) -> Received:
     return Received(segments, start, end, [(wal.parse_position(position), int(length)) for length, position in found])
 
 
+@pytest.mark.long
 def test_a_stream_that_stopped_at_any_page_has_a_clean_end(received: Received) -> None:
     assert wal.valid_end(received.segments, received.start) == received.end
     assert wal.is_clean_end(received.segments, received.end)

@@ -237,6 +237,7 @@ def flip_silently(file: Path) -> None:
     os.utime(file, ns=(before.st_atime_ns, before.st_mtime_ns))
 
 
+@pytest.mark.long
 def test_backup_damage_is_reported_repaired_and_left_out_of_a_restore(
     node: Node, start_node: StartNode, tmp_path: Path
 ) -> None:
@@ -277,6 +278,7 @@ def test_backup_damage_is_reported_repaired_and_left_out_of_a_restore(
     assert f"{table} is missing" in refusal(node, "backup_verify", str(place))
 
 
+@pytest.mark.long
 def test_another_cluster_neither_restores_without_the_key_nor_prunes(
     node: Node, start_node: StartNode, tmp_path: Path
 ) -> None:
@@ -291,6 +293,7 @@ def test_another_cluster_neither_restores_without_the_key_nor_prunes(
     assert sorted(place.rglob("*")) == files
 
 
+@pytest.mark.long
 def test_a_restored_cluster_pauses_outbound_traffic_until_resumed(
     node: Node, start_node: StartNode, tmp_path: Path
 ) -> None:
@@ -356,6 +359,7 @@ def killed(node: Node, arguments: tuple[str, ...], when: Callable[[], object]) -
     assert running.wait() == -signal.SIGKILL
 
 
+@pytest.mark.long
 def test_a_restore_that_fails_between_its_two_databases_gives_nothing_away(
     node: Node, start_node: StartNode, tmp_path: Path
 ) -> None:

@@ -16,7 +16,7 @@ from tests.support.first_app import app_of
 from tests.support.s3_node import App
 from tests.support.waiting import wait_until
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.long, pytest.mark.slow]
 
 CUSTOMER = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
 VERSIONED = {"VersioningConfiguration": {"Status": "Enabled"}}

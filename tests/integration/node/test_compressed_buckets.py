@@ -19,7 +19,7 @@ from tests.support.packs import PACK_AT_ONCE, wait_until_packed
 from tests.support.requests import replication
 from tests.support.waiting import wait_until
 
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.long, pytest.mark.slow, pytest.mark.timeout(600)]
 
 MIB = 1 << 20
 OPTIONS = PACK_AT_ONCE | {
@@ -106,7 +106,6 @@ def test_the_default_skips_objects_that_ask_for_encryption(node: DriveNode) -> N
     assert rows(node.databases.global_url, "SELECT refuses_old_nodes FROM control_region") == [(True,)]
 
 
-@pytest.mark.long
 def test_search_select_grpc_and_replication_see_the_original(node: DriveNode) -> None:
     s3, app = fill(node, "source"), node.app
     text_search.make_index(app, "source")
@@ -144,7 +143,6 @@ def check_restored(node: DriveNode, bucket: str) -> None:
     node.command("verify", "--read")
 
 
-@pytest.mark.long
 def test_restores_keep_the_content_and_the_saving(node: DriveNode, tmp_path: Path) -> None:
     s3, place = fill(node, "saved"), str(tmp_path / "backups")
     wait_until_packed(node.databases.regional_url)

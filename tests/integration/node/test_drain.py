@@ -78,6 +78,7 @@ class TwoQuestions:
         self._may_go_on.set()
 
 
+@pytest.mark.long
 def test_load_balancers_may_have_notice(start_node: StartNode) -> None:
     """/ready says 503 on new connections too, while requests are still taken; only then they are refused."""
     node = start_node(environ={"DRAIN_NOTICE_SECONDS": "8"})

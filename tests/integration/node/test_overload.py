@@ -65,6 +65,7 @@ def test_large_transfers_keep_every_process_small(start_node: StartNode, tmp_pat
     assert max(peaks.values()) < MAX_MIB, peaks
 
 
+@pytest.mark.long
 def test_cancelled_native_uploads_do_not_accumulate_memory(module_node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     def cancel(done: int, _total: int | None) -> None:
         if done > 6 * MIB:
@@ -97,6 +98,7 @@ def test_idle_and_stalled_connections_do_not_block_requests(module_node: Node) -
     assert max(memory.peaks_mib().values()) < MAX_MIB
 
 
+@pytest.mark.long
 def test_stalled_and_idle_connections_time_out(start_node: StartNode) -> None:
     environ = {"STALL_TIMEOUT_SECONDS": "1", "HEADER_TIMEOUT_SECONDS": "1", "IDLE_TIMEOUT_SECONDS": "2"}
     node = start_node(environ=environ)
@@ -160,6 +162,7 @@ def of_another_tenant(node: Node, bucket: str) -> Target:
     return target
 
 
+@pytest.mark.long
 def test_a_tenant_that_floods_a_worker_leaves_places_to_the_others(start_node: StartNode) -> None:
     """Counted, not timed: one keeps all the requests it can get in the air, and asks for more all the time."""
     node = start_node(environ={"WORKERS": "1", "MAX_REQUESTS": "16"})
@@ -187,6 +190,7 @@ def test_a_tenant_that_floods_a_worker_leaves_places_to_the_others(start_node: S
                 assert one.reply().status == 200
 
 
+@pytest.mark.long
 def test_connections_beyond_the_limit_are_told_to_slow_down(start_node: StartNode) -> None:
     node = start_node(environ={"WORKERS": "1", "MAX_CONNECTIONS": "16"})
     target = prepared(node, "packed")

@@ -22,6 +22,8 @@ from tests.support.postgres import Cluster
 from tests.support.tls import Authority
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.long
+
 SECRETS = {
     "JWT_SECRET": os.urandom(24).hex(),
     "ANVIL_SECRET_ENCRYPTION_KEY": os.urandom(32).hex(),
@@ -197,7 +199,6 @@ def test_the_other_region_judges_the_caller(regions: tuple[Region, Region]) -> N
     assert (status, b"AccessDenied" in body) == (403, True)
 
 
-@pytest.mark.long
 def test_requests_are_relayed_over_tls_with_the_version_of_the_client(
     postgres_cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

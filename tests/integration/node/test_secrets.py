@@ -37,6 +37,8 @@ from tests.support.process_tree import command_line_of
 from tests.support.s3_node import App
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.long
+
 SIGNATURE = re.compile(r"(?:Signature=)([0-9A-Za-z%]{16,})")
 
 

@@ -16,6 +16,8 @@ from dataplane.metadata.database.tables import JOURNAL_SEQUENCE
 from tests.integration.node.conftest import Node, StartNode
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.long
+
 CUSTOMER = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
 MODES = {"s3": {}, "customer": CUSTOMER, "kms": {"ServerSideEncryption": "aws:kms"}}
 BODIES = (b"small", b"large" * 30_000)
@@ -89,7 +91,6 @@ def test_objects_and_uploads_do_not_need_the_old_key_after_rewrapping(start_node
     assert s3.get_object(**target)["Body"].read() == b"part"
 
 
-@pytest.mark.long
 def test_a_restored_bucket_is_rewrapped_and_snapshots_release_the_old_key(
     start_node: StartNode, tmp_path: Path
 ) -> None:
@@ -122,7 +123,6 @@ def test_a_restored_bucket_is_rewrapped_and_snapshots_release_the_old_key(
     wait_until(are_snapshots_replaced, "no snapshot needs the old key", 120)
 
 
-@pytest.mark.long
 def test_the_saved_key_restores_a_backup_made_after_the_switch(start_node: StartNode, tmp_path: Path) -> None:
     node = start(start_node)
     saved_key = generated_key(node)
@@ -147,7 +147,6 @@ def test_the_saved_key_restores_a_backup_made_after_the_switch(start_node: Start
     assert_readable(other.s3())
 
 
-@pytest.mark.long
 def test_the_status_backups_and_restores_report_a_key_that_was_removed_too_early(
     start_node: StartNode, tmp_path: Path
 ) -> None:

@@ -129,6 +129,7 @@ def test_a_port_in_use_is_refused_with_its_option(start_node: StartNode) -> None
     assert "Traceback" not in node.log_text()
 
 
+@pytest.mark.long
 def test_two_nodes_run_side_by_side_but_not_on_one_storage_path(start_node: StartNode) -> None:
     nodes = [start_node("a"), start_node("b")]
     for node in nodes:

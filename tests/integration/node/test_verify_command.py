@@ -94,6 +94,7 @@ def test_invalid_arguments_are_refused(module_node: Node, typed: str, code: int,
     assert said in done[2]
 
 
+@pytest.mark.long
 def test_repair_run_rebuilds_a_shard_and_repair_status_reports_it(node: Node) -> None:
     code, out, _ = run(node, "repair", "run", "--store", "2", "--format", "json")
     assert code == 0

@@ -20,6 +20,8 @@ from tests.support.postgres import Databases
 from tests.support.waiting import wait_until
 from tests.upgrade.checkout import software_or_skip
 
+pytestmark = pytest.mark.long
+
 KEY = "ANVIL_SECRET_ENCRYPTION_KEY"
 KEY_FILE = "secrets/secret_encryption_key"
 RIGHT, WRONG = {KEY: "0123456789abcdef" * 4}, {KEY: "fedcba9876543210" * 4}
@@ -145,7 +147,6 @@ def test_a_restarted_worker_keeps_the_keys_of_its_node(node: Node) -> None:
         file.write_text(original)
 
 
-@pytest.mark.long
 def test_an_empty_node_takes_the_saved_key_for_a_restore(node: Node, start_node: StartNode, tmp_path: Path) -> None:
     place, own_place, region = tmp_path / "place", tmp_path / "own", {"REGION": "eu-west-1"}
     node.command("backup_create", str(place))
@@ -187,7 +188,6 @@ def test_commands_need_the_databases_and_the_cluster_secret_of_their_node(
     assert DIFFERS in snapshots.refused_start(start_node("second", given | WRONG))
 
 
-@pytest.mark.long
 def test_a_stopped_node_and_a_lost_key(start_node: StartNode, tmp_path: Path) -> None:
     node, place = started(start_node, "a", RIGHT), tmp_path / "place"
     fill(node)
@@ -208,7 +208,6 @@ def test_a_stopped_node_and_a_lost_key(start_node: StartNode, tmp_path: Path) ->
     assert (done.returncode, "need the nodes' key 'primary'" in done.stderr) == (1, True)
 
 
-@pytest.mark.long
 def test_a_command_prepares_a_database_before_the_first_start(start_node: StartNode, tmp_path: Path) -> None:
     environ = {**node_environment(), "STORAGE_PATH": str(tmp_path / "a")}
     for command in (
@@ -221,7 +220,6 @@ def test_a_command_prepares_a_database_before_the_first_start(start_node: StartN
     started(start_node, "a", {})
 
 
-@pytest.mark.long
 def test_a_backup_that_a_release_made_without_the_key_is_found_and_restored(
     start_node: StartNode, tmp_path: Path
 ) -> None:

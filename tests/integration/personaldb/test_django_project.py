@@ -48,6 +48,7 @@ def blog(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Blog]:
         for one in permutations("abc")
     ],
 )
+@pytest.mark.long
 def test_migrations_at_different_times_keep_every_write(blog: Blog, tmp_path: Path, order: str) -> None:
     group = MemoryGroup(random.Random(1))
     devices = {name: LocalDevice(tmp_path / name, group) for name in ("a", "b", "c", "unshared")}

@@ -85,6 +85,7 @@ def people(tmp_path: Path) -> Callable[[random.Random], list[tuple[Path, SharedF
 
 
 @pytest.mark.parametrize("seed", range(6))
+@pytest.mark.long
 def test_the_pages_tell_all_changes(people: Callable[..., list[tuple[Path, SharedFile]]], seed: int) -> None:
     chance = random.Random(seed)
     found = people(chance)

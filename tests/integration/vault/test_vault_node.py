@@ -36,7 +36,7 @@ from tests.support.s3_node import App, refusal
 from tests.support.waiting import wait_until
 from tests.upgrade.checkout import software_or_skip
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
 BODY = os.urandom(100_000)
 KMS = {"ServerSideEncryption": "aws:kms", "SSEKMSKeyId": "alias/payroll"}
@@ -182,7 +182,7 @@ def test_vault_is_not_called_for_each_object(site: Site) -> None:
     assert calls() - before <= time.monotonic() - start + 2
 
 
-@pytest.mark.parametrize("outage", ["sealed", "frozen", pytest.param("stopped", marks=pytest.mark.long)])
+@pytest.mark.parametrize("outage", ["sealed", "frozen", "stopped"])
 def test_an_outage_under_load_affects_only_objects_under_the_key(site: Site, vault: VaultServer, outage: str) -> None:
     done, s3 = threading.Event(), site.app.s3()
     successes: list[float] = []
@@ -221,7 +221,6 @@ def test_an_outage_under_load_affects_only_objects_under_the_key(site: Site, vau
             reader.result()
 
 
-@pytest.mark.long
 def test_workers_restart_and_commands_give_clear_errors_while_sealed(site: Site, vault: VaultServer) -> None:
     node = site.node
     with vault.sealed():
@@ -240,7 +239,6 @@ def test_workers_restart_and_commands_give_clear_errors_while_sealed(site: Site,
     site.wait_for(200)
 
 
-@pytest.mark.long
 def test_background_work_continues_or_waits_while_sealed(site: Site, vault: VaultServer) -> None:
     s3 = site.app.s3()
     for bucket in ("source", "replicas", "expiring", "logs"):
@@ -278,7 +276,6 @@ def test_background_work_continues_or_waits_while_sealed(site: Site, vault: Vaul
     assert (replica["ServerSideEncryption"], replica["Body"].read()) == ("aws:kms", BODY)
 
 
-@pytest.mark.long
 def test_a_backup_is_restored_after_all_keys_were_rotated(site: Site, vault: VaultServer, tmp_path: Path) -> None:
     node = site.node
     for name in (site.transit_key, node.environ["VAULT_TRANSIT_KEY"]):
@@ -299,7 +296,6 @@ def test_a_backup_is_restored_after_all_keys_were_rotated(site: Site, vault: Vau
     assert node.command("backup_verify", str(tmp_path / "backup"), check=False).returncode == 1
 
 
-@pytest.mark.long
 def test_a_key_moves_while_a_store_is_absent_and_the_database_is_recovered(vault: VaultServer, tmp_path: Path) -> None:
     stores = [tmp_path / f"d{number}" for number in (1, 2, 3)]
     environ = vault.options(VAULT_TRANSIT_KEY=vault.new_key(), EMBEDDED_DATABASE_MIRRORS="off")
@@ -340,7 +336,6 @@ def test_a_key_moves_while_a_store_is_absent_and_the_database_is_recovered(vault
     assert files_with(tmp_path, [key]) == []
 
 
-@pytest.mark.long
 def test_a_release_without_vault_refuses_its_keys(vault: VaultServer, databases: Databases, tmp_path: Path) -> None:
     released, stores = software_or_skip("5d7618d7"), [tmp_path / "d1"]
     environ = vault.options() | snapshots.snapshot_options() | snapshots.database_options(databases)
@@ -358,7 +353,6 @@ def test_a_release_without_vault_refuses_its_keys(vault: VaultServer, databases:
         assert f"{SERVER_KEY}: its value is not a key" in node.log_text()
 
 
-@pytest.mark.long
 def test_the_primary_store_fails_over_while_sealed(vault: VaultServer, tmp_path: Path) -> None:
     stores, name = [tmp_path / f"d{number}" for number in (1, 2, 3)], vault.new_key()
     [ciphertext] = vault.client().wrap(name, [(os.urandom(32), "")])

@@ -124,6 +124,7 @@ def test_a_single_node_counts_current_mirrors_and_physical_drives(build: Build) 
 @pytest.mark.parametrize(
     ("machines", "before", "after"), [(3, "2+1", "8+4"), (4, "2+2", "4+4"), (6, "4+2", "8+4"), (9, "6+3", "6+3")]
 )
+@pytest.mark.long
 def test_an_upgrade_widens_stripes_last_and_survives_as_many_machines(
     build: Build, *, region: Region, origin: AuditOrigin, machines: int, before: str, after: str
 ) -> None:

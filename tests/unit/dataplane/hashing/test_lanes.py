@@ -75,6 +75,7 @@ def test_random_updates_agree_with_hashlib(module: ModuleType, name: str, avx512
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ALGORITHMS)
+@pytest.mark.long
 def test_the_length_in_bits_may_exceed_one_word(module: ModuleType, name: str) -> None:
     piece = random.Random(0).randbytes(MIB)
     first, second, expected = LaneHash(module, name), LaneHash(module, name), hashlib.new(name)
