@@ -324,8 +324,22 @@ WAGTAIL ?= .cache/wagtail-$(call checksum,tests/upgrade/wagtail.txt)
 $(WAGTAIL):
 	@$(PYTHON) -m venv $@ && $@/bin/python $(PIP_INSTALL) -r tests/upgrade/wagtail.txt || { rm -rf $@; exit 1; }
 
+CONTAINER_TOOLS := .cache/container-tools
+CONTAINER_PACKAGES := aardvark-dns buildah catatonit conntrack containerd containernetworking-plugins debootstrap iproute2 \
+	iptables netavark podman qemu-user-static runc
+
+$(CONTAINER_TOOLS):
+	micromamba create --quiet --yes --prefix $(CURDIR)/$@ --override-channels --channel conda-forge \
+		coredns docker-compose etcd kubernetes-client kubernetes-helm kubernetes-node kubernetes-server
+
+# Debian's packages register services and emulators with the system, so installing them is left to the user.
+.PHONY: container-tools
+container-tools: $(CONTAINER_TOOLS) ## Install Kubernetes, Helm and Compose for the container proofs (needs micromamba)
+	@dpkg --status $(CONTAINER_PACKAGES) >/dev/null 2>&1 \
+		|| { echo "Run: apt-get install --no-install-recommends $(CONTAINER_PACKAGES)" >&2; exit 1; }
+
 .PHONY: proof
-proof: $(DEV_STAMP) $(if $(NAME),test-tools) $(if $(filter media,$(NAME)),$(WAGTAIL)) ## Run a proof: make proof NAME=model; without NAME, list them
+proof: $(DEV_STAMP) $(if $(filter-out containers arm64,$(NAME)),test-tools) $(if $(filter media,$(NAME)),$(WAGTAIL)) $(if $(filter containers arm64,$(NAME)),container-tools) ## Run a proof: make proof NAME=model; without NAME, list them
 	@UPGRADE_FROM=$(FROM) WAGTAIL=$(WAGTAIL) $(BIN)/python -m tests.proofs $(NAME) $(ARGS)
 
 .PHONY: soak
@@ -345,10 +359,6 @@ deb: ## Build a Debian package of the node in dist/, for the Debian or Ubuntu th
 .PHONY: try-deb
 try-deb: ## Install the newest package of dist/ in a layer above this system, use its node, remove it (as root)
 	deploy/debian/try "$$(ls -t dist/anvil_*.deb | head -1)"
-
-.PHONY: try-image
-try-image: $(DEV_STAMP) ## Run the Dockerfile's steps in chroots and use its node (as root, needs debootstrap)
-	@$(BIN)/python -m tests.image_steps $(ARGS)
 
 # --- Generating ---------------------------------------------------------------------------------------------------
 

@@ -89,6 +89,7 @@ nav:
       - deploy/postgresql.md
       - deploy/regions.md
   - Operate:
+      - operate/apply.md
       - operate/monitor.md
       - operate/minio-monitoring.md
       - operate/speedtest.md
@@ -154,6 +155,7 @@ nav:
           - decisions/http-server.md
           - decisions/tls.md
           - decisions/cluster-enrollment.md
+          - decisions/kubernetes.md
           - decisions/cluster-database.md
           - decisions/cluster-secret.md
           - decisions/direct-statements.md

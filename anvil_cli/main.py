@@ -131,7 +131,8 @@ def _personaldb() -> Callable[[CommandSession, Namespace], int | None]:
     except ModuleNotFoundError as error:
         if error.name != "apsw":
             raise
-        raise CommandFailed("PersonalDB needs the package apsw: pip install 'anvil-store[personaldb]'") from error
+        advice = "pip install 'anvil-store[personaldb]', or use the full image instead of the slim one"
+        raise CommandFailed(f"PersonalDB needs the package apsw: {advice}") from error
     return run
 
 

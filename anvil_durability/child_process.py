@@ -114,6 +114,11 @@ def die_with_parent(parent_pid: int, death_signal: signal.Signals) -> None:
         os._exit(1)
 
 
+def can_adopt_orphans() -> bool:
+    """Return False under QEMU, which runs images of another architecture and lacks this call."""
+    return bool(_libc.prctl(_PR_GET_CHILD_SUBREAPER, ctypes.byref(ctypes.c_int()), 0, 0, 0) == 0)
+
+
 @contextmanager
 def adopting_orphans() -> Iterator[None]:
     """Make this process the parent of any descendant whose own parent exits within the block."""

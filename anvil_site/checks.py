@@ -28,6 +28,7 @@ from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
 from anvil_site.container_image import volume_advice
+from dataplane.runtime.extras import install_advice
 
 TAG = "anvil"
 _POSTGRESQL = (ENGINE, "django.db.backends.postgresql")
@@ -181,10 +182,8 @@ def check_redis(**_: Any) -> list[checks.CheckMessage]:
     backend = settings.CACHES["default"]["BACKEND"]
     if not backend.endswith(".RedisCache") or importlib.util.find_spec("redis") is not None:
         return []
-    install = f"{sys.executable} -m pip install redis"
-    return [
-        checks.Error(f"CACHE_BACKEND is redis, and its client is not installed. Install it: {install}", id="anvil.E007")
-    ]
+    advice = install_advice("redis", f"run {sys.executable} -m pip install redis")
+    return [checks.Error(f"CACHE_BACKEND is redis, and its client is not installed: {advice}", id="anvil.E007")]
 
 
 def check_model(**_: Any) -> list[checks.CheckMessage]:

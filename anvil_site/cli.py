@@ -56,7 +56,7 @@ _LEADING_FLAGS = {
 """The flags that may precede a command, and the number of values that each takes."""
 MIGRATE = "migrate"
 """The only command besides `anvil_serve` and `recover` that creates a missing database."""
-_NODE_COMMANDS = ("anvil_serve", "server", "cluster_init", "cluster_join", "recover", MIGRATE)
+_NODE_COMMANDS = ("anvil_serve", "server", "cluster_init", "cluster_join", "pod_start", "recover", MIGRATE)
 """The commands that may initialize stores. They never take their options from a running `anvil server`."""
 _MEMBER_COMMANDS = ("cluster_recover", "config", "database_upgrade", "recover", "server_key_wrap")
 """The commands that need a cluster member's options, although `anvil` opens no database for them."""
@@ -70,6 +70,8 @@ usage: anvil COMMAND ...
   server             start a node with MinIO's command line and variables
   config             show and validate all options of a node
   healthcheck        exit 0 if the node is ready
+  apply              make tenants, buckets, apps and webhooks match a YAML file
+  describe           print the present tenants, buckets, apps and webhooks as such a file
   backup create      back up everything while the nodes run; also list, verify, restore
   recover            rebuild lost databases from the metadata snapshots in the stores
   database upgrade   convert the embedded database to a new major version of PostgreSQL
@@ -85,6 +87,7 @@ usage: anvil COMMAND ...
   cluster init       create a cluster that survives the loss of a machine; also join, token
   cluster remove     remove a running or lost node; also move-database, recover
   cluster status     show the nodes of the cluster and their health
+  pod start          start a node in a pod of the Helm chart; also stop, run
   repair status      show degraded objects, scrubs, and what needs attention
   repair run         scan for damage now, and repair it
   policy explain     explain why a request, an app or a person is denied or allowed
@@ -132,11 +135,11 @@ def _run(given: list[str]) -> None:
         os.environ.update(server_variables(os.environ))
     if arguments[0] != "server":  # It does this once it has found its directories.
         _drop_container_root(arguments)
-    if needs_database(arguments) or arguments[0] == "cluster_status":  # It opens the databases itself.
+    if needs_database(arguments) or arguments[0] in ("cluster_status", "pod_stop"):  # They open the databases.
         _inherit_node_options(arguments[0])
     if needs_database(arguments) or arguments[0] in _MEMBER_COMMANDS:
         _inherit_member_options()
-    if arguments[0] not in ("anvil_serve", "server", "cluster_init", "cluster_join"):  # They first read their flags.
+    if arguments[0] not in ("anvil_serve", "server", "cluster_init", "cluster_join", "pod_start"):  # They read flags.
         _trust_authorities()
     if needs_database(arguments):
         _connect(arguments[0])

@@ -25,6 +25,7 @@ def volume_advice() -> str:
     if IMAGE_STORAGE_PATH not in os.environ:
         return ""
     advice = f" Mount a directory there, and run `chown {os.geteuid()}:{os.getegid()}` on it on the host."
+    advice += " For a named volume, run that command in a container with `--user root`."
     if IMAGE_DROPS_ROOT not in os.environ:
         advice += " The image from `docker build --target minio` does this itself for a directory that belongs to root."
     return advice

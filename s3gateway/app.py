@@ -39,7 +39,8 @@ from s3gateway.http.response import Headers, Response
 from s3gateway.http.stream import ClientDisconnected, RequestStream
 from s3gateway.http.unread_body import may_have_body
 from s3gateway.native.authorizer import NativeAuthorizer
-from s3gateway.pipeline import Handler, Pipeline
+from s3gateway.operations.handlers import Handler
+from s3gateway.pipeline import Pipeline
 from s3gateway.response_sender import ResponseSender, TruncatedResponseError
 from s3gateway.s3_control import is_control_request
 from s3gateway.services import GatewayServices

@@ -7,8 +7,7 @@ The body is not read, and `100 Continue` is not sent, until the handler needs th
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
-from importlib import import_module
+from collections.abc import Mapping
 from typing import Final
 
 from dataplane.access.actions import OBJECT_ACL, OBJECT_DELETE, OBJECT_WRITE
@@ -43,6 +42,7 @@ from s3gateway.iam.adapter import AccountAdapter
 from s3gateway.iam.calls import service_of
 from s3gateway.minio_admin.adapter import MINIO_PREFIX, MinioAdminAdapter
 from s3gateway.operations.call import Call
+from s3gateway.operations.handlers import Handler, load_handlers
 from s3gateway.regions.relay_header import RELAY_HEADER
 from s3gateway.routing.addressing import AddressParser, check_key
 from s3gateway.routing.router import COPY_SOURCE, Router
@@ -55,8 +55,6 @@ from s3gateway.tables.routes import CATALOG_PREFIX
 from s3gateway.vectors.adapter import VectorAdapter, vector_operation
 from s3gateway.website.site import read_website, serve_website
 
-Handler = Callable[[Call], Awaitable[Response]]
-
 _WRITE_OPERATIONS: Final = frozenset(
     row.name
     for row in OPERATIONS
@@ -64,16 +62,6 @@ _WRITE_OPERATIONS: Final = frozenset(
 )
 _CATALOG_LENGTH: Final = len(CATALOG_PREFIX)
 _WEBSITE_OPERATIONS = {row.method: row for row in OPERATIONS if row.name in ("GetObject", "HeadObject")}
-
-
-def load_handlers(operations: Sequence[Operation]) -> dict[str, Handler]:
-    """Map operation names to handlers. Raises `ImportError` or `AttributeError` if a declared handler is missing."""
-    handlers: dict[str, Handler] = {}
-    for row in operations:
-        if row.module:
-            module, _, function = row.handler.partition(":")
-            handlers[row.name] = getattr(import_module(module), function)
-    return handlers
 
 
 class Pipeline:

@@ -32,6 +32,11 @@ PROOFS = {
     ),
     "speed": Proof("Require the README's ratios to MinIO, on a quiet machine", _pytest("performance/speed")),
     "sanitizers": Proof("Test and fuzz the C code under AddressSanitizer and UBSan", "-m tests.sanitizers"),
+    "containers": Proof(
+        "Build the images, and run them, the Compose files and the chart",
+        _pytest("containers/images", "containers/chart"),
+    ),
+    "arm64": Proof("Install the pinned packages for ARM64, and use a node under QEMU", _pytest("containers/arm64")),
     "crash": Proof(
         "Kill parts of a loaded node again and again",
         "-m tests.faults.crash_rounds --rounds $ROUNDS --stores $STORES",

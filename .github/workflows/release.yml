@@ -27,9 +27,10 @@ jobs:
             etcd-server gcc iproute2 libldap-dev libsasl2-dev python3-dev python3-venv
       - name: Install the Python packages
         run: make install-dev PYTHON="$(command -v python)"
-      # Trying the Debian package needs root.
+      # Trying the Debian package needs root. The runner's control groups are of version 2, so the container proof
+      # runs before the commit is tagged.
       - name: Build and try the artifacts
-        run: sudo env "PATH=$PATH" make release ARGS="--tag $GITHUB_REF_NAME"
+        run: sudo env "PATH=$PATH" make release ARGS="--tag $GITHUB_REF_NAME --without containers"
       - uses: actions/upload-artifact@v4
         with:
           name: anvil-${{ github.ref_name }}

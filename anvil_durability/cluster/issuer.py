@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import dataclasses
+import hmac
 import logging
 import time
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from cryptography import x509
@@ -15,6 +17,7 @@ from anvil_durability.cluster import protocol
 from anvil_durability.cluster.addresses import MAX_CLUSTER_PORT, is_loopback, parse_address, parse_name
 from anvil_durability.cluster.authority import AuthorityState, advance_rotation, files_lock
 from anvil_durability.cluster.certificates import CertificateAuthority, key_fingerprint
+from anvil_durability.cluster.database.state import DatabaseState
 from anvil_durability.cluster.membership import (
     PORT_COUNT,
     ClusterError,
@@ -24,16 +27,19 @@ from anvil_durability.cluster.membership import (
     TlsFiles,
     require_membership,
 )
+from anvil_durability.cluster.pod_enrollment import authority_proof, pod_proof
 from anvil_durability.cluster.protocol import ClusterUnavailable, MemberRemoved, Message
 from anvil_durability.cluster.shared_values import JoinPolicy
-from anvil_durability.cluster.tokens import secret_digest
+from anvil_durability.cluster.tokens import new_token, secret_digest
 from anvil_durability.storage_layout import StorageLayout
 from control.models import ClusterMember
 from control.services.origin import AuditOrigin
-from control.services.topology import cluster_members
+from control.services.topology import cluster_members, pods
 from dataplane.errors import AccessDenied
 
 logger = logging.getLogger(__name__)
+
+_POD_TOKEN_TIME = timedelta(minutes=10)
 
 
 class Issuer:
@@ -45,13 +51,18 @@ class Issuer:
     def respond(self, message: Message) -> Message:
         """Answer a request or raise `ClusterError`. This closes the calling thread's database connections."""
         if message.get("operation") == "identify":
-            return self._identify()
+            return self._identify(str(message.get("challenge", "")))
         request, key = protocol.verify(message)
         name = require_membership(self._files.layout).node.name
         if not self._files.ca_key.exists():
             raise ClusterUnavailable(f"The node {name} is not a database node.")
         try:
-            operations = {"join": self._join, "renew": self._renew, "rotate-authority": self._rotate_authority}
+            operations = {
+                "join": self._join,
+                "renew": self._renew,
+                "rotate-authority": self._rotate_authority,
+                "pod-token": self._pod_token,
+            }
             return operations[request["operation"]](request, key)
         except AccessDenied as error:
             raise ClusterError(str(error)) from error
@@ -60,12 +71,14 @@ class Issuer:
         finally:
             connections.close_all()
 
-    def _identify(self) -> Message:
+    def _identify(self, challenge: str) -> Message:
         """Describe the authority. The response is public, because the client is not authenticated."""
         with files_lock(self._files):
             state, tls = AuthorityState.load(self._files), TlsFiles.read(self._files)
         record = require_membership(self._files.layout)
+        secret = self._policy.pod_secret() if challenge else ""
         return {
+            **({"proof": authority_proof(secret, challenge, tls.authorities)} if secret else {}),
             "ca_certificate": tls.authorities.decode(),
             "time": time.time(),
             "cluster_id": record.cluster_id,
@@ -102,6 +115,23 @@ class Issuer:
             record_certificate(row.name, response["certificate"].encode(), response["authority"]["revision"])
         logger.info("A node has joined the cluster", extra={"member": row.name, "address": address, "role": row.role})
         return response
+
+    def _pod_token(self, request: Message, key: EllipticCurvePublicKey) -> Message:
+        secret, public_key = self._policy.pod_secret(), key_fingerprint(key)
+        if not secret or not hmac.compare_digest(request["proof"], pod_proof(secret, public_key)):
+            raise ClusterError("The pod does not have this node's POD_JOIN_SECRET.")
+        address, record = parse_address(str(request["address"])), require_membership(self._files.layout)
+        if address == record.node.address:
+            raise ClusterError(f"The running node {record.node.name} has the address {address}.")
+        pods.vacate_address(address, public_key, origin=self._origin)
+        # etcd identifies its members by their addresses, so the predecessor must have left it.
+        current = {row.name for row in cluster_members.active_members()}
+        for host in DatabaseState.load(self._files.layout).hosts:
+            if host.address == address and host.name not in current:
+                raise ClusterUnavailable(f"The database is still removing the earlier node {host.name}.")
+        token = new_token(self._files, record)
+        cluster_members.add_token(secret_digest(token.secret), datetime.now(UTC) + _POD_TOKEN_TIME, origin=self._origin)
+        return {"token": token.encode()}
 
     def _renew(self, _: Message, key: EllipticCurvePublicKey) -> Message:
         return self._credentials(_current_member(key), key)

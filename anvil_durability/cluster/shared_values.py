@@ -41,6 +41,8 @@ class JoinPolicy:
     """Return the values for a joining node, given the hashes of those that it has set. Raises `ClusterError`."""
     configured_secrets: tuple[str, ...] = field(repr=False)
     """The cluster secrets from the options, which apply until the first rotation."""
+    pod_secret: Callable[[], str] = str
+    """Return the current POD_JOIN_SECRET, or "" if pods may not request tokens."""
 
 
 def save_shared_options(layout: StorageLayout, shared: SharedOptions) -> None:

@@ -13,7 +13,7 @@ import os
 from collections.abc import Sequence
 from pathlib import Path
 
-from anvil_durability.durable_files import write_private
+from anvil_durability.durable_files import make_private_directory, write_private
 from anvil_durability.storage_layout import StorageLayout
 from dataplane.shards.store.identity import DirectoryNotEmptyError, NotAStore, read_identity, recreate_store
 
@@ -42,6 +42,17 @@ def adopt_empty_drive(path: Path, store_id: str, layout: StorageLayout) -> bool:
     """
     if _is_store(path) or str(path) not in _read_mounts(layout) or not _is_mount(path):
         return False
+    return _adopt(path, store_id)
+
+
+def adopt_empty_volume(path: Path, store_id: str) -> None:
+    """Initialize a store again if it is missing from the pod's volume that contains it. May raise OSError."""
+    if not _is_store(path) and (_is_mount(path) or _is_mount(path.parent)):
+        make_private_directory(path)
+        _adopt(path, store_id)
+
+
+def _adopt(path: Path, store_id: str) -> bool:
     try:
         recreate_store(path, store_id)
     except (DirectoryNotEmptyError, NotAStore):

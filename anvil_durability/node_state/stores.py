@@ -18,7 +18,7 @@ from cryptography.hazmat.primitives.serialization import (
 
 from anvil_durability.drive_calls import START_TIMEOUT_SECONDS, call_on_drive
 from anvil_durability.durable_files import create_private, make_private_directory, write_private
-from anvil_durability.node_state.drive_replacement import adopt_empty_drive, record_mounts
+from anvil_durability.node_state.drive_replacement import adopt_empty_drive, adopt_empty_volume, record_mounts
 from anvil_durability.storage_layout import StorageError, StorageLayout
 from dataplane.shards.store.identity import IDENTITY_FILE, NotAStore, prepare_store, read_identity
 from gossip.identity import NodeKey, format_node_id
@@ -69,11 +69,12 @@ def stored_node_id(layout: StorageLayout) -> str | None:
     return format_node_id(NodeKey(key).id) if isinstance(key, Ed25519PrivateKey) else None
 
 
-def prepare_stores(paths: Sequence[Path], layout: StorageLayout) -> list[LocalStore]:
+def prepare_stores(paths: Sequence[Path], layout: StorageLayout, *, is_pod: bool = False) -> list[LocalStore]:
     """Initialize each path as a store, and return the stores.
 
     A known store that has lost its identity is returned with a fault instead. Its drive is probably unmounted, and
-    initializing the mount point would fill the wrong disk.
+    initializing the mount point would fill the wrong disk. A pod starts only with all its volumes, so there an
+    empty volume replaces the store.
     """
     make_private_directory(layout.node)
     known = _read_known(layout)
@@ -81,6 +82,8 @@ def prepare_stores(paths: Sequence[Path], layout: StorageLayout) -> list[LocalSt
     def prepare(path: Path) -> str:
         if known_id := known.get(str(path)):
             adopt_empty_drive(path, known_id, layout)
+            if is_pod:
+                adopt_empty_volume(path, known_id)
             read_identity(path)
         else:
             if known and not (path / IDENTITY_FILE).exists():

@@ -116,7 +116,7 @@ async def start_grpc(
     servicers = ServicerRegistry(interceptors)
     for service in services:
         service.add_to(cast("grpc.aio.Server", servicers))
-    names = [service.name for service in services]
+    names = [service.name for service in services if service.name]
     reflection.enable_server_reflection([*names, HEALTH_NAME, reflection.SERVICE_NAME], server)
     _listen(server, socket_path)
     await server.start()

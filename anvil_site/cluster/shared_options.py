@@ -8,13 +8,15 @@ from __future__ import annotations
 
 import hashlib
 import json
+import os
 from collections.abc import Mapping
 from functools import partial
 
 from anvil_durability.cluster.membership import ClusterError
+from anvil_durability.cluster.pod_enrollment import MIN_SECRET_CHARACTERS
 from anvil_durability.cluster.shared_values import SERVER_KEY, JoinPolicy, SharedOptions, load_rotated_secrets
 from anvil_durability.storage_layout import StorageLayout
-from anvil_site.configuration.option_sources import format_option_value
+from anvil_site.configuration.option_sources import format_option_value, option_text
 from anvil_site.configuration.options import OPTIONS, Options
 
 _KEY_ID = "ANVIL_SECRET_ENCRYPTION_KEY_ID"
@@ -36,7 +38,14 @@ def initial_shared_options(options: Options, layout: StorageLayout) -> SharedOpt
 
 def join_policy(options: Options, layout: StorageLayout) -> JoinPolicy:
     requires_tls = options.tls_directory is not None and options.tls_required
-    return JoinPolicy(requires_tls, partial(_options_for_joining_node, options, layout), options.cluster_secrets)
+    options_for = partial(_options_for_joining_node, options, layout)
+    return JoinPolicy(requires_tls, options_for, options.cluster_secrets, pod_join_secret)
+
+
+def pod_join_secret() -> str:
+    """Return POD_JOIN_SECRET, or "" if it is unusable. Its file is read each time, because Kubernetes may update it."""
+    secret = option_text("POD_JOIN_SECRET", os.environ)
+    return secret if len(secret) >= MIN_SECRET_CHARACTERS else ""
 
 
 def _shared_options(options: Options, layout: StorageLayout) -> dict[str, str | None]:

@@ -6,7 +6,6 @@ A variable may use the option's name or an older alias. `NAME_FILE` names a file
 from __future__ import annotations
 
 import argparse
-import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -18,12 +17,12 @@ from anvil_site.configuration.option_checks import find_option_conflicts
 from anvil_site.configuration.option_definition import InvalidOptions, Option, flag
 from anvil_site.configuration.option_kinds import ListenAddress
 from anvil_site.configuration.options import OPTIONS, Options
+from anvil_site.configuration.resources import usable_resources
 from anvil_site.configuration.sign_in_setup import apply_minio_switches
 from anvil_site.configuration.vault_options import without_vault_cli_variables
 
 SECRETS_OPTIONAL_VARIABLE = "ANVIL_INTERNAL_SECRETS_OPTIONAL"
 """The variable with which a command that may not need the node's secrets accepts database URLs without them."""
-_MAX_DEFAULT_WORKERS = 8
 _ADMIN_PORT = 50052
 _NAMES = frozenset(f"{variable}{end}" for option in OPTIONS for variable in option.variables for end in ("", "_FILE"))
 
@@ -69,10 +68,11 @@ def options_from(environ: Mapping[str, str], flags: Mapping[str, Any]) -> Option
     sources[0] = without_vault_cli_variables(sources[0], sources[1])
     sources = apply_minio_switches(sources)
     values: dict[str, Any] = {}
+    resources = usable_resources(environ)
     for option in OPTIONS:
         text, source = _lookup(option, sources, problems)
         if option.name == "workers" and text.lower() == "auto":
-            text = str(min(_usable_cores(), _MAX_DEFAULT_WORKERS))
+            text = str(resources.workers)
         if not text:
             values[option.name] = () if option.kind.many else None
             continue
@@ -84,6 +84,10 @@ def options_from(environ: Mapping[str, str], flags: Mapping[str, Any]) -> Option
             values[option.name] = None
     if not problems:
         values["admin_listen"] = values["admin_listen"] or _default_admin_listen(values["api_listen"])
+        if not any(each.get(f"TRANSFER_MEMORY{end}", "").strip() for each in sources for end in ("", "_FILE")):
+            values["transfer_memory_bytes"] = resources.transfer_memory(
+                values["workers"], values["transfer_memory_bytes"], 8 * values["segment_bytes"]
+            )
         problems += find_option_conflicts(Options(**values), needs_secrets=SECRETS_OPTIONAL_VARIABLE not in environ)
     if problems:
         raise InvalidOptions(problems)
@@ -208,7 +212,3 @@ def _lookup(option: Option, sources: Sequence[Mapping[str, str]], problems: list
 def _default_admin_listen(api: ListenAddress) -> ListenAddress:
     """Return the console's default address, using the next port if the API occupies the usual one."""
     return ListenAddress("127.0.0.1", _ADMIN_PORT if api.port != _ADMIN_PORT else _ADMIN_PORT + 1)
-
-
-def _usable_cores() -> int:
-    return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1

@@ -168,7 +168,7 @@ class Options(SignInOptions):
         "WORKERS",
         kinds.integer(1, 256),
         "auto",
-        "Worker processes; auto is one for each core, at most 8.",
+        "Worker processes; auto is one for each core, at most 8, and fewer under a CPU or memory limit.",
         unit="processes",
     )
     drain_seconds: float = _option(
@@ -214,7 +214,8 @@ class Options(SignInOptions):
         kinds.size(1 << 20, 1 << 40),
         "256MiB",
         "Memory of each worker for request and response bodies: about one segment for each upload, two for each "
-        "download. Transfers beyond it wait for some seconds, then get 503 SlowDown.",
+        "download. Transfers beyond it wait for some seconds, then get 503 SlowDown. The default is lower "
+        "under a small memory limit.",
         unit="bytes",
     )
     header_timeout_seconds: float = _option(

@@ -1,9 +1,10 @@
-"""The options for the root user and the buckets that a node creates before it becomes ready."""
+"""The options for what a node sets up before it becomes ready, such as the root user and buckets."""
 
 from __future__ import annotations
 
 import dataclasses
 import re
+from pathlib import Path
 from typing import Final
 
 from anvil_site.configuration import option_kinds as kinds
@@ -67,6 +68,27 @@ class ProvisioningOptions(MonitoringOptions):
         "",
         "Buckets to create before the node is ready, such as media,static:download. The policies download, upload and "
         "public allow anonymous access. Existing buckets are not changed.",
+    )
+    apply_file: Path | None = option(  # noqa: RUF009 - a path is immutable
+        "APPLY_FILE",
+        kinds.PATH,
+        "",
+        "A file that the node applies at every start, as `anvil apply` does. A mistake in it prevents the start.",
+    )
+    stateful_set: str | None = option(
+        "KUBERNETES_STATEFUL_SET",
+        kinds.TEXT,
+        "",
+        "The StatefulSet of this pod, which the Helm chart sets. A node with an empty volume then replaces the "
+        "previous node of its pod, and is ready when the lost shards have been rebuilt.",
+    )
+    pod_join_secret: str | None = option(
+        "POD_JOIN_SECRET",
+        kinds.TEXT,
+        "",
+        "A random secret of at least 32 characters with which `anvil pod start` joins the cluster of its StatefulSet. "
+        "Its holder can get all secrets of the cluster.",
+        secret=True,
     )
 
 

@@ -11,6 +11,7 @@ from anvil_site.configuration import sign_in_kinds
 from anvil_site.configuration.minio_variables import OFF, ON
 from anvil_site.configuration.options import Options
 from control.sign_in_config import LdapConfig, OidcConfig, SignInConfig, issuer_of
+from dataplane.runtime.extras import install_advice
 
 
 def sign_in_config(options: Options) -> SignInConfig:
@@ -116,7 +117,5 @@ def _ldap_problems(options: Options) -> Iterator[str]:
     if not options.sign_in_roles and not config.sts_roles:
         yield "SIGN_IN_ROLES or LDAP_STS_ROLES is missing: LDAP_URL is set, and no group has a role"
     if importlib.util.find_spec("ldap") is None:
-        yield (
-            "LDAP_URL is set, but python-ldap is not installed; install the system packages libldap-dev and "
-            "libsasl2-dev, then run: pip install 'anvil-store[ldap]'"
-        )
+        steps = "install the system packages libldap-dev and libsasl2-dev, then run: pip install 'anvil-store[ldap]'"
+        yield f"LDAP_URL is set, but python-ldap is not installed; {install_advice('ldap', steps)}"

@@ -20,6 +20,11 @@ def root() -> str:
 
 def main() -> None:
     sys.path.insert(0, root())
+    if sys.argv[1:] == ["healthcheck"]:
+        from anvil_store.health import quick_check  # noqa: PLC0415
+
+        if (status := quick_check()) is not None:
+            sys.exit(status)
 
     from anvil_site.cli import main as run  # noqa: PLC0415 - found by the line above
 

@@ -40,14 +40,14 @@ _VAULT_COMMANDS: Final = ("keys_create", "keys_rewrap", "keys_rotate")
 
 SHARED_OPTIONS: Final[Mapping[str, tuple[str, ...]]] = {
     "REGION": (
-        "backup_*", "buckets_*", "cluster_*", "debug_bundle", "nodes_*", "policies_explain", "repair_*",
-        "replication_*", "smoke", "speedtest", "statistics_*", "stores_*", "tiers_*", "trace", "verify",
+        "apply", "backup_*", "buckets_*", "cluster_*", "debug_bundle", "describe", "nodes_*", "policies_explain",
+        "repair_*", "replication_*", "smoke", "speedtest", "statistics_*", "stores_*", "tiers_*", "trace", "verify",
     ),
     "MIN_PROFILE": _PLACEMENT_COMMANDS,
     "STORAGE_CLASS_DRIVES": _PLACEMENT_COMMANDS,
     "STORAGE_CLASS_PROFILES": ("backup_restore",),
-    "ENCRYPT_AT_REST": ("backup_restore",),
-    "ACCOUNTLESS_TENANT": ("policies_explain",),
+    "ENCRYPT_AT_REST": ("apply", "backup_restore"),
+    "ACCOUNTLESS_TENANT": ("apply", "policies_explain"),
     "OPERATOR_TENANT": ("tenants_delete",),
     "VAULT_ADDR": _VAULT_COMMANDS,
     "VAULT_NAMESPACE": _VAULT_COMMANDS,

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
+from dataplane.runtime.extras import install_advice
 from dataplane.telemetry import tracing
 
 if TYPE_CHECKING:
@@ -43,7 +44,10 @@ def _create_tracer(node_id: str, region: str) -> OtlpTracer | None:
         return OtlpTracer(node_id, region)
     except ModuleNotFoundError as error:
         install = f"{sys.executable} -m pip install opentelemetry-sdk opentelemetry-exporter-otlp-proto-http"
-        logger.warning("No traces: a package is not installed", extra={"missing": error.name, "install": install})
+        logger.warning(
+            "No traces: a package is not installed",
+            extra={"missing": error.name, "install": install_advice("tracing", install)},
+        )
     except (ValueError, RuntimeError) as error:
         logger.warning("No traces: a variable OTEL_... has a value that is refused", extra={"reason": str(error)})
     return None

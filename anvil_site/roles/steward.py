@@ -63,6 +63,7 @@ from anvil_site.node.processes.idle_memory import HeapTrimmer
 from anvil_site.node.processes.process_setup import notify_ready, tune_gc
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.observability import logs
+from anvil_site.roles.pod_succession import succession_job
 from control.deployment import get_deployment
 from control.services.buckets import outbox
 from control.services.repair.repair import retry_now
@@ -121,6 +122,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
         tasks = _task_kinds(options, engine, uploads, repairs, event_tasks, window=window)
         periodic = [
             *membership_jobs,
+            *([succession_job(node.node_id, membership)] if options.stateful_set else []),
             *node_periodic_jobs(engine.own_stores, [Path(store.path) for store in node.stores]),
             *region_periodic_jobs(
                 pool,

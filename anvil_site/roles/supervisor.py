@@ -40,10 +40,12 @@ from anvil_durability.node_state.record import NodeRecord
 from anvil_durability.snapshots.start_check import accept_older_database, refuse_lost_databases
 from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site import checks
+from anvil_site.apply.at_start import apply_at_start
 from anvil_site.configuration.option_checks import variables_with_comments
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options, option_text
 from anvil_site.configuration.options import Options
+from anvil_site.configuration.resources import RESOURCES_VARIABLE, usable_resources
 from anvil_site.configuration.wrapped_keys import export_server_keys
 from anvil_site.node.cluster.cluster_port import ClusterPort, open_cluster_port
 from anvil_site.node.cluster.member_stores import is_member
@@ -58,10 +60,12 @@ from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.processes.sockets import BindFailed, BoundSocket, bind, bind_console
 from anvil_site.node.start import provisioning
 from anvil_site.node.start.banner import format_banner
+from anvil_site.node.start.memory_limit import MemoryLimit
 from anvil_site.node.start.server_keys import adopt_server_keys, refuse_wrong_keys
 from anvil_site.node.start.vault_keys import wait_for_server_keys, warn_of_unprotected_keys
 from anvil_site.node.state.node_storage import NodeStorage, StorageFailure
 from anvil_site.observability import logs, metrics_endpoint
+from anvil_site.roles.child_commands import define_steward, define_workers
 from anvil_site.tls.directory import TlsFileError
 from anvil_site.tls.reloading import SharedCertificate, open_certificate
 from control.services.origin import AuditOrigin
@@ -91,9 +95,6 @@ _FAILURE_DETECTION_SECONDS = 8.0
 _ABANDON_SECONDS = 2.0
 """The time that children get to exit after a storage failure, and again after being killed."""
 
-# -P keeps the working directory off the import path.
-_ENTRY = (sys.executable, "-P", "-m", "anvil_site.node.processes.entry")
-
 
 class NodeStartFailed(Exception):
     """The node cannot start. The message is intended for the operator."""
@@ -110,6 +111,9 @@ class Supervisor:
         """Create the supervisor. `accept_loss` applies only to the first time the stores are opened."""
         self._options = options
         select_binaries(options.embedded_database_binaries)  # It must be in the environment that a restart restores.
+        self._resources = usable_resources(os.environ)
+        os.environ[RESOURCES_VARIABLE] = str(self._resources)
+        self._memory = MemoryLimit(self._resources, options.workers)
         self._environ = dict(os.environ)
         self._accept_loss = accept_loss
         self._storage: NodeStorage | None = None
@@ -154,17 +158,19 @@ class Supervisor:
             InvalidOptions,
             DomainError,
         ) as error:
-            sys.stderr.write(f"anvil: {error}\n")
-            return 1
+            return self._fail(str(error))
         except (DatabaseError, psycopg.Error) as error:
             reason = " ".join(str(error).split())
-            sys.stderr.write(f"anvil: The database refuses what a node needs to start: {reason}\n")
-            return 1
+            return self._fail(f"The database refuses what a node needs to start: {reason}")
         except _StopRequested:
             return 0
         finally:
             self._starting = False
             self._stop()
+
+    def _fail(self, message: str) -> int:
+        sys.stderr.writelines(f"anvil: {line}\n" for line in (message, self._memory.explain_kill()) if line)
+        return 1
 
     def _serve(self) -> int:
         """Serve until a stop signal, starting over whenever the primary store or the database fails."""
@@ -205,6 +211,8 @@ class Supervisor:
 
     def _check_and_listen(self) -> None:
         """Run the system checks, lock the stores and bind the sockets. A failure here leaves the stores unchanged."""
+        if shortage := self._memory.check():
+            raise NodeStartFailed(shortage)
         problems = run_checks(tags=[checks.TAG])
         if problems:
             lines = (f"{problem.msg} {problem.hint or ''}".rstrip() for problem in problems)
@@ -268,6 +276,7 @@ class Supervisor:
             cluster_addresses=cluster_addresses,
         )
         provisioning.apply_options(self._options, layout, origin)
+        apply_at_start(self._options, origin)
         if accept_loss:
             accept_older_database(self._options, records)
         self._lost_paths = provisioning.record_faults(identity.node_id, records, self._options.region)
@@ -303,7 +312,11 @@ class Supervisor:
                 self._failure = found
                 self._wakeup_writer.send(b"\0")
 
-        settings = {**tuned, "max_connections": str(max(100, node_connections(options)))}
+        settings = {
+            **self._resources.database_settings,
+            **tuned,
+            "max_connections": str(max(100, node_connections(options))),
+        }
         storage = self._storage = self._storage_type(options, self._lock, settings, on_failure)
         storage.open(accept_loss=self._accept_loss and failure is None, failure=failure, remembered=record)
         layout = self._layout = storage.layout
@@ -355,35 +368,19 @@ class Supervisor:
         self._short_socket_dir = tempfile.TemporaryDirectory(prefix="anvil-")
         return Path(self._short_socket_dir.name)
 
-    def _define_workers(self) -> list[ChildProcess]:
+    def _define_children(self) -> tuple[list[ChildProcess], ChildProcess]:
+        """Return the workers and the steward, and create the memory that the workers share."""
         assert self._lock is not None
-        sockets = [listening.socket.fileno() for listening in self._listening]
-        load_table = create_load_table(self._options.workers)
-        self._shared_memory_fds.append(load_table)
-        inherited = [*sockets, load_table, *self._lock.descriptors]
-        command = ["worker", "--api-fd", str(sockets[0]), "--admin-fd", str(sockets[1])]
-        command += ["--load-fd", str(load_table)]
+        descriptors = {"api": self._listening[0].socket.fileno(), "admin": self._listening[1].socket.fileno()}
+        shared = {"load": create_load_table(self._options.workers)}
         if self._certificate is not None:
-            inherited.append(self._certificate.descriptor)
-            command += ["--tls-fd", str(self._certificate.descriptor)]
+            descriptors["tls"] = self._certificate.descriptor
         if self._cluster is not None:
-            nonces = create_nonce_table()
-            self._shared_memory_fds.append(nonces)
-            inherited.append(nonces)
-            command += ["--cluster-fd", str(self._cluster.shards.socket.fileno()), "--nonces-fd", str(nonces)]
-        return [
-            ChildProcess(f"worker-{slot + 1}", _ENTRY, [*command, "--slot", str(slot)], inherited=inherited)
-            for slot in range(self._options.workers)
-        ]
-
-    def _define_steward(self) -> ChildProcess:
-        assert self._lock is not None
-        command, inherited = ["steward"], list(self._lock.descriptors)
-        if self._cluster is not None:
-            gossip = self._cluster.gossip.fileno()
-            command += ["--cluster-fd", str(gossip)]
-            inherited.append(gossip)
-        return ChildProcess("steward", _ENTRY, command, inherited=inherited)
+            descriptors["cluster"] = self._cluster.shards.socket.fileno()
+            shared["nonces"] = create_nonce_table()
+        self._shared_memory_fds += shared.values()
+        workers = define_workers(self._options.workers, self._lock, descriptors | shared)
+        return workers, define_steward(self._lock, self._cluster)
 
     def _wait_readable(self, descriptor: int) -> bool:
         """Wait until `descriptor` is readable. Return False if the storage fails first."""
@@ -408,7 +405,7 @@ class Supervisor:
     def _supervise(self, node: RunningNode) -> None:
         """Keep the children running until a stop signal arrives or `_failure` is set."""
         assert self._storage is not None
-        workers, steward = self._define_workers(), self._define_steward()
+        workers, steward = self._define_children()
         self._children = [*workers, steward]
         preloader = prefork(self._children, python_environment(), export_server_keys(), self._wait_readable)
         self._remove_gauges(preloader)
@@ -451,9 +448,10 @@ class Supervisor:
         be restarted.
         """
         reason = f"signal {signal.Signals(-status).name}" if status < 0 else f"status {status}"
+        shortage = self._memory.explain_kill()
         logger.error(
             "Steward exited" if child.name == "steward" else "Worker exited",
-            extra={"child": child.name, "reason": reason},
+            extra={"child": child.name, "reason": reason} | ({"cause": shortage} if shortage else {}),
         )
         if child.ready_fd is not None:
             self._selector.unregister(child.ready_fd)
@@ -461,7 +459,8 @@ class Supervisor:
         self._remove_gauges(child.last_pid)
         assert self._storage is not None
         if not any(each.was_ready for each in self._children) and not self._storage.should_retry_start():
-            raise NodeStartFailed(f"{child.name} exited with {reason} before it was ready; see its log lines above.")
+            cause = f". {shortage}" if shortage else "; see its log lines above."
+            raise NodeStartFailed(f"{child.name} exited with {reason} before it was ready{cause}")
 
     def _remove_gauges(self, pid: int) -> None:
         assert self._layout is not None

@@ -55,6 +55,7 @@ from anvil_site.node.processes.load_table import LoadTable
 from anvil_site.node.processes.process_setup import notify_ready, open_files_limit, tune_gc
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.observability import logs
+from anvil_site.roles.pod_succession import SuccessionCheck
 from anvil_site.roles.worker_monitoring import open_monitoring
 from anvil_site.tls.reloading import CertificateReloader, SharedCertificate
 from anvil_site.web.authzen import AuthZenApplication
@@ -97,7 +98,7 @@ from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry.metric_values import flush_periodically
 from dataplane.watch.watches import WatchManager
 from s3gateway.app import S3Gateway
-from s3gateway.pipeline import load_handlers
+from s3gateway.operations.handlers import load_handlers
 from s3gateway.regions.relay import RegionRelay
 from s3gateway.regions.relay_header import RelayKeys
 from s3gateway.routing.table import OPERATIONS
@@ -482,6 +483,7 @@ def _readiness(
             "regional_database": database(REGIONAL_ALIAS, REGIONAL_DATABASE),
             "storage": storage_check(node.stores),
             "members": members_check(membership.alive, lambda: membership.waiting, lambda: membership.apart),
+            **({"predecessor": SuccessionCheck(node.node_id)} if options.stateful_set else {}),
         }
     )
 

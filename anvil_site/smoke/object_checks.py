@@ -15,6 +15,7 @@ from anvil_site.smoke.context import GROUP, SmokeContext
 from anvil_site.smoke.runner import NotConfigured, SmokeCheckFailed
 from anvil_site.smoke.signed_requests import put_in_signed_chunks
 from dataplane.native.blocking_client import native_client
+from dataplane.runtime.extras import install_advice
 
 _LARGE = 1 << 20
 """An object size that is large enough to be stored in shards instead of the database."""
@@ -89,7 +90,7 @@ def native_objects(context: SmokeContext) -> str:
 
 def personal_databases(context: SmokeContext) -> str:
     if find_spec("apsw") is None:
-        raise NotConfigured("needs the package apsw on the nodes: pip install 'anvil-store[personaldb]'")
+        raise NotConfigured(f"needs the package apsw on the nodes: {install_advice('personaldb')}")
     from anvil.personaldb.engine.errors import SyncError  # noqa: PLC0415
     from anvil.personaldb.engine.http_group import HttpGroup  # noqa: PLC0415 - an extra
     from anvil.personaldb.engine.sync import SharedFile  # noqa: PLC0415

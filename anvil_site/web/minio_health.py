@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-import time
 from dataclasses import dataclass
 
 from starlette.requests import Request
@@ -11,43 +9,15 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from anvil_durability.databases.in_thread import in_thread
-from anvil_site.web.health import CACHE_SECONDS, HealthCheckFailed, Readiness, readiness_response
+from anvil_site.web.blob_counter import BlobCounter
+from anvil_site.web.health import HealthCheckFailed, Readiness, readiness_response
 from control.services.topology import shard_counts
 from control.services.topology.lost_stores import NODE_DOWN, find_lost, lost_stores
-from dataplane.metadata.redundancy.shard_counts import count_shards, degraded_awaiting_repair
 from dataplane.placement.stripe import Topology
 from dataplane.shards.writing.store_selection import WriteSettings, choose_stores
 from dataplane.transport.base import ShardTransport
 
-
-class _UnreadableCounter:
-    """Counts the blobs that cannot be read without certain stores.
-
-    A count scans the blob table and probes are unauthenticated, so a result is reused in proportion to its cost.
-    """
-
-    def __init__(self) -> None:
-        self._stores: frozenset[int] = frozenset()
-        self._task: asyncio.Task[int] | None = None
-        self._expires_at = 0.0
-
-    async def require_none(self, stores: frozenset[int]) -> None:
-        if self._task is None or (
-            self._task.done() and (stores != self._stores or time.monotonic() > self._expires_at)
-        ):
-            self._stores, self._expires_at = stores, 0.0
-            self._task = asyncio.create_task(in_thread(self._count, stores))
-        if stores != self._stores:
-            raise HealthCheckFailed("the affected objects are still being counted; try again")
-        if await asyncio.shield(self._task):  # The count continues if the probe times out.
-            raise HealthCheckFailed("too few shards remain for some objects; see `anvil repair status`")
-
-    def _count(self, stores: frozenset[int]) -> int:
-        started_at = time.monotonic()
-        unreadable = count_shards(stores).short.unreadable + degraded_awaiting_repair(stores).unreadable
-        now = time.monotonic()
-        self._expires_at = now + max(CACHE_SECONDS, shard_counts.PAUSE_FACTOR * (now - started_at))
-        return unreadable
+_UNREADABLE = "too few shards remain for some objects; see `anvil repair status`"
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,8 +40,8 @@ class ClusterHealth:
         self._writes = Readiness({"writes": self._check_writes})
         self._reads = Readiness({"reads": self._check_reads})
         self._maintenance = Readiness({"maintenance": self._check_maintenance})
-        self._unreadable_now = _UnreadableCounter()
-        self._unreadable_in_maintenance = _UnreadableCounter()
+        self._unreadable_now = BlobCounter(shard_counts.count_unreadable, _UNREADABLE)
+        self._unreadable_in_maintenance = BlobCounter(shard_counts.count_unreadable, _UNREADABLE)
 
     def routes(self) -> list[Route]:
         return [Route("/minio/health/cluster", self._respond), Route("/minio/health/cluster/read", self._respond)]

@@ -27,7 +27,7 @@ def json_to_xml(operation_name: str, text: str) -> str:
     from botocore.serialize import create_serializer  # noqa: PLC0415 - large, and rarely needed
     from botocore.validate import ParamValidator  # noqa: PLC0415
 
-    operation = _s3_model().operation_model(operation_name)
+    operation = s3_model().operation_model(operation_name)
     payload = operation.input_shape.serialization["payload"]
     shape = operation.input_shape.members[payload]
     try:
@@ -56,7 +56,7 @@ def _unique_members(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
 
 
 @cache
-def _s3_model() -> Any:
+def s3_model() -> Any:
     from botocore.loaders import Loader  # noqa: PLC0415 - large, and rarely needed
     from botocore.model import ServiceModel  # noqa: PLC0415
 

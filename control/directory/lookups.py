@@ -83,17 +83,19 @@ class DjangoDirectory:
         accountless_tenant: str = "",
         standby: dict[str, Any] | None = None,
         clock: Callable[[], float] = time.monotonic,
+        threads: OrmThreadPool | None = None,
     ) -> None:
         """Create the caches and thread pools. `accountless_tenant` is the tenant whose ARNs have no account.
 
-        `standby` has Django's settings for the database that answers reads during a failover.
+        `standby` has Django's settings for the database that answers reads during a failover. `threads` replaces the
+        thread pools.
         """
         self._key_ring = key_ring
         self._regional = regional
         self._accountless_tenant = accountless_tenant
-        readers = OrmThreadPool("directory-read", READ_THREADS, repeatable=True)
+        readers = threads or OrmThreadPool("directory-read", READ_THREADS, repeatable=True)
         self._readers = readers if standby is None else StandbyThreadPool(readers, standby)
-        self._writers = OrmThreadPool("directory-write", WRITE_THREADS, repeatable=False)
+        self._writers = threads or OrmThreadPool("directory-write", WRITE_THREADS, repeatable=False)
         cache = partial(
             LookupCache,
             ttl_seconds=ttl_seconds,

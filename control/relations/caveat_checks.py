@@ -10,6 +10,7 @@ from dataplane.errors import InvalidArgument
 from dataplane.relations.evaluate import CaveatEvaluator, PermissionResult
 from dataplane.relations.relationship import Relationship
 from dataplane.relations.schema import Schema
+from dataplane.runtime.extras import install_advice
 
 
 def check_caveats(schema: Schema) -> None:
@@ -43,4 +44,4 @@ def caveat_evaluator(schema: Schema, context: Mapping[str, Any]) -> CaveatEvalua
 
 def _require_interpreter(caveat: str) -> None:
     if find_spec("celpy") is None:
-        raise InvalidArgument("caveat", caveat, "caveats need an extra: pip install 'anvil-store[relations]'")
+        raise InvalidArgument("caveat", caveat, f"caveats need an extra: {install_advice('relations')}")

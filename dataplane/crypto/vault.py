@@ -24,11 +24,14 @@ from urllib.parse import urlsplit
 
 from dataplane.crypto.vault_rejections import REJECTION_FILE, Rejection, RejectionRecord
 from dataplane.errors import InvalidArgument, VaultUnavailable
+from dataplane.runtime.extras import install_advice
 
 KEY_NAME: Final = re.compile(r"\w([\w.-]{0,126}\w)?", re.ASCII)
 KEY_NAME_RULE: Final = "use at most 128 letters, digits and '_', with '.' and '-' only between them"
 CIPHERTEXT: Final = re.compile(r"vault:v([0-9]{1,9}):[A-Za-z0-9+/]+={0,2}")
-MISSING_CLIENT: Final = f"The client for Vault is not installed. Install it: {sys.executable} -m pip install hvac"
+MISSING_CLIENT: Final = "The client for Vault is not installed: " + install_advice(
+    "vault", f"run {sys.executable} -m pip install hvac"
+)
 
 _AEAD_TYPES: Final = ("aes256-gcm96", "aes128-gcm96", "chacha20-poly1305", "xchacha20-poly1305")
 """The key types that authenticate associated data."""

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from importlib import import_module
 from importlib.util import find_spec
+from typing import Any
 
 import grpc.aio
 
@@ -38,7 +39,15 @@ from dataplane.objects.store import ObjectStore
 from dataplane.ports import Directory
 from dataplane.relations.port import RelationshipStore
 from dataplane.runtime.clock import Clock
+from dataplane.runtime.extras import install_advice
 from dataplane.watch.watches import WatchManager
+
+_RELATION_METHODS = {
+    "PermissionsService": "CheckPermission CheckBulkPermissions ExpandPermissionTree LookupResources LookupSubjects "
+    "ReadRelationships WriteRelationships DeleteRelationships",
+    "SchemaService": "ReadSchema WriteSchema",
+    "WatchService": "Watch",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,6 +114,8 @@ def native_services(
             )
     if relations is not None and _has_relations_extra():
         services += _relation_services(relations, callers)
+    elif relations is not None:
+        services.append(NativeService("", _add_missing_relations))
     return services
 
 
@@ -148,6 +159,18 @@ def import_optional_services() -> None:
     if _has_relations_extra():
         for name in ("permissions", "relation_watch", "schema"):
             import_module(f"dataplane.native.servicers.{name}")
+
+
+def _add_missing_relations(server: grpc.aio.Server) -> None:
+    """Tell the clients of SpiceDB's API how to get it."""
+
+    async def refuse(_: bytes, context: Any) -> None:
+        await context.abort(grpc.StatusCode.UNIMPLEMENTED, f"This API needs an extra: {install_advice('relations')}")
+
+    handler = grpc.unary_unary_rpc_method_handler(refuse)
+    for service, methods in _RELATION_METHODS.items():
+        handlers = dict.fromkeys(methods.split(), handler)
+        server.add_generic_rpc_handlers([grpc.method_handlers_generic_handler(f"authzed.api.v1.{service}", handlers)])
 
 
 def _has_relations_extra() -> bool:

@@ -1,4 +1,4 @@
-# One node with its embedded database:  docker compose -f deploy/compose/small.yaml up
+# One node with its embedded database:  docker compose -f deploy/compose/small.yaml up --wait
 # The credentials it makes:  docker compose -f deploy/compose/small.yaml exec anvil cat /data/credentials.env
 services:
   anvil:

@@ -13,6 +13,10 @@ rules:
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
     verbs: [list]
+  - apiGroups: [apps]
+    resources: [statefulsets]
+    resourceNames: [anvil]
+    verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -88,8 +92,8 @@ spec:
           type: RuntimeDefault
       volumes:
         - {name: tmp, emptyDir: {}}
-      # Longer than DRAIN_NOTICE_SECONDS and DRAIN_SECONDS, so that in-flight requests can finish.
-      terminationGracePeriodSeconds: 60
+      # The preStop hook has 30 days, because a node that leaves moves its shards first. A restart takes seconds.
+      terminationGracePeriodSeconds: 2592000
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
@@ -135,6 +139,7 @@ spec:
             - {name: CLUSTER_KUBERNETES_SELECTOR, value: "kubernetes.io/service-name=anvil-nodes"}
             - {name: CLUSTER_LISTEN_ADDR, value: "/ip4/0.0.0.0/udp/7443/quic-v1"}
             - {name: GLOBAL_DATABASE_URL, value: "postgresql://anvil:$(POSTGRES_PASSWORD)@db.example.com/anvil_global"} # CHANGE
+            - {name: KUBERNETES_STATEFUL_SET, value: "anvil"}
             - {name: MIN_PROFILE, value: "1+1"}
             - {name: REGIONAL_DATABASE_URL, value: "postgresql://anvil:$(POSTGRES_PASSWORD)@db.example.com/anvil_regional"} # CHANGE
             - {name: STORAGE_PATH, value: "/data/store"}
@@ -148,6 +153,11 @@ spec:
             - {name: console, containerPort: 50052}
             - {name: gossip, containerPort: 7443, protocol: UDP}
             - {name: shards, containerPort: 7443, protocol: TCP}
+          lifecycle:
+            preStop:
+              exec:
+                # Images before 0.3.0 have only the second command.
+                command: [sh, -c, "anvil pod stop || anvil admin nodes drain --node $HOSTNAME --if-scaled-down anvil --wait"]
           readinessProbe:
             httpGet: {path: /ready, port: api}
             periodSeconds: 5
@@ -156,11 +166,13 @@ spec:
             httpGet: {path: /, port: api}
             periodSeconds: 5
             failureThreshold: 120
+            terminationGracePeriodSeconds: 90
           livenessProbe:
             httpGet: {path: /, port: api}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+            terminationGracePeriodSeconds: 90
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -1,4 +1,4 @@
-"""Builds and tries the Helm chart, the Debian package and the container image."""
+"""Builds and tries the Helm chart, the Debian package and the container images."""
 
 from __future__ import annotations
 
@@ -10,20 +10,18 @@ from pathlib import Path
 
 from deploy.release.processes import NODE_TIMEOUT_SECONDS, run, succeeds, wait_until_ready
 from deploy.release.source import ReleaseError, Source
+from deploy.release.versions import ROOT
 
-REQUIRED_CHART_VALUES = (
-    "--set=image=registry.example.com/anvil",
-    "--set=globalDatabaseUrl=postgresql://db.example.com/anvil_global",
-    "--set=regionalDatabaseUrl=postgresql://db.example.com/anvil_regional",
-)
+IMAGE_TARGETS = {"anvil-image": "", "anvil-slim-image": "slim"}
+"""The Dockerfile's target for each artifact."""
 
 
 def release_chart(source: Source, work: Path, output: Path) -> str:
     run("helm", "package", source.directory / "deploy/helm/anvil", "--destination", output)
     chart = output / f"anvil-{source.version}.tgz"
-    run("helm", "lint", "--strict", chart, *REQUIRED_CHART_VALUES)
-    run("helm", "template", "anvil", chart, *REQUIRED_CHART_VALUES)
-    return "ONLY VALIDATED with `helm lint` and `helm template`; not installed in Kubernetes"
+    run("helm", "lint", "--strict", chart)
+    run("helm", "template", "anvil", chart)
+    return "validated with `helm lint` and `helm template`; the step `containers` installs it"
 
 
 def release_deb(source: Source, work: Path, output: Path) -> str:
@@ -35,15 +33,27 @@ def release_deb(source: Source, work: Path, output: Path) -> str:
     return "installed, used, upgraded and purged in a chroot; the systemd unit was ONLY VALIDATED"
 
 
+def prove_containers(source: Source, work: Path, output: Path) -> str:
+    """The proof builds the checkout's commit, which is the source. Its images have a substitute for the base image."""
+    subprocess.run(["make", "proof", "NAME=containers", "ARGS="], cwd=ROOT, check=True)
+    return "ran the images, the Compose files and the chart with `make proof NAME=containers`"
+
+
 def release_image(source: Source, work: Path, output: Path) -> str:
-    image = f"anvil:{source.version}"
+    for name, target in IMAGE_TARGETS.items():
+        _release_target(source, work, output / f"{name}_{source.version}_{platform.machine()}.tar.gz", target)
+    return "loaded each file, started a container, and ran `anvil smoke` in it"
+
+
+def _release_target(source: Source, work: Path, artifact: Path, target: str) -> None:
+    image = f"anvil:{source.version}-{target}" if target else f"anvil:{source.version}"
     labels = [f"--label=org.opencontainers.image.version={source.version}"]
     labels += [f"--label=org.opencontainers.image.revision={source.commit}"]
     with source.archive.open("rb") as context:
-        subprocess.run(["docker", "build", "--tag", image, *labels, "-"], stdin=context, check=True)
+        flags = [*labels, *([f"--target={target}"] if target else [])]
+        subprocess.run(["docker", "build", "--tag", image, *flags, "-"], stdin=context, check=True)
     saved = work / "image.tar"
     run("docker", "save", "--output", saved, image)
-    artifact = output / f"anvil-image_{source.version}_{platform.machine()}.tar.gz"
     with saved.open("rb") as plain, gzip.open(artifact, "wb", compresslevel=6) as compressed:
         shutil.copyfileobj(plain, compressed)
     run("docker", "load", "--input", artifact)
@@ -52,7 +62,6 @@ def release_image(source: Source, work: Path, output: Path) -> str:
         _use_container(source, container)
     finally:
         run("docker", "rm", "--force", "--volumes", container)
-    return "loaded the file, started a container, and ran `anvil smoke` in it"
 
 
 def _use_container(source: Source, container: str) -> None:

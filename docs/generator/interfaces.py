@@ -114,6 +114,8 @@ THINGS: Final = (
         ("serve", "server", "config", "healthcheck", "smoke", "speedtest", "verify", "recover", "database", "debug"),
         _LOCAL,
     ),
+    ManagedResource("Configuration as code", _LOCAL, ("apply", "describe"), _LOCAL),
+    ManagedResource("The start and stop of a Kubernetes pod", _LOCAL, ("pod",), _LOCAL),
     ManagedResource("Endpoint aliases and shell completion", _LOCAL, ("alias", "completion"), _LOCAL),
 )
 

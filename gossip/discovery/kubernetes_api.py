@@ -25,9 +25,14 @@ MAX_REASON_BYTES: Final = 500
 class KubernetesApiError(Exception):
     """A Kubernetes API request failed. The message explains the problem to the operator."""
 
+    def __init__(self, message: str, status: int = 0) -> None:
+        super().__init__(message)
+        self.status = status
+        """The HTTP status, or 0 if there was no response."""
+
 
 class KubernetesApi:
-    """A read-only Kubernetes API client for the pod's namespace."""
+    """A Kubernetes API client for the pod's namespace."""
 
     def __init__(self, environment: Mapping[str, str], account: Path = SERVICE_ACCOUNT) -> None:
         self._environment = environment
@@ -50,30 +55,44 @@ class KubernetesApi:
         except (OSError, ValueError, RecursionError, aiohttp.ClientError) as error:
             raise KubernetesApiError(f"the Kubernetes API is unreachable: {error}") from error
 
-    async def get(self, group: str, thing: str, query: Mapping[str, str] | None = None) -> Any:
-        """Fetch `thing`, which is a collection such as `endpointslices` or an object such as `statefulsets/anvil`."""
+    def url(self, group: str, thing: str) -> str:
+        """Return the URL of a collection such as `endpointslices`, or of an object such as `statefulsets/anvil`."""
         host, port = (self._environment.get(f"KUBERNETES_SERVICE_{part}", "") for part in ("HOST", "PORT"))
         if not host:
             raise KubernetesApiError("KUBERNETES_SERVICE_HOST is not set: this process does not run in a pod")
-        namespace = self.namespace
-        url_host = f"[{host}]" if ":" in host else host
-        url = f"https://{url_host}:{port or 443}/apis/{group}/namespaces/{namespace}/{thing}"
+        url_host, root = f"[{host}]" if ":" in host else host, "apis" if "/" in group else "api"
+        return f"https://{url_host}:{port or 443}/{root}/{group}/namespaces/{self.namespace}/{thing}"
+
+    def session(self) -> aiohttp.ClientSession:
         # Read the token for every request, because Kubernetes rotates it.
         headers = {"Authorization": f"Bearer {self._read('token')}", "Accept": "application/json"}
         connector = aiohttp.TCPConnector(ssl=ssl.create_default_context(cafile=self._account / "ca.crt"))
-        async with (
-            aiohttp.ClientSession(connector=connector, headers=headers) as session,
-            session.get(url, params=query, allow_redirects=False) as response,
-        ):
+        return aiohttp.ClientSession(connector=connector, headers=headers)
+
+    def fetch(self, group: str, thing: str) -> Any:
+        """Do `get` in a thread that has no event loop. Raises only `KubernetesApiError`."""
+
+        async def read() -> Any:
+            async with self.connected():
+                return await self.get(group, thing)
+
+        return asyncio.run(read())
+
+    async def get(self, group: str, thing: str, query: Mapping[str, str] | None = None) -> Any:
+        url, namespace = self.url(group, thing), self.namespace
+        async with self.session() as session, session.get(url, params=query, allow_redirects=False) as response:
             if response.status == 403:
                 kind, _, name = thing.partition("/")
                 raise KubernetesApiError(
                     f"the pod's service account has no permission to {'get' if name else 'list'} {kind} in the "
-                    f"namespace {namespace!r}: bind a role with it (deploy/helm/anvil/templates/account.yaml has one)"
+                    f"namespace {namespace!r}: bind a role with it (deploy/helm/anvil/templates/account.yaml has one)",
+                    response.status,
                 )
             if response.status != 200:
                 message = (await response.content.read(MAX_REASON_BYTES)).decode(errors="replace")
-                raise KubernetesApiError(f"the Kubernetes API answered {response.status} for {response.url}: {message}")
+                raise KubernetesApiError(
+                    f"the Kubernetes API answered {response.status} for {response.url}: {message}", response.status
+                )
             body = bytearray()
             async for chunk in response.content.iter_any():
                 body += chunk

@@ -45,6 +45,9 @@ The oldest is evicted, since a legitimate peer authenticates within milliseconds
 IDLE_SECONDS = 60.0
 DIAL_SECONDS = 3.0
 """The timeout for the handshake and authentication. It allows for one or two retransmissions."""
+_AUTHENTICATION_TIMEOUT = "authentication timeout"
+_TIMEOUTS = (_AUTHENTICATION_TIMEOUT, "Idle timeout")
+"""The reasons for closing a connection to a silent peer. The second is aioquic's."""
 WARN_EVERY_SECONDS = 10.0
 """The minimum interval between warnings about rejected peers."""
 _ID_BYTES = 8
@@ -209,6 +212,9 @@ class QuicEndpoint(asyncio.DatagramProtocol):
 
     def _record_rejection(self, connection: GossipConnection) -> None:
         self.traffic.refused_connections += 1
+        if connection.closed in _TIMEOUTS:  # A busy or starting peer is slow. A wrong secret gives another reason.
+            logger.debug("A peer did not authenticate in time", extra={"address": format_address(connection.address)})
+            return
         now = asyncio.get_running_loop().time()
         if now >= self._next_warning:
             self._next_warning = now + WARN_EVERY_SECONDS
@@ -256,7 +262,7 @@ def format_address(address: NetworkAddress | None) -> str:
 
 def _close_unauthenticated(connection: GossipConnection) -> None:
     if connection.peer is None and not connection.closed:
-        connection.close("authentication timeout", CloseCode.NO_PROOF)
+        connection.close(_AUTHENTICATION_TIMEOUT, CloseCode.NO_PROOF)
 
 
 def _configuration(*, is_client: bool, session_ticket: SessionTicket | None = None) -> QuicConfiguration:

@@ -8,6 +8,7 @@ from contextlib import aclosing
 from typing import Final
 
 from dataplane.errors import DomainError
+from dataplane.runtime.extras import install_advice
 from s3gateway.accounting import log_fields
 from s3gateway.admission.memory import response_memory
 from s3gateway.error_map import to_s3_error
@@ -37,7 +38,7 @@ async def select_object_content(call: Call) -> Response:
     if queries is None:
         raise S3Error(
             "NotImplemented",
-            "SelectObjectContent needs the packages of requirements/select.txt (pip install 'anvil-store[select]').",
+            f"SelectObjectContent needs the packages of requirements/select.txt: {install_advice('select')}.",
         )
     selection = parse_selection(await call.xml_body(MAX_REQUEST_BYTES))
     version = await call.find_object(with_content=True)

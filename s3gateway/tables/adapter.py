@@ -10,6 +10,7 @@ from typing import Final
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.principals import Principal
 from dataplane.errors import DomainError
+from dataplane.runtime.extras import install_advice
 from dataplane.tables.catalog import TableCatalog
 from dataplane.tables.documents import MAX_REQUEST_BYTES, parse_request
 from dataplane.tables.errors import CatalogError, ErrorKind, StaleTableError, bad_request
@@ -65,7 +66,7 @@ class CatalogAdapter:
     async def _perform(self, call: Call, now_seconds: float) -> Response:
         context, request = call.context, call.request
         if self._catalog is None or self._authenticator is None:
-            message = "This node has no Iceberg catalog. Install anvil-store[iceberg], and restart the node."
+            message = f"This node has no Iceberg catalog: {install_advice('iceberg')}, and restart the node."
             raise CatalogError(ErrorKind.UNSUPPORTED, message)
         check_header_size(request.headers, call.settings.max_header_bytes)
         if (request.method, request.raw_path) == ("POST", _OAUTH_PATH):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from tests.fuzz import django_setup  # noqa: F401 - before any target
 from tests.fuzz.target import Target
 from tests.fuzz.targets import (
+    apply_files,
     documents,
     files,
     forms,
@@ -56,6 +57,7 @@ TARGETS: dict[str, Target] = {
         minio_admin,
         peers,
         tables,
+        apply_files,
     )
     for target in module.TARGETS
 }

@@ -75,6 +75,14 @@ def options_of(found: Documents) -> Options:
 def production() -> Documents:
     """The chart with all values that the manual shows, except those for a database of one's own."""
     values: dict[str, Any] = {"tls": {"secret": "anvil-tls"}, "tolerations": [{"key": "disks", "operator": "Exists"}]}
+    values["bootstrap"] = {
+        "buckets": ["photos"],
+        "commands": [
+            "anvil admin tenants create --name acme",
+            "anvil admin apps create --tenant-name acme --app-name main",
+            "anvil admin grants create --tenant-name acme --app-name main --action '*' --resource '*'",
+        ],
+    }
     for block in code_blocks("deploy/kubernetes.md", "yaml"):
         if "globalDatabaseUrl" not in block:
             values |= yaml.safe_load(block)
@@ -107,6 +115,19 @@ def test_three_nodes_refuse_writes_without_redundancy(values: dict[str, Any], ex
     assert [each["value"] for each in container["env"] if each["name"] == "MIN_PROFILE"] == expected
 
 
+def test_the_embedded_database_needs_no_values() -> None:
+    values = {"configuration": {"tenants": {"acme": {}}}, "bootstrap": {"commands": ["true"]}}
+    found = render_chart(CHART, values | {"networkPolicy": {"enabled": True}})
+    [container] = pod_of(found)["containers"]
+    assert found["StatefulSet", "anvil"]["spec"]["replicas"] == 1
+    assert all(each["valueFrom"]["secretKeyRef"]["optional"] for each in container["env"] if "valueFrom" in each)
+    assert load_options(environment_of(container) | {"POD_JOIN_SECRET_FILE": ""}).embedded_database
+    ports = {each["port"] for each in found["NetworkPolicy", "anvil"]["spec"]["ingress"][0]["ports"]}
+    assert ports >= set(range(7443, 7449))
+    may_exec = {name for (kind, name), role in found.items() if kind == "Role" and "pods/exec" in str(role["rules"])}
+    assert may_exec == {"anvil-apply", "anvil-bootstrap"}, "a node must not be able to enter the other pods"
+
+
 def test_a_tls_secret_is_mounted_and_the_probes_use_https() -> None:
     pod = render(tls={"secret": "anvil-tls", "required": False})["StatefulSet", "anvil"]["spec"]["template"]["spec"]
     [container], [_, volume] = pod["containers"], pod["volumes"]
@@ -121,10 +142,10 @@ def test_a_tls_secret_is_mounted_and_the_probes_use_https() -> None:
 
 def test_nodes_are_added_under_load_and_drained_before_they_go() -> None:
     found = render(**GROWING)
-    assert "replicas" not in found["StatefulSet", "anvil"]["spec"], "the autoscaler says how many"
+    assert found["StatefulSet", "anvil"]["spec"]["replicas"] == 7, "Kubernetes would reset a missing number to 1"
     assert found["HorizontalPodAutoscaler", "anvil"]["spec"]["minReplicas"] == 7
     [container] = found["StatefulSet", "anvil"]["spec"]["template"]["spec"]["containers"]
-    assert "nodes drain" in container["lifecycle"]["preStop"]["exec"]["command"][-1]
+    assert "anvil pod stop" in container["lifecycle"]["preStop"]["exec"]["command"][-1]
     rules = found["Role", "anvil-nodes"]["rules"]
     assert {"apiGroups": ["apps"], "resources": ["statefulsets"], "resourceNames": ["anvil"], "verbs": ["get"]} in rules
     assert ("ServiceMonitor", "anvil") in found
@@ -134,7 +155,6 @@ def test_nodes_are_added_under_load_and_drained_before_they_go() -> None:
     ("values", "reason"),
     [
         ({"replica": 3}, "additional properties 'replica' not allowed"),
-        ({"image": ""}, "image is not set"),
         ({"globalDatabaseUrl": ""}, "globalDatabaseUrl is not set"),
         ({"cloudNativePG": {"enabled": True}}, "cloudNativePG.enabled and globalDatabaseUrl are both set"),
         ({"diskSize": "lots"}, "diskSize"),
@@ -225,11 +245,16 @@ def test_a_release_of_the_previous_chart_upgrades(tmp_path: Path) -> None:
     shutil.copy(previous / "values.yaml", reused)  # This is the effect of --reuse-values.
     values = {"disks": 2, "storageClass": "fast", "resources": {"limits": {"memory": "900Mi"}}}
     before = render_chart(previous, values)
-    for chart in (CHART, reused):
-        after = render_chart(chart, values, "upgrade")
+    # Without --reuse-values, the chart looks up these defaults in the cluster. The container proof covers that.
+    urls = {
+        f"{name}DatabaseUrl": f"postgresql://anvil:$(POSTGRES_PASSWORD)@postgres/anvil_{name}"
+        for name in ("global", "regional")
+    }
+    for chart, given in ((CHART, values | urls), (reused, values)):
+        after = render_chart(chart, given, "upgrade")
         for field in ("serviceName", "podManagementPolicy", "selector", "volumeClaimTemplates"):
             assert after["StatefulSet", "anvil"]["spec"][field] == before["StatefulSet", "anvil"]["spec"][field]
-        assert all(after[key] == document for key, document in before.items() if key[0] != "StatefulSet")
+        assert all(after[key] == document for key, document in before.items() if key[0] not in ("StatefulSet", "Role"))
         [old], [new] = pod_of(before)["containers"], pod_of(after)["containers"]
         assert (new["image"], new["resources"]) == (old["image"], old["resources"])
         assert all(each in new[field] for field in ("env", "volumeMounts") for each in old[field])

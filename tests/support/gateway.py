@@ -10,7 +10,7 @@ from s3gateway.app import S3Gateway
 from s3gateway.http.request import S3Request
 from s3gateway.http.response import Response
 from s3gateway.operations.call import Call
-from s3gateway.pipeline import Handler
+from s3gateway.operations.handlers import Handler
 from s3gateway.services import GatewayServices
 from s3gateway.settings import GatewaySettings
 from tests.support.doubles.memory_directory import MemoryDirectory

@@ -48,6 +48,7 @@ CREDENTIALS = {
 OF_OTHER_PROGRAMS = re.compile(
     r"ICEBERG_OPENAPI|INTEROP_TLS|TEST_SEED|NODE_EXTRA_CA_CERTS|RCLONE_CA_CERT|VAULT_SKIP_VERIFY|VAULT_TOKEN|"
     r"STORAGE_PATHS|"  # The manual shows the warning for this misspelling.
+    r"GALLERY_SECRET|"  # The examples of `anvil apply` read this variable.
     r"RCLONE_CONFIG_\w+|ANVIL_(BIND|SITE|UPSTREAMS|HTTP_PORT|CADDY_ADMIN)|INTEROP_CREDENTIALS|PYTHONUNBUFFERED|POWER_LOSS_ROUNDS"
     r"|ANVIL_FAILPOINTS|ANVIL_IMAGE_\w+|CLIENT_TREES|MINIO_\w+|RESTIC_\w+|POSTGRES_\w+|OTEL_\w+"
 )
@@ -143,7 +144,7 @@ def test_the_kubernetes_manifest_configures_peer_discovery() -> None:
     assert {port["port"] for port in service["ports"]} == {options.cluster_listen.port}
     assert options.api_listen.port in {port["containerPort"] for port in container["ports"]}
     assert pod["spec"]["terminationGracePeriodSeconds"] > options.drain_seconds + options.drain_notice_seconds
-    [rule] = found["Role", "anvil-nodes"]["rules"]
+    [rule, _] = found["Role", "anvil-nodes"]["rules"]
     assert rule == {"apiGroups": ["discovery.k8s.io"], "resources": ["endpointslices"], "verbs": ["list"]}
     bound = found["RoleBinding", "anvil-nodes"]
     assert bound["roleRef"]["name"] == "anvil-nodes"

@@ -14,7 +14,6 @@ NOT_RUN = {
     ("deploy/kubernetes.md", "create secret"): "It needs a Kubernetes cluster.",
     ("deploy/kubernetes.md", "helm install"): "It needs a Kubernetes cluster.",
     ("deploy/debian.md", "make deb"): "It installs system packages. `make try-deb` tests the package.",
-    ("deploy/compose.md", "up --detach"): "It needs a Docker daemon.",
     ("deploy/run.md", "useradd"): "It creates a system account and installs a systemd service.",
     ("operate/back-up.md", "systemctl stop"): "It stops and starts a systemd service.",
     ("deploy/configure.md", "https_proxy="): "It has no command, and affects only requests to other hosts.",

@@ -17,7 +17,7 @@ TOP_LEVEL = {
     "manage.py", "mkdocs.yml", "pyproject.toml", "requirements", "s3gateway", "setup.py", "tests",
 }  # fmt: skip
 TEST_TIERS = {
-    "browser", "cluster", "conformance", "faults", "fuzz", "integration", "interop", "model",
+    "browser", "cluster", "conformance", "containers", "faults", "fuzz", "integration", "interop", "model",
     "performance", "property", "simulation", "soak", "support", "tidy", "unit", "upgrade",
 }  # fmt: skip
 

@@ -18,7 +18,7 @@ import subprocess
 import sys
 from collections.abc import Callable, Mapping, Sequence
 
-from anvil_durability.child_process import adopting_orphans, die_with_parent, make_preexec_fn
+from anvil_durability.child_process import adopting_orphans, can_adopt_orphans, die_with_parent, make_preexec_fn
 from anvil_site.node.processes.child import ChildProcess
 
 PREFORK_FLAG = "--prefork"
@@ -29,11 +29,13 @@ _MAX_MESSAGE_BYTES = 1 << 16
 def prefork(
     children: Sequence[ChildProcess], environ: Mapping[str, str], secrets: bytes, wait_readable: Callable[[int], bool]
 ) -> int:
-    """Give each child a forked process for its first start, and return the PID that the preloader had.
+    """Give each child a forked process for its first start, and return the PID that the preloader had, or 0.
 
     `wait_readable` waits for a descriptor and returns False to give up. In that case, or if the preloader fails, the
     children are left unchanged and start as separate programs. Call this from the main thread.
     """
+    if not can_adopt_orphans():
+        return 0
     with contextlib.ExitStack() as stack:
 
         def socket_pair() -> tuple[socket.socket, socket.socket]:

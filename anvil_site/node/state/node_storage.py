@@ -260,7 +260,7 @@ class NodeStorage:
         if database is not None:
             ensure_secrets(layout, self._options, is_new=record is None)
         self.identity = load_identity(layout)
-        self.stores = prepare_stores(self._options.storage_paths, layout)
+        self.stores = prepare_stores(self._options.storage_paths, layout, is_pod=bool(self._options.stateful_set))
         self._lock.lock_stores([store.path for store in self.stores if not store.fault])
         paths = {store.store_id: str(store.path) for store in self.stores}
         if record is None or record.node_id != self.identity.node_id:

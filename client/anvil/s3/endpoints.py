@@ -111,6 +111,8 @@ def endpoint_from_environment(
     if not (url := settings.endpoint_url(region)):
         if (fallback := environment.get(FALLBACK_STORAGE_PATH)) and (local := _local_node_endpoint(fallback)):
             return local
+        if (local := _root_user_endpoint(fallback or stores, environment)) is not None:
+            return local
         raise UsageError(
             "no endpoint: set AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, choose a profile of "
             "~/.aws/config (AWS_PROFILE), set STORAGE_PATH to the directory with the node's credentials.env, or name "
@@ -125,14 +127,31 @@ def endpoint_from_environment(
     return Endpoint(url, region, source.current(), source.description, settings, source)
 
 
-def _local_node_endpoint(storage_path: str) -> Endpoint | None:
-    """Return the endpoint in `credentials.env`, which moves to another store when its drive fails."""
+def _stores(storage_path: str) -> list[Path]:
     entries = storage_path.split(",")
     try:
-        stores = [Path(store).expanduser() for entry in entries for store in expand_path_ranges(entry.strip())]
+        return [Path(store).expanduser() for entry in entries for store in expand_path_ranges(entry.strip())]
     except (ValueError, RuntimeError) as error:
         raise UsageError(f"STORAGE_PATH: {storage_path!r} {error}") from error
-    for store in stores:
+
+
+def _root_user_endpoint(storage_path: str, environment: Mapping[str, str]) -> Endpoint | None:
+    """Return the running node with the keys of its root user. Most nodes of a cluster have no `credentials.env`."""
+    user, password = (environment.get(name, "").strip() for name in ("ROOT_USER", "ROOT_PASSWORD"))
+    for store in _stores(storage_path) if user and password else ():
+        try:
+            node = json.loads((store / "run" / "node.json").read_bytes())
+        except (OSError, ValueError):
+            continue
+        address = re.sub(r"^0\.0\.0\.0:", "127.0.0.1:", node["api_address"]).replace("[::]", "[::1]")
+        url = node["api_url"] if node["admin_url"].startswith("https:") else f"http://{address}"
+        return Endpoint(validate_url(url), node["region"], Credential(user, password, ""), "ROOT_USER")
+    return None
+
+
+def _local_node_endpoint(storage_path: str) -> Endpoint | None:
+    """Return the endpoint in `credentials.env`, which moves to another store when its drive fails."""
+    for store in _stores(storage_path):
         path = store / "credentials.env"
         try:
             values = _parse_env_file(decode_text(path.read_bytes(), str(path)))

@@ -19,6 +19,7 @@ from control.services.accounts.credentials import new_secret_key
 from control.services.accounts.destination_pause import wake_on_commit
 from control.services.constraints import violated_constraint
 from control.services.origin import AuditOrigin
+from dataplane.access.key_rules import validate_secret_key
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import AlreadyExists, InvalidArgument, NoSuchResource, QuotaExceeded
 from dataplane.notifications.brokers.address import (
@@ -141,9 +142,9 @@ def update(
     return row
 
 
-def reset_secret(webhook: Webhook, *, key_ring: KeyRing, origin: AuditOrigin) -> IssuedWebhook:
-    """Replace the webhook's signing secret. Queued messages will be signed with the new one."""
-    secret = new_secret_key()
+def reset_secret(webhook: Webhook, *, key_ring: KeyRing, origin: AuditOrigin, secret: str = "") -> IssuedWebhook:
+    """Replace the webhook's signing secret, by default with a random one. It also signs the queued messages."""
+    validate_secret_key(secret := secret or new_secret_key())
     with transaction.atomic():
         row = _locked(webhook)
         before = _snapshot(row)

@@ -28,7 +28,8 @@ def get_node(name: str, *, region: str | None = None) -> Node:
     if len(name) >= MIN_ID_PREFIX_LENGTH:
         condition |= Q(node_id__startswith=name)
     found = list(nodes.filter(condition).order_by("node_id"))
-    exact = [node for node in found if node.node_id == name] or found
+    present = [node for node in found if node.state != NodeState.REMOVED]  # A successor may have the same host name.
+    exact = [node for node in found if node.node_id == name] or present or found
     if not exact:
         raise NoSuchResource("node", name)
     if len(exact) > 1:

@@ -17,7 +17,14 @@ from control.deployment import get_deployment
 from control.models import Store
 from dataplane.metadata.models import LeaseRow
 from dataplane.metadata.redundancy import shard_counts
-from dataplane.metadata.redundancy.shard_counts import NONE_DEGRADED, DegradedCounts, LayoutCount, ShardTotal
+from dataplane.metadata.redundancy.shard_counts import (
+    NONE_DEGRADED,
+    DegradedCounts,
+    LayoutCount,
+    ShardTotal,
+    count_shards,
+    degraded_awaiting_repair,
+)
 from dataplane.placement.domains import SMALLEST_CLUSTER
 
 NAME = "held-shards"
@@ -150,3 +157,14 @@ def count_now(numbers: Collection[int], *, region: str) -> ShardTotal | None:
         return ShardCount(0.0, 0.0, shard_counts.count_shards().stores).on(numbers)
     except (DatabaseError, InterfaceError):
         return None
+
+
+def count_unreadable(lost: Collection[int]) -> int:
+    """Count the blobs that cannot be read without these stores. This scans the blob table."""
+    return count_shards(lost).short.unreadable + degraded_awaiting_repair(lost).unreadable
+
+
+def count_repairable(lost: Collection[int]) -> int:
+    """Count the blobs that have shards on these stores, and enough others to rebuild them. This scans the table."""
+    short = count_shards(lost).short
+    return short.degraded - short.unreadable

@@ -1,37 +1,50 @@
-"""Determines whether a Kubernetes StatefulSet pod is being removed by a scale-down or is only restarting."""
+"""Reads a pod's StatefulSet, to tell whether the pod is being removed by a scale-down or is only restarting."""
 
 from __future__ import annotations
 
-import asyncio
-from typing import Any
+from dataclasses import dataclass
 
 from dataplane.errors import InvalidArgument
 from gossip.discovery.kubernetes_api import KubernetesApi
 
 
-def is_scaled_down(api: KubernetesApi, name: str, pod: str) -> bool:
-    """Return whether the StatefulSet has been scaled down to exclude the pod.
+@dataclass(frozen=True, slots=True)
+class StatefulSet:
+    name: str
+    service: str
+    """The headless Service that gives the pods their DNS names."""
+    pods: tuple[str, ...]
+    """The names of the pods that should run. There are none if the set is being deleted."""
+    revision: str
+    """The revision that all pods should have, or "" if the controller has not seen the latest change."""
 
-    Raises `KubernetesApiError` if the API request fails, and `InvalidArgument` if the pod does not belong to the set.
-    """
-    owner, _, number = pod.rpartition("-")
-    if owner != name or not number.isdecimal():
-        raise InvalidArgument("node", pod, f"pods of the StatefulSet {name} are called {name}-0, {name}-1 ...")
-    return _is_out_of_range(asyncio.run(_read(api, name)), int(number))
+    def has_dropped(self, pod: str) -> bool:
+        """Return whether the set has been scaled down to exclude the pod. Raises `InvalidArgument` for a foreign pod.
+
+        Return False if the whole set is deleted or scaled to zero, because no node would remain to take the shards.
+        """
+        owner, _, number = pod.rpartition("-")
+        if owner != self.name or not number.isdecimal():
+            name = self.name
+            raise InvalidArgument("node", pod, f"pods of the StatefulSet {name} are called {name}-0, {name}-1 ...")
+        return bool(self.pods) and pod not in self.pods
 
 
-async def _read(api: KubernetesApi, name: str) -> Any:
-    async with api.connected():
-        return await api.get("apps/v1", f"statefulsets/{name}")
-
-
-def _is_out_of_range(stateful_set: Any, number: int) -> bool:
-    """Return whether the pod's ordinal is outside the set's range.
-
-    Return False if the whole set is being deleted or scaled to zero, because no node would remain to take the shards.
-    """
-    if stateful_set["metadata"].get("deletionTimestamp"):
-        return False
-    spec = stateful_set["spec"]
+def read_stateful_set(api: KubernetesApi, name: str) -> StatefulSet:
+    """Raises `KubernetesApiError`."""
+    found = api.fetch("apps/v1", f"statefulsets/{name}")
+    metadata, spec, status = found["metadata"], found["spec"], found.get("status", {})
     first = (spec.get("ordinals") or {}).get("start", 0)
-    return bool(spec["replicas"]) and not first <= number < first + spec["replicas"]
+    count = 0 if metadata.get("deletionTimestamp") else spec["replicas"]
+    is_observed = status.get("observedGeneration") == metadata.get("generation")
+    return StatefulSet(
+        name,
+        spec.get("serviceName", ""),
+        tuple(f"{name}-{number}" for number in range(first, first + count)),
+        status.get("updateRevision", "") if is_observed else "",
+    )
+
+
+def is_scaled_down(api: KubernetesApi, name: str, pod: str) -> bool:
+    """Read the StatefulSet, and return `has_dropped`."""
+    return read_stateful_set(api, name).has_dropped(pod)

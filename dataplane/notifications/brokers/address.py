@@ -9,6 +9,8 @@ from importlib.util import find_spec
 from typing import Final, NamedTuple
 from urllib.parse import parse_qsl, unquote, urlsplit
 
+from dataplane.runtime.extras import install_advice
+
 HTTP_KIND: Final = "webhook"
 """The kind of an HTTP destination, as MinIO's ARNs spell it."""
 
@@ -100,7 +102,7 @@ def tls_scheme(kind: str) -> str:
 def require_library(kind: str) -> None:
     """Raise ValueError, naming the extra, if the broker's client library is not installed."""
     if find_spec(BROKER_KINDS[kind].library) is None:
-        raise ValueError(f"the extra '{kind}' is not installed; run pip install 'anvil-store[{kind}]' on every node.")
+        raise ValueError(f"the extra '{kind}' is not installed; {install_advice(kind)} on every node.")
 
 
 def parse_broker_url(url: str) -> BrokerAddress:

@@ -10,6 +10,7 @@ from contextlib import aclosing
 from importlib.util import find_spec
 from typing import Final, TypeAlias
 
+from dataplane.runtime.extras import install_advice
 from dataplane.runtime.sandbox.fork_server import ForkServer
 from dataplane.runtime.sandbox.task_protocol import TaskLimits, run_task
 from dataplane.search.extraction.file_kinds import FileKind, FileLabel, detect_kind, picture_error
@@ -70,7 +71,7 @@ def require_reader(kind: FileKind) -> None:
         return
     if kind is FileKind.PICTURE:
         raise picture_error()
-    advice = "run pip install 'anvil-store[extract]', restart the node and create the index again"
+    advice = f"{install_advice('extract')}, restart the node and create the index again"
     raise ExtractionError(
         MissingTextReason.NOT_CONFIGURED, f"reading it needs the packages of requirements/extract.txt; {advice}"
     )

@@ -1,13 +1,14 @@
 # docs/deploy/kubernetes.md explains how to install and upgrade the chart.
 
-# Required. No image is published: build the Dockerfile and push it to your registry.
-image: ""
+# No image is published: build the Dockerfile, and push it to your registry or load it into your cluster as "anvil".
+image: anvil
 imagePullPolicy: IfNotPresent
 # For example: [{name: registry-login}]
 imagePullSecrets: []
 
-# The number of nodes. One of three may fail, or two of six (docs/design/durability.md).
-replicas: 3
+# The number of nodes. One of three may fail (docs/design/durability.md). If it is not set, a release keeps its nodes,
+# and a new one gets one node, or three with cloudNativePG or your own PostgreSQL.
+replicas: null
 # The volumes of each node. Kubernetes does not allow changing these three values after the installation.
 disks: 1
 diskSize: 100Gi
@@ -15,9 +16,11 @@ storageClass: ""
 
 # A Secret with JWT_SECRET, CLUSTER_SECRET and ANVIL_SECRET_ENCRYPTION_KEY, and with POSTGRES_PASSWORD for your own
 # PostgreSQL. Its optional keys ROOT_USER and ROOT_PASSWORD set the first S3 key and console user.
+# With the embedded database, the Secret and all of its keys are optional, and what it lacks is generated.
 secret: anvil
 
-# Either enable cloudNativePG or set both URLs. Kubernetes substitutes $(POSTGRES_PASSWORD), as in
+# The nodes run their own database, unless you enable cloudNativePG or set both URLs. The choice cannot be changed.
+# Kubernetes substitutes $(POSTGRES_PASSWORD), as in
 # postgresql://anvil:$(POSTGRES_PASSWORD)@db.example.com/anvil_global
 globalDatabaseUrl: ""
 regionalDatabaseUrl: ""
@@ -34,6 +37,10 @@ cloudNativePG:
     requests: {cpu: 500m, memory: 2Gi}
   # Merged over the Cluster's spec, for example: {postgresql: {parameters: {shared_buffers: 2GB}}}
   spec: {}
+
+# The content of a file for `anvil apply` (docs/operate/apply.md), as values or as text. A Job applies it after every
+# installation and upgrade. Its secrets come from extraEnv and extraVolumes.
+configuration: null
 
 bootstrap:
   # Buckets that exist before a node is ready, for example: [photos, "assets:download"]
@@ -112,7 +119,6 @@ podSecurityContext: {}
 securityContext: {}
 
 # Adds nodes under load. A node that is no longer needed first moves its shards to the others, and its volume is kept.
-# When the node returns, let it store shards again: anvil admin nodes drain --cancel --node anvil-7
 autoscaling:
   enabled: false
   # With the profile 4+2, a node can leave only while there are at least seven.

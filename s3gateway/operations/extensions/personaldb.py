@@ -31,6 +31,7 @@ from dataplane.personaldb.groups import (
 from dataplane.personaldb.heads import HeadPoller
 from dataplane.personaldb.postgres.group_rows import PayloadObject, PersonalDbGroup, StoredEntry
 from dataplane.personaldb.shared_group import GroupHead
+from dataplane.runtime.extras import install_advice
 from s3gateway.authorization.stages import ResourceAccess
 from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response
@@ -42,7 +43,7 @@ from s3gateway.operations.sse import unseal_version
 _DIGITS: Final = 18
 """The maximum number of digits in an entry's index."""
 _SHA256: Final = re.compile(r"[0-9a-f]{64}").fullmatch
-_NOT_INSTALLED: Final = "PersonalDB needs the package apsw on the node: pip install 'anvil-store[personaldb]'"
+_NOT_INSTALLED: Final = f"PersonalDB needs the package apsw on the node: {install_advice('personaldb')}"
 
 
 class RequestGroup:

@@ -33,6 +33,7 @@ from anvil_durability.cluster.membership import (
     Role,
     require_membership,
 )
+from anvil_durability.cluster.pod_enrollment import announcing_emptiness, is_empty, pod_proof, request_token
 from anvil_durability.cluster.protocol import EnrollmentServer, MemberRemoved, Message
 from anvil_durability.cluster.renewal import refresh_before_start
 from anvil_durability.cluster.revocations import Revocations
@@ -393,3 +394,45 @@ def test_a_member_follows_changes_in_one_round_even_after_losing_its_connection(
     connection.connection.close()
     agent._round()
     assert name in Revocations.load(files).removed
+
+
+def test_a_pod_replaces_its_predecessor_only_with_the_shared_secret(
+    machines: Machines, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    secret, address = secrets.token_hex(16), "127.0.0.2"
+    machines.init()
+    endpoint = HOST, machines.candidate(0).member.enrollment_port
+
+    def join_as_pod(number: int, given: str = secret) -> MembershipRecord:
+        candidate = dataclasses.replace(machines.candidate(number), member=Member("pod", address, 7443))
+        return join(candidate, request_token(endpoint, machines.files(number), address, given))
+
+    for configured in ("", "too short"):
+        monkeypatch.setenv("POD_JOIN_SECRET", configured)
+        with pytest.raises(ClusterError, match="another POD_JOIN_SECRET"):
+            join_as_pod(1, configured)
+    monkeypatch.setenv("POD_JOIN_SECRET", secret)
+    assert join_as_pod(1).node.name == join_as_pod(1).node.name == "pod"
+    with pytest.raises(ClusterError, match="another POD_JOIN_SECRET"):
+        join_as_pod(2, "x" * 32)
+    # Neither the server's proof nor that of another key admits a client.
+    revealed = protocol.call(endpoint, {"operation": "identify", "challenge": "a"}, None, 10)["proof"]
+    of_other_key = pod_proof(secret, ClusterMember.objects.get(name="pod").public_key)
+    for proof in (revealed, of_other_key):
+        request = protocol.sign(
+            ensure_key(machines.files(2).key), {"operation": "pod-token", "address": address, "proof": proof}
+        )
+        with pytest.raises(ClusterError, match="does not have this node's POD_JOIN_SECRET"):
+            protocol.call(endpoint, request, None, 10)
+    assert [member.name for member in cluster_members.active_members()] == ["node", "pod"]
+    assert join_as_pod(2).role == Role.DATABASE
+    assert [member.name for member in cluster_members.active_members()] == ["node", "pod-2"]
+
+
+def test_only_a_waiting_pod_counts_as_empty(machines: Machines) -> None:
+    machines.init()
+    member, waiting = (machines.candidate(number).member.enrollment_port for number in (0, 1))
+    assert not is_empty((HOST, member)) and not is_empty((HOST, waiting))
+    with announcing_emptiness((HOST, waiting), HOST):
+        assert is_empty((HOST, waiting))
+        assert not is_empty(("localhost", waiting)), "a stale DNS record may lead to another pod"

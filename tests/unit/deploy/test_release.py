@@ -62,7 +62,12 @@ def test_a_tag_must_match_the_version_and_the_commit(checkout: Path) -> None:
 
 def test_a_missing_program_stops_the_release_unless_its_step_is_omitted(checkout: Path) -> None:
     message = refusal(checkout, "--without", "deb")
-    assert [f"--without {step}" in message for step in ("chart", "deb", "image")] == [True, False, True]
+    assert [f"--without {step}" in message for step in ("chart", "deb", "image", "containers")] == [
+        True,
+        False,
+        True,
+        True,
+    ]
     assert not (checkout / "dist").exists()
 
 

@@ -20,7 +20,7 @@ from s3gateway.authorization.stages import Authorization
 from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response
 from s3gateway.operations.call import Call
-from s3gateway.pipeline import Handler, load_handlers
+from s3gateway.operations.handlers import Handler, load_handlers
 from s3gateway.routing.spec import ResourceScope, SupportLevel
 from s3gateway.routing.table import OPERATIONS
 from s3gateway.select.channel import FrameKind

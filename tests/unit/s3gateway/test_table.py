@@ -13,7 +13,7 @@ from dataplane.access.policy.catalog import ResourceType
 from dataplane.contracts.checksums import ChecksumAlgorithm
 from s3gateway.authorization.policy_actions import operation_actions, required_actions, versioned_action
 from s3gateway.http.request import S3Request
-from s3gateway.pipeline import load_handlers
+from s3gateway.operations.handlers import load_handlers
 from s3gateway.routing.spec import BodyKind, Operation, ResourceScope, SupportLevel
 from s3gateway.routing.table import OPERATIONS
 

@@ -3,10 +3,39 @@
 sections as (.Values.section).key, which tolerates a missing section.
 */}}
 
-{{/* The image. An upgrade falls back to the default of chart 0.1, as do the database URLs. */}}
-{{- define "anvil.image" -}}
-{{- $image := .Values.image | default (ternary "anvil" "" .Release.IsUpgrade) -}}
-{{- required "image is not set: build the Dockerfile, push the image to your registry, and set image to its name" $image -}}
+{{/*
+The state of a running release comes from `lookup`, which finds nothing in `helm template`. The first chart had default
+database URLs, so a release with those keeps them although its values name no database.
+*/}}
+{{- define "anvil.liveDatabaseUrl" -}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name -}}
+  {{- $url := "embedded" -}}
+  {{- range (first .spec.template.spec.containers).env -}}
+    {{- if hasPrefix "GLOBAL_DATABASE_URL" .name }}{{ $url = .value | default "from a Secret" }}{{ end -}}
+  {{- end -}}
+  {{- $url -}}
+{{- end -}}
+{{- end }}
+
+{{- define "anvil.formerDatabaseUrl" -}}
+postgresql://anvil:$(POSTGRES_PASSWORD)@postgres/anvil_{{ . }}
+{{- end }}
+
+{{/* "true" if the nodes run the database themselves, and otherwise empty. */}}
+{{- define "anvil.isEmbedded" -}}
+{{- $names := keys .Values.options -}}
+{{- range .Values.extraEnv }}{{ $names = append $names .name }}{{ end -}}
+{{- $isExternal := or (.Values.cloudNativePG).enabled .Values.globalDatabaseUrl .Values.regionalDatabaseUrl
+    (has "GLOBAL_DATABASE_URL" $names) (has "GLOBAL_DATABASE_URL_FILE" $names) -}}
+{{- $live := include "anvil.liveDatabaseUrl" . -}}
+{{- if and $isExternal (eq $live "embedded") -}}
+  {{- fail "this release runs the embedded database, and another one would be empty: remove cloudNativePG and the database URLs, or restore a backup into a new release" -}}
+{{- else if and (not $isExternal) (ne $live (include "anvil.formerDatabaseUrl" "global")) -}}
+  {{- if not (has $live (list "" "embedded")) -}}
+    {{- fail "this release has its own PostgreSQL or cloudNativePG, but the values name neither: pass your values file, or --reuse-values" -}}
+  {{- end -}}
+  true
+{{- end -}}
 {{- end }}
 
 {{- define "anvil.databaseUrl" -}}
@@ -18,10 +47,36 @@ sections as (.Values.section).key, which tolerates a missing section.
 {{- else if $url -}}
   {{ $url }}
 {{- else if .root.Release.IsUpgrade -}}
-  postgresql://anvil:$(POSTGRES_PASSWORD)@postgres/anvil_{{ .database }}
+  {{ include "anvil.formerDatabaseUrl" .database }}
 {{- else -}}
-  {{ fail (printf "%s is not set: set it to the URL of your database, or set cloudNativePG.enabled to true" $name) }}
+  {{ fail (printf "%s is not set: set it to the URL of your database, or set neither URL for the embedded database" $name) }}
 {{- end -}}
+{{- end }}
+
+{{/*
+The number of pods. It is always rendered, because Kubernetes would reset a missing one to 1. With autoscaling, or
+without a value, it is the present number. A reinstallation gets a pod for each volume of the embedded database.
+*/}}
+{{- define "anvil.replicas" -}}
+{{- $live := dig "spec" "replicas" 0 (lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name) | int -}}
+{{- $default := 3 -}}
+{{- if include "anvil.isEmbedded" . -}}
+  {{- $default = 1 -}}
+  {{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items -}}
+    {{- if regexMatch (printf "^data-%s-[0-9]+$" $.Release.Name) .metadata.name -}}
+      {{- $default = .metadata.name | splitList "-" | last | atoi | add1 | max $default -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+{{- $count := ternary ($live | default .Values.autoscaling.minReplicas) (.Values.replicas | default $live | default $default) .Values.autoscaling.enabled | int -}}
+{{- if and (lt $count $live) (lt $count 3) -}}
+  {{- fail (printf "replicas is %d, but the release has %d nodes, and fewer than three cannot hold their objects: raise replicas, or restore a backup into a new release" $count $live) -}}
+{{- end -}}
+{{- $count -}}
+{{- end }}
+
+{{- define "anvil.maxReplicas" -}}
+{{ ternary .Values.autoscaling.maxReplicas (include "anvil.replicas" .) .Values.autoscaling.enabled }}
 {{- end }}
 
 {{- define "anvil.failureDomain" -}}
@@ -38,15 +93,20 @@ http{{ if .tlsSecret }}s{{ end }}://{{ .host }}
 
 {{/* The options that follow from the values. */}}
 {{- define "anvil.derivedOptions" -}}
+{{- if include "anvil.isEmbedded" . }}
+POD_JOIN_SECRET_FILE: /etc/anvil/join/secret
+{{- else }}
 GLOBAL_DATABASE_URL: {{ include "anvil.databaseUrl" (dict "root" . "database" "global") | quote }}
 REGIONAL_DATABASE_URL: {{ include "anvil.databaseUrl" (dict "root" . "database" "regional") | quote }}
 CLUSTER_KUBERNETES_SELECTOR: kubernetes.io/service-name={{ .Release.Name }}-nodes
+{{- if ge (int (ternary .Values.autoscaling.minReplicas (include "anvil.replicas" .) .Values.autoscaling.enabled)) (ternary 3 2 (empty (.Values.cloudNativePG).enabled)) }}
+MIN_PROFILE: 1+1
+{{- end }}
+{{- end }}
+KUBERNETES_STATEFUL_SET: {{ .Release.Name | quote }}
 CLUSTER_LISTEN_ADDR: /ip4/0.0.0.0/udp/7443/quic-v1
 API_LISTEN_ADDR: "0.0.0.0:50051"
 STORAGE_PATH: {{ range $disk := until (int .Values.disks) }}{{ if $disk }},{{ end }}/data{{ if $disk }}{{ $disk }}{{ end }}/store{{ end }}
-{{- if ge (int (ternary .Values.autoscaling.minReplicas .Values.replicas .Values.autoscaling.enabled)) (ternary 3 2 (empty (.Values.cloudNativePG).enabled)) }}
-MIN_PROFILE: 1+1
-{{- end }}
 {{- if (.Values.tls).secret }}
 {{- if or (hasKey .Values.options "TLS_DIRECTORY") (hasKey .Values.options "TLS_REQUIRED") }}
 {{- fail "tls.secret and tls.required set TLS_DIRECTORY and TLS_REQUIRED: remove those from options" }}
@@ -72,14 +132,21 @@ DEFAULT_BUCKETS: {{ join "," . | quote }}
 {{- define "anvil.env" -}}
 {{- $overridden := keys .Values.options -}}
 {{- range .Values.extraEnv }}{{ $overridden = append $overridden .name }}{{ end -}}
+{{- $isEmbedded := include "anvil.isEmbedded" . -}}
+{{- $secrets := list "POSTGRES_PASSWORD" "JWT_SECRET" "CLUSTER_SECRET" "ANVIL_SECRET_ENCRYPTION_KEY" "ROOT_USER" "ROOT_PASSWORD" -}}
+{{- if $isEmbedded -}}
+{{- $secrets = without $secrets "POSTGRES_PASSWORD" "CLUSTER_SECRET" -}}
+# The variables below take precedence over these.
+envFrom: [{secretRef: {name: {{ .Release.Name }}-generated}}]
+{{ end -}}
 env:
-  {{- range list "POSTGRES_PASSWORD" "JWT_SECRET" "CLUSTER_SECRET" "ANVIL_SECRET_ENCRYPTION_KEY" "ROOT_USER" "ROOT_PASSWORD" }}
+  {{- range $secrets }}
   {{- if not (has . $overridden) }}
   - name: {{ . }}
     {{- if and (eq . "POSTGRES_PASSWORD") ($.Values.cloudNativePG).enabled }}
     valueFrom: {secretKeyRef: {name: {{ $.Release.Name }}-db-app, key: password}}
     {{- else }}
-    valueFrom: {secretKeyRef: {name: {{ $.Values.secret }}, key: {{ . }}{{ if hasPrefix "ROOT_" . }}, optional: true{{ end }}}}
+    valueFrom: {secretKeyRef: {name: {{ $.Values.secret }}, key: {{ . }}{{ if or $isEmbedded (hasPrefix "ROOT_" .) }}, optional: true{{ end }}}}
     {{- end }}
   {{- end }}
   {{- end }}
@@ -105,10 +172,8 @@ env:
   {{- end }}
 {{- end }}
 
-{{/* The pod fields that the nodes and the bootstrap Job share. */}}
-{{- define "anvil.pod" -}}
-serviceAccountName: {{ .Release.Name }}
-{{- /* Without OnRootMismatch, the kubelet would change the owner of every shard at each start. */}}
+{{/* The fields of all pods. Without OnRootMismatch, the kubelet would change the owner of every shard at each start. */}}
+{{- define "anvil.placement" -}}
 {{- $context := dict "runAsNonRoot" true "runAsUser" 10001 "runAsGroup" 10001 "fsGroup" 10001
     "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") }}
 {{- range $name, $value := .Values.podSecurityContext }}{{ $_ := set $context $name $value }}{{ end }}
@@ -118,8 +183,21 @@ securityContext: {{- toYaml $context | nindent 2 }}
 {{ $name }}: {{ toJson . }}
 {{- end }}
 {{- end }}
+{{- end }}
+
+{{/* The pod fields that the nodes and the bootstrap Job share. */}}
+{{- define "anvil.pod" -}}
+serviceAccountName: {{ .Release.Name }}
+{{- include "anvil.placement" . }}
 volumes:
   - {name: tmp, emptyDir: {}}
+  {{- if include "anvil.isEmbedded" . }}
+  - name: join
+    secret:
+      secretName: {{ .Release.Name }}-generated
+      items: [{key: POD_JOIN_SECRET, path: secret}]
+      defaultMode: 288
+  {{- end }}
   {{- with (.Values.tls).secret }}
   - name: tls
     secret: {secretName: {{ . | quote }}, defaultMode: 288} # 0440: readable by fsGroup
@@ -135,18 +213,26 @@ volumes:
   {{- end }}
 {{- end }}
 
-{{/* The container fields that they share. volumeMounts comes last, so that the caller can append to it. */}}
-{{- define "anvil.container" -}}
-image: {{ include "anvil.image" . }}
+{{/* The fields of all containers. */}}
+{{- define "anvil.image" -}}
+image: {{ .Values.image | default "anvil" }}
 imagePullPolicy: {{ .Values.imagePullPolicy }}
 {{- $context := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) }}
 {{- range $name, $value := .Values.securityContext }}{{ $_ := set $context $name $value }}{{ end }}
 securityContext: {{- toYaml $context | nindent 2 }}
+{{- end }}
+
+{{/* The fields of the nodes and the bootstrap Job. volumeMounts comes last, so that the caller can append to it. */}}
+{{- define "anvil.container" -}}
+{{ include "anvil.image" . }}
 {{- /* A default in values.yaml would be merged with the user's limits, and could exceed them. */}}
 resources: {{- .Values.resources | default (dict "requests" (dict "cpu" "250m" "memory" "1Gi")) | toYaml | nindent 2 }}
 {{ include "anvil.env" . }}
 volumeMounts:
   - {name: tmp, mountPath: /tmp}
+  {{- if include "anvil.isEmbedded" . }}
+  - {name: join, mountPath: /etc/anvil/join, readOnly: true}
+  {{- end }}
   {{- if (.Values.tls).secret }}
   - {name: tls, mountPath: /etc/anvil/tls, readOnly: true}
   {{- end }}

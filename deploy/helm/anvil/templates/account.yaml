@@ -14,12 +14,10 @@ rules:
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
     verbs: [list]
-  {{- if .Values.autoscaling.enabled }}
   - apiGroups: [apps]
     resources: [statefulsets]
     resourceNames: [{{ .Release.Name }}]
     verbs: [get]
-  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -1,4 +1,16 @@
-{{- if (.Values.bootstrap).commands }}
+{{- $done := printf "%s-bootstrapped" .Release.Name }}
+{{- $volume := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" .Release.Name) }}
+{{- if and (.Values.bootstrap).commands (not (and $volume (lookup "v1" "ConfigMap" .Release.Namespace $done))) }}
+# Helm creates this after the Job has succeeded, and keeps it. A reinstallation on the same volumes then skips the Job.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $done }}
+  annotations: {helm.sh/hook: post-install, helm.sh/hook-weight: "1"}
+{{- if include "anvil.isEmbedded" . }}
+{{ include "anvil.scriptJob" (dict "root" . "name" "bootstrap" "script" (join "\n" .Values.bootstrap.commands) "events" "post-install" "weight" -1) }}
+{{- else }}
+---
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -11,12 +23,7 @@ spec:
   activeDeadlineSeconds: 1800
   ttlSecondsAfterFinished: 86400
   template:
-    metadata:
-      # The nodes' label would make the Services send requests to this pod.
-      labels: {{ merge (dict "app" (printf "%s-bootstrap" .Release.Name)) (.Values.podLabels | default dict) | toJson }}
-      {{- with .Values.podAnnotations }}
-      annotations: {{ toJson . }}
-      {{- end }}
+    metadata: {{- include "anvil.jobMetadata" . | nindent 6 }}
     spec:
       restartPolicy: Never
       {{- with (.Values.affinity).nodeAffinity }}
@@ -33,4 +40,5 @@ spec:
               until anvil healthcheck --url http://{{ .Release.Name }}:50051; do sleep 5; done
               {{- join "\n" .Values.bootstrap.commands | replace "$" "$$" | nindent 14 }}
           {{- include "anvil.container" . | nindent 10 }}
+{{- end }}
 {{- end }}

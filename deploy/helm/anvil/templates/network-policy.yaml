@@ -10,7 +10,7 @@ spec:
   ingress:
     - from:
         - podSelector: {matchLabels: {app: {{ .Release.Name }}}}
-      ports: [{port: 7443, protocol: UDP}, {port: 7443, protocol: TCP}, {port: 50051}]
+      ports: [{port: 7443, protocol: UDP}, {port: 7443, protocol: TCP}, {port: 50051}{{ if include "anvil.isEmbedded" . }}{{ range untilStep 7444 7449 1 }}, {port: {{ . }}}{{ end }}{{ end }}]
     - from:
         - podSelector: {matchLabels: {app: {{ .Release.Name }}-bootstrap}}
         {{- range .Values.networkPolicy.apiFrom }}

@@ -5,9 +5,7 @@ metadata:
   name: {{ .Release.Name }}
 spec:
   serviceName: {{ .Release.Name }}-nodes
-  {{- if not .Values.autoscaling.enabled }}
-  replicas: {{ .Values.replicas }}
-  {{- end }}
+  replicas: {{ include "anvil.replicas" . }}
   podManagementPolicy: Parallel # at the first start no node is ready before it has reached another
   selector:
     matchLabels: {app: {{ .Release.Name }}}
@@ -24,13 +22,8 @@ spec:
       {{- end }}
     spec:
       {{- include "anvil.pod" . | nindent 6 }}
-      {{- if .Values.autoscaling.enabled }}
-      # A node that leaves has a day to move its shards to the others. A restart does not wait.
-      terminationGracePeriodSeconds: 86400
-      {{- else }}
-      # Longer than DRAIN_NOTICE_SECONDS and DRAIN_SECONDS, so that in-flight requests can finish.
-      terminationGracePeriodSeconds: 60
-      {{- end }}
+      # The preStop hook has 30 days, because a node that leaves moves its shards first. A restart takes seconds.
+      terminationGracePeriodSeconds: 2592000
       {{- with include "anvil.affinity" . }}
       affinity: {{- . | nindent 8 }}
       {{- end }}
@@ -58,12 +51,14 @@ spec:
             - {name: console, containerPort: {{ include "anvil.consolePort" . }}}
             - {name: gossip, containerPort: 7443, protocol: UDP}
             - {name: shards, containerPort: 7443, protocol: TCP}
-          {{- if .Values.autoscaling.enabled }}
+          {{- if include "anvil.isEmbedded" . }}
+          args: [anvil, pod, start]
+          {{- end }}
           lifecycle:
             preStop:
               exec:
-                command: [sh, -c, "anvil admin nodes drain --node $HOSTNAME --if-scaled-down {{ .Release.Name }} --wait"]
-          {{- end }}
+                # Images before 0.3.0 have only the second command.
+                command: [sh, -c, "anvil pod stop || anvil admin nodes drain --node $HOSTNAME --if-scaled-down {{ .Release.Name }} --wait"]
           readinessProbe:
             httpGet: {path: /ready, port: api{{ if (.Values.tls).secret }}, scheme: HTTPS{{ end }}}
             periodSeconds: 5
@@ -72,11 +67,13 @@ spec:
             httpGet: {path: /, port: api{{ if (.Values.tls).secret }}, scheme: HTTPS{{ end }}}
             periodSeconds: 5
             failureThreshold: 120
+            terminationGracePeriodSeconds: 90
           livenessProbe:
             httpGet: {path: /, port: api{{ if (.Values.tls).secret }}, scheme: HTTPS{{ end }}}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+            terminationGracePeriodSeconds: 90
           {{- if and .Values.autoscaling.enabled (not (dig "requests" "cpu" "" .Values.resources)) }}
           {{- fail "autoscaling compares with resources.requests.cpu: set it" }}
           {{- end }}

@@ -24,7 +24,7 @@ from control.services.repair import redundancy as redundancy_service
 from control.services.repair import repair_pause, repair_rate, repair_totals
 from control.services.repair.redundancy import Redundancy
 from control.services.repair.repair_totals import RepairTotals
-from control.services.topology import node_lifecycle, shard_counts, stateful_sets, stores
+from control.services.topology import node_lifecycle, pods, shard_counts, stateful_sets, stores
 from control.services.topology.nodes import register_node, register_store
 from dataplane.contracts.storage import ErasureProfile
 from dataplane.crypto.keys import KeyRing
@@ -377,3 +377,42 @@ def test_shard_lengths_are_those_of_the_files(region: Region) -> None:
         assert held is not None
         assert held.shards == 1
         assert abs(held.bytes - shard_bytes) <= 3, "to a byte for each segment"
+
+
+def test_a_pod_may_stop_only_if_nothing_depends_on_it(
+    make_nodes: MakeNodes, members: dict[str, str], origin: AuditOrigin
+) -> None:
+    first, second, third = make_nodes(3)
+    write_blob(1, 3, 5)
+    members |= {"node-1": "alive", "node-2": "alive", "node-3": "dead"}
+    assert "cannot be read without it" in pods.request_stop(first, origin=origin)
+    members["node-3"] = "alive"
+    Node.objects.update(started_at=datetime.now(UTC) - timedelta(hours=1))
+    assert pods.request_stop(first, origin=origin) == ""
+    assert pods.request_stop(second, origin=origin) == "The node anvil1 is stopping."
+    Node.objects.filter(pk=first.pk).update(started_at=datetime.now(UTC) + timedelta(seconds=1))
+    write_blob(1, 5)
+    members |= {"node-1": "dead", "node-3": "dead"}
+    assert pods.request_stop(second, origin=origin) == "", "it cannot help objects that are unreadable already"
+    node_lifecycle.drain(third, force=True, origin=origin)
+    pods.come_back(Node.objects.get(pk=third.pk), origin=origin)
+    assert states(third) == ["leaving", "leaving"], "an operator's drain continues after a restart"
+
+
+def test_a_pod_retires_its_predecessor_but_not_a_running_namesake(
+    make_nodes: MakeNodes, region: Region, origin: AuditOrigin
+) -> None:
+    earlier = make_nodes(3)[2]
+    Node.objects.update(started_at=datetime.now(UTC) - timedelta(hours=1))
+    successor = register_node("node-new", region=region.name, origin=origin, hostname=earlier.hostname)
+    register_store("store-new", node=successor, origin=origin)
+    pods.retire_predecessors("node-new", {earlier.node_id}, origin=origin)
+    Store.objects.filter(node=earlier).update(last_seen_at=datetime.now(UTC) + timedelta(seconds=1))
+    assert pods.retire_predecessors("node-new", (), origin=origin)
+    assert states(earlier) == ["active", "active"]
+    Store.objects.update(last_seen_at=None)
+    assert not pods.retire_predecessors("node-new", (), origin=origin)
+    empty(earlier, origin)
+    pods.retire_predecessors("node-new", (), origin=origin)
+    assert Node.objects.get(pk=earlier.pk).state == "removed"
+    assert node_lifecycle.get_node(earlier.hostname) == successor

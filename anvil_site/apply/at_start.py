@@ -1,0 +1,26 @@
+"""Applies APPLY_FILE while a node starts."""
+
+from __future__ import annotations
+
+import logging
+
+from anvil.s3.text_files import UnreadableText
+from anvil_site.configuration.option_definition import InvalidOptions
+from anvil_site.configuration.options import Options
+from control.services.origin import AuditOrigin
+
+logger = logging.getLogger(__name__)
+
+
+def apply_at_start(options: Options, origin: AuditOrigin) -> None:
+    """Raises `InvalidOptions` or `DomainError`."""
+    if options.apply_file is None:
+        return
+    from anvil_site.apply.tenants import apply_file  # noqa: PLC0415 - it loads the S3 gateway
+
+    try:
+        changes = apply_file(options.apply_file, options, origin)
+    except UnreadableText as error:
+        raise InvalidOptions([f"APPLY_FILE: {error}"]) from None
+    for change in changes:
+        logger.info("APPLY_FILE has changed a setting", extra=change._asdict())

@@ -1,0 +1,216 @@
+"""Applies and describes the settings of a bucket that S3 has operations for."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+from urllib.parse import quote
+
+from anvil_site.apply import documents
+from anvil_site.apply.gateway import SettingsGateway
+from anvil_site.apply.source import Entry
+from anvil_site.apply.transaction import Run, both_databases, roll_back
+from control.bucket_settings.cli_json import json_to_xml
+from control.bucket_settings.elements import read_xml
+from control.models import Bucket, BucketDocument
+from dataplane.contracts.buckets import DocumentKind
+from s3gateway.http.errors import S3Error
+
+MINIMUM_SIZE: Final = "lifecycle_minimum_size"
+"""The setting that S3 sends as a header of the lifecycle rules."""
+_MINIMUM_SIZE_HEADER: Final = b"x-amz-transition-default-minimum-object-size"
+_DEFAULT_MINIMUM_SIZE: Final = b"all_storage_classes_128K"
+_NO_HEADERS: Final[Mapping[bytes, bytes]] = {}
+
+
+@dataclass(frozen=True, slots=True)
+class Setting:
+    subject: str
+    """The name of its operations without `Put` and `Get`."""
+    kind: DocumentKind | None
+    """The document that holds it, or None if it is part of the bucket's regional state."""
+    removal: str = ""
+    """The operation that removes it, or the XML of its initial value."""
+    has_ids: bool = False
+    """Whether a bucket has several of them, each with an ID."""
+
+
+def _deletable(subject: str, kind: DocumentKind, *, has_ids: bool = False) -> Setting:
+    return Setting(subject, kind, f"Delete{subject}", has_ids)
+
+
+SETTINGS: Final = {
+    "versioning": Setting("BucketVersioning", None),
+    "object_lock": Setting("ObjectLockConfiguration", None),
+    "acl": Setting("BucketAcl", DocumentKind.ACL),
+    "ownership_controls": _deletable("BucketOwnershipControls", DocumentKind.OWNERSHIP),
+    "policy": _deletable("BucketPolicy", DocumentKind.POLICY),
+    "public_access_block": _deletable("PublicAccessBlock", DocumentKind.PUBLIC_ACCESS_BLOCK),
+    "tags": _deletable("BucketTagging", DocumentKind.TAGGING),
+    "encryption": _deletable("BucketEncryption", DocumentKind.ENCRYPTION),
+    "lifecycle": Setting("BucketLifecycleConfiguration", DocumentKind.LIFECYCLE, "DeleteBucketLifecycle"),
+    "cors": _deletable("BucketCors", DocumentKind.CORS),
+    "website": _deletable("BucketWebsite", DocumentKind.WEBSITE),
+    "request_payment": Setting(
+        "BucketRequestPayment",
+        DocumentKind.REQUEST_PAYMENT,
+        "<RequestPaymentConfiguration><Payer>BucketOwner</Payer></RequestPaymentConfiguration>",
+    ),
+    "logging": Setting("BucketLogging", DocumentKind.LOGGING, "<BucketLoggingStatus/>"),
+    "notification": Setting(
+        "BucketNotificationConfiguration", DocumentKind.NOTIFICATION, "<NotificationConfiguration/>"
+    ),
+    "replication": _deletable("BucketReplication", DocumentKind.REPLICATION),
+    "accelerate": Setting("BucketAccelerateConfiguration", DocumentKind.ACCELERATE),
+    "analytics": _deletable("BucketAnalyticsConfiguration", DocumentKind.ANALYTICS, has_ids=True),
+    "intelligent_tiering": _deletable(
+        "BucketIntelligentTieringConfiguration", DocumentKind.INTELLIGENT_TIERING, has_ids=True
+    ),
+    "inventory": _deletable("BucketInventoryConfiguration", DocumentKind.INVENTORY, has_ids=True),
+    "metrics": _deletable("BucketMetricsConfiguration", DocumentKind.METRICS, has_ids=True),
+}
+"""The settings by their names in the file, in the order in which they are applied."""
+
+
+def apply_setting(run: Run, bucket: str, name: str, fields: Mapping[str, Entry]) -> None:
+    """Apply the named setting among a bucket's fields."""
+    setting, entry, headers = SETTINGS[name], fields[name], {}
+    if name == "lifecycle" and (minimum := fields.get(MINIMUM_SIZE)):
+        headers[_MINIMUM_SIZE_HEADER] = minimum.choice(
+            _DEFAULT_MINIMUM_SIZE.decode(), "varies_by_storage_class"
+        ).encode()
+    if not setting.has_ids:
+        _apply(run, bucket, setting, entry, _document(name, entry), headers=headers)
+        return
+    wanted = entry.mapping()
+    for each in _ids(Bucket.objects.get(name=bucket), setting):
+        if each not in wanted:
+            _apply(
+                run, bucket, setting, Entry(entry.node, f"{entry.path}.{each}", entry.line), None, query=_query(each)
+            )
+    for each, configuration in wanted.items():
+        _apply(run, bucket, setting, configuration, _document(name, configuration), query=_query(each))
+
+
+def describe_settings(gateway: SettingsGateway, bucket: Bucket) -> Iterator[tuple[str, Any]]:
+    """Yield the settings that the bucket has."""
+    kinds = set(bucket.documents.values_list("kind", flat=True))
+    for name, setting in ((name, each) for name, each in SETTINGS.items() if each.kind is None or each.kind in kinds):
+        if setting.has_ids:
+            found = {each: _read(gateway, bucket.name, setting, _query(each))[0] for each in _ids(bucket, setting)}
+            yield name, {each: _value(name, text) for each, text in found.items()}
+            continue
+        text, minimum = _read(gateway, bucket.name, setting)
+        if text and (value := _value(name, text)):
+            yield name, value
+        if minimum != _DEFAULT_MINIMUM_SIZE:
+            yield MINIMUM_SIZE, minimum.decode()
+
+
+def _apply(
+    run: Run,
+    bucket: str,
+    setting: Setting,
+    entry: Entry,
+    document: str | None,
+    *,
+    query: str = "",
+    headers: Mapping[bytes, bytes] = _NO_HEADERS,
+) -> None:
+    """Put or remove a document. A request that changes nothing is undone, so that it has no side effects either."""
+
+    def state() -> tuple[object, bytes]:
+        text, minimum = _read(run.gateway, bucket, setting, query)
+        return (documents.canonical(text) or None) if text else None, minimum
+
+    before = state()
+    wanted = None if document is None else documents.canonical(document)
+    if before == (wanted, headers.get(_MINIMUM_SIZE_HEADER, _DEFAULT_MINIMUM_SIZE)):
+        return
+    if document is None and not setting.removal:
+        raise entry.mistake("This setting cannot be removed from a bucket that has it. Give it a value.")
+    with both_databases():
+        if document is None and setting.removal.startswith("Delete"):
+            run.gateway.call(setting.removal, bucket, query)
+        else:
+            run.gateway.call(f"Put{setting.subject}", bucket, query, document or setting.removal, headers)
+        if state() == before:
+            roll_back()
+        else:
+            run.note("remove" if document is None else "create" if before[0] is None else "update", entry)
+
+
+def _read(gateway: SettingsGateway, bucket: str, setting: Setting, query: str = "") -> tuple[str, bytes]:
+    """Return the document, or "", and the minimum size of a transition. S3's defaults count as no document."""
+    if setting.kind and not BucketDocument.objects.filter(bucket__name=bucket, kind=setting.kind).exists():
+        return "", _DEFAULT_MINIMUM_SIZE
+    try:
+        response = gateway.call(f"Get{setting.subject}", bucket, query)
+    except S3Error as error:
+        if error.status != 404:
+            raise
+        return "", _DEFAULT_MINIMUM_SIZE
+    assert isinstance(response.body, bytes)
+    return response.body.decode(), dict(response.headers).get(_MINIMUM_SIZE_HEADER, _DEFAULT_MINIMUM_SIZE)
+
+
+def _document(name: str, entry: Entry) -> str | None:
+    """Return the body of the Put operation, or None for a removal."""
+    operation = f"Put{SETTINGS[name].subject}"
+    value: dict[str, object]
+    if entry.is_null:
+        return None
+    match name:
+        case "policy":
+            return policy_text(entry)
+        case "versioning":
+            status = entry.choice("enabled", "suspended", "true", "false")
+            if status == "false":
+                return None
+            value = {"Status": "Suspended" if status == "suspended" else "Enabled"}
+        case "object_lock" if entry.is_scalar:
+            if not entry.boolean():
+                return None
+            value = {"ObjectLockEnabled": "Enabled"}
+        case "tags":
+            if not (tags := entry.mapping()):
+                return None
+            value = {"TagSet": [{"Key": key, "Value": each.text()} for key, each in tags.items()]}
+        case _:
+            return documents.to_xml(operation, entry)
+    return json_to_xml(operation, json.dumps(value))
+
+
+def policy_text(entry: Entry) -> str:
+    """Return a policy's JSON. The entry is either its fields or its text."""
+    if not entry.is_scalar:
+        return json.dumps(entry.json_value())
+    try:
+        if not isinstance(json.loads(entry.text()), dict):
+            raise ValueError("it is not an object")
+    except (ValueError, RecursionError) as error:
+        raise entry.mistake(f"The policy is not valid JSON: {error}.") from None
+    return entry.text()
+
+
+def _value(name: str, text: str) -> Any:
+    match name:
+        case "policy":
+            return json.loads(text)
+        case "versioning":
+            return read_xml(text).findtext("Status", "").lower()
+        case "tags":
+            return {tag.findtext("Key", ""): tag.findtext("Value", "") for tag in read_xml(text).iter("Tag")}
+    subject = SETTINGS[name].subject
+    value = documents.from_xml(f"Put{subject}", f"Get{subject}", text)
+    return True if value == {"ObjectLockEnabled": "Enabled"} else value
+
+
+def _ids(bucket: Bucket, setting: Setting) -> list[str]:
+    return list(bucket.documents.filter(kind=setting.kind or "").order_by("name").values_list("name", flat=True))
+
+
+def _query(configuration_id: str) -> str:
+    return f"id={quote(configuration_id, safe='')}"

@@ -1,0 +1,76 @@
+"""Derives the number of workers and the sizes of buffers from the cores and the memory that a node may use."""
+
+from __future__ import annotations
+
+import functools
+import os
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Final
+
+from dataplane.runtime.control_group import ControlGroup
+
+MIB: Final = 1 << 20
+RESOURCES_VARIABLE: Final = "ANVIL_INTERNAL_RESOURCES"
+"""The variable in which a node passes its resources to its processes. They must agree even if a limit changes."""
+_MAX_DEFAULT_WORKERS: Final = 8
+_OTHER_PROCESSES_BYTES: Final = 200 * MIB
+"""The memory of the supervisor, the steward and PostgreSQL's processes."""
+_IDLE_WORKER_BYTES: Final = 80 * MIB
+_BUSY_WORKER_BYTES: Final = 300 * MIB
+
+
+@dataclass(frozen=True, slots=True)
+class Resources:
+    cores: int
+    memory_bytes: int
+    """The memory limit, or 0 if there is none."""
+
+    def __str__(self) -> str:
+        return f"{self.cores},{self.memory_bytes}"
+
+    @property
+    def workers(self) -> int:
+        """The value of WORKERS=auto."""
+        by_memory = max(1, self._for_workers // _BUSY_WORKER_BYTES) if self.memory_bytes else self.cores
+        return min(self.cores, by_memory, _MAX_DEFAULT_WORKERS)
+
+    @property
+    def database_settings(self) -> dict[str, str]:
+        """The settings of the embedded PostgreSQL that differ from its defaults."""
+        if not self.memory_bytes:
+            return {}
+        size = f"{self._shared_buffers // MIB}MB"
+        return {"shared_buffers": size, "maintenance_work_mem": f"{min(64, self._shared_buffers // MIB)}MB"}
+
+    def transfer_memory(self, workers: int, default_bytes: int, least_bytes: int) -> int:
+        """Return TRANSFER_MEMORY. Half of a worker's share remains for its other work, commands and the page cache."""
+        if not self.memory_bytes:
+            return default_bytes
+        share = (self._for_workers // workers - _IDLE_WORKER_BYTES) // 2 // MIB * MIB
+        return min(default_bytes, max(share, least_bytes, 32 * MIB))
+
+    def needed_bytes(self, workers: int) -> int:
+        """Return an estimate of the memory of an idle node."""
+        return _OTHER_PROCESSES_BYTES + self._shared_buffers + workers * _IDLE_WORKER_BYTES
+
+    @property
+    def _shared_buffers(self) -> int:
+        return min(max(self.memory_bytes // 16, 16 * MIB), 256 * MIB)
+
+    @property
+    def _for_workers(self) -> int:
+        return self.memory_bytes - _OTHER_PROCESSES_BYTES - self._shared_buffers
+
+
+def usable_resources(environ: Mapping[str, str]) -> Resources:
+    if inherited := environ.get(RESOURCES_VARIABLE):
+        return Resources(*map(int, inherited.split(",")))
+    cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+    quota, memory_bytes = _limits()
+    return Resources(min(cores, quota or cores), memory_bytes or 0)
+
+
+@functools.cache
+def _limits() -> tuple[int | None, int | None]:
+    return ControlGroup().cpu_limit(), ControlGroup().memory_limit()

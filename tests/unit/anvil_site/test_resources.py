@@ -1,0 +1,71 @@
+"""A node's defaults follow the limits of its control group."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from anvil_site.configuration.option_sources import load_options
+from anvil_site.configuration.resources import MIB, RESOURCES_VARIABLE
+from dataplane.runtime.control_group import ControlGroup
+
+UNLIMITED_V1 = "9223372036854771712"
+
+
+@pytest.mark.parametrize(
+    ("groups", "files", "expected"),
+    [
+        (
+            "0::/",
+            {"cpu.max": "150000 100000", "memory.max": "536870912", "memory.events": "oom 3\noom_kill 2"},
+            (2, 512, 2),
+        ),
+        ("0::/", {"cpu.max": "max 100000", "memory.max": "max", "memory.high": "max"}, (None, None, 0)),
+        ("0::/a.slice/b", {"a.slice/memory.max": "1048576", "a.slice/b/memory.max": "max"}, (None, 1, 0)),
+        (
+            "4:cpu,cpuacct:/docker/1\n3:memory:/docker/1\n0::/",
+            {
+                "cpu/cpu.cfs_quota_us": "50000",
+                "cpu/cpu.cfs_period_us": "100000",
+                "memory/memory.limit_in_bytes": "2097152",
+            },
+            (1, 2, 0),
+        ),
+        (
+            "4:cpu:/\n3:memory:/",
+            {
+                "cpu/cpu.cfs_quota_us": "-1",
+                "cpu/cpu.cfs_period_us": "100000",
+                "memory/memory.limit_in_bytes": UNLIMITED_V1,
+            },
+            (None, None, 0),
+        ),
+    ],
+    ids=["v2", "v2 without limits", "a limit on the slice", "v1 in Docker", "v1 without limits"],
+)
+def test_limits_are_read(tmp_path: Path, groups: str, files: dict[str, str], expected: tuple[object, ...]) -> None:
+    for name, text in (
+        {f"sys/fs/cgroup/{name}": text for name, text in files.items()} | {"proc/self/cgroup": groups}
+    ).items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(f"{text}\n")
+    group = ControlGroup(tmp_path)
+    assert (group.cpu_limit(), (memory := group.memory_limit()) and memory // MIB, group.oom_kills()) == expected
+
+
+@pytest.mark.parametrize(
+    ("cores", "memory_mib", "given", "expected"),
+    [
+        (16, 0, {}, (8, 256)),
+        (8, 512, {}, (1, 100)),
+        (8, 1024, {}, (2, 150)),
+        (2, 4096, {}, (2, 256)),
+        (8, 512, {"WORKERS": "2"}, (2, 32)),
+        (8, 512, {"TRANSFER_MEMORY": "256MiB"}, (1, 256)),
+        (8, 512, {"SEGMENT_BYTES": "16MiB"}, (1, 128)),
+    ],
+)
+def test_workers_and_buffers(cores: int, memory_mib: int, given: dict[str, str], expected: tuple[int, int]) -> None:
+    options = load_options({RESOURCES_VARIABLE: f"{cores},{memory_mib * MIB}", **given})
+    assert (options.workers, options.transfer_memory_bytes // MIB) == expected
