@@ -19,8 +19,10 @@ def apply_at_start(options: Options, origin: AuditOrigin) -> None:
     from anvil_site.apply.tenants import apply_file  # noqa: PLC0415 - it loads the S3 gateway
 
     try:
-        changes = apply_file(options.apply_file, options, origin)
+        run = apply_file(options.apply_file, options, origin)
     except UnreadableText as error:
         raise InvalidOptions([f"APPLY_FILE: {error}"]) from None
-    for change in changes:
+    for warning in run.warnings:
+        logger.warning("APPLY_FILE may not do what was meant", extra={"reason": warning})
+    for change in run.changes:
         logger.info("APPLY_FILE has changed a setting", extra=change._asdict())

@@ -34,6 +34,8 @@ def apply_bucket(run: Run, tenant: Tenant, name: str, entry: Entry) -> Fields:
         bucket = buckets.create(
             name, tenant_id=tenant.pk, region=regional.region, object_lock=is_locked, origin=origin, regional=regional
         )
+        if name in _FIELDS:
+            run.warn(entry, "This is a new bucket. If it was meant as a setting, indent it below its bucket.")
         run.note("create", entry, "with object lock" if is_locked else "")
     regional.require(bucket.region.name)
     if quota := run.limits(fields, bucket, QUOTA_FIELDS):

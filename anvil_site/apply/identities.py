@@ -7,10 +7,10 @@ from typing import Any, Final
 
 from anvil_site.apply.s3_settings import policy_text
 from anvil_site.apply.source import Entry
-from anvil_site.apply.transaction import Run
+from anvil_site.apply.transaction import Run, one_line
 from control.deployment import get_deployment
-from control.models import App, IamPolicy, Tenant
-from control.services.accounts import apps, credentials, grants
+from control.models import App, Credential, IamPolicy, Tenant
+from control.services.accounts import apps, credentials, grant_checks, grants
 from control.services.iam import identity_policies, managed_policies, users
 from dataplane.access.policy.principals import ROOT_APP
 
@@ -22,14 +22,14 @@ def apply_policy(run: Run, tenant: Tenant, name: str, entry: Entry) -> None:
     text, policy = policy_text(entry), tenant.iam_policies.filter(name=name).first()
     if policy is None:
         managed_policies.create(tenant.pk, name, text, path="/", description="", tags={}, origin=run.origin)
-        run.note("create", entry)
+        run.note("create", entry, one_line(json.loads(text)))
     elif json.loads(managed_policies.text_of(policy)) != json.loads(text):
         if policy.versions.count() >= managed_policies.MAX_VERSIONS:
             oldest = policy.versions.exclude(number=policy.default_version).earliest("number")
             managed_policies.delete_version(policy, oldest.number, origin=run.origin)
             run.note("remove", entry, f"the old version v{oldest.number}")
         managed_policies.add_version(policy, text, as_default=True, origin=run.origin)
-        run.note("update", entry)
+        run.note("update", entry, one_line(json.loads(text)))
 
 
 def apply_app(run: Run, tenant: Tenant, name: str, entry: Entry) -> None:
@@ -46,6 +46,10 @@ def apply_app(run: Run, tenant: Tenant, name: str, entry: Entry) -> None:
     for key in fields["keys"].items() if "keys" in fields else ():
         with run.step(key):
             _apply_key(run, app, key, seen)
+    if "keys" in fields:
+        for other in app.credentials.filter(service_account=False, enabled=True).exclude(access_key__in=seen):
+            advice = "To disable it, list it with `enabled: false`."
+            run.warn(fields["keys"], f"The key {other.access_key!r} is not listed, and still works. {advice}")
     steps = {
         "grants": _apply_grants,
         "policies": _apply_attachments,
@@ -58,7 +62,7 @@ def apply_app(run: Run, tenant: Tenant, name: str, entry: Entry) -> None:
 
 
 def _apply_key(run: Run, app: App, entry: Entry, seen: set[str]) -> None:
-    fields = entry.fields(("access_key", "secret_key", "enabled"), ("access_key",))
+    fields = entry.fields(("access_key", "secret_key", "enabled"), ("access_key",), has_secrets=True)
     access_key, key_ring, origin = fields["access_key"].text(), get_deployment().key_ring, run.origin
     if access_key in seen:
         raise entry.mistake(f"The access key {access_key!r} is listed twice.")
@@ -66,6 +70,11 @@ def _apply_key(run: Run, app: App, entry: Entry, seen: set[str]) -> None:
     secret = fields["secret_key"].secret(run.directory) if "secret_key" in fields else None
     key = app.credentials.filter(access_key=access_key, service_account=False).first()
     if key is None:
+        if taken := Credential.objects.filter(access_key=access_key).first():
+            owner = f"the app {taken.app.name!r} of the tenant {taken.app.tenant.name!r}"
+            raise entry.mistake(
+                f"The access key {access_key!r} belongs to {owner}. Choose another, or delete it there."
+            )
         if secret is None:
             raise entry.mistake(f"The key {access_key!r} is new, so it needs `secret_key: {{env: VARIABLE}}`.")
         key = credentials.issue(
@@ -93,6 +102,9 @@ def _apply_grants(run: Run, app: App, entry: Entry) -> None:
         with run.step(wanted[action_text, resource_text]):
             grants.grant(app, action=action_text, resource=resource_text, origin=run.origin)
             run.note("create", entry, f"{action_text} on {resource_text}")
+            caution = grant_checks.caution(action_text, resource_text)
+            if caution and not any(other.startswith(resource_text) and other.endswith("*") for _, other in wanted):
+                run.warn(wanted[action_text, resource_text], caution)
 
 
 def _apply_attachments(run: Run, app: App, entry: Entry) -> None:
@@ -118,7 +130,7 @@ def _apply_inline_policies(run: Run, app: App, entry: Entry) -> None:
         with run.step(policy):
             if json.loads(text := policy_text(policy)) != json.loads(present.get(name, "null")):
                 identity_policies.put_inline(app, name, text, origin=run.origin)
-                run.note("update" if name in present else "create", policy)
+                run.note("update" if name in present else "create", policy, one_line(json.loads(text)))
 
 
 def _apply_boundary(run: Run, app: App, entry: Entry) -> None:

@@ -11,7 +11,7 @@ from urllib.parse import quote
 from anvil_site.apply import documents
 from anvil_site.apply.gateway import SettingsGateway
 from anvil_site.apply.source import Entry
-from anvil_site.apply.transaction import Run, both_databases, roll_back
+from anvil_site.apply.transaction import Run, both_databases, one_line, roll_back
 from control.bucket_settings.cli_json import json_to_xml
 from control.bucket_settings.elements import read_xml
 from control.models import Bucket, BucketDocument
@@ -22,6 +22,10 @@ MINIMUM_SIZE: Final = "lifecycle_minimum_size"
 """The setting that S3 sends as a header of the lifecycle rules."""
 _MINIMUM_SIZE_HEADER: Final = b"x-amz-transition-default-minimum-object-size"
 _DEFAULT_MINIMUM_SIZE: Final = b"all_storage_classes_128K"
+_INSTEAD_OF_REMOVAL: Final = {
+    "versioning": "Write `suspended` to keep no further versions.",
+    "object_lock": "Write `true` to keep the lock without a default retention.",
+}
 _NO_HEADERS: Final[Mapping[bytes, bytes]] = {}
 
 
@@ -82,16 +86,15 @@ def apply_setting(run: Run, bucket: str, name: str, fields: Mapping[str, Entry])
             _DEFAULT_MINIMUM_SIZE.decode(), "varies_by_storage_class"
         ).encode()
     if not setting.has_ids:
-        _apply(run, bucket, setting, entry, _document(name, entry), headers=headers)
+        _apply(run, bucket, name, entry, _document(name, entry), headers=headers)
         return
     wanted = entry.mapping()
     for each in _ids(Bucket.objects.get(name=bucket), setting):
         if each not in wanted:
-            _apply(
-                run, bucket, setting, Entry(entry.node, f"{entry.path}.{each}", entry.line), None, query=_query(each)
-            )
+            _apply(run, bucket, name, Entry(entry.node, f"{entry.path}.{each}", entry.line), None, query=_query(each))
     for each, configuration in wanted.items():
-        _apply(run, bucket, setting, configuration, _document(name, configuration), query=_query(each))
+        configuration.require_value()
+        _apply(run, bucket, name, configuration, _document(name, configuration), query=_query(each))
 
 
 def describe_settings(gateway: SettingsGateway, bucket: Bucket) -> Iterator[tuple[str, Any]]:
@@ -112,7 +115,7 @@ def describe_settings(gateway: SettingsGateway, bucket: Bucket) -> Iterator[tupl
 def _apply(
     run: Run,
     bucket: str,
-    setting: Setting,
+    name: str,
     entry: Entry,
     document: str | None,
     *,
@@ -120,6 +123,7 @@ def _apply(
     headers: Mapping[bytes, bytes] = _NO_HEADERS,
 ) -> None:
     """Put or remove a document. A request that changes nothing is undone, so that it has no side effects either."""
+    setting = SETTINGS[name]
 
     def state() -> tuple[object, bytes]:
         text, minimum = _read(run.gateway, bucket, setting, query)
@@ -130,7 +134,8 @@ def _apply(
     if before == (wanted, headers.get(_MINIMUM_SIZE_HEADER, _DEFAULT_MINIMUM_SIZE)):
         return
     if document is None and not setting.removal:
-        raise entry.mistake("This setting cannot be removed from a bucket that has it. Give it a value.")
+        advice = _INSTEAD_OF_REMOVAL.get(name, "Write the document that you want instead.")
+        raise entry.mistake(f"This setting cannot be removed from a bucket that has it. {advice}")
     with both_databases():
         if document is None and setting.removal.startswith("Delete"):
             run.gateway.call(setting.removal, bucket, query)
@@ -138,8 +143,11 @@ def _apply(
             run.gateway.call(f"Put{setting.subject}", bucket, query, document or setting.removal, headers)
         if state() == before:
             roll_back()
+        elif document is None:
+            run.note("remove", entry)
         else:
-            run.note("remove" if document is None else "create" if before[0] is None else "update", entry)
+            stored = _read(run.gateway, bucket, setting, query)[0]
+            run.note("create" if before[0] is None else "update", entry, stored and one_line(_value(name, stored)))
 
 
 def _read(gateway: SettingsGateway, bucket: str, setting: Setting, query: str = "") -> tuple[str, bytes]:

@@ -22,6 +22,7 @@ _MAX_NODES: Final = 1_000_000
 _MAX_DEPTH: Final = 40
 _INTEGER: Final = re.compile(r"-?(0|[1-9][0-9]{0,18})")
 _BOOLEANS: Final = {"true": True, "false": False}
+_VARIABLE: Final = re.compile(r"[A-Z_][A-Z0-9_]*")
 _YAML_TAG: Final = "tag:yaml.org,2002:"
 
 
@@ -50,6 +51,15 @@ class Entry:
         return self.node.tag == f"{_YAML_TAG}null"
 
     @property
+    def is_blank(self) -> bool:
+        """Whether nothing follows the name, as when the lines below it have become comments."""
+        return self.is_null and not self.node.value
+
+    def require_value(self) -> None:
+        if self.is_blank:
+            raise self.mistake("It has no value. Give it one, delete the line, or write `null` to remove the setting.")
+
+    @property
     def is_scalar(self) -> bool:
         return isinstance(self.node, yaml.ScalarNode)
 
@@ -73,14 +83,22 @@ class Entry:
                 own[key.value] = Entry(value, f"{self.path}.{key.value}".removeprefix("."), line)
         return merged | own
 
-    def fields(self, allowed: Collection[str], required: Collection[str] = ()) -> dict[str, Entry]:
-        """Return the mapping after checking its names. Those that begin with `x-` are ignored, and may hold anchors."""
+    def fields(
+        self, allowed: Collection[str], required: Collection[str] = (), *, has_secrets: bool = False
+    ) -> dict[str, Entry]:
+        """Return the mapping after checking its names. Those that begin with `x-` are ignored, and may hold anchors.
+
+        With `has_secrets`, an unknown name is not repeated, because a slip can turn a secret into a name.
+        """
         found = {name: entry for name, entry in self.mapping().items() if not name.startswith("x-")}
         for name, entry in found.items():
             if name not in allowed:
                 close = difflib.get_close_matches(name[:100], allowed, 1)
                 hint = f"Did you mean {close[0]!r}?" if close else f"The names are: {', '.join(allowed)}."
+                if has_secrets:
+                    raise Entry(entry.node, self.path, entry.line).mistake(f"It has an unknown setting. {hint}")
                 raise entry.mistake(f"There is no such setting. {hint}")
+            entry.require_value()
         for name in required:
             if name not in found:
                 raise self.mistake(f"{name!r} is missing.")
@@ -136,12 +154,17 @@ class Entry:
 
     def secret(self, directory: Path) -> str:
         """Return the content of the file or variable that the entry names. A file is relative to `directory`."""
-        sources = {} if self.is_scalar else self.fields(("env", "file"))
+        sources = {} if self.is_scalar else self.fields(("env", "file"), has_secrets=True)
         if len(sources) != 1:
             raise self.mistake("Keep the secret out of this file: write `{env: VARIABLE}` or `{file: PATH}`.")
         [(kind, source)] = sources.items()
         if kind == "env":
-            name, value = f"The variable {source.text()}", os.environ.get(source.text(), "")
+            name = f"The variable {source.text()}"
+            if (value := os.environ.get(source.text())) is None:
+                if _VARIABLE.fullmatch(source.text()):
+                    raise self.mistake(f"{name} is not set.")
+                # A shell may have replaced the name with the secret.
+                raise self.mistake("The variable is not set. Write its name without `$`, and not its value.")
         else:
             name = f"The file {(path := directory / source.text())}"
             try:
@@ -149,7 +172,7 @@ class Entry:
             except UnreadableText as error:
                 raise self.mistake(str(error)) from None
         if not value.strip():
-            raise self.mistake(f"{name} is {'not set' if kind == 'env' else 'empty'}.")
+            raise self.mistake(f"{name} is empty.")
         return value.strip()
 
 
@@ -159,8 +182,11 @@ def parse(text: str) -> Entry:
         root = yaml.compose(text, yaml.SafeLoader)
     except yaml.MarkedYAMLError as error:
         mark, problem = error.problem_mark or error.context_mark, f"{error.context or ''} {error.problem}".strip()
-        hint = ' Put a value that begins with * in quotes, as in "*".' if "alias" in problem else ""
-        raise Mistake(mark.line + 1 if mark else 1, f"This is not valid YAML: {problem}.{hint}") from None
+        if "alias" in problem:  # The parser would repeat the value, which may be a secret.
+            problem = 'an alias has no anchor. Put a value that begins with * in quotes, as in "*"'
+        elif r"character '\t'" in problem:
+            problem = "the line has a tab. Indent with spaces"
+        raise Mistake(mark.line + 1 if mark else 1, f"This is not valid YAML: {problem}.") from None
     except yaml.reader.ReaderError as error:
         raise Mistake(text.count("\n", 0, error.position) + 1, "The line has a control character.") from None
     except (RecursionError, ValueError, OverflowError):
@@ -180,7 +206,7 @@ def _check_nodes(root: yaml.Node) -> None:
         if count > _MAX_NODES or depth > _MAX_DEPTH:
             raise Mistake(line, f"With its aliases, the file exceeds {_MAX_NODES:,} values or {_MAX_DEPTH} levels.")
         if not node.tag.startswith(_YAML_TAG):
-            raise Mistake(line, f"The tag {node.tag} is not supported.")
+            raise Mistake(line, "Tags are not supported. Put a value that begins with ! in quotes.")
         if isinstance(node, yaml.MappingNode):
             pending += [(child, depth + 1) for pair in node.value for child in pair]
         elif isinstance(node, yaml.SequenceNode):

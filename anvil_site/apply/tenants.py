@@ -14,7 +14,7 @@ from anvil.s3.text_files import read_text_file
 from anvil_site.apply import buckets, identities, webhooks
 from anvil_site.apply.gateway import SettingsGateway
 from anvil_site.apply.source import Entry, Mistake, parse
-from anvil_site.apply.transaction import Change, Run, both_databases, roll_back, shown
+from anvil_site.apply.transaction import Run, both_databases, roll_back, shown
 from anvil_site.configuration.options import Options
 from control.models import BucketPhase, Credential, Tenant
 from control.models.tenant import DEFAULT_BUCKET_LIMIT
@@ -37,8 +37,8 @@ class InvalidFile(DomainError):
         super().__init__("\n".join([f"{name} has {count}, so nothing was changed.", *lines[:_MAX_REPORTED]]))
 
 
-def apply_file(path: Path, options: Options, origin: AuditOrigin, *, dry_run: bool = False) -> list[Change]:
-    """Apply the file, or standard input for `-`, and return the changes. Raises `InvalidFile` or `UnreadableText`."""
+def apply_file(path: Path, options: Options, origin: AuditOrigin, *, dry_run: bool = False) -> Run:
+    """Apply the file, or standard input for `-`, and return the run. Raises `InvalidFile` or `UnreadableText`."""
     name, run = (
         "standard input" if str(path) == "-" else str(path),
         Run(origin, SettingsGateway(options, origin.actor), path.parent),
@@ -59,14 +59,27 @@ def apply_file(path: Path, options: Options, origin: AuditOrigin, *, dry_run: bo
         buckets.apply_s3_settings(run, fields_by_bucket)
         if run.mistakes:
             raise InvalidFile(name, run.mistakes)
+        _warn_of_nulls(run, entries)
         if dry_run:
             roll_back()
-    return run.changes
+    return run
+
+
+def _warn_of_nulls(run: Run, entries: dict[str, Entry]) -> None:
+    """`null` removes a setting, so its author may expect it to remove a tenant, bucket, app or webhook too."""
+    created = {change.path for change in run.changes if change.action == "create"}
+    for tenant in entries.values():
+        parts = (entry for name, entry in tenant.mapping().items() if name in (*_PARTS, "buckets"))
+        for entry in (tenant, *(child for part in parts for child in part.mapping().values())):
+            if entry.is_null and not entry.is_blank and entry.path not in created:
+                run.warn(entry, "`null` deletes nothing here. To end access, set `enabled: false` on an app or tenant.")
 
 
 def _apply_tenant(run: Run, name: str, entry: Entry) -> dict[str, buckets.Fields]:
     fields = entry.fields(_FIELDS)
     if (tenant := Tenant.objects.filter(name=name).first()) is None:
+        if similar := Tenant.objects.filter(name__iexact=name).first():
+            run.warn(entry, f"This is a new tenant. The existing one is spelled {similar.name!r}.")
         tenant = tenants.create(name, origin=run.origin)
         run.note("create", entry)
     with run.step(entry):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -44,6 +45,11 @@ def shown(name: str, value: Any) -> Any:
     return format_exact_size(value) if "bytes" in name and value is not None else value
 
 
+def one_line(value: object) -> str:
+    """Return a document as the detail of a change."""
+    return " ".join(value.split()) if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
+
+
 @dataclass(slots=True)
 class Run:
     origin: AuditOrigin
@@ -52,6 +58,7 @@ class Run:
     """The directory to which the paths of secrets are relative."""
     changes: list[Change] = field(default_factory=list)
     mistakes: list[Mistake] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
 
     @contextmanager
     def step(self, entry: Entry) -> Iterator[None]:
@@ -70,6 +77,10 @@ class Run:
 
     def note(self, action: str, entry: Entry, detail: str = "") -> None:
         self.changes.append(Change(action, entry.path, detail))
+
+    def warn(self, entry: Entry, message: str) -> None:
+        """Point out something valid that may not do what its author expects."""
+        self.warnings.append(f"Line {entry.line}, {entry.path}: {message}")
 
     def differs(self, entry: Entry, before: object, after: object) -> bool:
         """Return whether a field changes, and record that."""

@@ -12,11 +12,8 @@ from control.services.accounts import webhooks
 
 
 def apply_webhook(run: Run, tenant: Tenant, name: str, entry: Entry) -> None:
-    fields, origin, key_ring = (
-        entry.fields(("url", "secret", "credential", "enabled")),
-        run.origin,
-        get_deployment().key_ring,
-    )
+    fields = entry.fields(("url", "secret", "credential", "enabled"), has_secrets=True)
+    origin, key_ring = run.origin, get_deployment().key_ring
     url = credential = None
     if field := fields.get("url"):
         url = field.text() if field.is_scalar else field.secret(run.directory)

@@ -26,9 +26,12 @@ class Command(ControlCommand):
         from anvil_site.apply.tenants import apply_file
         from anvil_site.configuration.option_sources import load_options
 
-        changes = apply_file(given["file"], load_options(os.environ), self.origin(given), dry_run=given["dry_run"])
+        run = apply_file(given["file"], load_options(os.environ), self.origin(given), dry_run=given["dry_run"])
+        changes = run.changes
         if changes or given["format"] != "table":
             self.list([change._asdict() for change in changes], columns=("action", "path", "detail"))
+        for warning in run.warnings:
+            self.stderr.write(warning)
         count = f"{len(changes)} {'change' if len(changes) == 1 else 'changes'}"
         summary = f"This is a dry run, with {count} planned." if given["dry_run"] else f"Made {count}."
-        self.stderr.write(summary if changes else "Everything matches the file.", style_func=str)
+        self.stderr.write(summary if changes else "There is nothing to change.", style_func=str)

@@ -45,7 +45,10 @@ class Command(AnvilCommand):
         except (KubernetesApiError, aiohttp.ClientError, OSError) as error:
             raise CommandError(f"The script cannot be run: {error}") from error
         if status.get("status") != "Success":
-            raise CommandError(f"The script has failed in {pod}: {status.get('message', 'the connection was lost')}")
+            reason = status.get("message", "the connection was lost")
+            if status.get("reason") == "NonZeroExitCode":
+                reason = "see the output above"
+            raise CommandError(f"The script has failed in {pod}: {reason}")
 
 
 def _ready_pod(api: KubernetesApi, name: str) -> str:

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 import subprocess
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
+from unittest.mock import ANY
 
 import pytest
 import yaml
@@ -157,11 +159,12 @@ def test_a_plan_equals_its_run_and_removes_no_data(operator: Operator) -> None:
         ("update", "shop.apps.till.keys[0]", "the secret of shop-till"),
         ("remove", "shop.apps.till.grants", "* on *"),
         ("create", "shop.apps.till.grants", "object:read on spare/*"),
-        ("create", "shop.buckets.orders.versioning", ""),
+        ("create", "shop.buckets.orders.versioning", "enabled"),
         ("remove", "shop.buckets.orders.public_access_block", ""),
         ("remove", "shop.buckets.orders.tags", ""),
-        ("create", "shop.buckets.orders.policy", ""),
+        ("create", "shop.buckets.orders.policy", ANY),
     ]
+    assert json.loads(plan[-1][2]) == yaml.safe_load(second)["tenants"]["shop"]["buckets"]["orders"]["policy"]
     assert operator.apply(second, KEY="second-secret") == plan
     s3 = operator.s3("shop-till", "second-secret")
     wait_until(lambda: status_of(s3.get_object, Bucket="spare", Key="a") == 200, "the new secret works")
@@ -187,15 +190,19 @@ def test_every_mistake_is_named_by_its_line_and_nothing_changes(operator: Operat
     apps:
       spy:
         keys:
-          - {access_key: acme-web, secret_key: {env: UPLOADS_SECRET}}     # acme-web
+          - {access_key: acme-web, secret_key: {env: UPLOADS_SECRET}}     # of the tenant 'acme'
           - {access_key: plain, secret_key: in-the-file}  # Keep the secret out of this file
           - {access_key: unset, secret_key: {env: UNSET}} # UNSET is not set
+          - {access_key: shell, secret_key: {env: in-the-file}}           # without `$`
+          - {access_key: slip, secret_key:in-the-file}    # unknown setting
         grants:
           - {action: "s3:GetObject", resource: "*"}       # s3:GetObject
         policies: [acme/read-records]                     # acme/read-records
   acme:
     buckets:
       copies: {quota_objects: 5}
+      site:
+        policy:                                           # It has no value
       records:
         object_lock: false                                # cannot be removed
         versioning: suspended                             # bject
@@ -208,6 +215,31 @@ def test_every_mistake_is_named_by_its_line_and_nothing_changes(operator: Operat
     assert all(expected[number] in line for number, line in found.items()), done.stderr
     assert "in-the-file" not in done.stderr
     assert operator.describe() == before
+
+
+@pytest.mark.parametrize("value", ["*in-the-file", "!in-the-file"])
+def test_a_syntax_error_does_not_repeat_a_secret(operator: Operator, value: str) -> None:
+    done = operator.run("apply", "-", text=f"tenants:\n  secret_key: {value}\n")
+    assert "standard input:2" in done.stderr and "in quotes" in done.stderr and "in-the-file" not in done.stderr
+
+
+def test_lines_that_do_less_or_more_than_they_seem_to_get_a_warning(operator: Operator) -> None:
+    text = """tenants:
+  acme:
+    apps:
+      web: {keys: []}                                     # 'acme-web' is not listed, and still works
+      new: {grants: [{action: "*", resource: photos}]}    # but not its objects
+      fine: {grants: [{action: "*", resource: [photos, photos/*]}]}
+    buckets:
+      photos: null                                        # deletes nothing
+      tags: {}                                            # meant as a setting
+  Acme: {}                                                # is spelled 'acme'
+"""
+    expected = {n: line.partition("# ")[2] for n, line in enumerate(text.splitlines(), 1) if "# " in line}
+    done = operator.run("apply", "-", "--dry-run", text=text)
+    found = {int(number): line for number, line in re.findall(r"Line (\d+), (.*)", done.stderr)}
+    assert (done.returncode, found.keys()) == (0, expected.keys()), done.stderr
+    assert all(expected[number] in line for number, line in found.items()), done.stderr
 
 
 def test_the_example_of_the_manual(operator: Operator) -> None:
