@@ -48,7 +48,7 @@ def grow_and_shrink(release: Release, client: Client, scale: Callable[[int], Non
         scale(3)
         status = release.settle(3)
         assert release.uids() == uids
-    assert [node["state"] for node in status["nodes"] if node["hostname"] == "anvil-3"] == ["drained"]
+    assert [node["state"] for node in status["nodes"] if node["name"] == "anvil-3"] == ["drained"]
 
 
 def lose_a_volume_and_evict(release: Release, client: Client, lost: int, *, may_fail_over: bool) -> None:
@@ -68,7 +68,7 @@ def lose_a_volume_and_evict(release: Release, client: Client, lost: int, *, may_
 
     def states() -> list[str]:
         nodes = json.loads(release.anvil("admin", "nodes", "list", "--format=json").stdout)
-        return sorted(node["state"] for node in nodes if node["hostname"] == pod)
+        return sorted(node["state"] for node in nodes if node["name"] == pod)
 
     release.wait(lambda: states() == ["active", "removed"], "the earlier node is removed")
     assert release.anvil("admin", "nodes", "show", "--node", pod).returncode == 0
