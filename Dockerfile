@@ -43,7 +43,9 @@ COPY control control
 COPY dataplane dataplane
 COPY gossip gossip
 COPY s3gateway s3gateway
-RUN /opt/anvil/.venv/bin/python -m pip install --no-cache-dir --no-deps --no-build-isolation --root /installed .
+# pip's script imports `re` only for the sake of Windows, which would slow down every health check.
+RUN /opt/anvil/.venv/bin/python -m pip install --no-cache-dir --no-deps --no-build-isolation --root /installed . \
+    && sed -i '/^import re$/d; /= re\.sub(/d' /installed/opt/anvil/.venv/bin/anvil
 
 # The Debian release is fixed because it determines the version of etcd, whose upgrades cannot skip a minor version.
 FROM python:3.11-slim-bookworm AS system

@@ -146,6 +146,8 @@ def test_minios_command_lines(sandbox: Sandbox) -> None:
 @pytest.fixture(scope="module")
 def docker(sandbox: Sandbox) -> Iterator[None]:
     """Let `docker compose` use Podman and the built image. Run the health checks, which Podman leaves to systemd."""
+    leftovers = sandbox.run("podman", "ps", "--all", "--external", "--quiet").split()  # A killed run leaves them.
+    sandbox.run("podman", "rm", "--force", "--ignore", *leftovers or ["--all"])
     sandbox.start("podman", "system", "service", "--time=0", sandbox.environment["DOCKER_HOST"])
     (programs := sandbox.directory / "bin").mkdir()
     (programs / "docker").write_text('#!/bin/bash\nshift\nexec docker-compose "${@/#--build/--no-build}"\n')
