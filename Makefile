@@ -33,9 +33,10 @@ SERVE_FILES := requirements/build.txt requirements/base.txt requirements/embedde
 # Two distributions with a command `anvil` would take it from each other.
 PIP_INSTALL_SELF = $(BIN)/python -m pip uninstall --yes -qqq anvil; \
 	$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation --editable .
+C_SOURCES := $(wildcard anvil_cli/*/*.c dataplane/*/*.c)
 MADE := $(VENV)/.made
-SERVE_STAMP := $(VENV)/.serve-$(call checksum,$(SERVE_FILES) pyproject.toml setup.py $(wildcard dataplane/*/*.c))
-DEV_STAMP := $(VENV)/.dev-$(call checksum,requirements/build.txt requirements/dev.txt pyproject.toml setup.py $(wildcard dataplane/*/*.c))
+SERVE_STAMP := $(VENV)/.serve-$(call checksum,$(SERVE_FILES) pyproject.toml setup.py $(C_SOURCES))
+DEV_STAMP := $(VENV)/.dev-$(call checksum,requirements/build.txt requirements/dev.txt pyproject.toml setup.py $(C_SOURCES))
 INTEROP_STAMP := $(INTEROP_VENV)/.interop-$(call checksum,requirements/interop.txt)
 LDAP_STAMP := $(VENV)/.ldap-$(call checksum,requirements/ldap.txt)
 NPM_STAMP := tests/interop/node_modules/.made-$(call checksum,$(addprefix tests/interop/,package.json package-lock.json))
@@ -145,6 +146,16 @@ $(OTHER_STORES_STAMP):
 		echo "micromamba is not installed: tests skip MinIO, SeaweedFS, Garage and Vault unless they are on PATH." >&2; \
 	fi
 
+# The oldest MinIO of conda-forge, for the tests that import its volumes.
+OLD_MINIO_STAMP := .cache/old-minio/.made
+
+$(OLD_MINIO_STAMP): | $(OTHER_STORES_STAMP)
+	@if command -v micromamba >/dev/null; then \
+		rm -rf $(@D); \
+		micromamba create --quiet --yes --prefix $(CURDIR)/$(@D) --override-channels --channel conda-forge minio-server=2023.08.23.10.07.06; \
+		touch $@; \
+	fi
+
 # A distribution's PostgreSQL, for the test that moves a node's data between builds.
 POSTGRES_STAMP := .cache/postgresql/.made
 
@@ -169,7 +180,7 @@ SLOW_IN_PARALLEL := -n 3 $(BY_FILE)
 # tests/support/tiers.py marks every test outside these directories as slow. Naming them saves importing the other tiers.
 # `make test` leaves tests/tidy to `make check`.
 QUICK_TIERS := tests/conformance tests/property tests/tidy tests/unit
-SLOW_TEST_TOOLS := $(INTEROP_STAMP) $(NPM_STAMP) $(OTHER_STORES_STAMP) $(LDAP_STAMP) $(POSTGRES_STAMP) system-packages
+SLOW_TEST_TOOLS := $(INTEROP_STAMP) $(NPM_STAMP) $(OTHER_STORES_STAMP) $(OLD_MINIO_STAMP) $(LDAP_STAMP) $(POSTGRES_STAMP) system-packages
 SLOW_PATHS_IN_ARGS := $(filter-out $(addsuffix %,$(QUICK_TIERS)),$(filter tests tests/%,$(ARGS:./%=%)))
 
 .PHONY: test
@@ -266,6 +277,10 @@ request-cost: $(DEV_STAMP) ## Count calls and SQL statements of requests; ARGS=-
 .PHONY: backup-cost
 backup-cost: $(DEV_STAMP) ## Check that backups of ten times the data take ten times as long and no more memory: ARGS="--help"
 	$(BIN)/python -m benchmarks.backup_cost $(ARGS)
+
+.PHONY: move-cost
+move-cost: $(DEV_STAMP) other-stores ## Measure the import of MinIO's volume and the export, beside copies through S3
+	$(BIN)/python -m benchmarks.move_cost $(ARGS)
 
 .PHONY: mirror-cost
 mirror-cost: $(DEV_STAMP) ## Measure what the database's mirrors cost, and the time of a recovery: ARGS="--help"

@@ -41,6 +41,7 @@ nav:
       - start/install.md
       - start/console.md
       - start/in-place-of-minio.md
+      - start/minio-volume.md
       - start/from-minio.md
   - Use:
       - use/clients.md
@@ -102,6 +103,7 @@ nav:
       - operate/quotas.md
       - operate/limits.md
       - operate/back-up.md
+      - operate/export.md
       - operate/cluster-database.md
       - operate/cluster-certificates.md
       - operate/recover.md
@@ -170,6 +172,7 @@ nav:
           - decisions/launcher.md
           - decisions/fast-start.md
           - decisions/minio-start.md
+          - decisions/moving-in-and-out.md
           - decisions/package-boundaries.md
   - Reference:
       - reference/options.md

@@ -51,15 +51,21 @@ found += find_namespace_packages("client", include=[f"{name}*" for name in SHARE
 # Without a C compiler they are left out, and larger objects take more processor time.
 native = [
     Extension(
-        f"anvil_store.dataplane.{package}._{name}",
-        [f"dataplane/{package}/{name}.c"],
+        f"anvil_store.{package.replace('/', '.')}._{name}",
+        [f"{package}/{name}.c"],
         define_macros=[("_GNU_SOURCE", None)],
         extra_compile_args=["-std=c11", "-O2"],
         libraries=["dl"],
         py_limited_api=True,
         optional=True,
     )
-    for package, name in (("shards", "spans"), ("shards", "publish"), ("hashing", "lanes"), ("erasure", "coder"))
+    for package, name in (
+        ("dataplane/shards", "spans"),
+        ("dataplane/shards", "publish"),
+        ("dataplane/hashing", "lanes"),
+        ("dataplane/erasure", "coder"),
+        ("anvil_cli/minio_volume", "native"),
+    )
 ]
 setup(
     cmdclass={"build_py": BuildWithCommit, "sdist": SdistWithCommit},

@@ -5,6 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
+NESTED_STORE = ".anvil"
+"""The directory in which `anvil server` keeps its store on a volume of MinIO. MinIO would take others for buckets."""
+
 
 class StorageError(Exception):
     """A storage path is unusable. The message gives the path, the reason and the remedy."""

@@ -26,7 +26,7 @@ from anvil_site.container_image import IMAGE_DROPS_ROOT
 from anvil_site.server_registry import parse_paths, server_variables
 from control.management import commands
 from control.management.command_names import cli_name, expand_positional_name
-from control.management.command_table import COMMAND_TABLE
+from control.management.command_table import COMMAND_TABLE, CommandInfo
 
 if TYPE_CHECKING:
     from dataplane.crypto.keys import KeyRing
@@ -56,7 +56,7 @@ _LEADING_FLAGS = {
 """The flags that may precede a command, and the number of values that each takes."""
 MIGRATE = "migrate"
 """The only command besides `anvil_serve` and `recover` that creates a missing database."""
-_NODE_COMMANDS = ("anvil_serve", "server", "cluster_init", "cluster_join", "pod_start", "recover", MIGRATE)
+_NODE_COMMANDS = (*(name for name, info in COMMAND_TABLE.items() if info.starts_node), "recover", MIGRATE)
 """The commands that may initialize stores. They never take their options from a running `anvil server`."""
 _MEMBER_COMMANDS = ("cluster_recover", "config", "database_upgrade", "recover", "server_key_wrap")
 """The commands that need a cluster member's options, although `anvil` opens no database for them."""
@@ -73,9 +73,10 @@ usage: anvil COMMAND ...
   apply              make tenants, buckets, apps and webhooks match a YAML file
   describe           print the present tenants, buckets, apps and webhooks as such a file
   backup create      back up everything while the nodes run; also list, verify, restore
+  export             write plain files from a backup or from the drives of stopped nodes
   recover            rebuild lost databases from the metadata snapshots in the stores
   database upgrade   convert the embedded database to a new major version of PostgreSQL
-  import minio       move a MinIO server: buckets, users, policies and keys
+  import minio       move a MinIO server or its volume: buckets, users, policies and keys; also remove-minio
   import s3          copy buckets from another S3 store, with versions and policies
   smoke              try everything that users depend on, after a deployment
   speedtest          measure S3, the drives and the network, and name the slowest part
@@ -133,13 +134,14 @@ def _run(given: list[str]) -> None:
     _validate_arguments(arguments)
     if arguments[0] not in _NODE_COMMANDS:
         os.environ.update(server_variables(os.environ))
-    if arguments[0] != "server":  # It does this once it has found its directories.
+    info = COMMAND_TABLE.get(arguments[0], CommandInfo(""))
+    if not info.keeps_root:
         _drop_container_root(arguments)
-    if needs_database(arguments) or arguments[0] in ("cluster_status", "pod_stop"):  # They open the databases.
+    if needs_database(arguments) or info.opens_database:
         _inherit_node_options(arguments[0])
     if needs_database(arguments) or arguments[0] in _MEMBER_COMMANDS:
         _inherit_member_options()
-    if arguments[0] not in ("anvil_serve", "server", "cluster_init", "cluster_join", "pod_start"):  # They read flags.
+    if not info.starts_node:
         _trust_authorities()
     if needs_database(arguments):
         _connect(arguments[0])

@@ -19,7 +19,7 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from benchmarks import many_keys
@@ -84,17 +84,22 @@ KINDS = {
 }
 
 
-def backup(node: RunningNode, verb: str, *arguments: str | Path) -> Step:
-    command = node.software.command(f"backup_{verb}", *map(str, arguments))
-    before, began = measure({node.pid}).cpu_seconds, time.monotonic()
+def run_measured(command: Sequence[str | Path], environment: Mapping[str, str]) -> Step:
+    began = time.monotonic()
     ended = subprocess.run(
-        [sys.executable, "-S", "-c", _PEAK, *command], env=node.environment, capture_output=True, text=True, check=False
+        [sys.executable, "-S", "-c", _PEAK, *command], env=environment, capture_output=True, text=True, check=False
     )
     seconds = time.monotonic() - began
     if ended.returncode:
-        raise NodeFailed(f"backup {verb} ended with {ended.returncode}: {ended.stderr[-2000:]}")
+        raise NodeFailed(f"{command} ended with {ended.returncode}: {ended.stderr[-2000:]}")
     cpu_seconds, peak_mib = map(float, ended.stdout.split())
-    return Step(seconds, cpu_seconds + measure({node.pid}).cpu_seconds - before, peak_mib)
+    return Step(seconds, cpu_seconds, peak_mib)
+
+
+def backup(node: RunningNode, verb: str, *arguments: str | Path) -> Step:
+    before = measure({node.pid}).cpu_seconds
+    step = run_measured(node.software.command(f"backup_{verb}", *map(str, arguments)), node.environment)
+    return replace(step, cpu_seconds=step.cpu_seconds + measure({node.pid}).cpu_seconds - before)
 
 
 @contextmanager

@@ -21,7 +21,8 @@ TESTS = (
     "tests/unit/dataplane/transport/test_local.py",
     "tests/integration/engine/test_fast_reads.py",
 )
-FUZZ_TARGETS = ("shards", "coder")
+FUZZ_TARGETS = ("shards", "coder", "minio_codecs")
+_PACKAGES = ("anvil_cli", "dataplane")
 _FLAGS = "-g -fno-omit-frame-pointer -fno-wrapv -fsanitize=address,undefined -fno-sanitize-recover=all"
 _CHECK_MODULE = """
 import importlib, pathlib, sys
@@ -45,7 +46,9 @@ def _build(copy: Path) -> list[str]:
     subprocess.run(
         [sys.executable, "setup.py", "--quiet", "build_ext", "--inplace"], cwd=copy, env=environment, check=True
     )
-    return [f"dataplane.{file.parent.name}._{file.stem}" for file in copy.glob("dataplane/*/*.c")]
+    return [
+        f"{file.parts[-3]}.{file.parent.name}._{file.stem}" for name in _PACKAGES for file in copy.glob(f"{name}/*/*.c")
+    ]
 
 
 def _environment(reports: Path) -> dict[str, str]:

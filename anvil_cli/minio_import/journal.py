@@ -43,7 +43,6 @@ class EntityRecord:
 def open_migration_journal(folder: Path) -> Iterator[MigrationJournal]:
     busy = f"another import is using the journal in {folder}; wait until it ends"
     with open_database(folder / "identities.db", _SCHEMA) as database, locked_file(folder / "identities.lock", busy):
-        database.execute("DELETE FROM findings WHERE NOT is_lasting")
         yield MigrationJournal(database)
 
 
@@ -66,6 +65,10 @@ class MigrationJournal:
     def forget(self, entity: EntityName) -> None:
         self.records.pop(entity, None)
         self._database.execute("DELETE FROM entities WHERE kind = ? AND name = ?", entity)
+
+    def clear_findings(self) -> None:
+        """Remove the findings that a new run would make again."""
+        self._database.execute("DELETE FROM findings WHERE NOT is_lasting")
 
     def add_finding(self, outcome: ImportOutcome, name: object, detail: object) -> None:
         """Record a finding from any thread. Changes to objects are kept, because later runs do not see them."""

@@ -8,9 +8,10 @@ import json
 import zipfile
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 from anvil.s3.errors import FatalError, S3ResponseError
+from anvil.s3.request_signing import Credential
 from anvil_cli.minio_import.entities import (
     DOCUMENT,
     EXPIRATION,
@@ -25,7 +26,10 @@ from anvil_cli.minio_import.entities import (
     link_fields,
     status_field,
 )
+from anvil_cli.minio_volume.errors import parsing
+from anvil_cli.minio_volume.source import MinioVolume
 from anvil_cli.s3_import.minio_admin import MinioAdminClient
+from anvil_cli.s3_import.report import ImportOutcome, ImportReport
 from dataplane.access.policy.minio import effective_identity_policy, uses_user_name
 from dataplane.errors import MalformedPolicy
 
@@ -43,7 +47,55 @@ class SourceIdentities:
     """Whether the export was read with the root user's key."""
 
 
-def read_identities(admin: MinioAdminClient, fingerprint_key: str) -> SourceIdentities:
+class IdentitySource(Protocol):
+    def read(self, target_key: Credential) -> SourceIdentities:
+        """Read all identities, or raise `CommandFailed`. The target's key makes the fingerprints of secret keys."""
+
+    def root_key(self, identities: SourceIdentities, report: ImportReport) -> Credential | None:
+        """Return MinIO's root key, or report why it is unknown."""
+
+    def has_provider(self, kind: str) -> bool: ...
+
+
+@dataclass(frozen=True, slots=True)
+class ServerIdentities:
+    admin: MinioAdminClient
+
+    def read(self, target_key: Credential) -> SourceIdentities:
+        return _read_export(self.admin, target_key.secret_key)
+
+    def root_key(self, identities: SourceIdentities, report: ImportReport) -> Credential | None:
+        if identities.is_root:
+            return self.admin.credential
+        detail = "it cannot be checked with another key; import with the root key, or use --skip root-key"
+        report.add(ImportOutcome.LEFT_OUT, "root key", detail)
+        return None
+
+    def has_provider(self, kind: str) -> bool:
+        return any(each.get("enabled") for each in self.admin.get(f"idp-config/{kind}", sealed=True) or ())
+
+
+@dataclass(frozen=True, slots=True)
+class VolumeIdentities:
+    volume: MinioVolume
+
+    def read(self, target_key: Credential) -> SourceIdentities:
+        files = self.volume.configuration.identity_files()
+        with parsing("an identity"):
+            return parse_export(files, self.volume.secrets.root_user or target_key.access_key, target_key.secret_key)
+
+    def root_key(self, identities: SourceIdentities, report: ImportReport) -> Credential | None:
+        if (secrets := self.volume.secrets).root_user and secrets.root_password:
+            return Credential(secrets.root_user, secrets.root_password)
+        detail = "no volume holds it; to check that the target has it, set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD"
+        report.add(ImportOutcome.CHANGED, "root key", detail)
+        return None
+
+    def has_provider(self, kind: str) -> bool:
+        return kind in self.volume.configuration.providers()
+
+
+def _read_export(admin: MinioAdminClient, fingerprint_key: str) -> SourceIdentities:
     """Read all identities. Raises `FatalError` for an incomplete export, whose gaps would look like deletions."""
     try:
         archive = admin.request("GET", "export-iam")
@@ -113,7 +165,8 @@ def _service_account(account: dict[str, Any], users: dict[str, Any], root: str) 
     if _PROVIDER_CLAIMS & claims.keys():
         entity.refusal = f"its parent {parent} belongs to an identity provider; create the key again at the target"
     elif parent not in users and not belongs_to_root:
-        entity.refusal = f"its parent {parent} is not a MinIO user; if that is the root user, import with the root key"
+        advice = "if that is the root user, import with the root key, which a volume gets from MINIO_ROOT_USER"
+        entity.refusal = f"its parent {parent} is not a MinIO user; {advice}"
     elif belongs_to_root and uses_user_name(fields.get(DOCUMENT, "")):
         entity.refusal = "its policy depends on the root user's name, which differs here; use a fixed value instead"
     if '"admin:' in fields.get(DOCUMENT, "") or (belongs_to_root and fields[EXPIRATION]):

@@ -8,9 +8,9 @@ from typing import Final
 
 from anvil.s3.connection import S3Connection
 from anvil.s3.errors import CommandFailed, S3ResponseError
-from anvil_cli.s3.client import ObjectPath, S3Client
+from anvil_cli.s3.client import ObjectPath
 from anvil_cli.s3_import.context import ImportContext
-from anvil_cli.s3_import.documents import element, equivalent, read_text, read_xml, xml_text
+from anvil_cli.s3_import.documents import element, equivalent, read_xml, xml_text
 from anvil_cli.s3_import.journal import SettingRecord
 from anvil_cli.s3_import.policies import (
     PolicyTranslation,
@@ -21,6 +21,7 @@ from anvil_cli.s3_import.policies import (
 )
 from anvil_cli.s3_import.report import ImportConflict, ImportOutcome
 from anvil_cli.s3_import.settings import SettingsSync
+from anvil_cli.s3_import.stores import ImportSource, S3Store
 from dataplane.access.policy.minio import RawStatement
 
 _BLOCK: Final = "publicAccessBlock"
@@ -89,7 +90,7 @@ class AccessSync:
 
     def _read_policy(self) -> None:
         context = self._context
-        text = read_text(context.source, context.path, "policy")
+        text = context.source.document(context.path, "policy")
         if not self._is_migration:
             self._policy = translate_policy(text)
             if context.source_product.startswith("minio"):
@@ -169,7 +170,7 @@ class AccessSync:
                 "accept that with --skip policy"
             )
 
-    def _flags(self, store: S3Client) -> set[str]:
+    def _flags(self, store: ImportSource) -> set[str]:
         root = read_xml(store, self._context.path, _BLOCK)
         return {flag for flag in _FLAGS if root is not None and root.findtext(flag, "").lower() == "true"}
 
@@ -183,15 +184,16 @@ class AccessSync:
 
     def _detect_account_block(self) -> None:
         """Detect an account-wide public access block on AWS, which shows only in responses to anonymous requests."""
-        context = self._context
+        context, source = self._context, self._context.source
         if "RestrictPublicBuckets" in self._block or context.source_product.startswith("minio"):
             return
+        assert isinstance(source, S3Store)
         places = [
             ObjectPath(context.place.bucket, each.key)
             for prefix in self._policy.public_prefixes()
-            for each in islice(context.source.objects(ObjectPath(context.place.bucket, prefix)), _SAMPLES)
+            for each in islice(source.objects(ObjectPath(context.place.bucket, prefix)), _SAMPLES)
         ]
-        if places and all(map(self._refuses_anonymous, places)):
+        if places and all(_refuses_anonymous(source, place) for place in places):
             self._block.add("RestrictPublicBuckets")
             detail = (
                 "the source refuses anonymous reads that its policy allows, so RestrictPublicBuckets is on; "
@@ -199,12 +201,13 @@ class AccessSync:
             )
             context.report.add(ImportOutcome.CHANGED, context.setting_name(_BLOCK), detail)
 
-    def _refuses_anonymous(self, place: ObjectPath) -> bool:
-        anonymous = S3Connection(replace(self._context.source.connection.endpoint, credential=None))
-        try:
-            anonymous.request("HEAD", f"/{place}")
-        except S3ResponseError as error:
-            return error.http_status in (401, 403)
-        finally:
-            anonymous.close()
-        return False
+
+def _refuses_anonymous(store: S3Store, place: ObjectPath) -> bool:
+    anonymous = S3Connection(replace(store.connection.endpoint, credential=None))
+    try:
+        anonymous.request("HEAD", f"/{place}")
+    except S3ResponseError as error:
+        return error.http_status in (401, 403)
+    finally:
+        anonymous.close()
+    return False

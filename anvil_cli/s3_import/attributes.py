@@ -10,7 +10,7 @@ from urllib.parse import quote, urlencode
 
 from anvil.s3.protocol import legal_hold_body, retention_body, tagging_body
 from anvil_cli.s3.client import S3Client
-from anvil_cli.s3_import.documents import read_xml, write
+from anvil_cli.s3_import.documents import DocumentSource, read_xml, write
 from anvil_cli.s3_import.listing import ImportListingEntry
 
 ATTRIBUTE_NAMES: Final = ("hold", "retention", "tags")
@@ -30,7 +30,7 @@ class VersionAttributes:
     @classmethod
     def from_json(cls, text: str) -> VersionAttributes:
         tags, retention, hold = json.loads(text)
-        return cls(tuple(map(tuple, tags)), _unexpired(*retention) if retention else None, hold)
+        return cls(tuple(map(tuple, tags)), unexpired_retention(*retention) if retention else None, hold)
 
     def describe(self, name: str) -> str:
         if name == "hold":
@@ -49,7 +49,7 @@ class VersionAttributes:
         return headers
 
 
-def read_attributes(store: S3Client, version: ImportListingEntry, *, has_object_lock: bool) -> VersionAttributes:
+def read_attributes(store: DocumentSource, version: ImportListingEntry, *, has_object_lock: bool) -> VersionAttributes:
     """Read a version's tags, retention and legal hold from their subresources.
 
     HEAD is not used, because it follows links and silently omits what the caller may not read.
@@ -66,7 +66,9 @@ def read_attributes(store: S3Client, version: ImportListingEntry, *, has_object_
     hold = read_xml(store, path, "legal-hold", version.query)
     return VersionAttributes(
         tags,
-        None if retention is None else _unexpired(retention.findtext("Mode"), retention.findtext("RetainUntilDate")),
+        None
+        if retention is None
+        else unexpired_retention(retention.findtext("Mode"), retention.findtext("RetainUntilDate")),
         hold is not None and hold.findtext("Status") == "ON",
     )
 
@@ -87,7 +89,8 @@ def extends_retention(wanted: tuple[str, str] | None, present: tuple[str, str] |
     return wanted is not None and (present is None or (wanted[0] == present[0] and wanted[1] >= present[1]))
 
 
-def _unexpired(mode: str | None, until: str | None) -> tuple[str, str] | None:
+def unexpired_retention(mode: str | None, until: str | None) -> tuple[str, str] | None:
+    """Return a retention in the form of `VersionAttributes`, or None if it has ended. Raises ValueError."""
     if not mode or not until:
         return None
     end = datetime.fromisoformat(until).astimezone(UTC)

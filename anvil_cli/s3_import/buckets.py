@@ -10,7 +10,7 @@ from anvil.s3.errors import CommandFailed, FatalError, S3ResponseError
 from anvil.s3.protocol import read_buckets
 from anvil_cli.names import escape_unprintable
 from anvil_cli.output import CommandOutput
-from anvil_cli.s3.client import ObjectPath, S3Client
+from anvil_cli.s3.client import ObjectPath
 from anvil_cli.s3_import import omissions
 from anvil_cli.s3_import.access import AccessSync
 from anvil_cli.s3_import.context import ImportContext, ImportOptions
@@ -21,6 +21,7 @@ from anvil_cli.s3_import.key_sync import ImportBucketInfo, KeySync
 from anvil_cli.s3_import.listing import list_versions, source_versions
 from anvil_cli.s3_import.report import ImportOutcome, ImportReport
 from anvil_cli.s3_import.settings import PLAIN_SETTINGS, SettingsSync
+from anvil_cli.s3_import.stores import ImportSource, S3Store
 from anvil_cli.s3_import.version_copy import VersionCopier
 from anvil_cli.transfers.workers import TransferPool
 from dataplane.contracts.guards import ImportedVersion
@@ -36,8 +37,8 @@ SKIPPABLE_SETTINGS: Final = (
 
 
 def import_bucket(
-    source: S3Client,
-    target: S3Client,
+    source: ImportSource,
+    target: S3Store,
     place: ObjectPath,
     options: ImportOptions,
     *,
@@ -47,8 +48,7 @@ def import_bucket(
     """Import the bucket or prefix `place` and print a summary. Raise only errors that would affect every bucket."""
     report = ImportReport(output, place.bucket, options.record_finding)
     try:
-        listing = {"list-type": "2", "max-keys": "1", "prefix": place.key}
-        product = source.connection.request("GET", f"/{place.bucket}", listing).header("server").lower()
+        product = source.product(place)
         if options.is_minio_migration:
             product = "minio"  # A proxy may have replaced the header.
         with open_journal(journal_folder(options.journal_folder, source, target), place.bucket) as journal:
@@ -62,24 +62,16 @@ def import_bucket(
 
 
 def report_deleted_buckets(
-    source: S3Client, target: S3Client, listed: list[str], options: ImportOptions, output: CommandOutput
+    source: ImportSource, target: S3Store, listed: list[str], options: ImportOptions, output: CommandOutput
 ) -> None:
     """Report the imported buckets that the source has deleted. An import never deletes a bucket."""
     journals = journal_paths(journal_folder(options.journal_folder, source, target))
     for bucket in sorted(journals.keys() - listed):
-        if _is_missing(source, bucket) and not _is_missing(target, bucket):
+        if source.is_missing(bucket) and not target.is_missing(bucket):
             report = ImportReport(output, bucket, options.record_finding)
             detail = f"delete the bucket at the target, or keep it and remove its journal {journals[bucket]}"
             report.add(ImportOutcome.GONE, bucket, detail)
             report.summarize()
-
-
-def _is_missing(store: S3Client, bucket: str) -> bool:
-    try:
-        store.connection.request("HEAD", f"/{bucket}")
-    except S3ResponseError as error:
-        return error.http_status == 404
-    return False
 
 
 def _import(context: ImportContext) -> None:
@@ -112,8 +104,8 @@ def _import(context: ImportContext) -> None:
         "Enabled" not in (settings.read(context.target, "versioning") or ""),
         access.allows_anyone,
     )
-    listings = source_versions(context.source, context.place), list_versions(context.target, context.place)
-    context.journal.load(*listings, source_has_versions=source_has_versions)
+    wanted = source_versions(context.source.listing(context.place, context.report))
+    context.journal.load(wanted, list_versions(context.target, context.place), source_has_versions=source_has_versions)
     settings.copy_quota(only_if_raised=True)
     settings.wait_until_effective()
     _sync_objects(context, KeySync(context, facts, VersionCopier(context, encryption), left_out))
@@ -122,11 +114,12 @@ def _import(context: ImportContext) -> None:
         settings.copy(name)
     settings.copy_lifecycle()  # Rules must not act on a key whose history is incomplete.
     settings.copy_quota()  # MinIO enforces quotas with a delay, so a bucket can hold more than its quota.
+    settings.copy_notifications()
     access.after_objects()
     left_out.report_settings()
 
 
-def _has_object_lock(store: S3Client, path: str) -> bool:
+def _has_object_lock(store: ImportSource, path: str) -> bool:
     root = read_xml(store, path, "object-lock")
     return root is not None and root.findtext("ObjectLockEnabled") == "Enabled"
 

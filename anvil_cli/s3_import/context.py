@@ -5,9 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
-from anvil_cli.s3.client import ObjectPath, S3Client
+from anvil_cli.s3.client import ObjectPath
 from anvil_cli.s3_import.journal import ImportJournal
 from anvil_cli.s3_import.report import FindingRecorder, ImportReport
+from anvil_cli.s3_import.stores import ImportSource, S3Store
 from anvil_cli.transfers.workers import TransferPool
 
 
@@ -22,13 +23,15 @@ class ImportOptions:
     """The names of the bucket settings that are not imported."""
     is_minio_migration: bool = False
     """Whether to import quotas too, and to reproduce MinIO's access rules for the imported users."""
+    keeps_notifications: bool = False
+    """Whether to import notification rules, because the source has stopped and no longer serves their receivers."""
     record_finding: FindingRecorder | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class ImportContext:
-    source: S3Client
-    target: S3Client
+    source: ImportSource
+    target: S3Store
     place: ObjectPath
     """The bucket and prefix to import."""
     options: ImportOptions

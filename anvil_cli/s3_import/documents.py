@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Hashable, Mapping
-from typing import Final
+from typing import Final, Protocol
 from xml.etree.ElementTree import Element, SubElement, tostring
 
 from anvil.s3.errors import CommandFailed, MalformedResponse, S3ResponseError
@@ -14,6 +14,10 @@ from anvil_cli.s3.client import S3Client
 _NO_OBJECT: Final = ("NoSuchBucket", "NoSuchKey", "NoSuchVersion")
 _NO_DOCUMENT: Final = ("NoSuchObjectLockConfiguration", "NotImplemented", "UnsupportedOperation")
 """The error codes that some stores send with status 400 for an absent or unsupported document."""
+
+
+class DocumentSource(Protocol):
+    def document(self, path: str, name: str, query: Mapping[str, str] | None = None) -> str | None: ...
 
 
 def read_text(store: S3Client, path: str, name: str, query: Mapping[str, str] | None = None) -> str | None:
@@ -33,9 +37,9 @@ def read_text(store: S3Client, path: str, name: str, query: Mapping[str, str] | 
         raise CommandFailed(f"the document ?{name} is not UTF-8: {error}") from error
 
 
-def read_xml(store: S3Client, path: str, name: str, query: Mapping[str, str] | None = None) -> Element | None:
+def read_xml(store: DocumentSource, path: str, name: str, query: Mapping[str, str] | None = None) -> Element | None:
     """Return a setting as XML without namespaces. Some stores send an empty document instead of a 404."""
-    text = read_text(store, path, name, query)
+    text = store.document(path, name, query)
     root = None if text is None else parse(text)
     if root is None or not "".join(root.itertext()).strip():
         return None

@@ -14,7 +14,7 @@ from anvil_cli.s3_import.documents import element, read_xml, xml_text
 from anvil_cli.s3_import.report import ImportOutcome
 
 SSE: Final = "x-amz-server-side-encryption"
-_KEY: Final = "x-amz-server-side-encryption-aws-kms-key-id"
+KMS_KEY: Final = "x-amz-server-side-encryption-aws-kms-key-id"
 _BUCKET_KEY: Final = "x-amz-server-side-encryption-bucket-key-enabled"
 _DEFAULT: Final = "Rule/ApplyServerSideEncryptionByDefault"
 
@@ -74,7 +74,7 @@ class EncryptionMapper:
     def headers(self, place: ObjectPath, reply: BufferedResponse, changes: list[str]) -> dict[str, str]:
         """Return the headers for the copy of the object that `reply` describes, and add to `changes` what differs."""
         if uses_kms(reply):
-            wanted = {_KEY: self._target_key(reply.header(_KEY), place), _BUCKET_KEY: reply.header(_BUCKET_KEY)}
+            wanted = {KMS_KEY: self._target_key(reply.header(KMS_KEY), place), _BUCKET_KEY: reply.header(_BUCKET_KEY)}
             return {SSE: reply.header(SSE)} | {name: value for name, value in wanted.items() if value}
         if self._target_default is None:
             if reply.header(SSE):
@@ -105,7 +105,7 @@ class EncryptionMapper:
         """
         target = self._context.target
         try:
-            upload = target.start_upload(place, {SSE: "aws:kms", _KEY: f"alias/{name}"})
+            upload = target.start_upload(place, {SSE: "aws:kms", KMS_KEY: f"alias/{name}"})
         except S3ResponseError as error:
             if error.code == "KMS.NotFoundException":
                 return False

@@ -20,9 +20,10 @@ from typing import Any, Final
 from urllib.parse import quote, unquote
 
 from anvil.s3.errors import FatalError
-from anvil_cli.s3.client import ObjectPath, S3Client
+from anvil_cli.s3.client import ObjectPath
 from anvil_cli.s3_import.attributes import VersionAttributes
 from anvil_cli.s3_import.listing import TICK, ImportListingEntry, SourceVersion
+from anvil_cli.s3_import.stores import ImportSource
 from dataplane.contracts.guards import ObservedVersion
 
 _FORMAT: Final = 1
@@ -82,9 +83,8 @@ class SettingRecord:
     refused: Sequence[str] = ()
 
 
-def journal_folder(root: Path, source: S3Client, target: S3Client) -> Path:
-    urls = [store.connection.endpoint.url.rstrip("/") for store in (source, target)]
-    return root / hashlib.sha256(json.dumps(urls).encode()).hexdigest()[:16]
+def journal_folder(root: Path, source: ImportSource, target: ImportSource) -> Path:
+    return root / hashlib.sha256(json.dumps([source.identity, target.identity]).encode()).hexdigest()[:16]
 
 
 def journal_paths(folder: Path) -> dict[str, Path]:

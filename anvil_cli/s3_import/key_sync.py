@@ -15,7 +15,6 @@ from anvil_cli.s3_import.attributes import (
     ATTRIBUTE_NAMES,
     VersionAttributes,
     extends_retention,
-    read_attributes,
     write_attribute,
 )
 from anvil_cli.s3_import.context import ImportContext
@@ -25,7 +24,7 @@ from anvil_cli.s3_import.listing import NULL, TICK, ImportListingEntry, SourceVe
 from anvil_cli.s3_import.omissions import OmissionReporter
 from anvil_cli.s3_import.report import ImportConflict, ImportOutcome
 from anvil_cli.s3_import.version_copy import VersionCopier
-from anvil_cli.s3_import.version_reader import VersionReader
+from anvil_cli.s3_import.version_reader import content_digest
 from dataplane.contracts.guards import ImportedVersion
 from dataplane.contracts.objects import NULL_VERSION
 from dataplane.metadata.records.version_ids import id_timestamp
@@ -165,8 +164,8 @@ class KeySync:
                 )
             self._copy(version, copy)
             return
-        needs_kms = listed.size and uses_kms(VersionReader(context.source, listed).head())
-        if needs_kms and not uses_kms(VersionReader(context.target, copy).head()):
+        needs_kms = listed.size and uses_kms(context.source.reader(listed).head())
+        if needs_kms and not uses_kms(context.target.reader(copy).head()):
             raise ImportConflict("the source has SSE-KMS and the copy does not; delete the copy and import again")
         if copy.version_id != listed.version_id:
             context.report.add(ImportOutcome.CHANGED, listed, f"its version id is {copy.version_id}")
@@ -196,10 +195,8 @@ class KeySync:
         if copy.version_id == NULL and copy.observed.modified != listed.observed.modified:
             return False
         # Encryption or other parts may have changed the ETag when it was imported.
-        return (
-            VersionReader(self.context.source, listed).digest()
-            == VersionReader(self.context.target, copy, copy.etag).digest()
-        )
+        source, target = self.context.source, self.context.target
+        return content_digest(source.reader(listed)) == content_digest(target.reader(copy, copy.etag))
 
     def _merge_attributes(self, record: CopyRecord, copy: ImportListingEntry, wanted: VersionAttributes) -> None:
         """Apply each attribute that changed at the source, unless it also changed at the target."""
@@ -278,7 +275,7 @@ class KeySync:
         context = self.context
         original = replace(copy, version_id=record.source_id, needs_id=self.facts.source_has_versions)
         try:
-            VersionReader(context.source, original).head()
+            context.source.reader(original).head()
         except NotFoundError:
             pass
         else:
@@ -311,10 +308,10 @@ class KeySync:
         return copy.version_id == NULL and self.facts.target_overwrites_null
 
     def _source_attributes(self, version: ImportListingEntry) -> VersionAttributes:
-        return read_attributes(self.context.source, version, has_object_lock=self.facts.source_has_lock)
+        return self.context.source.attributes(version, has_object_lock=self.facts.source_has_lock)
 
     def _target_attributes(self, copy: ImportListingEntry) -> VersionAttributes:
-        return read_attributes(self.context.target, copy, has_object_lock=self.facts.target_has_lock)
+        return self.context.target.attributes(copy, has_object_lock=self.facts.target_has_lock)
 
 
 def _record(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from itertools import groupby
@@ -63,9 +63,9 @@ class SourceVersion:
     """The id to use if the source's version id cannot be preserved. Earlier releases used it for every version."""
 
 
-def source_versions(store: S3Client, place: ObjectPath) -> Iterator[SourceVersion]:
-    """Yield each version under `place` with its id and timestamp at the target. May raise `CommandFailed`."""
-    for _, group in groupby(list_versions(store, place), key=lambda each: (each.place.key, each.modified)):
+def source_versions(listing: Iterable[ImportListingEntry]) -> Iterator[SourceVersion]:
+    """Yield each listed version with its id and timestamp at the target."""
+    for _, group in groupby(listing, key=lambda each: (each.place.key, each.modified)):
         previous: datetime | None = None
         for position, version in enumerate(reversed(list(group))):  # Stores list the newest version first.
             derived = derived_id(version.modified + position * TICK, f"{version.place} {version.version_id}")

@@ -9,7 +9,6 @@ from anvil.s3.errors import CommandFailed, FatalError
 from anvil_cli.s3_import.context import ImportContext
 from anvil_cli.s3_import.documents import read_xml
 from anvil_cli.s3_import.listing import ImportListingEntry
-from anvil_cli.s3_import.minio_admin import MinioAdminClient
 from anvil_cli.s3_import.report import ImportOutcome
 
 _NOT_COPIED: Final = {
@@ -43,8 +42,9 @@ class OmissionReporter:
 
     def report_settings(self) -> None:
         context = self._context
+        handled = context.options.skip | ({"notification"} if context.options.keeps_notifications else set())
         for name, (sign, reason) in _NOT_COPIED.items():
-            if name not in context.options.skip:
+            if name not in handled:
                 with context.report.attempt(context.setting_name(name)):
                     root = read_xml(context.source, context.path, name)
                     if root is not None and root.find(sign) is not None:
@@ -84,7 +84,7 @@ class OmissionReporter:
     def _report_quota(self) -> None:
         context, name = self._context, self._context.setting_name("quota")
         try:
-            size = MinioAdminClient(context.source).quota(context.place.bucket)
+            size = context.source.quota(context.place.bucket)
         except FatalError:
             raise
         except CommandFailed as error:

@@ -28,6 +28,8 @@ class ImportOutcome(enum.Enum):
     KEPT = "kept"
     """The item was left alone because it changed at the target and not at the source."""
     TARGET_ONLY = "only at the target"
+    LEFTOVER = "ignored as leftovers"
+    """The files on a volume belong to nothing that its server would serve."""
     LEFT_OUT = "left out"
     CONFLICT = "in conflict"
     GONE = "deleted at the source"
@@ -57,6 +59,9 @@ class ImportReport:
     def count(self, outcome: ImportOutcome) -> None:
         with self._lock:
             self._counts[outcome] += 1
+
+    def has(self, outcome: ImportOutcome) -> bool:
+        return self._counts[outcome] > 0
 
     def add(self, outcome: ImportOutcome, name: object, detail: object) -> None:
         """Count a finding and print it. `detail` may contain text from the source."""

@@ -9,15 +9,16 @@ from typing import Final, TypeVar
 from xml.etree.ElementTree import Element
 
 from anvil.s3.errors import S3ResponseError
-from anvil_cli.s3.client import ObjectPath, S3Client
+from anvil_cli.s3.client import ObjectPath
 from anvil_cli.s3_import.context import ImportContext
-from anvil_cli.s3_import.documents import canonical, element, equivalent, parse, read_text, read_xml, write, xml_text
+from anvil_cli.s3_import.documents import canonical, element, equivalent, parse, read_xml, write, xml_text
 from anvil_cli.s3_import.encryption import default_encryption_xml
 from anvil_cli.s3_import.journal import SettingRecord
 from anvil_cli.s3_import.lifecycle import lifecycle_text, rule_name, translate_rules
 from anvil_cli.s3_import.listing import list_versions
 from anvil_cli.s3_import.minio_admin import MinioAdminClient
 from anvil_cli.s3_import.report import ImportConflict, ImportOutcome
+from anvil_cli.s3_import.stores import ImportSource
 
 Part = TypeVar("Part")
 
@@ -35,12 +36,12 @@ class SettingsSync:
         self._bucket_created = bucket_created
         self._effective_at = 0.0
 
-    def read(self, store: S3Client, name: str) -> str | None:
+    def read(self, store: ImportSource, name: str) -> str | None:
         """Return a setting in a form that is comparable across stores, or None if it is as in a new bucket."""
         if name == "policy":
-            return read_text(store, self._context.path, name)
+            return store.document(self._context.path, name)
         if name == "quota":
-            size = MinioAdminClient(store).quota(self._context.place.bucket)
+            size = store.quota(self._context.place.bucket)
             return str(size) if size else None
         root = read_xml(store, self._context.path, name)
         if root is None or (name == "object-lock" and root.find("Rule/DefaultRetention/Mode") is None):
@@ -180,6 +181,20 @@ class SettingsSync:
                 for detail in translated.left_out:
                     context.report.add(ImportOutcome.LEFT_OUT, label, detail)
 
+    def copy_notifications(self) -> None:
+        """Copy the rules whose receivers the target knows. This comes after the objects, which must send no events."""
+        context = self._context
+        if not context.options.keeps_notifications or "notification" in context.options.skip:
+            return
+        with context.report.attempt(context.setting_name("notification")):
+            root = read_xml(context.source, context.path, "notification")
+            rules = [] if root is None else list(root)
+
+            def apply() -> list[str]:
+                return self.write_parts("notification", [], rules, _notification_text, _receiver)
+
+            self.sync("notification", _notification_text(rules) if rules else None, apply)
+
     def _without_new_rules(self, rules: list[Element]) -> list[Element]:
         """Withhold new rules if they would delete the target's own objects. Removed rules are removed anyway."""
         context = self._context
@@ -195,3 +210,11 @@ class SettingsSync:
             context.report.add_error(context.setting_name("lifecycle"), error)
             return known
         return rules
+
+
+def _notification_text(rules: list[Element]) -> str:
+    return xml_text(element("NotificationConfiguration", *rules))
+
+
+def _receiver(rule: Element) -> str:
+    return f"the rule for {rule.findtext('Queue', 'an unknown receiver')} needs that target's MINIO_NOTIFY_* variables"

@@ -6,7 +6,7 @@ import base64
 import hashlib
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import takewhile
 from typing import Final
@@ -19,7 +19,7 @@ from anvil_cli.s3.part_plan import plan_parts
 from anvil_cli.s3_import.attributes import VersionAttributes
 from anvil_cli.s3_import.context import ImportContext
 from anvil_cli.s3_import.encryption import SSE, EncryptionMapper, uses_kms
-from anvil_cli.s3_import.listing import ImportListingEntry, list_versions
+from anvil_cli.s3_import.listing import ImportListingEntry
 from anvil_cli.s3_import.object_headers import (
     SourceChecksum,
     checksum_of,
@@ -27,7 +27,7 @@ from anvil_cli.s3_import.object_headers import (
     is_supported,
     stored_headers,
 )
-from anvil_cli.s3_import.version_reader import BLOCK_BYTES, WITH_CHECKSUM, SourcePart, VersionReader, part_count
+from anvil_cli.s3_import.version_reader import BLOCK_BYTES, SourcePart, VersionReader, part_count
 from anvil_cli.transfers.download import is_md5
 from dataplane.contracts.guards import ImportedVersion
 from dataplane.metadata.records.import_header import format_import_header
@@ -48,6 +48,7 @@ class VersionCopyResult:
 @dataclass(frozen=True, slots=True)
 class _Transfer:
     reader: VersionReader
+    etag: str
     reply: BufferedResponse
     """The source's description of the version."""
     headers: dict[str, str]
@@ -83,20 +84,23 @@ class VersionCopier:
             result.left_out.append(f"the source does not send {missing} of its metadata entries")
         headers = stored_headers(reply, version.size, result.changes) | attributes.headers()
         headers |= self.encryption.headers(version.place, reply, result.changes)
-        reader = VersionReader(self.context.source, version, reply.header("etag").strip('"'))
-        transfer = _Transfer(reader, reply, headers, commit, result)
+        etag = reply.header("etag").strip('"')
+        reader = self.context.source.reader(version, etag)
+        if uses_kms(reply) and reader.has_stable_etag:
+            commit = {IMPORT_OF: format_import_header(replace(imported, etag=etag))}
+        transfer = _Transfer(reader, etag, reply, headers, commit, result)
         in_parts = part_count(version.etag) or version.size > _MAX_PUT_BYTES
         result.etag = (self._put_parts(transfer) if in_parts else self._put_whole(transfer, body)).strip('"')
-        if result.etag != version.etag:
+        if version.etag and result.etag != version.etag:
             result.changes.append(f"its ETag is {result.etag} instead of {version.etag}")
         return result
 
     def _open(self, version: ImportListingEntry) -> tuple[BufferedResponse, bytes | None]:
         """Return the version's headers, and its content if that is one block."""
-        reader = VersionReader(self.context.source, version)
+        reader = self.context.source.reader(version)
         try:
             if 0 < version.size <= BLOCK_BYTES and not part_count(version.etag):
-                return reader.get(version.size, WITH_CHECKSUM)
+                return reader.whole()
             return reader.head(), None if version.size else b""
         except NotFoundError as error:
             reason = "it was deleted during the import" + ("" if version.size else ", or is a link to a missing object")
@@ -115,23 +119,25 @@ class VersionCopier:
             return True
         # A proxy may hide the Server header. A link then shows as a listed empty version that returns content.
         is_followed = object_from_headers(version.place.key, reply).size > 0
-        listed = list_versions(self.context.source, version.place)
+        if not is_followed:
+            return False
+        listed = self.context.source.listing(version.place, self.context.report)
         same_key = takewhile(lambda each: each.place == version.place, listed)
-        return is_followed and any((each.modified, each.size) == (version.modified, 0) for each in same_key)
+        return any((each.modified, each.size) == (version.modified, 0) for each in same_key)
 
     def _put_whole(self, transfer: _Transfer, content: bytes | None) -> str:
         reader, version = transfer.reader, transfer.reader.version
         headers = transfer.headers | transfer.commit
         checksum = _usable_checksum(transfer, lambda found: not found.is_composite)
         headers |= checksum.header if checksum else {}
-        has_md5 = is_md5(reader.etag) and not uses_kms(transfer.reply)
+        has_md5 = reader.has_content_etag and is_md5(transfer.etag) and not uses_kms(transfer.reply)
         body: Body = partial(reader.blocks, 0, version.size) if content is None else content
         if content is not None:
-            if len(content) != version.size or (has_md5 and _md5(content) != reader.etag):
+            if len(content) != version.size or (has_md5 and _md5(content) != transfer.etag):
                 raise CommandFailed(_DAMAGED)
             headers |= content_md5(content)
         elif has_md5:
-            headers["content-md5"] = base64.b64encode(bytes.fromhex(reader.etag)).decode()
+            headers["content-md5"] = base64.b64encode(bytes.fromhex(transfer.etag)).decode()
         return self.context.target.put(version.place, body, version.size, headers).header("etag")
 
     def _put_parts(self, transfer: _Transfer) -> str:
@@ -150,7 +156,8 @@ class VersionCopier:
         try:
             sent = workers.parts(partial(self._put_part, reader, upload), parts)
             # Stores differ in how they compute the ETag of an encrypted multipart object.
-            if layout and not transfer.reply.header(SSE) and multipart_etag([md5 for _, md5 in sent]) != reader.etag:
+            is_comparable = layout and reader.has_content_etag and not transfer.reply.header(SSE)
+            if is_comparable and multipart_etag([md5 for _, md5 in sent]) != transfer.etag:
                 raise CommandFailed(_DAMAGED)
             return target.complete_upload(upload, [part for part, _ in sent], commit)
         except BaseException:

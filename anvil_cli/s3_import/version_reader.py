@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from http.client import HTTPResponse
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
 
 from anvil.s3.connection import BufferedResponse
 from anvil.s3.errors import CommandFailed, FatalError, S3ResponseError
@@ -20,7 +20,7 @@ from anvil_cli.transfers.workers import TransferPool
 
 BLOCK_BYTES: Final = 8 << 20
 """The maximum amount of content that a thread holds in memory."""
-WITH_CHECKSUM: Final = {"x-amz-checksum-mode": "ENABLED"}
+_WITH_CHECKSUM: Final = {"x-amz-checksum-mode": "ENABLED"}
 _MULTIPART_ETAG: Final = re.compile(r"[0-9a-f]{32}-([1-9][0-9]{0,4})")
 
 
@@ -39,18 +39,54 @@ def part_count(etag: str) -> int:
     return int(match[1]) if match and int(match[1]) <= MAX_PARTS else 0
 
 
+class VersionReader(Protocol):
+    @property
+    def version(self) -> ImportListingEntry: ...
+
+    @property
+    def has_content_etag(self) -> bool:
+        """Whether an ETag that looks like a digest of the content is one, apart from those of encrypted objects."""
+
+    @property
+    def has_stable_etag(self) -> bool:
+        """Whether listings and reads agree on the ETag of an SSE-KMS object, so that its copy can keep it."""
+
+    def head(self) -> BufferedResponse:
+        """Return the version's S3 headers with its checksum. Raises `NotFoundError`."""
+
+    def whole(self) -> tuple[BufferedResponse, bytes]:
+        """Return the headers and the content of a version that is at most one block."""
+
+    def blocks(self, start: int, length: int) -> Iterator[bytes]: ...
+
+    def parts(self, workers: TransferPool) -> list[SourcePart] | None:
+        """Return the parts of a multipart object, or None if the store does not report them."""
+
+
+def content_digest(reader: VersionReader) -> bytes:
+    digest = hashlib.sha256()
+    for block in reader.blocks(0, reader.version.size):
+        digest.update(block)
+    return digest.digest()
+
+
 @dataclass(frozen=True, slots=True)
-class VersionReader:
+class S3VersionReader:
     store: S3Client
     version: ImportListingEntry
     etag: str = ""
     """The expected ETag. If it is set, requests fail once the version's content changes."""
+    has_content_etag: bool = True
+    has_stable_etag: bool = False
 
     def head(self, **query: str) -> BufferedResponse:
-        path, headers = f"/{self.version.place}", WITH_CHECKSUM | self._condition
+        path, headers = f"/{self.version.place}", _WITH_CHECKSUM | self._condition
         return self.store.connection.request("HEAD", path, self.version.query | query, headers=headers)
 
-    def get(self, length: int, headers: Mapping[str, str]) -> tuple[BufferedResponse, bytes]:
+    def whole(self) -> tuple[BufferedResponse, bytes]:
+        return self._get(self.version.size, _WITH_CHECKSUM)
+
+    def _get(self, length: int, headers: Mapping[str, str]) -> tuple[BufferedResponse, bytes]:
         """Send a GET for the version, and return the response and at most `length` + 1 bytes of its body."""
         body = b""
 
@@ -65,19 +101,12 @@ class VersionReader:
     def blocks(self, start: int, length: int) -> Iterator[bytes]:
         for position in range(start, start + length, BLOCK_BYTES):
             span = PartRange(0, position, min(BLOCK_BYTES, start + length - position))
-            _, block = self.get(span.length, {"range": span.range})
+            _, block = self._get(span.length, {"range": span.range})
             if len(block) != span.length:
                 raise CommandFailed(f"the store sent {len(block):,} bytes for the range {span.range}")
             yield block
 
-    def digest(self) -> bytes:
-        digest = hashlib.sha256()
-        for block in self.blocks(0, self.version.size):
-            digest.update(block)
-        return digest.digest()
-
     def parts(self, workers: TransferPool) -> list[SourcePart] | None:
-        """Return the parts of a multipart object, or None if the store does not report them."""
         try:
             found = workers.parts(self._part, range(1, part_count(self.etag) + 1))
         except FatalError:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
 from urllib.parse import parse_qsl, unquote
 
@@ -122,3 +123,12 @@ def _with_pool_options(options: dict[str, Any], pool_size: int) -> dict[str, Any
         "connection_class": TimeoutConnection,
     }
     return {**SERVER_OPTIONS, **options, "pool": pool}
+
+
+def configure_django_databases(urls: Mapping[str, str]) -> None:
+    """Reconfigure Django's connections in a process that set up Django before the database URLs were known."""
+    from django.db import connections  # noqa: PLC0415
+
+    connections.close_all()
+    for alias, url in urls.items():
+        connections.settings[alias].update(django_database(url))

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from anvil_durability.drive_calls import describe_os_error
 from anvil_durability.node_state.survey import StorageSurvey
-from anvil_durability.storage_layout import StorageError, StorageLayout
+from anvil_durability.storage_layout import NESTED_STORE, StorageError, StorageLayout
 
 ACCEPT_FLAG = "--accept-data-loss"
 EXTERNAL_DATABASE_HINT = "If the node has its own PostgreSQL, set GLOBAL_DATABASE_URL and REGIONAL_DATABASE_URL."
@@ -111,3 +111,13 @@ def database_lost_message(reason: str) -> str:
 
 def _join_paths(paths: Sequence[Path]) -> str:
     return ", ".join(map(str, paths))
+
+
+def refuse_outer_directories(survey: StorageSurvey) -> None:
+    """Raise `StorageError` if a new node would start beside the store of an imported volume, without its objects."""
+    for path, facts in survey.found.items():
+        if not facts.was_used and facts.has_nested_store:
+            raise StorageError(
+                f"The node's store is {path / NESTED_STORE}, because {path} was a volume of MinIO. Start the node with "
+                "`anvil server`, or give that subdirectory in STORAGE_PATH."
+            )

@@ -12,7 +12,7 @@ from anvil_durability.databases.mirrors.directory import MirrorDirectory
 from anvil_durability.databases.postgres import is_initialized
 from anvil_durability.drive_calls import DriveTimeout, call_on_drives, describe_os_error, probe_writes
 from anvil_durability.node_state.record import NodeRecord, read_record
-from anvil_durability.storage_layout import StorageLayout
+from anvil_durability.storage_layout import NESTED_STORE, StorageLayout
 from dataplane.contracts.storage import DriveType
 from dataplane.shards.store.identity import IDENTITY_FILE, NotAStore, read_identity
 
@@ -33,6 +33,7 @@ class StoragePathInfo:
     device: int
     free_bytes: int
     is_read_only: bool
+    has_nested_store: bool = False
 
 
 def inspect_path(path: Path) -> StoragePathInfo:
@@ -53,6 +54,7 @@ def inspect_path(path: Path) -> StoragePathInfo:
         device=path.stat().st_dev,
         free_bytes=space.f_bavail * space.f_frsize,
         is_read_only=bool(space.f_flag & os.ST_RDONLY),
+        has_nested_store=store_id is None and os.access(path / NESTED_STORE / IDENTITY_FILE, os.F_OK),
     )
 
 

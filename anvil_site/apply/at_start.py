@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import logging
+import os
 
 from anvil.s3.text_files import UnreadableText
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.options import Options
+from anvil_site.configuration.provisioning_options import IMPORTING_VARIABLE
 from control.services.origin import AuditOrigin
 
 logger = logging.getLogger(__name__)
@@ -14,7 +16,7 @@ logger = logging.getLogger(__name__)
 
 def apply_at_start(options: Options, origin: AuditOrigin) -> None:
     """Raises `InvalidOptions` or `DomainError`."""
-    if options.apply_file is None:
+    if options.apply_file is None or IMPORTING_VARIABLE in os.environ:
         return
     from anvil_site.apply.tenants import apply_file  # noqa: PLC0415 - it loads the S3 gateway
 

@@ -156,7 +156,7 @@ def _with_root_user(environ: dict[str, str]) -> dict[str, str]:
     if all(is_option_set(variable, environ) for variable in ("ROOT_USER", "ROOT_PASSWORD")):
         return environ
     for pair in ROOT_PAIRS:
-        name, password = (_read_secret(environ, variable) for variable in pair)
+        name, password = (read_secret(environ, variable) for variable in pair)
         if bool(name) != bool(password):
             present, missing = pair if name else pair[::-1]
             raise InvalidOptions([f"{missing} is missing: {present} is set, and the root user needs both"])
@@ -167,7 +167,7 @@ def _with_root_user(environ: dict[str, str]) -> dict[str, str]:
     return environ
 
 
-def _read_secret(environ: Mapping[str, str], variable: str) -> str:
+def read_secret(environ: Mapping[str, str], variable: str) -> str:
     """Return a variable or the content of its file. A relative file name may be that of a Docker secret."""
     value = environ.get(variable, "").strip()
     if not (name := environ.get(f"{variable}_FILE")):

@@ -158,7 +158,7 @@ VARIABLES: Final = (
     _unenforced(
         "KMS_SECRET_KEY KMS_SECRET_KEY_FILE",
         "Objects are encrypted with the server key, which is generated and stored with the data unless you set "
-        "`ANVIL_SECRET_ENCRYPTION_KEY` before the first start.",
+        "`ANVIL_SECRET_ENCRYPTION_KEY` before the first start. This key only decrypts what is imported from MinIO.",
     ),
     _unenforced(
         "KMS_KES_* KMS_SERVER KMS_ENCLAVE KMS_API_KEY KMS_SSE_KEY KMS_REPLICATE_KEYID",

@@ -14,6 +14,8 @@ from control.naming import validate_new_bucket_name
 from dataplane.access.key_rules import validate_secret_key, validate_user_name
 from dataplane.errors import InvalidArgument, InvalidBucketName
 
+IMPORTING_VARIABLE: Final = "ANVIL_INTERNAL_IMPORTING"
+"""The variable that marks the private node of IMPORT_MINIO. It is never ready, and creates no buckets of its own."""
 ANONYMOUS_ACCESS: Final = ("none", "private", "download", "upload", "public")
 
 
@@ -68,6 +70,13 @@ class ProvisioningOptions(MonitoringOptions):
         "",
         "Buckets to create before the node is ready, such as media,static:download. The policies download, upload and "
         "public allow anonymous access. Existing buckets are not changed.",
+    )
+    import_minio: str = option(
+        "IMPORT_MINIO",
+        kinds.choice("false", "true", "partial"),
+        "false",
+        "Whether `anvil server` imports the data that MinIO has left in its directories before it opens its ports. "
+        "With true, it exits if anything cannot be imported. With partial, it names that and serves the rest.",
     )
     apply_file: Path | None = option(  # noqa: RUF009 - a path is immutable
         "APPLY_FILE",

@@ -9,14 +9,13 @@ from __future__ import annotations
 import functools
 import os
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from anvil_durability.cluster.membership import ClusterFiles
 from anvil_durability.databases.binaries import select_binaries
 from anvil_durability.databases.configured_urls import urls_by_alias
-from anvil_durability.databases.database_urls import django_database
 from anvil_durability.databases.db_router import REGIONAL_ALIAS, URL_VARIABLES
 from anvil_durability.databases.mirrors.status import read_database_status
 from anvil_durability.databases.postgres import (
@@ -27,7 +26,7 @@ from anvil_durability.databases.postgres import (
 )
 from anvil_durability.node_state.primary_store import find_layout, survey_for_command
 from anvil_durability.node_state.startup_checks import refuse_lost_membership
-from anvil_durability.storage_layout import StorageLayout
+from anvil_durability.storage_layout import NESTED_STORE, StorageLayout
 from anvil_site.configuration.option_sources import SECRETS_OPTIONAL_VARIABLE, load_options
 from anvil_site.configuration.options import Options
 from anvil_site.configuration.sign_in_setup import sign_in_config
@@ -86,6 +85,8 @@ def _run_database(options: Options, *, may_create: bool) -> tuple[StorageLayout,
     if is_unused(options.storage_paths):
         # If the path is a mistake, a new empty database would give misleading results.
         root = options.storage_paths[0]
+        if (root / NESTED_STORE).is_dir():
+            raise StorageNotInitialized(f"{root} was a volume of MinIO. Set STORAGE_PATH to {root / NESTED_STORE}.")
         if not may_create:
             named = "" if os.environ.get("STORAGE_PATH") else ", which is the default here"
             raise StorageNotInitialized(
@@ -104,15 +105,6 @@ def use_embedded(layout: StorageLayout, global_url: str, regional_url: str) -> O
     os.environ["REGIONAL_DATABASE_URL"] = regional_url
     os.environ.update(seeds)
     return load_options(os.environ)
-
-
-def configure_django_databases(urls: Mapping[str, str]) -> None:
-    """Reconfigure Django's connections in a process that set up Django before the database URLs were known."""
-    from django.db import connections  # noqa: PLC0415
-
-    connections.close_all()
-    for alias, url in urls.items():
-        connections.settings[alias].update(django_database(url))
 
 
 def install_deployment(options: Options, key_ring: Callable[[], KeyRing] | None = None) -> None:

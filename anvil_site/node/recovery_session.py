@@ -7,6 +7,7 @@ from contextlib import contextmanager
 
 from anvil_durability.databases.binaries import find_binaries, select_binaries
 from anvil_durability.databases.configured_urls import urls_by_alias
+from anvil_durability.databases.database_urls import configure_django_databases
 from anvil_durability.databases.external_checks import check_external_databases
 from anvil_durability.node_state.primary_store import survey_for_command
 from anvil_durability.node_state.record import REPLICATED
@@ -18,7 +19,7 @@ from anvil_durability.snapshots.recovery.procedure import RecoveryRequest, Snaps
 from anvil_durability.snapshots.recovery.selection import select_snapshot
 from anvil_durability.storage_layout import StorageLayout
 from anvil_site.configuration.options import Options
-from anvil_site.node.database_access import configure_django_databases, install_deployment, open_databases
+from anvil_site.node.database_access import install_deployment, open_databases
 from anvil_site.node.drives.storage_lock import StorageLock
 from anvil_site.node.state.command_database import start_database
 from anvil_site.node.state.disaster_recovery import abandon_lost_database

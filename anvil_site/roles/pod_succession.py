@@ -1,4 +1,4 @@
-"""What a node in a StatefulSet does about the earlier nodes of its pod: the steward's job and the workers' check."""
+"""Retires the previous nodes of a pod, and keeps the pod unready until their shards are rebuilt."""
 
 from __future__ import annotations
 

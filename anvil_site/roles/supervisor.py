@@ -28,6 +28,7 @@ from anvil_durability.child_process import python_environment
 from anvil_durability.cluster.membership import ClusterError
 from anvil_durability.databases.binaries import EmbeddedPostgresError, find_binaries, select_binaries
 from anvil_durability.databases.configured_urls import urls_by_alias
+from anvil_durability.databases.database_urls import configure_django_databases
 from anvil_durability.databases.external_checks import UnsuitableDatabase, check_external_databases
 from anvil_durability.databases.migrate import migrate
 from anvil_durability.databases.mirrors.primary import reports_damage
@@ -51,7 +52,7 @@ from anvil_site.node.cluster.cluster_port import ClusterPort, open_cluster_port
 from anvil_site.node.cluster.member_stores import is_member
 from anvil_site.node.command_options import record_options
 from anvil_site.node.connection_budget import node_connections
-from anvil_site.node.database_access import configure_django_databases, install_deployment, use_embedded
+from anvil_site.node.database_access import install_deployment, use_embedded
 from anvil_site.node.drives.storage_lock import StorageLock
 from anvil_site.node.processes.child import ChildProcess
 from anvil_site.node.processes.load_table import create_load_table

@@ -33,6 +33,7 @@ from anvil_site.asgi import ConsoleApplication, api_application
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
+from anvil_site.configuration.provisioning_options import IMPORTING_VARIABLE
 from anvil_site.node.cluster.membership import Membership, initial_wait_reason
 from anvil_site.node.cluster.membership_feed import feed_path, follow_feed
 from anvil_site.node.cluster.peers import peer_application, peer_protocol
@@ -64,6 +65,7 @@ from anvil_site.web.health import (
     HealthCheck,
     Readiness,
     database_check,
+    import_check,
     members_check,
     storage_check,
     with_standby,
@@ -484,6 +486,7 @@ def _readiness(
             "storage": storage_check(node.stores),
             "members": members_check(membership.alive, lambda: membership.waiting, lambda: membership.apart),
             **({"predecessor": SuccessionCheck(node.node_id)} if options.stateful_set else {}),
+            **({"import": import_check} if IMPORTING_VARIABLE in os.environ else {}),
         }
     )
 

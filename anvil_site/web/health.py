@@ -255,3 +255,7 @@ def members_check(alive: Callable[[], int], waiting: Callable[[], str], unreacha
         return f"{detail}; unreachable: {missing} more (anvil cluster status)" if (missing := unreachable()) else detail
 
     return check
+
+
+async def import_check() -> str:
+    raise HealthCheckFailed("MinIO's data is being imported")

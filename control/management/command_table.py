@@ -23,6 +23,12 @@ class CommandInfo(NamedTuple):
     """Whether the command only reads models, and can start faster without the console's and REST API's Django apps."""
     parse_early: bool = True
     """Whether the arguments of an Anvil command can be parsed before Django is set up."""
+    starts_node: bool = False
+    """Whether the command runs a node, and takes that node's options from its flags."""
+    keeps_root: bool = False
+    """Whether `anvil` leaves it to the command to give up root in a container."""
+    opens_database: bool = False
+    """Whether the command opens the node's databases itself, although `database` is false."""
     own: bool = True
     """Whether the command belongs to Anvil, rather than to Django or a library."""
 
@@ -31,7 +37,7 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "access_give": CommandInfo("admin access give", target="--bucket"),
     "access_list": CommandInfo("admin access list", target="--bucket", read_only=True),
     "access_remove": CommandInfo("admin access remove", target="--bucket"),
-    "anvil_serve": CommandInfo("serve", alias="serve", database=False),
+    "anvil_serve": CommandInfo("serve", alias="serve", database=False, starts_node=True),
     "apply": CommandInfo("apply"),
     "apps_create": CommandInfo("admin apps create", target="--app-name"),
     "apps_delete": CommandInfo("admin apps delete", target="--app-name"),
@@ -55,8 +61,8 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "buckets_set_quota": CommandInfo("admin buckets set-quota", target="--bucket"),
     "buckets_set_relations": CommandInfo("admin buckets set-relations", target="--bucket"),
     "buckets_show": CommandInfo("admin buckets show", target="--bucket", read_only=True),
-    "cluster_init": CommandInfo("cluster init", database=False),
-    "cluster_join": CommandInfo("cluster join", database=False),
+    "cluster_init": CommandInfo("cluster init", database=False, starts_node=True),
+    "cluster_join": CommandInfo("cluster join", database=False, starts_node=True),
     "cluster_list_tokens": CommandInfo("cluster list-tokens", read_only=True),
     "cluster_move_database": CommandInfo("cluster move-database"),
     "cluster_plan": CommandInfo("cluster plan", database=False, read_only=True),
@@ -66,7 +72,7 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "cluster_rotate_ca": CommandInfo("cluster rotate-ca"),
     "cluster_rotate_secret": CommandInfo("cluster rotate-secret"),
     "cluster_set_tolerance": CommandInfo("cluster set-tolerance"),
-    "cluster_status": CommandInfo("cluster status", database=False),
+    "cluster_status": CommandInfo("cluster status", database=False, opens_database=True),
     "cluster_token": CommandInfo("cluster token"),
     "config": CommandInfo("config", database=False),
     "credentials_create": CommandInfo("admin credentials create", target="--app-name"),
@@ -78,8 +84,10 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "database_upgrade": CommandInfo("database upgrade", database=False),
     "debug_bundle": CommandInfo("debug bundle"),
     "describe": CommandInfo("describe", read_only=True),
+    "export": CommandInfo("export", database=False, keeps_root=True),
     "healthcheck": CommandInfo("healthcheck", database=False),
     "import_minio": CommandInfo("import minio", database=False),
+    "import_remove_minio": CommandInfo("import remove-minio", database=False, keeps_root=True),
     "import_s3": CommandInfo("import s3", database=False),
     "index_create": CommandInfo("index create", database=False),
     "index_delete": CommandInfo("index delete", database=False),
@@ -98,8 +106,8 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "nodes_remove": CommandInfo("admin nodes remove", target="--node"),
     "nodes_show": CommandInfo("admin nodes show", target="--node", read_only=True),
     "pod_run": CommandInfo("pod run", database=False),
-    "pod_start": CommandInfo("pod start", database=False),
-    "pod_stop": CommandInfo("pod stop", database=False),
+    "pod_start": CommandInfo("pod start", database=False, starts_node=True),
+    "pod_stop": CommandInfo("pod stop", database=False, opens_database=True),
     "policies_check": CommandInfo("policy check", alias="policy_check"),
     "policies_explain": CommandInfo("policy explain", alias="policy_explain"),
     "policies_grant": CommandInfo("admin grants create", alias="grants_create", target="--app-name"),
@@ -131,7 +139,7 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "replication_start": CommandInfo("admin replication start", target="--bucket"),
     "replication_status": CommandInfo("admin replication status", target="--bucket"),
     "search": CommandInfo("search", database=False),
-    "server": CommandInfo("server", database=False),
+    "server": CommandInfo("server", database=False, starts_node=True, keeps_root=True),
     "server_key_status": CommandInfo("admin server-key status", read_only=True),
     "server_key_wrap": CommandInfo("admin server-key wrap", database=False),
     "smoke": CommandInfo("smoke"),

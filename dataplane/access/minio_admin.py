@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import enum
 import json
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from fnmatch import fnmatchcase
 from typing import Any, Final
@@ -65,6 +65,22 @@ def policy_document(*statements: dict[str, Any]) -> str:
     return json.dumps({"Version": "2012-10-17", "Statement": statements})
 
 
+def _allow(*actions: str) -> dict[str, Any]:
+    return {"Effect": "Allow", "Action": actions, "Resource": ["arn:aws:s3:::*"]}
+
+
+_DIAGNOSTICS: Final = (
+    "BandwidthMonitor", "ConsoleLog", "OBDInfo", "Profiling", "Prometheus", "ServerInfo", "ServerTrace", "TopLocksInfo",
+)  # fmt: skip
+BUILT_IN_POLICIES: Final[Mapping[str, str]] = {
+    "consoleAdmin": policy_document(
+        {"Effect": "Allow", "Action": ["admin:*"]}, {"Effect": "Allow", "Action": ["kms:*"]}, _allow("s3:*")
+    ),
+    "diagnostics": policy_document(_allow(*(f"admin:{name}" for name in _DIAGNOSTICS))),
+    "readonly": policy_document(_allow("s3:GetBucketLocation", "s3:GetObject")),
+    "readwrite": policy_document(_allow("s3:*")),
+    "writeonly": policy_document(_allow("s3:PutObject")),
+}
 DENY_EVERYTHING: Final = policy_document({"Effect": "Deny", "Action": "*", "Resource": "*"})
 
 

@@ -77,6 +77,8 @@ class ImportedVersion:
     skips_default_retention: bool = False
     is_noncurrent: bool = False
     """Whether it must go below a newer version. Otherwise a deleted object could reappear."""
+    etag: str = ""
+    """The ETag to keep. It applies only to SSE-KMS and SSE-C objects, whose ETag is no digest."""
 
 
 @dataclass(slots=True)

@@ -66,7 +66,12 @@ def open_body(secret_key: str, body: bytes, *, derive: KeyDerivation = derive_ke
     except ValueError:
         raise SealedBodyError(f"The body's encryption algorithm is {body[_SALT_BYTES]}. Use 0, 1 or 2.") from None
     cipher = _cipher(derive(secret_key, body[:_SALT_BYTES], algorithm), algorithm)
-    chunks = _chunks(cipher, body[_SALT_BYTES + 1 : _HEADER_BYTES], body[_HEADER_BYTES:], CHUNK_BYTES + _TAG_BYTES)
+    return open_chunks(cipher, body[_SALT_BYTES + 1 : _HEADER_BYTES], body[_HEADER_BYTES:])
+
+
+def open_chunks(cipher: AESGCM | ChaCha20Poly1305, nonce: bytes, data: bytes) -> bytes:
+    """Return the plaintext of the chunks that follow a header. Raises `SealedBodyError`."""
+    chunks = _chunks(cipher, nonce, data, CHUNK_BYTES + _TAG_BYTES)
     try:
         return b"".join(cipher.decrypt(*arguments) for arguments in chunks)
     except InvalidTag:

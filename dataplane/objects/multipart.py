@@ -41,7 +41,7 @@ from dataplane.objects.metadata_port import MetadataPort
 from dataplane.objects.reread import StoredDataReader
 from dataplane.objects.results import PutResult
 from dataplane.objects.settings import ObjectSettings
-from dataplane.objects.sse import decrypt_part_checksums, is_unencrypted, require_object_key
+from dataplane.objects.sse import decrypt_part_checksums, is_unencrypted, kept_etag, require_object_key
 from dataplane.ports import Body
 
 _LIST_PAGE = 1000
@@ -191,7 +191,7 @@ class MultipartService:
             bucket_id=bucket.id,
             key=key,
             size=sum(part.size for part in parts),
-            etag=multipart_etag([part.etag for part in parts]),
+            etag=kept_etag(conditions, upload.attributes.seal) or multipart_etag([part.etag for part in parts]),
             attributes=self._under_current_key(upload.attributes),
             checksum=whole,
             parts=tuple(parts),
@@ -216,6 +216,8 @@ class MultipartService:
             etag = multipart_etag([part.etag for part in requested])
         except ValueError:
             raise NoSuchUpload(upload_id) from None
+        if (imported := import_of(conditions)) is not None:
+            etag = imported.etag or etag
         new = NewVersion(bucket_id=bucket.id, key=key, size=0, etag=etag, attributes=_NO_ATTRIBUTES)
         committed = await self._metadata.complete_upload(bucket, upload_id, new, conditions)
         version_id = NULL_VERSION if committed.version_id is None else committed.version_id

@@ -27,7 +27,7 @@ from dataplane.objects.metadata_port import MetadataPort
 from dataplane.objects.reread import StoredDataReader
 from dataplane.objects.results import PutResult
 from dataplane.objects.settings import MAX_PART_BYTES, ObjectSettings
-from dataplane.objects.sse import encrypt_checksums, is_unencrypted, require_object_key, shares_bytes
+from dataplane.objects.sse import encrypt_checksums, is_unencrypted, kept_etag, require_object_key, shares_bytes
 from dataplane.objects.staging_gate import StagingGate
 from dataplane.ports import Body
 
@@ -83,7 +83,7 @@ class PutService:
             bucket_id=bucket.id,
             key=key,
             size=stored.size,
-            etag=stored.etag,
+            etag=kept_etag(conditions, seal) or stored.etag,
             attributes=attributes,
             checksum=stored.checksum,
             inline=stored.inline,

@@ -10,7 +10,8 @@ from dataclasses import replace
 
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.checksums import SEALED_VALUE
-from dataplane.contracts.objects import NewVersion, ObjectVersion, PartRecord
+from dataplane.contracts.guards import import_of
+from dataplane.contracts.objects import NewVersion, ObjectVersion, PartRecord, WriteConditions
 from dataplane.contracts.seals import CustomerKey, NamedKey, ObjectSeal, SealKind
 from dataplane.crypto.keys import DecryptionError, KeyRing
 from dataplane.crypto.object_keys import ObjectCipher, ObjectKeyRing, WrongWrappingKey, customer_ring
@@ -26,6 +27,12 @@ def require_object_key(seal: ObjectSeal, key: str) -> ObjectCipher:
     if not seal.object_key:
         raise CustomerKeyNeeded(key)
     return ObjectCipher(seal.object_key)
+
+
+def kept_etag(conditions: WriteConditions, seal: ObjectSeal | None) -> str:
+    """Return the ETag that an import keeps, or "". Other ETags are digests that clients verify, and are never set."""
+    imported = import_of(conditions)
+    return imported.etag if imported is not None and seal is not None else ""
 
 
 def shares_bytes(source: ObjectVersion, seal: ObjectSeal | None) -> bool:

@@ -105,7 +105,7 @@ THINGS: Final = (
     ManagedResource(
         "Backups",
         "use `anvil backup`, because a backup can take hours",
-        ("backup",),
+        ("backup", "export"),
         "use `anvil backup`, because a backup can take hours",
     ),
     ManagedResource(

@@ -20,6 +20,8 @@ from anvil_site import __version__
 from tests.containers.client import BUCKET, Client
 from tests.containers.sandbox import ROOT, Sandbox
 from tests.support.manual.blocks import shell_block
+from tests.support.programs.minio_volumes import ROOT_KEY, Volume, add_identities, add_objects, answers, file_states
+from tests.support.s3_node import App
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.timeout(1800)
@@ -198,3 +200,38 @@ def test_three_nodes_with_compose(sandbox: Sandbox, checkout: Path) -> None:
     for port in (50051, 50061, 50071):
         client.connect(f"http://127.0.0.1:{port}")
         client.check_all()
+
+
+def test_a_compose_file_of_minio_keeps_its_data(sandbox: Sandbox, checkout: Path) -> None:
+    """MinIO has no image here, so its program writes the volume, as root and with the variables of the file."""
+    volume = Volume(checkout)
+    with volume.minio() as minio:
+        add_objects(minio.s3())
+        add_identities(minio)
+        expected = answers(minio)
+    before = file_states(checkout / "data")
+    service = {
+        "image": "anvil:minio",
+        "command": 'server /data --console-address ":9001"',
+        "environment": volume.variables | {"IMPORT_MINIO": "true"},
+        "ports": ["127.0.0.1:9000:9000"],
+        "volumes": ["./data:/data"],
+        "healthcheck": {"test": ["CMD", "mc", "ready", "local"], "interval": "5s", "retries": 60},
+    }
+    (checkout / "compose.yaml").write_text(json.dumps({"services": {"minio": service}}))
+    compose, anvil = ("docker", "compose"), App("http://127.0.0.1:9000", "us-east-1", *ROOT_KEY.values())
+    sandbox.run(*compose, "up", "--no-build", "--wait", cwd=checkout)
+    with sandbox.network():
+        assert answers(anvil) == expected
+    assert file_states(checkout / "data") == before
+    sandbox.run("bash", "-ec", shell_block("start/minio-volume.md", "remove-minio"), cwd=checkout)
+    assert [path.name for path in (checkout / "data").iterdir()] == [".anvil"]
+    for command in (["down"], ["up", "--no-build", "--wait"]):
+        sandbox.run(*compose, *command, cwd=checkout)
+    with sandbox.network():
+        assert answers(anvil) == expected
+    sandbox.run(*compose, "down", cwd=checkout)
+    (checkout / "files").mkdir()
+    mounts = (f"--volume={checkout}/data:/data:ro", f"--volume={checkout}/files:/files")
+    sandbox.run("podman", "run", "--rm", "--network=none", *mounts, "anvil:minio", "anvil", "export", "/data", "/files")
+    assert (checkout / "files" / "history" / "report").read_bytes() == b"latest"

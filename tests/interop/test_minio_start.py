@@ -3,11 +3,9 @@
 from __future__ import annotations
 
 import os
-import subprocess
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from pathlib import Path
-from typing import Any
 
 import psycopg
 import pytest
@@ -16,60 +14,12 @@ from botocore.exceptions import ClientError
 
 from anvil_durability.databases.postgres import GLOBAL_DATABASE, running_socket_dir, socket_url
 from anvil_site.node.start.minio_directories import OWN_DIRECTORIES
-from tests.support.node_process import PRESENT, READY_SECONDS, STOP_SECONDS, node_environment
+from tests.support.minio_style_server import PASSWORD, REGION, USER, VARIABLES, Server
+from tests.support.node_process import PRESENT
 from tests.support.ports import free_ports
 from tests.support.postgres import Cluster
 from tests.support.programs.other_stores import program
-from tests.support.s3_node import App
 from tests.support.waiting import wait_until
-
-USER, PASSWORD, REGION = "minioadmin", "it's \"$a #b'", "eu-west-1"
-VARIABLES = {
-    "MINIO_ROOT_USER": USER,
-    "MINIO_ROOT_PASSWORD": PASSWORD,
-    "MINIO_REGION": REGION,
-    "MINIO_DEFAULT_BUCKETS": "private,download:download,upload:upload,public:public",
-    "WORKERS": "1",
-}
-
-
-class Server:
-    def __init__(self, directory: Path, drives: str = "d1") -> None:
-        directory.mkdir(exist_ok=True)
-        self.directory = directory
-        api, console = (f"127.0.0.1:{port}" for port in free_ports(2))
-        self.url, self.console = f"http://{api}", f"http://{console}"
-        self.arguments = ("--json", "server", drives, "--address", api, "--console-address", console)
-        self.environment = node_environment() | {"HOME": str(directory), "TMPDIR": str(directory)}
-
-    @contextmanager
-    def running(self, **variables: str) -> Iterator[None]:
-        environment, path = self.environment | VARIABLES | variables, self.directory / "log"
-        with path.open("wb") as log:
-            command = PRESENT.command(*self.arguments)
-            process = subprocess.Popen(command, cwd=self.directory, env=environment, stdout=log, stderr=log)
-        try:
-            wait_until(lambda: process.poll() is not None or self.health("ready") == 200, "ready", READY_SECONDS)
-            assert process.poll() is None, path.read_text()
-            yield
-        finally:
-            process.terminate()
-            process.wait(STOP_SECONDS)
-
-    def health(self, path: str) -> int:
-        try:
-            return requests.get(f"{self.url}/minio/health/{path}", timeout=30).status_code
-        except requests.ConnectionError:
-            return 0
-
-    def s3(self, user: str = USER, password: str = PASSWORD) -> Any:
-        return App(self.url, REGION, user, password).s3()
-
-    def run(self, *command: str, status: int = 0, **variables: str) -> str:
-        options: dict[str, Any] = {"cwd": self.directory, "env": self.environment | variables, "timeout": READY_SECONDS}
-        result = subprocess.run(command, capture_output=True, text=True, check=False, **options)
-        assert result.returncode == status, result.stdout + result.stderr
-        return str(result.stderr if status else result.stdout)
 
 
 @pytest.fixture(scope="module")

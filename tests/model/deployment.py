@@ -105,6 +105,10 @@ class Deployment(ABC):
         """End all nodes, and lose what their drives have not flushed."""
 
     @abstractmethod
+    def kill_all(self, chance: random.Random) -> list[Path]:
+        """Kill all nodes, and return drives that suffice to read everything."""
+
+    @abstractmethod
     def boot(self) -> None:
         """Start the nodes that are not running, and wait until all are ready."""
 
@@ -116,9 +120,15 @@ class Deployment(ABC):
     def _request(self, method: str, path: str, **arguments: Any) -> requests.Response:
         """Send a request to a node's admin port."""
 
-    def command(self, *arguments: object, status: int | None = 0, options: Mapping[str, str] | None = None) -> Outcome:
+    def command(
+        self,
+        *arguments: object,
+        status: int | None = 0,
+        options: Mapping[str, str] | None = None,
+        json_flag: str = "--format=json",
+    ) -> Outcome:
         """Run a command, which must exit with `status` unless that is None."""
-        words = [*map(str, arguments), "--format", "json"]
+        words = [*map(str, arguments), json_flag]
         done = self._execute(words, self.options if options is None else options)
         outcome = Outcome(done.returncode, done.stdout, done.stderr)
         has_failed = status not in (None, outcome.status) or "Traceback" in outcome.messages

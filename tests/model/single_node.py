@@ -164,6 +164,10 @@ class SingleNode(Deployment):
     def kill(self, chance: random.Random | None = None) -> None:
         self._end(self._freeze())
 
+    def kill_all(self, chance: random.Random) -> list[Path]:
+        self.kill()
+        return chance.sample(self.stores, len(self.stores))
+
     def cut_power(self, chance: random.Random) -> None:
         family = self._freeze()
         for drive in self.drives:

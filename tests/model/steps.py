@@ -11,6 +11,7 @@ from typing import NamedTuple
 from tests.model import background_steps as background
 from tests.model import backup_steps as backups
 from tests.model import clients, crash_steps
+from tests.model import export_steps as exports
 from tests.model import fault_steps as faults
 from tests.model import operator_steps as operator
 from tests.model.world import World
@@ -68,6 +69,8 @@ KINDS = {operation.__name__: _client_kind(operation) for operation in clients.OP
         Kind(backups.restore_bucket, Trait.ONE_NODE),
         Kind(backups.repair_from_backups, Trait.WITH_DAMAGE | Trait.ONE_NODE),
         Kind(backups.recover, Trait.ONE_NODE),
+        Kind(exports.export_backup, Trait.EXCLUSIVE),
+        Kind(exports.export_drives, Trait.EXCLUSIVE),
         Kind(operator.restart, Trait.DISRUPTS | Trait.WITH_DAMAGE),
         Kind(operator.upgrade, Trait.ONE_NODE),
         Kind(operator.set_recovery_window, Trait.ONE_NODE),
@@ -106,7 +109,7 @@ _STORIES = (
         "damage_backups",
         "restore back_up restore_bucket",
     ),
-    (_MOVES, _FAULTS, _FAULTS, "replicate undo_changes restore_bucket"),
+    (_MOVES, _FAULTS, _FAULTS, "replicate undo_changes restore_bucket", "export_backup export_drives"),
     ("add_or_remove_drive jump_clock undo_changes replicate scrub restart", _FAULTS, f"back_up {_MOVES}"),
 )
 """Faults between features need several steps in order. A story takes one name from each of its strings."""

@@ -28,8 +28,9 @@ def needs_volatile_drives(tmp_path: Path) -> None:
         ("xfs", "back_up pack move_to_tier replicate lose_power"),
         pytest.param("ext4", "back_up pack lose_data back_up restore repair_from_backups", marks=pytest.mark.long),
         pytest.param("ext4", "take_snapshot pack move_to_tier recover", marks=pytest.mark.long),
+        pytest.param("ext4", "pack move_to_tier rotate_key export_backup export_drives", marks=pytest.mark.long),
     ],
-    ids=["power_loss", "lost_data", "recovery"],
+    ids=["power_loss", "lost_data", "recovery", "export"],
 )
 def test_the_node_equals_the_model(tmp_path: Path, file_system: str, names: str) -> None:
     run(tmp_path, file_system, with_clients(names.split(), random.Random(1)))

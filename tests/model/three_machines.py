@@ -92,6 +92,14 @@ class ThreeMachines(Deployment):
         self._down = [chance.choice(self.cluster.machines)]
         self._down[0].kill()
 
+    def kill_all(self, chance: random.Random) -> list[Path]:
+        self._down = chance.sample(self.cluster.machines, len(self.cluster.machines))
+        for machine in self._down:
+            machine.send_signal(signal.SIGSTOP)
+        for machine in self._down:
+            machine.kill()
+        return [store for machine in self._down[:2] for store in machine.stores]
+
     def cut_power(self, chance: random.Random) -> None:
         self._down = chance.sample(self.cluster.machines, len(self.cluster.machines))
         drives = [machine.drive for machine in self._down if machine.drive is not None]

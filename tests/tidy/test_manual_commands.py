@@ -17,6 +17,9 @@ NOT_RUN = {
     ("deploy/run.md", "useradd"): "It creates a system account and installs a systemd service.",
     ("operate/back-up.md", "systemctl stop"): "It stops and starts a systemd service.",
     ("deploy/configure.md", "https_proxy="): "It has no command, and affects only requests to other hosts.",
+    ("operate/export.md", "/mnt/backups"): "It needs mounts. tests/interop/test_export.py runs it with other paths.",
+    ("operate/export.md", "/mnt/node1"): "It needs mounts. The model test runs it with other paths.",
+    ("start/minio-volume.md", "/mnt/disk"): "It needs mounts. test_minio_volumes.py runs it with other paths.",
 }
 """The reason for each block, which is identified by its page and a text that only this block contains."""
 

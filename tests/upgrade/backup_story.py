@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 from collections.abc import Iterator
 from pathlib import Path
@@ -35,6 +36,7 @@ def backups_are_verified_extended_and_restored(world: World) -> Iterator[None]:
     assert world.manage("backup_verify", place)["blobs"] == old["blobs"] > 0
     if "UPGRADE_STORES" in os.environ:  # Only `make upgrade` has the time for a second node.
         _restore_beside_the_original(world, place, saved)
+        _export(world, place, saved)
     new = world.manage("backup_create", place, "--keep", "1", "--verify")
     assert (new["removed"], new["foreign"]) == ([old["backup"]], [])
     assert new["blobs_written"] < new["blobs"]
@@ -57,3 +59,13 @@ def _restore_beside_the_original(world: World, place: str, saved: dict[tuple[str
         assert reason in copy.command("backup_create", place, "--keep", "1", check=False).stderr
     finally:
         copy.kill()
+
+
+def _export(world: World, place: str, saved: dict[tuple[str, str, str], str]) -> None:
+    folder, buckets = world.storage[0].with_name("exported"), [f"--bucket={name}" for name in BUCKETS]
+    result = world.node.command("export", place, str(folder), *buckets, "--versions", "--metadata", check=False)
+    described = (json.loads(path.read_bytes()) for path in folder.rglob("*.anvil.json"))
+    found = {
+        (each["bucket"], each["key"], each["version_id"]): f'"{each["etag"]}"' for each in described if "etag" in each
+    }
+    assert found.items() <= saved.items() and len(saved) - len(found) == result.stderr.count("SSE-C"), result.stderr

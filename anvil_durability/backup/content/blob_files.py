@@ -72,6 +72,14 @@ async def read_blob(target: BackupTarget, blob: BlobRecord) -> AsyncGenerator[by
         del buffer[:size]
 
 
+def read_content_range(target: BackupTarget, name: str, start: int, stop: int) -> bytes:
+    """Return the unverified bytes [start, stop) of a blob file's content. Raise `DamagedFile` if they are missing."""
+    data = target.read_range(name, _ID_BYTES + start, _ID_BYTES + stop)
+    if len(data) != stop - start:
+        raise DamagedFile(f"{name} is shorter than its row says")
+    return data
+
+
 def write_partial(target: BackupTarget, pack_id: UUID, content: bytes) -> None:
     data = pack_id.bytes + content
     write_file(target, blob_file(str(pack_id)) + PARTIAL_SUFFIX, data + hashlib.sha256(data).digest())

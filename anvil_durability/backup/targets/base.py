@@ -11,6 +11,8 @@ import os
 import secrets
 import time
 from collections.abc import Iterator
+from contextlib import contextmanager
+from io import FileIO
 from pathlib import Path
 from typing import Final, NamedTuple, Protocol
 
@@ -71,6 +73,10 @@ class BackupTarget(FileSink, FileSource, Protocol):
         """Yield all files under the folder, recursively, sorted by name."""
         ...
 
+    def read_range(self, name: str, start: int, stop: int) -> bytes:
+        """Return the bytes [start, stop) of a file, or fewer if it is shorter. Raise `DamagedFile` if it is missing."""
+        ...
+
     def remove(self, name: str) -> None:
         """Delete a file if it exists."""
         ...
@@ -110,10 +116,19 @@ class FolderTarget:
             raise BackupFailed(f"{self._root / folder} cannot be read: {error}") from error
 
     def read(self, name: str) -> Iterator[bytes]:
+        with self._open(name) as file:
+            while chunk := file.read(CHUNK_BYTES):
+                yield chunk
+
+    def read_range(self, name: str, start: int, stop: int) -> bytes:
+        with self._open(name) as file:
+            return os.pread(file.fileno(), stop - start, start)
+
+    @contextmanager
+    def _open(self, name: str) -> Iterator[FileIO]:
         try:
             with open(self._root / name, "rb", buffering=0) as file:
-                while chunk := file.read(CHUNK_BYTES):
-                    yield chunk
+                yield file
         except FileNotFoundError as error:
             raise DamagedFile(f"{self._root / name} is missing") from error
         except OSError as error:

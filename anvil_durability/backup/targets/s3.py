@@ -5,7 +5,7 @@ from __future__ import annotations
 import http.client
 import secrets
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from typing import Final
 
 from anvil.s3.errors import CommandFailed, NotFoundError, S3ResponseError
@@ -42,7 +42,7 @@ class S3Target:
 
     def read(self, name: str) -> Iterator[bytes]:
         place, offset = self._object_path(name), 0
-        try:
+        with self._reading(name):
             data, size = self._read_part(place, 0)
             while data:
                 yield data
@@ -51,6 +51,15 @@ class S3Target:
                 data, current_size = self._read_part(place, offset)
                 if current_size != size:
                     raise BackupFailed(f"{self._display_name}{name} was replaced while it was read: try again")
+
+    def read_range(self, name: str, start: int, stop: int) -> bytes:
+        with self._reading(name):
+            return self._read_part(self._object_path(name), start, stop - start)[0]
+
+    @contextmanager
+    def _reading(self, name: str) -> Iterator[None]:
+        try:
+            yield
         except NotFoundError as error:
             raise DamagedFile(f"{self._display_name}{name} is missing") from error
         except CommandFailed as error:
@@ -66,7 +75,7 @@ class S3Target:
         except CommandFailed as error:
             raise BackupFailed(f"{self._display_name}{name} cannot be removed: {error}") from error
 
-    def _read_part(self, place: ObjectPath, offset: int) -> tuple[bytes, int]:
+    def _read_part(self, place: ObjectPath, offset: int, length: int = PART_BYTES) -> tuple[bytes, int]:
         """Return the bytes of a file from `offset` on, at least one if it has any, and the size of the file."""
         data, size = b"", 0
 
@@ -76,7 +85,7 @@ class S3Target:
             size = _file_size(reply, data, offset)
 
         try:
-            self._store.get(place, receive, {"range": f"bytes={offset}-{offset + PART_BYTES - 1}"})
+            self._store.get(place, receive, {"range": f"bytes={offset}-{offset + length - 1}"})
         except S3ResponseError as error:
             if error.http_status != 416:  # An empty file has no range.
                 raise

@@ -15,6 +15,7 @@ from django.db import DatabaseError, InterfaceError
 
 from anvil_durability.cluster.membership import ClusterError, require_membership
 from anvil_durability.databases.configured_urls import urls_by_alias
+from anvil_durability.databases.database_urls import configure_django_databases
 from anvil_durability.databases.mirrors.status import read_database_status
 from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site import __version__
@@ -22,7 +23,7 @@ from anvil_site.configuration.option_sources import load_options
 from anvil_site.management.local_node import local_layout, local_url, require_local_node
 from anvil_site.node.cluster.database_report import read_cluster_database
 from anvil_site.node.cluster.membership_feed import feed_path, fetch_view
-from anvil_site.node.database_access import configure_django_databases, install_deployment, open_databases
+from anvil_site.node.database_access import install_deployment, open_databases
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.observability.process_statistics import age_seconds
 from control.management.output import EXIT_FAILURE, ControlCommand, printable

@@ -3,26 +3,40 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser
+from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
-from anvil_cli.minio_import.migration import SKIPPABLE_PARTS, import_minio
+from anvil_cli.minio_import.migration import SKIPPABLE_PARTS, import_minio, import_volume
 from anvil_cli.s3_import.context import ImportOptions
 from anvil_cli.session import CommandSession
 from anvil_site.management.commands import import_s3
+from anvil_site.management.import_command import open_volume, volume_paths
 
 
 class Command(import_s3.Command):
     help = (
         "Move a MinIO server: all that `anvil import s3` copies, and also quotas, policies, groups, users and service "
-        "accounts with their keys. Repeat it until the cut-over; what was changed at the target stays. Keys that the "
-        "source has removed are disabled, and --delete deletes them. It ends with a report of the differences. Exit 1 "
-        "if anything failed, was left out, is in conflict, or was deleted at the source and is still at the target."
+        "accounts with their keys. The source is a running MinIO, or the directories of a stopped one. Repeat it until "
+        "the cut-over; what was changed at the target stays. Keys that the source has removed are disabled, and "
+        "--delete deletes them. It ends with a report of the differences. Exit 1 if anything failed, was left out, is "
+        "in conflict, or was deleted at the source and is still at the target."
     )
     skippable = SKIPPABLE_PARTS
     json_help = "one JSON object for each summary and each difference"
 
     def add_source_argument(self, parser: ArgumentParser) -> None:
-        parser.add_argument("source", metavar="ALIAS:", help="an alias with MinIO's root key; see `anvil alias set`")
+        parser.add_argument(
+            "source",
+            nargs="+",
+            metavar="ALIAS:|DIR",
+            help="an alias with MinIO's root key (see `anvil alias set`), or the directories of `minio server`",
+        )
 
     def run_import(self, session: CommandSession, given: dict[str, Any], options: ImportOptions) -> None:
-        import_minio(session, given["source"], given["to"], options)
+        first, *others = given["source"]
+        if others or first.startswith(("/", ".", "~")) or "{" in first or (":" not in first and Path(first).exists()):
+            volume, target, journal = open_volume(session, volume_paths(given["source"]), given)
+            import_volume(session, volume, target, replace(options, journal_folder=journal))
+        else:
+            import_minio(session, first, given["to"], options)

@@ -2,20 +2,18 @@
 
 from __future__ import annotations
 
-import os
-import signal
 from argparse import ArgumentParser
-from pathlib import Path
 from typing import Any
 
 from django.core.management.base import CommandError
 
-from anvil.s3.errors import EXIT_FAILURE, CommandFailed, UsageError
-from anvil_cli.output import CommandOutput
+from anvil.s3.errors import EXIT_FAILURE, UsageError
 from anvil_cli.s3.client import ObjectPath
 from anvil_cli.s3_import.buckets import SKIPPABLE_SETTINGS, import_bucket, report_deleted_buckets
 from anvil_cli.s3_import.context import ImportOptions
+from anvil_cli.s3_import.stores import S3Store
 from anvil_cli.session import CommandSession
+from anvil_site.management.import_command import add_target_arguments, import_session, journal_root
 from control.management.command import AnvilCommand
 
 
@@ -43,7 +41,7 @@ class Command(AnvilCommand):
     def add_arguments(self, parser: ArgumentParser) -> None:
         self.add_source_argument(parser)
         add = parser.add_argument
-        add("--to", metavar="ALIAS:", default="s3://", help="default: the endpoint of the environment")
+        add_target_arguments(parser)
         add("--delete", action="store_true", help="delete unchanged copies of versions that the source has deleted")
         add("--delete-all", action="store_true", help="as --delete, even if the source has lost all that was imported")
         add("--replace-older", action="store_true", help="let newer objects replace ones that no import wrote")
@@ -55,36 +53,20 @@ class Command(AnvilCommand):
             metavar="SETTING",
             help=f"neither copy nor check this setting; may be repeated: {', '.join(self.skippable)}",
         )
-        add(
-            "--journal",
-            type=Path,
-            metavar="FOLDER",
-            help="where runs record what they wrote; default: anvil/imports in XDG_STATE_HOME or ~/.local/state",
-        )
-        add("--jobs", type=int, choices=range(1, 65), default=8, metavar="N", help="default: 8")
         add("--json", action="store_true", help=self.json_help)
 
     def handle(self, *_: Any, **given: Any) -> None:
-        output = CommandOutput(as_json=given["json"])
-        state = Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local" / "state")
         options = ImportOptions(
-            given["journal"] or state / "anvil" / "imports",
+            journal_root(given),
             given["delete"],
             given["delete_all"],
             given["replace_older"],
             given["restore_missing"],
             frozenset(given["skip"] or ()),
         )
-        try:
-            self.run_import(CommandSession(os.environ, output, given["jobs"]), given, options)
-        except CommandFailed as error:
-            raise CommandError(str(error), returncode=error.status) from error
-        except KeyboardInterrupt:  # Threads may be waiting for the network.
-            output.notice("interrupted; run the same command to resume")
-            os._exit(128 + signal.SIGINT)
-        finally:
-            output.close()
-        if output.has_failed:
+        with import_session(given) as session:
+            self.run_import(session, given, options)
+        if session.output.has_failed:
             raise CommandError("the import is incomplete; see the lines above", returncode=EXIT_FAILURE)
 
 
@@ -93,10 +75,10 @@ def _import(session: CommandSession, sources: list[str], to: str, options: Impor
     remotes = [session.remote(text) for text in sources]
     if destination.place.bucket or any(remote.alias == destination.alias for remote in remotes):
         raise UsageError(f"--to {to!r} must be an alias of another store, as `new:`: buckets keep their names")
-    target = session.store(destination)
+    target = S3Store(session.store(destination).connection)
     for remote in remotes:
-        source = session.store(remote)
-        places = [remote.place] if remote.place.bucket else [ObjectPath(name) for name, _ in source.buckets()]
+        source = S3Store(session.store(remote).connection)
+        places = [remote.place] if remote.place.bucket else list(map(ObjectPath, source.bucket_names()))
         for place in places:
             import_bucket(source, target, place, options, workers=session.workers, output=session.output)
         if not remote.place.bucket:

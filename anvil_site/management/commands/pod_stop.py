@@ -39,9 +39,10 @@ class Command(ControlCommand):
 
     def run(self, **given: Any) -> None:
         from anvil_durability.databases.configured_urls import urls_by_alias
+        from anvil_durability.databases.database_urls import configure_django_databases
         from anvil_site.configuration.option_sources import load_options
         from anvil_site.management.local_node import local_layout
-        from anvil_site.node.database_access import configure_django_databases, install_deployment, open_databases
+        from anvil_site.node.database_access import install_deployment, open_databases
         from anvil_site.node.processes.running_node import is_node_running, read_running_node
         from anvil_site.observability import logs
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import os
 from argparse import ArgumentParser
+from collections.abc import Callable, Sequence
+from pathlib import Path
 from typing import Any, Final
 
 from django.core.management.base import CommandError
@@ -13,7 +15,7 @@ from anvil_site.configuration.ignored_options import minio_warnings
 from anvil_site.configuration.minio_command_line import add_minio_flags, translate_command_line
 from anvil_site.configuration.minio_variables import SERVER_MODE_VARIABLE, VARIABLES, Handling
 from anvil_site.configuration.option_definition import InvalidOptions
-from anvil_site.configuration.option_sources import format_option_value, load_options
+from anvil_site.configuration.option_sources import environment_with_flags, format_option_value, load_options
 from anvil_site.configuration.options import Options
 from anvil_site.management.serve_command import USAGE, ServeCommand
 from anvil_site.server_registry import register_server
@@ -50,34 +52,49 @@ class Command(ServeCommand):
 
     def handle(self, *_: Any, **flags: Any) -> None:
         from anvil_site.node.cluster.member_stores import variables_for_command
+        from anvil_site.node.start.minio_directories import inspect_volumes
 
         try:
             environ, warnings = translate_command_line(os.environ, flags, variables_for_command)
             options = load_options(environ)
+            volumes = options.storage_paths
+            state = inspect_volumes(volumes, may_import=options.import_minio != "false")
+            if state.stores != list(volumes):
+                environ = environment_with_flags(environ, {"storage_paths": format_option_value(tuple(state.stores))})
+                options = load_options(environ)
             warnings += minio_warnings(environ, options, only_protections=True)  # LOG_LEVEL must not hide these.
             os.environ.clear()
             os.environ.update(environ)
-            warnings += _prepare(options)
+            run_import = _plan_import(options, volumes) if state.needs_import else None
+            warnings += _prepare(options, volumes)
+            for warning in dict.fromkeys(warnings):
+                self.stderr.write(f"anvil: warning: {warning}", style_func=str)
+            if run_import is not None:
+                run_import()
         except InvalidOptions as error:
             raise CommandError(str(error), returncode=USAGE) from error
         except StorageError as error:
             raise CommandError(str(error)) from error
-        for warning in dict.fromkeys(warnings):
-            self.stderr.write(f"anvil: warning: {warning}", style_func=str)
         super().handle(accept_data_loss=flags["accept_data_loss"])
 
 
-def _prepare(options: Options) -> list[str]:
-    """Check the directories, drop root in a container, and register the node. Return warnings."""
+def _plan_import(options: Options, volumes: Sequence[Path]) -> Callable[[], None]:
+    """Check that MinIO's data can be imported, before anything is written. Return the function that imports it."""
+    from anvil_site.roles.volume_import import VolumeImport
+
+    return VolumeImport(options, volumes).run
+
+
+def _prepare(options: Options, volumes: Sequence[Path]) -> list[str]:
+    """Find bucket directories, drop root in a container, and register the node. Return warnings."""
     from anvil_site.node.start import minio_directories as directories
     from anvil_site.node.start.container_account import drop_container_root
 
     paths, uid = options.storage_paths, os.geteuid()
-    directories.refuse_minio_data(paths)
     buckets, warnings = directories.find_bucket_directories(paths)
     os.environ[directories.BUCKET_DIRECTORIES_VARIABLE] = ",".join(buckets)
     warnings += _register(options)
-    drop_container_root(paths, prepare=True)
+    drop_container_root(paths, prepare=True, volumes=volumes)
     if os.geteuid() != uid:  # Commands in the container may start under either account.
         warnings += _register(options)
     # The node must create its own directories itself, with the right owner and mode.

@@ -31,7 +31,7 @@ _MARKER_SECONDS = 1.0
 def reserved_bytes(root: Path) -> int:
     """Return the size of the reserve on the drive of the primary store `root`. May raise OSError."""
     found = os.statvfs(root)
-    return _reserve_for(found.f_blocks * found.f_frsize)
+    return database_reserve(found.f_blocks * found.f_frsize)
 
 
 def reserves_by_device(root: Path, others: Sequence[Path]) -> dict[int, int]:
@@ -44,7 +44,7 @@ def reserves_by_device(root: Path, others: Sequence[Path]) -> dict[int, int]:
         space = os.statvfs(path)
         total_bytes = space.f_blocks * space.f_frsize
         share = max(min(total_bytes // RESERVE_DIVISOR, MAX_BYTES), RESERVE_BYTES)
-        return path.stat().st_dev, _reserve_for(total_bytes) if path == root else share
+        return path.stat().st_dev, database_reserve(total_bytes) if path == root else share
 
     return dict(found for found in call_on_drives([*others, root], reserve).values() if not isinstance(found, OSError))
 
@@ -62,7 +62,7 @@ def database_space_check(transport: LocalTransport, store: int | None) -> Callab
 
     def is_full(found: Spaces) -> bool:
         space = found.get(store) if store is not None else None
-        return isinstance(space, StoreSpace) and space.kept_bytes < _reserve_for(space.total_bytes) // 2
+        return isinstance(space, StoreSpace) and space.kept_bytes < database_reserve(space.total_bytes) // 2
 
     async def require() -> None:
         # Query the drive only if the cached value shows it as full, and never reject on the cached value alone.
@@ -90,5 +90,5 @@ def cluster_space_check(marker: Path) -> Callable[[], Awaitable[None]]:
     return require
 
 
-def _reserve_for(total_bytes: int) -> int:
+def database_reserve(total_bytes: int) -> int:
     return min(max(total_bytes // RESERVE_DIVISOR, MIN_BYTES), MAX_BYTES)

@@ -15,15 +15,16 @@ from anvil_site.container_image import IMAGE_DROPS_ROOT, IMAGE_STORAGE_PATH
 from dataplane.shards.store.identity import IDENTITY_FILE
 
 
-def drop_container_root(paths: Sequence[Path], *, prepare: bool) -> None:
+def drop_container_root(paths: Sequence[Path], *, prepare: bool, volumes: Sequence[Path] = ()) -> None:
     """Continue as the owner of the stores. Outside that image, or without root, do nothing. Raise `StorageError`.
 
     With `prepare`, that account first gets the root-owned storage directories, but not the files in them.
+    `volumes` are the directories that contain the stores, if those are subdirectories.
     """
     if IMAGE_DROPS_ROOT not in os.environ or (default := unprivileged_account()) is None:
         return
     of_stores = _owners(paths, IDENTITY_FILE)
-    account = next(iter(of_stores or [owner for owner in _owners(paths, ".") if owner.uid]), default)
+    account = next(iter(of_stores or [owner for owner in _owners(volumes or paths, ".") if owner.uid]), default)
     if account.uid == 0:
         return  # The stores were created by a container that was run as root explicitly.
     if prepare:

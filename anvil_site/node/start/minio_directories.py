@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
-from anvil_durability.drive_calls import call_on_drives
-from anvil_durability.storage_layout import StorageError
+from anvil_cli.minio_volume.activity import SYSTEM_DIRECTORY, last_activity
+from anvil_durability.drive_calls import START_TIMEOUT_SECONDS, call_on_drives
+from anvil_durability.durable_files import write_private
+from anvil_durability.storage_layout import NESTED_STORE, StorageError
 from control.naming import validate_new_bucket_name
 from dataplane.errors import InvalidBucketName
 from dataplane.shards.store.identity import IDENTITY_FILE
@@ -20,17 +22,67 @@ OWN_DIRECTORIES: Final = frozenset(
     {"cluster", "logs", "mirror", "node", "postgres", "recovery", "run", "secrets", "set-aside", "shards", "tmp"}
 )
 """The directories that a node creates in its stores. Temporary ones add a suffix that starts with a dot."""
+IN_PLACE_TARGET: Final = "in-place"
+"""The name of the target in the journal of IMPORT_MINIO, whose node has another URL at each start."""
+_JOURNAL_DIRECTORY: Final = "minio-import.journal"
+_FINISHED_FILE: Final = "minio-import.finished"
+"""The file in each store that records MinIO's last activity before a finished import."""
 
 
-def refuse_minio_data(paths: Sequence[Path]) -> None:
-    """Raise `StorageError` for a directory of MinIO, on which a node would start without any of its objects."""
-    for path, names in call_on_drives(paths, os.listdir).items():
-        if not isinstance(names, OSError) and ".minio.sys" in names and IDENTITY_FILE not in names:
-            raise StorageError(
-                f"{path} contains MinIO's data (.minio.sys), which Anvil cannot read. Nothing was changed. Start Anvil "
-                "on an empty directory or volume, keep MinIO running on this one, and copy the data with `anvil import "
-                "minio` (docs/start/from-minio.md)."
-            )
+class VolumeState(NamedTuple):
+    stores: list[Path]
+    """The node's storage paths."""
+    needs_import: bool = False
+
+
+def inspect_volumes(paths: Sequence[Path], *, may_import: bool) -> VolumeState:
+    """Find the stores, which are subdirectories on a volume of MinIO.
+
+    Raise `StorageError` if the node would start without some of MinIO's objects.
+    """
+    listed = {path: names for path, names in call_on_drives(paths, os.listdir).items() if isinstance(names, list)}
+    shared = [path for path, names in listed.items() if IDENTITY_FILE not in names]
+    with_minio = [path for path in shared if SYSTEM_DIRECTORY in listed[path]]
+    if not with_minio and not any(NESTED_STORE in listed[path] for path in shared):
+        return VolumeState(list(paths))
+    stores = [path if path in listed and path not in shared else path / NESTED_STORE for path in paths]
+    if not with_minio:
+        return VolumeState(stores)
+    imported = max(_numbers(stores, lambda store: int((store / _FINISHED_FILE).read_bytes())), default=None)
+    if imported is not None and max(_numbers(with_minio, lambda path: last_activity([path])), default=0) <= imported:
+        return VolumeState(stores)
+    if not may_import:
+        state = "contains MinIO's data (.minio.sys)" if imported is None else "has been used by MinIO since its import"
+        raise StorageError(
+            f"{with_minio[0]} {state}. Nothing was changed. Set IMPORT_MINIO=true to import that data at the start, "
+            "which leaves MinIO's files as they are (docs/start/minio-volume.md), or use an empty directory."
+        )
+    return VolumeState(stores, needs_import=True)
+
+
+def find_journal(paths: Sequence[Path]) -> Path | None:
+    """Return the journal of an import that `anvil server` has begun on these directories."""
+    return next(filter(os.path.isdir, (path / NESTED_STORE / _JOURNAL_DIRECTORY for path in paths)), None)
+
+
+def new_journal(path: Path) -> Path:
+    return path / NESTED_STORE / _JOURNAL_DIRECTORY
+
+
+def record_import(stores: Sequence[Path], activity: int) -> None:
+    """Record on every drive that the import is finished. Repeating it could bring back what has been deleted since."""
+    results = call_on_drives(stores, lambda store: write_private(store / _FINISHED_FILE, b"%d\n" % activity))
+    if all(results.values()):
+        raise StorageError(f"The end of the import cannot be recorded: {results[stores[0]]}.")
+
+
+def _numbers(paths: Sequence[Path], read: Callable[[Path], int]) -> list[int]:
+    def attempt(path: Path) -> int | None:
+        with contextlib.suppress(ValueError):
+            return read(path)
+        return None
+
+    return [found for found in call_on_drives(paths, attempt, START_TIMEOUT_SECONDS).values() if isinstance(found, int)]
 
 
 def find_bucket_directories(paths: Sequence[Path]) -> tuple[list[str], list[str]]:

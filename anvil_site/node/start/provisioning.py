@@ -21,7 +21,7 @@ from anvil_durability.node_state.stores import LocalStore, boot_id
 from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site import __version__
 from anvil_site.configuration.options import Options
-from anvil_site.configuration.provisioning_options import DefaultBucket
+from anvil_site.configuration.provisioning_options import IMPORTING_VARIABLE, DefaultBucket
 from anvil_site.node.features.buckets.minio_targets import provision_targets
 from anvil_site.node.start.default_buckets import create_default_bucket
 from anvil_site.node.start.minio_directories import (
@@ -102,7 +102,8 @@ def apply_options(options: Options, layout: StorageLayout, origin: AuditOrigin) 
         )
     tenant = Tenant.objects.filter(name=DEFAULT_TENANT).first()
     directories = set(filter(None, os.environ.get(BUCKET_DIRECTORIES_VARIABLE, "").split(",")))
-    for bucket in (*options.default_buckets, *map(DefaultBucket, sorted(directories))):
+    configured = () if IMPORTING_VARIABLE in os.environ else options.default_buckets
+    for bucket in (*configured, *map(DefaultBucket, sorted(directories))):
         create_default_bucket(bucket, tenant, origin)
     remove_bucket_directories(options.storage_paths, directories - OWN_DIRECTORIES)
     provision_targets(os.environ, tenant, key_ring=key_ring, origin=origin)

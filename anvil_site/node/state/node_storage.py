@@ -100,6 +100,7 @@ class NodeStorage:
         timeout_seconds = _REOPEN_TIMEOUT_SECONDS if failure else START_TIMEOUT_SECONDS
         survey = survey_storage(self._options.storage_paths, timeout_seconds, probe=True, last_record=remembered)
         startup_checks.refuse_mixed_stores(survey)
+        startup_checks.refuse_outer_directories(survey)
         try:
             if self._options.embedded_database:
                 version_checks.refuse_interrupted_upgrade(survey)

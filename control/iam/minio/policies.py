@@ -9,6 +9,7 @@ from typing import Any
 from control.iam.minio.call import MAX_LINKS, AdminCall, without_empty
 from control.models import App, IamGroup, IamPolicy
 from control.services.iam import identity_policies, minio_policies
+from dataplane.access.minio_admin import BUILT_IN_POLICIES
 from dataplane.contracts.minio_admin import MinioAdminError
 from dataplane.errors import InUse, InvalidArgument, MalformedPolicy
 
@@ -19,7 +20,7 @@ def attached_names(owner: App | IamGroup) -> list[str]:
 
 def add_policy(call: AdminCall) -> None:
     name = call.parameter("name")
-    if name in minio_policies.BUILT_IN or call.tenant.iam_policies.filter(name=name).exists():
+    if name in BUILT_IN_POLICIES or call.tenant.iam_policies.filter(name=name).exists():
         call.require("CreatePolicyVersion", PolicyArn=_arn(call, name))
     else:
         call.require("CreatePolicy", PolicyName=name)

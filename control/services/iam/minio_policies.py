@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping
-from typing import Any, Final
+from typing import Final
 
 from django.db import transaction
 from django.db.models import F
@@ -16,28 +16,11 @@ from control.models import IamPolicy, IamPolicyVersion, Tenant
 from control.services.iam import entities, managed_policies
 from control.services.iam.aws_policies import AWS_POLICIES
 from control.services.origin import AuditOrigin
-from dataplane.access.minio_admin import effective_policy, policy_document
+from dataplane.access.minio_admin import BUILT_IN_POLICIES, effective_policy
 from dataplane.access.policy.minio import POLICY_VERSION
 from dataplane.access.policy.parse import load_document
 from dataplane.errors import InvalidArgument, MalformedPolicy, NoSuchResource
 
-
-def _allow(*actions: str) -> dict[str, Any]:
-    return {"Effect": "Allow", "Action": actions, "Resource": ["arn:aws:s3:::*"]}
-
-
-_DIAGNOSTICS: Final = (
-    "BandwidthMonitor", "ConsoleLog", "OBDInfo", "Profiling", "Prometheus", "ServerInfo", "ServerTrace", "TopLocksInfo",
-)  # fmt: skip
-BUILT_IN: Final[Mapping[str, str]] = {
-    "consoleAdmin": policy_document(
-        {"Effect": "Allow", "Action": ["admin:*"]}, {"Effect": "Allow", "Action": ["kms:*"]}, _allow("s3:*")
-    ),
-    "diagnostics": policy_document(_allow(*(f"admin:{name}" for name in _DIAGNOSTICS))),
-    "readonly": policy_document(_allow("s3:GetBucketLocation", "s3:GetObject")),
-    "readwrite": policy_document(_allow("s3:*")),
-    "writeonly": policy_document(_allow("s3:PutObject")),
-}
 AWS_NAMES: Final[Mapping[str, str]] = {f"aws/{name}": name for name in AWS_POLICIES}
 """The AWS managed policies, by the names that they have in the admin API."""
 
@@ -70,14 +53,14 @@ def text_of(tenant: Tenant, name: str) -> str:
         return version.minio_text or version.text
     if name in AWS_NAMES:
         return AWS_POLICIES[AWS_NAMES[name]]
-    if name not in BUILT_IN:
+    if name not in BUILT_IN_POLICIES:
         raise NoSuchResource("policy", name)
-    return BUILT_IN[name]
+    return BUILT_IN_POLICIES[name]
 
 
 def all_texts(tenant: Tenant) -> Iterator[tuple[str, str, str]]:
     """Yield the name, path and original text of the built-in policies, then of the tenant's, which override them."""
-    yield from ((name, "/", text) for name, text in BUILT_IN.items())
+    yield from ((name, "/", text) for name, text in BUILT_IN_POLICIES.items())
     versions = IamPolicyVersion.objects.filter(policy__tenant=tenant, number=F("policy__default_version"))
     for version in versions.select_related("policy").iterator(chunk_size=100):
         yield version.policy.name, version.policy.path, version.minio_text or version.text
@@ -85,7 +68,7 @@ def all_texts(tenant: Tenant) -> Iterator[tuple[str, str, str]]:
 
 def delete(tenant: Tenant, name: str, *, origin: AuditOrigin) -> None:
     """Delete a policy with all its versions, if it exists. Raises `InUse` if it is attached."""
-    if name in BUILT_IN or name in AWS_NAMES:
+    if name in BUILT_IN_POLICIES or name in AWS_NAMES:
         raise InvalidArgument("policy name", name, "a built-in policy cannot be removed.")
     with transaction.atomic():
         entities.lock_tenant(tenant.pk)

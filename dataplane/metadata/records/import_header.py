@@ -1,12 +1,13 @@
 """Formats and parses the `x-anvil-import-of` header, which `anvil import s3` sends to the gateway.
 
-Format: `id=ID&created=TIME[&current=TIME/ETAG][&replaces=TIME/ETAG][&default-retention=skip][&noncurrent=true]`,
-encoded as a query string, with ISO 8601 times. Nodes of earlier releases accept only a bare version id, so they reject
-this form instead of ignoring its conditions. Unknown fields are rejected for the same reason.
+Format: `id=ID&created=TIME[&current=TIME/ETAG][&replaces=TIME/ETAG][&default-retention=skip][&noncurrent=true]
+[&etag=ETAG]`, encoded as a query string, with ISO 8601 times. Nodes of earlier releases accept only a bare version id,
+so they reject this form instead of ignoring its conditions. Unknown fields are rejected for the same reason.
 """
 
 from __future__ import annotations
 
+import re
 from datetime import UTC, datetime
 from typing import Final
 from urllib.parse import parse_qsl, urlencode
@@ -15,7 +16,8 @@ from dataplane.contracts.guards import ImportedVersion, ObservedVersion
 from dataplane.contracts.objects import NULL_VERSION
 from dataplane.metadata.records.version_ids import can_preserve_id
 
-_FIELDS: Final = frozenset(("id", "created", "current", "replaces", "default-retention", "noncurrent"))
+_FIELDS: Final = frozenset(("id", "created", "current", "replaces", "default-retention", "noncurrent", "etag"))
+_ETAG: Final = re.compile(r"[0-9a-f]{32}(-[1-9][0-9]{0,4})?")
 _EARLIEST: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
@@ -28,6 +30,8 @@ def format_import_header(imported: ImportedVersion) -> str:
         fields["default-retention"] = "skip"
     if imported.is_noncurrent:
         fields["noncurrent"] = "true"
+    if imported.etag:
+        fields["etag"] = imported.etag
     return urlencode(fields)
 
 
@@ -39,6 +43,8 @@ def parse_import_header(value: str) -> ImportedVersion:
         raise ValueError(f"It needs id and created, and may have each of these once: {', '.join(sorted(_FIELDS))}.")
     if fields.get("default-retention", "skip") != "skip" or fields.get("noncurrent", "true") != "true":
         raise ValueError("The only value of default-retention is skip, and that of noncurrent is true.")
+    if "etag" in fields and not _ETAG.fullmatch(fields["etag"]):
+        raise ValueError("The field etag must have 32 hexadecimal digits, and may end in a number of parts.")
     created = _time("created", fields["created"])
     is_null = fields["id"] == "null"
     if not is_null and not can_preserve_id(fields["id"], created):
@@ -52,6 +58,7 @@ def parse_import_header(value: str) -> ImportedVersion:
         _observed(fields, "replaces"),
         skips_default_retention="default-retention" in fields,
         is_noncurrent="noncurrent" in fields,
+        etag=fields.get("etag", ""),
     )
 
 

@@ -15,7 +15,7 @@ from contextlib import aclosing
 from contextvars import copy_context
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope, SegmentCipher
@@ -64,6 +64,16 @@ class ReadSettings:
     """Whether there is a second CPU core on which a thread can run alongside the event loop."""
 
 
+class ContentCopy(Protocol):
+    """A place that has the content of blobs in one piece, still encrypted, such as a tier or a backup."""
+
+    def read(self, blob: BlobRecord, start: int, stop: int) -> AsyncGenerator[bytes, None]:
+        """Yield the bytes [start, stop) of the content."""
+
+    def segments(self, blob: BlobRecord, first: int, stop: int) -> AsyncGenerator[bytes, None]:
+        """Yield the segments [first, stop) of the content."""
+
+
 class ShardReader:
     """Reads blobs from their shards. Each process has one instance."""
 
@@ -103,25 +113,10 @@ class ShardReader:
         Close the iterator with `aclose` if it is not read to the end. Raises `ObjectDamaged`, `EncryptionKeyMissing`
         or `TierUnavailable`.
         """
-        return self._read_remote(blob, start, stop) if blob.is_remote else self._read_shards(blob, start, stop)
-
-    async def _read_remote(self, blob: BlobRecord, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
+        if not blob.is_remote:
+            return self._read_shards(blob, start, stop)
         assert self.tiers is not None
-        stripes = StripeLayout.of(blob)
-        if not (ranges := stripes.cover(start, stop)):
-            return
-        if blob.encryption is None:
-            async with aclosing(self.tiers.read(blob, start, stop)) as pieces:
-                async for piece in pieces:
-                    yield piece
-            return
-        try:
-            cipher = self.envelope.cipher(blob.encryption, blob.id.bytes)
-            async with aclosing(self.tiers.segments(blob, ranges[0].index, ranges[-1].index + 1)) as segments:
-                for each in ranges:
-                    yield _slice(cipher.open(each.index, await anext(segments), last=stripes.is_last(each.index)), each)
-        except DecryptionError as error:
-            raise _decryption_error(blob, error) from error
+        return read_copy(self.tiers, self.envelope, blob, start, stop)
 
     async def _read_shards(self, blob: BlobRecord, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
         ranges = StripeLayout.of(blob).cover(start, stop)
@@ -220,6 +215,27 @@ class ShardReader:
                     await bulk_turn()
                     yield whole[begin:end]
                     begin = end
+
+
+async def read_copy(
+    copy: ContentCopy, envelope: Envelope, blob: BlobRecord, start: int, stop: int
+) -> AsyncGenerator[bytes | memoryview, None]:
+    """Yield the plaintext bytes [start, stop) of a blob from a copy of its content."""
+    stripes = StripeLayout.of(blob)
+    if not (ranges := stripes.cover(start, stop)):
+        return
+    if blob.encryption is None:
+        async with aclosing(copy.read(blob, start, stop)) as pieces:
+            async for piece in pieces:
+                yield piece
+        return
+    try:
+        cipher = envelope.cipher(blob.encryption, blob.id.bytes)
+        async with aclosing(copy.segments(blob, ranges[0].index, ranges[-1].index + 1)) as segments:
+            for each in ranges:
+                yield _slice(cipher.open(each.index, await anext(segments), last=stripes.is_last(each.index)), each)
+    except DecryptionError as error:
+        raise _decryption_error(blob, error) from error
 
 
 def _slice(segment: bytes | memoryview, wanted: SegmentRange) -> bytes | memoryview:

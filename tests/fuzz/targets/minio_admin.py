@@ -6,8 +6,7 @@ import hashlib
 from contextlib import suppress
 
 from control.iam.minio.fields import BodyFields
-from control.services.iam.minio_policies import BUILT_IN
-from dataplane.access.minio_admin import effective_policy
+from dataplane.access.minio_admin import BUILT_IN_POLICIES, effective_policy
 from dataplane.contracts.minio_admin import MinioAdminError
 from dataplane.crypto.sealed_body import SealAlgorithm, SealedBodyError, open_body, seal_body
 from dataplane.errors import MalformedPolicy
@@ -51,7 +50,7 @@ TARGETS = (
     Target(
         "admin_policy",
         run_policy,
-        lambda: [text.encode() for text in BUILT_IN.values()],
+        lambda: [text.encode() for text in BUILT_IN_POLICIES.values()],
         (b"Not", b"Deny", b'"*"', b"\\ud800", b"${aws:username}", b'"Condition":{"Null":{"s3:prefix":true}},'),
     ),
 )

@@ -14,7 +14,7 @@ import secrets
 import shutil
 import subprocess
 import urllib.request
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -84,9 +84,14 @@ def program(name: str) -> str:
 
 @contextmanager
 def minio_server(
-    directory: Path, settings: Mapping[str, str] | None = None, authority: Authority | None = None
+    directory: Path,
+    settings: Mapping[str, str] | None = None,
+    authority: Authority | None = None,
+    *,
+    drives: Sequence[str] = ("data",),
+    executable: str = "",
 ) -> Iterator[OtherStore]:
-    """Run MinIO on one drive, with versioning and object lock. `settings` are additional MINIO_* variables.
+    """Run MinIO on `drives` in the directory, with versioning and object lock. `settings` are MINIO_* variables.
 
     With an authority, it serves only HTTPS.
     """
@@ -96,17 +101,19 @@ def minio_server(
         authority.issue(certificates)
         (certificates / "tls.crt").rename(certificates / "public.crt")
         (certificates / "tls.key").rename(certificates / "private.key")
-    store = OtherStore(f"{'https' if authority else 'http'}://127.0.0.1:{port}", "minio-admin", secrets.token_hex(16))
     environment = {
         "HOME": str(directory),
-        "MINIO_ROOT_USER": store.access_key,
-        "MINIO_ROOT_PASSWORD": store.secret_key,
+        "MINIO_ROOT_USER": "minio-admin",
+        "MINIO_ROOT_PASSWORD": secrets.token_hex(16),
         "MINIO_BROWSER": "off",
         "MINIO_UPDATE": "off",
         "MINIO_CI_CD": "on",  # accepts a drive on the root file system and reserves less memory
         **(settings or {}),
     }
-    command = [program("minio"), "server", "--quiet", "--address", f"127.0.0.1:{port}", str(directory / "data")]
+    url = f"{'https' if authority else 'http'}://127.0.0.1:{port}"
+    store = OtherStore(url, environment["MINIO_ROOT_USER"], environment["MINIO_ROOT_PASSWORD"])
+    command = [executable or program("minio"), "server", "--quiet", "--address", f"127.0.0.1:{port}"]
+    command += [str(directory / each) for each in drives]
     with running(
         command, environment, directory / "minio.log", lambda: _answers(f"{store.url}/minio/health/cluster", authority)
     ) as server:

@@ -1,0 +1,45 @@
+"""Chooses the file of each exported version. The choice depends only on the source, so that an export can resume."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from typing import Final
+
+from dataplane.contracts.pages import ListedVersion
+
+METADATA_SUFFIX: Final = ".anvil.json"
+RENAMED: Final = "_renamed"
+VERSIONS: Final = "_versions"
+"""Like `RENAMED`, this cannot be the name of a bucket."""
+_MAX_NAME_BYTES: Final = 255
+_UNSAFE: Final = re.compile(r"[^A-Za-z0-9_.-]+")
+_KEPT_CHARACTERS: Final = 100
+
+
+def natural_name(bucket: str, version: ListedVersion) -> str:
+    """Return the path that mirrors the key, which may be invalid. That of a folder ends in a slash."""
+    if version.is_current and not version.delete_marker:
+        return f"{bucket}/{version.key}"
+    name = f"{version.last_modified:%Y%m%dT%H%M%S.%fZ}-{_UNSAFE.sub('_', version.version_id) or 'null'}"
+    return f"{VERSIONS}/{bucket}/{version.key.removesuffix('/')}/{name}{'.deleted' if version.delete_marker else ''}"
+
+
+def is_usable(name: str, size: int) -> bool:
+    """Return False for a folder with content, and for a name that could collide with a metadata file."""
+    return not (name.endswith("/") and size) and f"{METADATA_SUFFIX}/" not in f"{name.lower()}/"
+
+
+def has_room_for_metadata(name: str) -> bool:
+    return len(metadata_name(name).rpartition("/")[2].encode()) <= _MAX_NAME_BYTES
+
+
+def substitute_name(bucket: str, version: ListedVersion) -> str:
+    """Return a path that every file system accepts, and that no other version gets. It keeps the end of the key."""
+    digest = hashlib.sha256(f"{version.key}\0{version.version_id}".encode()).hexdigest()[:24]
+    ending = _UNSAFE.sub("_", version.key)[-_KEPT_CHARACTERS:].rstrip(".")
+    return f"{RENAMED}/{bucket}/{digest}-{ending}"
+
+
+def metadata_name(name: str) -> str:
+    return name + METADATA_SUFFIX

@@ -1,0 +1,207 @@
+"""Exports the selected buckets, and reports every version that gets another name or cannot be written."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import time
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from contextlib import aclosing
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from typing import Final
+
+from anvil_cli.names import escape_unprintable
+from anvil_cli.output import CommandOutput
+from anvil_durability.backup.rows.snapshot import open_connection
+from anvil_durability.backup.targets.base import DamagedFile
+from anvil_durability.databases.db_router import REGIONAL_ALIAS
+from anvil_durability.export import file_names
+from anvil_durability.export.folder import ExportFolder, FileState
+from anvil_durability.export.objects import SourceObjects, describe_version, open_objects
+from anvil_durability.export.source import ExportFailed, ExportSource
+from control.directory.lookups import load_bucket
+from control.models import Bucket
+from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.objects import LINK_METADATA, ObjectVersion
+from dataplane.contracts.pages import ListedVersion
+from dataplane.crypto.keys import KeyRing
+from dataplane.crypto.vault import VaultTransit
+from dataplane.errors import CustomerKeyNeeded, DomainError, MetadataUnavailable, ObjectDamaged
+from dataplane.metadata.database.tables import OBJECT_VERSION
+from dataplane.transport.base import ShardFailure
+
+_CONCURRENT_VERSIONS: Final = 16
+_COMMIT_SECONDS: Final = 5.0
+"""The time after which finished files get their names, which bounds the work that an interruption repeats."""
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_OUTCOMES: Final = {"written": "written", "there": "were there", "renamed": "renamed", "failed": "failed"}
+_TOTAL_BYTES: Final = f"""
+    SELECT coalesce(sum(size), 0)::bigint FROM {OBJECT_VERSION}
+    WHERE bucket_id = ANY (%s) AND starts_with(key, %s) AND (is_current OR %s)
+    """  # noqa: S608
+
+
+@dataclass(frozen=True, slots=True)
+class ExportRequest:
+    buckets: Sequence[str] = ()
+    """The names of the buckets, or none for all."""
+    prefix: str = ""
+    with_versions: bool = False
+    with_metadata: bool = False
+
+
+class _NameTakenError(Exception):
+    pass
+
+
+@dataclass(frozen=True, slots=True)
+class Exporter:
+    source: ExportSource
+    folder: ExportFolder
+    request: ExportRequest
+    output: CommandOutput
+
+    def run(self, ring: KeyRing, vault: VaultTransit | None) -> None:
+        """Raises `ExportFailed`, `BackupFailed`, `MetadataUnavailable` or OSError if the export cannot continue."""
+        buckets, request = self._buckets(), self.request
+        with open_connection(self.source.urls[REGIONAL_ALIAS]) as connection:
+            ids = [bucket.id for bucket in buckets]
+            [(total,)] = connection.execute(_TOTAL_BYTES, [ids, request.prefix, request.with_versions])
+        self.output.expect(total)
+        self.output.finalize_total()
+        try:
+            found = asyncio.run(self._export(buckets, ring, vault))
+        except ExceptionGroup as group:
+            raise group.exceptions[0] from None
+        self.folder.flush()
+        if request.prefix and not found:
+            raise ExportFailed(f"No key begins with {request.prefix!r}. A prefix does not include the bucket's name.")
+
+    def _buckets(self) -> list[BucketRecord]:
+        known = [found for name in Bucket.objects.values_list("name", flat=True) if (found := load_bucket(name))]
+        here = {bucket.name: bucket for bucket in known if bucket.region == self.source.region}
+        if unknown := [name for name in self.request.buckets if name not in here]:
+            raise ExportFailed(f"The source has no bucket {unknown[0]!r}. It has: {', '.join(here) or 'none'}.")
+        for bucket in () if self.request.buckets else known:
+            if bucket.name not in here:
+                self.output.notice(f"{bucket.name} is in the region {bucket.region}; export it from there")
+        return [here[name] for name in dict.fromkeys(self.request.buckets or here)]
+
+    async def _export(self, buckets: Sequence[BucketRecord], ring: KeyRing, vault: VaultTransit | None) -> int:
+        total = 0
+        async with open_objects(self.source, ring, vault) as objects:
+            for bucket in buckets:
+                counts = await _BucketExport(self, objects, bucket).run()
+                summary = ", ".join(f"{counts[name]:,} {words}" for name, words in _OUTCOMES.items())
+                self.output.result(
+                    f"{bucket.name}: {summary}", bucket=bucket.name, **{name: counts[name] for name in _OUTCOMES}
+                )
+                total += counts.total()
+        return total
+
+
+class _BucketExport:
+    def __init__(self, exporter: Exporter, objects: SourceObjects, bucket: BucketRecord) -> None:
+        self._folder = exporter.folder
+        self._request = exporter.request
+        self._output = exporter.output
+        self._remedy = exporter.source.remedy
+        self._objects = objects
+        self._bucket = bucket
+        self._counts: Counter[str] = Counter()
+        self._commit_at = time.monotonic() + _COMMIT_SECONDS
+
+    async def run(self) -> Counter[str]:
+        if self._folder.path(f"{self._bucket.name}/") is None:
+            raise ExportFailed(
+                f"A file or a link in the folder has the name of the bucket {self._bucket.name}. Move it."
+            )
+        async for versions, folders in self._objects.pages(self._bucket, self._request.prefix):
+            wanted = [
+                each for each in versions if self._request.with_versions or (each.is_current and not each.delete_marker)
+            ]
+            waiting = iter(wanted)
+            async with asyncio.TaskGroup() as group:
+                for _ in range(_CONCURRENT_VERSIONS):
+                    group.create_task(self._export_each(waiting, folders))
+            self._folder.commit()
+        return self._counts
+
+    async def _export_each(self, waiting: Iterator[ListedVersion], folders: set[str]) -> None:
+        for listed in waiting:
+            try:
+                await self._export_version(listed, is_also_folder=listed.is_current and listed.key in folders)
+            except MetadataUnavailable:
+                raise
+            except (DomainError, DamagedFile, ShardFailure, _NameTakenError) as error:
+                self._counts["failed"] += 1
+                self._output.failure(self._label(listed), escape_unprintable(self._explain(error)))
+            if time.monotonic() > self._commit_at:
+                self._folder.commit()
+                self._commit_at = time.monotonic() + _COMMIT_SECONDS
+
+    async def _export_version(self, listed: ListedVersion, *, is_also_folder: bool) -> None:
+        name = file_names.natural_name(self._bucket.name, listed)
+        is_usable = not is_also_folder and file_names.is_usable(name, listed.size)
+        is_usable &= not self._request.with_metadata or file_names.has_room_for_metadata(name)
+        path = self._folder.path(name) if is_usable else None
+        if is_renamed := path is None:
+            path = self._folder.path(name := file_names.substitute_name(self._bucket.name, listed))
+        if path is None:
+            raise _NameTakenError(name)
+        nanoseconds = (listed.last_modified - _EPOCH) // timedelta(microseconds=1) * 1000
+        is_folder = name.endswith("/")
+        needs_content = not is_folder and self._is_absent(path, listed.size, nanoseconds)
+        needs_metadata = self._request.with_metadata or is_renamed
+        version = None
+        if not listed.delete_marker and (needs_content or needs_metadata):
+            version = await self._objects.open(self._bucket, listed)
+        if needs_content:
+            await self._write_content(path, nanoseconds, version)
+        else:
+            self._output.advance(listed.size)
+        if needs_metadata:
+            self._write_metadata(file_names.metadata_name(path + "/" * is_folder), nanoseconds, listed, version)
+        self._counts["written" if needs_content or is_folder else "there"] += 1
+        if is_renamed:
+            self._counts["renamed"] += 1
+            place = {"bucket": self._bucket.name, "key": listed.key, "version": listed.version_id or "null"}
+            self._output.result(escape_unprintable(f"{self._label(listed)} is in {name}"), **place, file=name)
+
+    async def _write_content(self, path: str, nanoseconds: int, version: ObjectVersion | None) -> None:
+        with self._folder.create(path, nanoseconds) as file:
+            if version is None:
+                return
+            async with aclosing(self._objects.reader.read(version, 0, version.size)) as pieces:
+                async for piece in pieces:
+                    self._output.advance(file.write(piece))
+        if not version.size and LINK_METADATA in version.user_metadata:
+            target = version.user_metadata[LINK_METADATA]
+            self._output.notice(f"{self._bucket.name}/{version.key} is a link to {target}, and its file is empty")
+
+    def _write_metadata(
+        self, path: str, nanoseconds: int, listed: ListedVersion, version: ObjectVersion | None
+    ) -> None:
+        text = json.dumps(describe_version(self._bucket.name, listed, version), indent=1, ensure_ascii=False)
+        if self._is_absent(path, len(data := f"{text}\n".encode()), nanoseconds):
+            with self._folder.create(path, nanoseconds) as file:
+                file.write(data)
+
+    def _is_absent(self, path: str, size: int, nanoseconds: int) -> bool:
+        if (state := self._folder.state(path, size, nanoseconds)) is FileState.FOREIGN:
+            raise _NameTakenError(path)
+        return state is FileState.ABSENT
+
+    def _label(self, listed: ListedVersion) -> str:
+        version = "" if listed.is_current and not listed.delete_marker else f" (version {listed.version_id or 'null'})"
+        return f"{self._bucket.name}/{listed.key}{version}"
+
+    def _explain(self, error: Exception) -> str:
+        if isinstance(error, _NameTakenError):
+            return f"{error} exists with another size or time, and stays; move it away, or use an empty folder"
+        if isinstance(error, CustomerKeyNeeded):
+            return "only its owner has its SSE-C key; download it from a node with that key"
+        is_damage = isinstance(error, ObjectDamaged | DamagedFile | ShardFailure)
+        return f"{str(error).rstrip('.')}; {self._remedy}" if is_damage else str(error)

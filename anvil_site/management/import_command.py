@@ -1,0 +1,79 @@
+"""The arguments, sources and error handling that the import commands share."""
+
+from __future__ import annotations
+
+import os
+import signal
+from argparse import ArgumentParser
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+from django.core.management.base import CommandError
+
+from anvil.s3.errors import CommandFailed, UsageError
+from anvil.s3.path_ranges import expand_path_ranges
+from anvil_cli.minio_import.migration import open_target
+from anvil_cli.minio_volume.source import MinioVolume
+from anvil_cli.output import CommandOutput
+from anvil_cli.s3_import.stores import S3Store
+from anvil_cli.session import CommandSession
+from anvil_site.configuration.minio_secrets import read_minio_secrets
+from anvil_site.configuration.option_definition import InvalidOptions
+from anvil_site.node.start.minio_directories import IN_PLACE_TARGET, find_journal
+
+_DEFAULT_TARGET = "s3://"
+
+
+def add_target_arguments(parser: ArgumentParser) -> None:
+    add = parser.add_argument
+    add("--to", metavar="ALIAS:", default=_DEFAULT_TARGET, help="default: the endpoint of the environment")
+    add(
+        "--journal",
+        type=Path,
+        metavar="FOLDER",
+        help="where runs record what they wrote; default: anvil/imports in XDG_STATE_HOME or ~/.local/state",
+    )
+    add("--jobs", type=int, choices=range(1, 65), default=8, metavar="N", help="default: 8")
+
+
+def journal_root(given: Mapping[str, Any]) -> Path:
+    state = Path(os.environ.get("XDG_STATE_HOME") or Path.home() / ".local" / "state")
+    return Path(given["journal"] or state / "anvil" / "imports")
+
+
+@contextmanager
+def import_session(given: Mapping[str, Any]) -> Iterator[CommandSession]:
+    """Yield a session for the command's flags, and convert its errors."""
+    output = CommandOutput(as_json=given["json"])
+    try:
+        yield CommandSession(os.environ, output, given["jobs"])
+    except CommandFailed as error:
+        raise CommandError(str(error), returncode=error.status) from error
+    except KeyboardInterrupt:  # Threads may be waiting for the network.
+        output.notice("interrupted; run the same command to resume")
+        os._exit(128 + signal.SIGINT)
+    finally:
+        output.close()
+
+
+def volume_paths(arguments: Sequence[str]) -> list[Path]:
+    """Expand the directories as `minio server` does. Raises `UsageError`."""
+    try:
+        return [Path(path).expanduser().absolute() for each in arguments for path in expand_path_ranges(each)]
+    except (ValueError, RuntimeError) as error:
+        raise UsageError(f"{' '.join(arguments)!r} {error}") from error
+
+
+def open_volume(
+    session: CommandSession, paths: Sequence[Path], given: Mapping[str, Any]
+) -> tuple[MinioVolume, S3Store, Path]:
+    """Return the volume, its target and the folder of journals, which is on the volume after IMPORT_MINIO."""
+    try:
+        volume = MinioVolume(paths, read_minio_secrets(os.environ))
+    except InvalidOptions as error:
+        raise UsageError(str(error)) from error
+    if given["to"] == _DEFAULT_TARGET and not given["journal"] and (journal := find_journal(paths)):
+        return volume, open_target(session, given["to"], identity=IN_PLACE_TARGET), journal
+    return volume, open_target(session, given["to"]), journal_root(given)

@@ -1,0 +1,167 @@
+"""`anvil export` writes what clients have stored, from a backup and from the drives of a stopped node."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import subprocess
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from tests.support.crashes.drive_node import drive_node, flip_byte
+from tests.support.node_process import PRESENT, READY_SECONDS, node_environment
+from tests.support.packs import wait_until_packed
+from tests.support.programs.minio_volumes import file_states
+from tests.support.programs.other_stores import OtherStore, minio
+from tests.support.remote_tiers import BODIES, OPTIONS, Tier, fill, is_remote
+from tests.support.waiting import wait_until
+
+__all__ = ["minio"]
+
+KEY = {"ANVIL_SECRET_ENCRYPTION_KEY": bytes(range(32)).hex()}
+ODD_KEYS = ("../../outside", "a", "/rooted", "two//slashes", "x" * 300, "folder-with-content/", "name.anvil.json")
+PLAIN_KEYS = ("a-b", "a/b", "ü +%&\\:.txt", "tail.", *(f"a.{number}" for number in range(1100)))
+"""The numbered keys put a page of the listing between the object `a` and the folder of that name."""
+
+
+@dataclass(frozen=True)
+class Stopped:
+    drives: list[Path]
+    backups: Path
+    first_version: str
+
+
+@pytest.fixture(scope="module")
+def stopped(tmp_path_factory: pytest.TempPathFactory, minio: OtherStore) -> Iterator[Stopped]:
+    directory = tmp_path_factory.mktemp("export")
+    snapshots = {"METADATA_SNAPSHOT_INTERVAL_SECONDS": "2", "METADATA_SNAPSHOT_TIME_PERCENT": "20"}
+    features = {"COMPRESS_OBJECTS": "*", "EMBEDDED_DATABASE_MIRRORS": "auto"}
+    with drive_node(directory, 3, OPTIONS | KEY | snapshots | features) as node:
+        node.start()
+        s3, tier = node.app.s3(), Tier(node, minio).create()
+        for bucket in ("local", "tiered", "kms", "names", "history", "customer", "empty"):
+            s3.create_bucket(Bucket=bucket)
+        fill(s3, "local")
+        fill(s3, "kms", ServerSideEncryption="aws:kms")
+        s3.put_object(Bucket="tiered", Key="remote", Body=BODIES["parts"], StorageClass=tier.name)
+        for key in (*ODD_KEYS, *PLAIN_KEYS):
+            s3.put_object(Bucket="names", Key=key, Body=key.encode())
+        s3.put_object(Bucket="names", Key="folder/")
+        s3.put_object(
+            Bucket="customer", Key="secret", Body=b"x", SSECustomerAlgorithm="AES256", SSECustomerKey="k" * 32
+        )
+        s3.put_bucket_versioning(Bucket="history", VersioningConfiguration={"Status": "Enabled"})
+        first = s3.put_object(Bucket="history", Key="report", Body=b"first", Metadata={"by": "me"}, Tagging="a=b")
+        s3.put_object(Bucket="history", Key="report", Body=b"second")
+        s3.put_object(Bucket="history", Key="deleted", Body=b"deleted")
+        s3.delete_object(Bucket="history", Key="deleted")
+        wait_until_packed(node.databases.regional_url)
+        wait_until(lambda: is_remote(node, "remote"), "the object is on its tier")
+        node.command("backup", "create", str(directory / "backups"))
+        node.wait_mirrored(1)
+        assert "is using these drives" in export(*node.paths, directory / "out", status=1).stderr
+        node.kill()
+        yield Stopped(node.paths, directory / "backups", first["VersionId"])
+
+
+def export(*arguments: object, status: int, variables: dict[str, str] = KEY) -> subprocess.CompletedProcess[str]:
+    result = subprocess.run(
+        PRESENT.command("export", *map(str, arguments)),
+        cwd="/",
+        env=node_environment() | variables,
+        capture_output=True,
+        text=True,
+        timeout=READY_SECONDS,
+        check=False,
+    )
+    assert result.returncode == status and "Traceback" not in result.stderr, result.stdout + result.stderr
+    return result
+
+
+def files_in(folder: Path) -> dict[str, bytes]:
+    return {str(path.relative_to(folder)): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+
+def require_everything(folder: Path, result: subprocess.CompletedProcess[str]) -> None:
+    lines = list(map(json.loads, result.stdout.splitlines()))
+    assert [line["name"] for line in lines if "error" in line] == ["customer/secret"]
+    assert "SSE-C" in result.stderr
+    assert files_in(folder / "local") == files_in(folder / "kms") == BODIES
+    assert files_in(folder / "tiered") == {"remote": BODIES["parts"]}
+    assert files_in(folder / "history") == {"report": b"second"}
+    assert files_in(folder / "names") == {key: key.encode() for key in PLAIN_KEYS}
+    assert (folder / "empty").is_dir() and (folder / "names" / "folder").is_dir()
+    renamed = {line["key"]: folder / line["file"] for line in lines if "file" in line}
+    assert {key: path.read_text() for key, path in renamed.items()} == {key: key for key in ODD_KEYS}
+    for key, path in renamed.items():
+        assert path.parent == folder / "_renamed" / "names"
+        assert json.loads(Path(f"{path}.anvil.json").read_bytes())["key"] == key
+    assert not (folder / ".anvil-export").exists()
+
+
+def test_a_backup_is_exported_and_a_second_run_only_adds(stopped: Stopped, tmp_path: Path) -> None:
+    folder, before = tmp_path / "out", file_states(stopped.backups)
+    assert "needs the server key" in export(stopped.backups, folder, status=1, variables={}).stderr
+    require_everything(folder, export(stopped.backups, folder, "--json", status=1))
+    assert list(tmp_path.iterdir()) == [folder]
+
+    (folder / "local" / "large").unlink()
+    (folder / "local" / "small").write_bytes(b"edited")
+    buckets = ("--bucket=local", "--bucket=history")
+    result = export(stopped.backups, folder, *buckets, "--versions", "--metadata", status=1)
+    assert "local: 1 written, 2 were there, 0 renamed, 1 failed" in result.stdout
+    assert "local/small exists with another size or time" in result.stderr
+    assert (folder / "local" / "small").read_bytes() == b"edited"
+    assert (folder / "local" / "large").read_bytes() == BODIES["large"]
+    [old] = (folder / "_versions" / "history" / "report").glob(f"*-{stopped.first_version}")
+    fields = json.loads(Path(f"{old}.anvil.json").read_bytes())
+    assert (old.read_bytes(), fields["metadata"], fields["tags"]) == (b"first", {"by": "me"}, {"a": "b"})
+    assert len(list(folder.glob("_versions/history/deleted/*.deleted"))) == 1
+    assert file_states(stopped.backups) == before
+
+
+def test_drives_are_exported_from_a_mirror_when_the_database_drive_is_lost(stopped: Stopped, tmp_path: Path) -> None:
+    before = file_states(stopped.drives[0].parent)
+    result = export(tmp_path / "lost", *stopped.drives[1:], tmp_path / "out", "--json", status=1)
+    require_everything(tmp_path / "out", result)
+    assert "/mirror/" in result.stderr and "may be missing" not in result.stderr
+    assert "It is the last argument" in export(*stopped.drives, status=2).stderr
+    assert file_states(stopped.drives[0].parent) == before
+
+
+@pytest.mark.long
+def test_a_prefix_needs_the_right_key_and_follows_no_link(stopped: Stopped, tmp_path: Path) -> None:
+    drives, folder, outside = stopped.drives[0].with_name("d{1...3}"), tmp_path / "out", tmp_path / "outside"
+    before = file_states(drives.parent)
+    wrong = {"ANVIL_SECRET_ENCRYPTION_KEY": bytes(range(1, 33)).hex()}
+    assert "server key" in export(drives, folder, status=1, variables=wrong).stderr
+    assert "has no bucket 'name'" in export(drives, folder, "--bucket=name", status=1).stderr
+    outside.mkdir()
+    (folder / "names").mkdir()
+    (folder / "names" / "a").symlink_to(outside)
+    assert "names/a/b is in _renamed/" in export(drives, folder, "--bucket=names", "--prefix=a/", status=0).stdout
+    assert list(outside.iterdir()) == []
+    assert file_states(drives.parent) == before
+
+
+@pytest.mark.long
+def test_damage_is_named_and_leaves_no_file(stopped: Stopped, tmp_path: Path) -> None:
+    backups = shutil.copytree(stopped.backups, tmp_path / "backups")
+    for path in backups.glob("blobs/*/*"):
+        if path.stat().st_size > 1 << 20:
+            flip_byte(path, path.stat().st_size // 2)
+    result = export(backups, tmp_path / "out", "--bucket=local", status=1)
+    assert "local/parts: " in result.stderr and "another backup" in result.stderr
+    assert files_in(tmp_path / "out" / "local") == {key: body for key, body in BODIES.items() if key != "parts"}
+
+
+@pytest.mark.long
+def test_without_a_database_the_snapshot_is_used_and_the_status_says_so(stopped: Stopped, tmp_path: Path) -> None:
+    ignored = shutil.ignore_patterns("postgres", "mirror", "run")
+    drives = [shutil.copytree(drive, tmp_path / drive.name, ignore=ignored) for drive in stopped.drives]
+    result = export(*drives, tmp_path / "out", "--bucket=names", "--prefix=a/", status=1)
+    assert "changes after the snapshot" in result.stderr
+    assert files_in(tmp_path / "out") == {"names/a/b": b"a/b"}
