@@ -3,7 +3,7 @@
     python -m benchmarks.move_cost [--counts 10000,100000] [--size 4KiB]
 
 MinIO and Anvil each have one drive. Every import goes to a new node. Memory is the peak of the command's largest
-process.
+process. `mc mirror` copies only the first number of objects.
 """
 
 from __future__ import annotations
@@ -48,18 +48,20 @@ def _environment(node: RunningNode, home: Path, minio: App | None = None) -> dic
     return {**node.environment, "HOME": str(home), "XDG_STATE_HOME": str(home), **aliases}
 
 
-def _steps(directory: Path, count: int, size: int) -> Iterator[tuple[str, Step]]:
+def _steps(directory: Path, count: int, size: int, *, with_mc: bool) -> Iterator[tuple[str, Step]]:
     volume, mirror = Volume(directory / "minio", has_kms=False), (program("mc"), "mirror", "--quiet")
     with volume.minio() as minio:
         _fill(minio, count, size)
-        with running_node(directory / "copied", workers=1) as node:
-            App(node.url, node.region, node.access_key, node.secret_key).s3().create_bucket(Bucket=BUCKET)
-            environment = _environment(node, directory, minio)
-            yield "mc mirror from MinIO", run_measured([*mirror, f"old/{BUCKET}", f"new/{BUCKET}"], environment)
+        if with_mc:
+            with running_node(directory / "copied", workers=1) as node:
+                App(node.url, node.region, node.access_key, node.secret_key).s3().create_bucket(Bucket=BUCKET)
+                environment = _environment(node, directory, minio)
+                yield "mc mirror from MinIO", run_measured([*mirror, f"old/{BUCKET}", f"new/{BUCKET}"], environment)
     with running_node(directory / "imported", workers=1) as node:
         environment = _environment(node, directory)
         yield "anvil import minio DIR", run_measured(PRESENT.command("import_minio", *volume.arguments), environment)
-        yield "mc mirror to a folder", run_measured([*mirror, f"new/{BUCKET}", directory / "mirrored"], environment)
+        if with_mc:
+            yield "mc mirror to a folder", run_measured([*mirror, f"new/{BUCKET}", directory / "mirrored"], environment)
         node.manage("backup_create", str(directory / "backups"))
     for name, source in (("a backup", directory / "backups"), ("drives", node.storage[0])):
         command = PRESENT.command("export", str(source), str(directory / name))
@@ -72,11 +74,11 @@ def main() -> int:
     parser.add_argument("--counts", default="10000,100000", help="the numbers of objects; default: %(default)s")
     parser.add_argument("--size", type=parse_size, default="4KiB", help="of each object; default: %(default)s")
     asked = parser.parse_args()
-    for count in map(int, asked.counts.split(",")):
+    for position, count in enumerate(map(int, asked.counts.split(","))):
         print(f"{f'{count:,} objects':30}{'seconds':>9}{'peak MiB':>10}")
         with tempfile.TemporaryDirectory(prefix="anvil-move-") as made:
             Path(made).chmod(0o755)
-            for name, step in _steps(Path(made), count, asked.size):
+            for name, step in _steps(Path(made), count, asked.size, with_mc=not position):
                 print(f"  {name:28}{step.seconds:9.1f}{step.peak_mib:10.0f}", flush=True)
     return 0
 

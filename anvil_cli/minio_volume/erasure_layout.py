@@ -6,6 +6,7 @@ drives describe it in the same way as it has data shards.
 
 from __future__ import annotations
 
+import io
 import os
 import re
 from collections.abc import Hashable, Iterator, Sequence
@@ -30,6 +31,7 @@ from anvil_cli.minio_volume.shards import ShardPlace, ShardSet
 _FOLDER_SUFFIX: Final = "__XLDIR__"
 """The end of the directory name of a key that ends in a slash."""
 _METADATA_FILES: Final = ("xl.meta", "xl.json")
+_SMALL_FILE_BYTES: Final = 256 << 10
 _PART_FILE: Final = re.compile(r"part\.[0-9]+")
 
 
@@ -161,7 +163,9 @@ def _read_entries(directory: str) -> list[DriveEntry]:
             if name == "xl.json":
                 return [parse_xl_json(read_document(f"{directory}/{name}"))]
             with open_file(f"{directory}/{name}") as file:
-                return parse_xl_meta(file)
+                if file.size <= _SMALL_FILE_BYTES:
+                    return parse_xl_meta(io.BytesIO(file.read(0, file.size)))
+                return parse_xl_meta(io.FileIO(file.descriptor, closefd=False))
         except OSError as error:
             if not is_absence(error) and not isinstance(error, IsADirectoryError):
                 raise

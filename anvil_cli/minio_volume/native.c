@@ -12,7 +12,7 @@
 #endif
 
 #define INLINE static inline __attribute__((always_inline))
-enum { PACKET = 32, FINAL_ROUNDS = 10, MAX_BLOCK = 4 << 20 };
+enum { PACKET = 32, FINAL_ROUNDS = 10, LARGE_INPUT = 64 << 10, MAX_BLOCK = 4 << 20 };
 typedef uint64_t pair __attribute__((vector_size(16)));
 typedef uint8_t pair_bytes __attribute__((vector_size(16)));
 typedef uint32_t pair_words __attribute__((vector_size(16)));
@@ -96,9 +96,10 @@ static PyObject *highway_hash(PyObject *Py_UNUSED(self), PyObject *arguments) {
     pair result[2];
     if (!PyArg_ParseTuple(arguments, "y#y#", &key, &key_size, &data, &size)) return NULL;
     if (key_size != PACKET) return PyErr_Format(PyExc_ValueError, "The key must have %d bytes.", PACKET);
-    Py_BEGIN_ALLOW_THREADS
+    /* For a small input, waiting for the GIL again would take longer than the hash. */
+    PyThreadState *thread = size >= LARGE_INPUT ? PyEval_SaveThread() : NULL;
     hash_fastest(key, (const uint8_t *)data, (size_t)size, result);
-    Py_END_ALLOW_THREADS
+    if (thread != NULL) PyEval_RestoreThread(thread);
     return PyBytes_FromStringAndSize((char *)result, PACKET);
 }
 

@@ -88,9 +88,9 @@ def _read(path: str, version: StoredVersion, part: StoredPart, start: int) -> It
         return
     try:
         with open_file(path) as file:
-            file.seek(start + sum(each.stored_size for each in version.parts[: version.parts.index(part)]))
-            while block := file.read(min(remaining, _BLOCK_BYTES)):
-                remaining -= len(block)
+            offset = start + sum(each.stored_size for each in version.parts[: version.parts.index(part)])
+            while block := file.read(offset, min(remaining, _BLOCK_BYTES)):
+                offset, remaining = offset + len(block), remaining - len(block)
                 yield block
     except OSError as error:
         raise UnreadableData(describe_failure(error)) from error

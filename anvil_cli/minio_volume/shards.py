@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from typing import NamedTuple
 
 from anvil_cli.minio_volume.errors import MOUNT_DRIVES, USE_MINIO, UnreadableData, describe_failure
-from anvil_cli.minio_volume.files import open_file
+from anvil_cli.minio_volume.files import OpenFile, open_file
 from anvil_cli.minio_volume.highway_hash import DIGEST_BYTES, shard_digest
 from anvil_cli.minio_volume.metadata import StoredPart, StoredVersion
 from anvil_cli.minio_volume.reed_solomon import join_shards
@@ -55,30 +54,31 @@ class _ShardFiles:
 
     def __init__(self, version: StoredVersion, part: StoredPart, stack: ExitStack) -> None:
         self._name = f"{version.data_directory}/part.{part.number}"
+        self._is_inline = version.internal.get("inline-data") == b"true"
         self._stack = stack
-        self._opened: dict[str, int | None] = {}
+        self._opened: dict[str, OpenFile | None] = {}
         self.denial = ""
         """The description of a file that this account may not read."""
 
     def read(self, place: ShardPlace, offset: int, length: int) -> bytes | None:
         """Return a block of a shard if it is intact."""
-        # The file comes first, because an inline shard may be left from an overwritten version with the same ID.
-        descriptor = self._open(f"{place.directory}/{self._name}")
-        if descriptor is None and place.inline is not None and offset + DIGEST_BYTES + length <= place.inline[1]:
-            descriptor, offset = self._open(f"{place.directory}/xl.meta"), offset + place.inline[0]
-        if descriptor is None:
+        # Without the flag, an inline shard may be left from an overwritten version with the same ID.
+        file = None if self._is_inline and place.inline else self._open(f"{place.directory}/{self._name}")
+        if file is None and place.inline is not None and offset + DIGEST_BYTES + length <= place.inline[1]:
+            file, offset = self._open(f"{place.directory}/xl.meta"), offset + place.inline[0]
+        if file is None:
             return None
         try:
-            data = os.pread(descriptor, DIGEST_BYTES + length, offset)
+            data = file.read(offset, DIGEST_BYTES + length)
         except OSError:
             return None
         shard = data[DIGEST_BYTES:]
         return shard if len(shard) == length and shard_digest(shard) == data[:DIGEST_BYTES] else None
 
-    def _open(self, path: str) -> int | None:
+    def _open(self, path: str) -> OpenFile | None:
         if path not in self._opened:
             try:
-                self._opened[path] = self._stack.enter_context(open_file(path)).fileno()
+                self._opened[path] = self._stack.enter_context(open_file(path))
             except OSError as error:
                 self._opened[path] = None
                 self.denial = describe_failure(error) if isinstance(error, PermissionError) else self.denial

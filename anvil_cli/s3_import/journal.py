@@ -127,6 +127,8 @@ class ImportJournal:
         self._bucket = bucket
         self._lock = threading.Lock()
         self._source_has_versions = True
+        self._is_first_run = False
+        """Whether neither the journal nor the target had a version. Most lookups for a key are then unnecessary."""
 
     def bind(self, identity: str, *, is_new: bool) -> None:
         """Associate the journal with the target bucket.
@@ -147,7 +149,8 @@ class ImportJournal:
         self._run("REPLACE INTO settings VALUES (?, ?, ?, ?)", name, record.source, record.target, refused)
 
     def record(self, key: str, source_id: str) -> CopyRecord | None:
-        rows = self._run("SELECT * FROM copies WHERE key = ? AND source_id = ?", key, source_id)
+        """Return the record that an earlier run has left."""
+        rows = self._earlier("SELECT * FROM copies WHERE key = ? AND source_id = ?", key, source_id)
         return _record(rows[0]) if rows else None
 
     def record_of_target(self, version: ImportListingEntry) -> CopyRecord | None:
@@ -174,6 +177,7 @@ class ImportJournal:
         )
         self._fill("REPLACE INTO source VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", rows)
         self._fill("REPLACE INTO target VALUES (?, ?, ?, ?, ?, ?, ?, ?)", map(_columns, target))
+        self._is_first_run = not self._run("SELECT 1 FROM copies UNION ALL SELECT 1 FROM target LIMIT 1")
 
     def source_bytes(self) -> int:
         return int(self._run("SELECT total(size) FROM source")[0][0])
@@ -198,6 +202,8 @@ class ImportJournal:
         after = (-(2**63), "")
         while rows := self._run(query, key, *after, _PAGE_SIZE):
             yield from map(self._source_version, rows)
+            if len(rows) < _PAGE_SIZE:
+                return
             after = (rows[-1][8], rows[-1][1])
 
     def source_of_target(self, version: ImportListingEntry) -> SourceVersion | None:
@@ -221,11 +227,11 @@ class ImportJournal:
         return None if created is None else _from_microseconds(created)
 
     def target(self, key: str, version_id: str) -> ImportListingEntry | None:
-        rows = self._run("SELECT * FROM target WHERE key = ? AND id = ?", key, version_id)
+        rows = self._earlier("SELECT * FROM target WHERE key = ? AND id = ?", key, version_id)
         return self._version(rows[0]) if rows else None
 
     def current_target(self, key: str) -> ImportListingEntry | None:
-        rows = self._run("SELECT * FROM target WHERE key = ? AND is_latest ORDER BY modified DESC LIMIT 1", key)
+        rows = self._earlier("SELECT * FROM target WHERE key = ? AND is_latest ORDER BY modified DESC LIMIT 1", key)
         return self._version(rows[0]) if rows else None
 
     def check_source_replaced(self, prefix: str) -> bool:
@@ -295,6 +301,9 @@ class ImportJournal:
     def _run(self, statement: str, *parameters: object) -> list[Any]:
         with self._lock:
             return self._database.execute(statement, parameters).fetchall()
+
+    def _earlier(self, query: str, *parameters: object) -> list[Any]:
+        return [] if self._is_first_run else self._run(query, *parameters)
 
     def _fill(self, statement: str, rows: Iterator[tuple[object, ...]]) -> None:
         while page := list(islice(rows, _PAGE_SIZE)):

@@ -50,7 +50,15 @@ from dataplane.metadata.records import lookup, range_lookup
 from dataplane.metadata.records.lookup import KeyLookup
 from dataplane.metadata.tiers.lookups import has_remote_part, remote_among, tier_ids
 from dataplane.metadata.uploads import multipart, upload_listing
-from dataplane.metadata.versions import blob_refs, commit, put_batch, put_batch_versioned, removal, renaming
+from dataplane.metadata.versions import (
+    blob_refs,
+    commit,
+    put_batch,
+    put_batch_imported,
+    put_batch_versioned,
+    removal,
+    renaming,
+)
 from dataplane.metadata.versions.batch_items import BatchFallback, identity, weight_bytes
 from dataplane.metadata.versions.preconditions import guards
 from dataplane.metadata.versions.updates import acls, object_lock, restore, tagging
@@ -120,6 +128,13 @@ class MetadataStore:
             weight_bytes=weight_bytes,
             limits=limits,
         )
+        self._imports: Batcher[put_batch_imported.ImportedPut, CommitResult | BatchFallback] = Batcher(
+            "imports",
+            lambda batch: put_batch_imported.put_batch(self._pool, batch),
+            identity=lambda item: identity(item.new),
+            weight_bytes=lambda item: weight_bytes(item.new),
+            limits=limits,
+        )
         self._lookups: Batcher[KeyLookup, ObjectVersion | None] = Batcher(
             "lookups", lambda batch: lookup.current_batch(self._current, batch), limits=limits
         )
@@ -141,7 +156,8 @@ class MetadataStore:
 
     async def close(self) -> None:
         """Finish all queued operations, then close the connection pools."""
-        await asyncio.gather(self._puts.drain(), self._versions.drain(), self._lookups.drain(), self._deletes.drain())
+        batchers = (self._puts, self._versions, self._imports, self._lookups, self._deletes)
+        await asyncio.gather(*(each.drain() for each in batchers))
         if self._replica is not None:
             await self._replica.close()
         if self._standby is not None:
@@ -222,8 +238,12 @@ class MetadataStore:
         raised if a shared blob was deleted concurrently), InvalidKey, Overloaded, MetadataUnavailable or PutBefore.
         """
         _require_storable(new.key)
-        if not conditions and new.size < UNBATCHED_BYTES and put_batch_versioned.is_batchable(new):
-            outcome = await self._put_in_batch(bucket, new)
+        if new.size < UNBATCHED_BYTES and put_batch_versioned.is_batchable(new):
+            outcome: CommitResult | BatchFallback = BatchFallback.ROW
+            if not conditions:
+                outcome = await self._put_in_batch(bucket, new)
+            elif first := put_batch_imported.as_first_version(new, conditions):
+                outcome = await self._imports.submit(first)
             if isinstance(outcome, CommitResult):
                 return outcome
         return await self._transaction(

@@ -1,6 +1,6 @@
 """Converts a batch of puts to one array parameter per column, and builds the SQL that unnests them.
 
-It is shared by `put_batch.py` and `put_batch_versioned.py`.
+It is shared by `put_batch.py`, `put_batch_versioned.py` and `put_batch_imported.py`.
 """
 
 from __future__ import annotations

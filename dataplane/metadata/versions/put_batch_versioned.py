@@ -12,7 +12,7 @@ from functools import partial
 from typing import Any
 
 from dataplane.contracts.buckets import Versioning
-from dataplane.contracts.objects import CommitResult, NewVersion, WriteKind
+from dataplane.contracts.objects import NULL_VERSION, CommitResult, NewVersion, WriteKind
 from dataplane.metadata.database.arrays import BoolArray, Int8Array, PgArray, TextArray, TimeArray
 from dataplane.metadata.database.key_locks import LOCK_KEYS
 from dataplane.metadata.database.pool import Connection, MetadataPool
@@ -47,7 +47,7 @@ from dataplane.metadata.versions.preconditions.group_payloads import is_payload_
 from dataplane.metadata.versions.updates.object_lock import with_default_retention
 from dataplane.telemetry.metrics import DATABASE_PUT
 
-_TYPES = ITEM_TYPES | {
+VERSION_TYPES = ITEM_TYPES | {
     "version_id": "text",
     "created": "timestamptz",
     "checksum_type": "text",
@@ -86,9 +86,9 @@ PUT_VERSIONS = statement(
     )
     , room AS MATERIALIZED (SELECT count(*) AS demoted FROM demoted)
     , fresh AS (
-        INSERT INTO {OBJECT_VERSION} ({columns(ObjectVersionRow, *_TYPES, "change")})
-        SELECT {cast_items(_TYPES)}, nextval('{JOURNAL_SEQUENCE}')
-        FROM (SELECT {unnest_items(_TYPES)} FROM room WHERE room.demoted >= 0) i
+        INSERT INTO {OBJECT_VERSION} ({columns(ObjectVersionRow, *VERSION_TYPES, "change")})
+        SELECT {cast_items(VERSION_TYPES)}, nextval('{JOURNAL_SEQUENCE}')
+        FROM (SELECT {unnest_items(VERSION_TYPES)} FROM room WHERE room.demoted >= 0) i
         RETURNING bucket_id, key, version_id, size, etag, change, {returned_details(BATCH_ORIGIN)}
     )
     , new_blob AS ({new_blobs()})
@@ -145,15 +145,15 @@ async def _put(connection: Connection, batch: Sequence[NewVersion]) -> list[Comm
         outcomes.append(CommitResult(new_id(created), created))
     if items:
         written = [outcome for outcome in outcomes if isinstance(outcome, CommitResult)]
-        parameters = _parameters(items, written) | {"demoted_row_ids": Int8Array(demoted)}
+        parameters = version_parameters(items, written) | {"demoted_row_ids": Int8Array(demoted)}
         await connection.execute(PUT_VERSIONS, parameters)
     return outcomes
 
 
-def _parameters(items: Sequence[NewVersion], written: Sequence[CommitResult]) -> dict[str, Any]:
+def version_parameters(items: Sequence[NewVersion], written: Sequence[CommitResult]) -> dict[str, Any]:
     attributes = [item.attributes for item in items]
     more: dict[str, PgArray] = {
-        "version_id": TextArray([outcome.version_id for outcome in written]),
+        "version_id": TextArray([outcome.version_id or NULL_VERSION for outcome in written]),
         "created": TimeArray([outcome.last_modified for outcome in written]),
         "checksum_type": TextArray([checksum_type_or_none(item.checksum) for item in items]),
         "retain_until": TimeArray([each.retain_until for each in attributes]),
