@@ -40,7 +40,7 @@ def progress_bar(done: int, total: int | None, seconds: float) -> str:
         return f"{readable_size(done)}, {readable_size(rate)}/s"
     share = min(1.0, done / total) if total else 1.0
     filled = "#" * int(share * _BAR_WIDTH)
-    left = f", {(total - done) / rate:.0f} s left" if rate and total > done else ""
+    left = f", {(total - done) / rate:.0f} s left" if rate and total > done >= total / 1000 else ""
     return f"[{filled:-<{_BAR_WIDTH}}] {share:4.0%} of {readable_size(total)}, {readable_size(rate)}/s{left}"
 
 

@@ -14,9 +14,10 @@ from anvil.s3.errors import CommandFailed, FatalError
 from anvil_cli.minio_import.journal import MigrationJournal, open_migration_journal
 from anvil_cli.minio_import.source import VolumeIdentities
 from anvil_cli.minio_volume.activity import SYSTEM_DIRECTORY
+from anvil_cli.minio_volume.drives import VolumeDrives
 from anvil_cli.minio_volume.layout import bucket_directories
 from anvil_cli.minio_volume.source import MinioVolume
-from anvil_cli.output import CommandOutput
+from anvil_cli.output import CommandOutput, counted
 from anvil_cli.s3.client import ObjectPath
 from anvil_cli.s3_import.journal import ImportJournal, journal_folder, journal_paths, open_journal
 from anvil_cli.s3_import.listing import ImportListingEntry, list_versions, source_versions
@@ -58,7 +59,7 @@ def compare_volume(session: CommandSession, volume: MinioVolume, target: S3Store
     with open_migration_journal(folder) as migration:
         report = ImportReport(output, "identities and settings")
         _compare_configuration(volume, target, migration, report)
-        report.summarize(label="part")
+        report.summarize(label="part", is_comparison=True)
         result.add(report)
         for bucket in volume.bucket_names():
             report = ImportReport(output, bucket)
@@ -67,18 +68,21 @@ def compare_volume(session: CommandSession, volume: MinioVolume, target: S3Store
                     raise CommandFailed("it was never imported")
                 with open_journal(folder, bucket) as journal:
                     _BucketComparison(volume, target, journal, report).run(session, ObjectPath(bucket))
-            report.summarize()
+            report.summarize(is_comparison=True)
             result.add(report)
     volume.require_unchanged()
     return result
 
 
-def require_removable(drives: Sequence[Path]) -> None:
-    for drive in drives:
+def require_removable(drives: VolumeDrives) -> None:
+    if drives.omitted:
+        raise FatalError(
+            f"MinIO has {counted(drives.omitted, 'more drive')} than these, whose files could not be compared later. "
+            "Give all directories of `minio server`, also those of lost drives"
+        )
+    for drive in drives.present:
         if (drive / IDENTITY_FILE).exists():
-            raise FatalError(
-                f"{drive} is also a store of Anvil, whose directories look like buckets; remove nothing here"
-            )
+            raise FatalError(f"{drive} is also a store of Anvil. Delete MinIO's buckets there yourself")
 
 
 def move_to_trash(drives: Sequence[Path]) -> None:

@@ -37,6 +37,8 @@ class VolumeDrives:
     """The erasure sets of all pools, or none for the layout of plain files."""
     pool_count: int
     warnings: Sequence[str]
+    omitted: int
+    """The number of MinIO's drives for which no directory was given, not even an unusable one."""
 
 
 def find_drives(paths: Sequence[Path]) -> VolumeDrives:
@@ -61,9 +63,10 @@ def find_drives(paths: Sequence[Path]) -> VolumeDrives:
             raise UsageError(f"{by_id[found.drive]} and {path} are copies of the same drive; give only the newer one")
     pools = dict.fromkeys(found.pool for found in formats.values() if found.pool)
     sets = [_erasure_set(ids, by_id, problems) for pool in pools for ids in pool]
+    omitted = max(0, sum(each.size for each in sets) - len(formats) - len(problems))
     if missing := sum(each.size - len(each.drives) for each in sets):
         problems.append(f"missing drives of MinIO: {missing}; their shards are rebuilt from the others")
-    return VolumeDrives(first_format.deployment, list(formats), sets, len(pools), problems)
+    return VolumeDrives(first_format.deployment, list(formats), sets, len(pools), problems, omitted)
 
 
 def _read_format(path: Path) -> _Format:

@@ -86,11 +86,9 @@ class ImportReport:
     def add_error(self, name: object, error: CommandFailed) -> None:
         self.add(ImportOutcome.CONFLICT if isinstance(error, ImportConflict) else ImportOutcome.FAILED, name, error)
 
-    def summarize(self, label: str = "bucket") -> None:
+    def summarize(self, label: str = "bucket", *, is_comparison: bool = False) -> None:
         """Print the counts. `label` is the JSON field that holds the name."""
-        counts = self._counts
-        text = ", ".join(
-            f"{counts[each]:,} {each.value}" for each in ImportOutcome if counts[each] or each in _ALWAYS_SHOWN
-        )
+        counts, always = self._counts, _ALWAYS_SHOWN[1:] if is_comparison else _ALWAYS_SHOWN
+        text = ", ".join(f"{counts[each]:,} {each.value}" for each in ImportOutcome if counts[each] or each in always)
         fields = {each.name.lower(): counts[each] for each in ImportOutcome}
         self.output.result(f"{escape_unprintable(self._bucket)}: {text}", **{label: self._bucket}, **fields)

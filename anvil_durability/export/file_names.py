@@ -14,6 +14,7 @@ VERSIONS: Final = "_versions"
 """Like `RENAMED`, this cannot be the name of a bucket."""
 _MAX_NAME_BYTES: Final = 255
 _UNSAFE: Final = re.compile(r"[^A-Za-z0-9_.-]+")
+_VERSION_FILE: Final = re.compile(r"/[0-9]{8}T[0-9]{6}\.[0-9]{6}Z-", re.IGNORECASE)
 _KEPT_CHARACTERS: Final = 100
 
 
@@ -25,9 +26,11 @@ def natural_name(bucket: str, version: ListedVersion) -> str:
     return f"{VERSIONS}/{bucket}/{version.key.removesuffix('/')}/{name}{'.deleted' if version.delete_marker else ''}"
 
 
-def is_usable(name: str, size: int) -> bool:
-    """Return False for a folder with content, and for a name that could collide with a metadata file."""
-    return not (name.endswith("/") and size) and f"{METADATA_SUFFIX}/" not in f"{name.lower()}/"
+def is_usable(name: str, version: ListedVersion) -> bool:
+    """Return False for a folder with content, and for a name that could collide with a metadata or version file."""
+    if name.startswith(VERSIONS) and _VERSION_FILE.search(version.key):
+        return False
+    return not (name.endswith("/") and version.size) and f"{METADATA_SUFFIX}/" not in f"{name.lower()}/"
 
 
 def has_room_for_metadata(name: str) -> bool:

@@ -40,6 +40,7 @@ class FileState(enum.Enum):
 
 class ExportFolder:
     def __init__(self, root: Path, work: Path, scratch: Path) -> None:
+        self.root = root
         self.scratch = scratch
         """A directory for the temporary database. It does not exist yet."""
         self._paths = DownloadFolder(str(root), follows_links=False)
@@ -92,7 +93,7 @@ class ExportFolder:
         descriptor = os.open(self._work, os.O_RDONLY | os.O_DIRECTORY)
         try:
             if ctypes.CDLL(None, use_errno=True).syncfs(descriptor):
-                raise OSError(number := ctypes.get_errno(), os.strerror(number), str(self._work.parent.parent))
+                raise OSError(number := ctypes.get_errno(), os.strerror(number), str(self.root))
         finally:
             os.close(descriptor)
 

@@ -73,8 +73,12 @@ class Exporter:
         self.output.finalize_total()
         try:
             found = asyncio.run(self._export(buckets, ring, vault))
-        except ExceptionGroup as group:
-            raise group.exceptions[0] from None
+        except (ExceptionGroup, OSError) as failure:
+            error = failure.exceptions[0] if isinstance(failure, ExceptionGroup) else failure
+            if isinstance(error, OSError) and not isinstance(error, BrokenPipeError):
+                advice = "Correct that, and run the command again to resume."
+                raise ExportFailed(f"{self.folder.root} cannot be written: {error}. {advice}") from None
+            raise error from None
         self.folder.flush()
         if request.prefix and not found:
             raise ExportFailed(f"No key begins with {request.prefix!r}. A prefix does not include the bucket's name.")
@@ -144,7 +148,7 @@ class _BucketExport:
 
     async def _export_version(self, listed: ListedVersion, *, is_also_folder: bool) -> None:
         name = file_names.natural_name(self._bucket.name, listed)
-        is_usable = not is_also_folder and file_names.is_usable(name, listed.size)
+        is_usable = not is_also_folder and file_names.is_usable(name, listed)
         is_usable &= not self._request.with_metadata or file_names.has_room_for_metadata(name)
         path = self._folder.path(name) if is_usable else None
         if is_renamed := path is None:

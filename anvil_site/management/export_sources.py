@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from anvil.s3.errors import UsageError
+from anvil_cli.minio_volume.activity import SYSTEM_DIRECTORY
 from anvil_cli.output import CommandOutput
 from anvil_durability.backup.manifest import BACKUPS, select_manifest
 from anvil_durability.backup.targets.locations import open_target, parse_backup_location
@@ -86,13 +87,15 @@ def _backup(
 ) -> Iterator[tuple[ExportSource, Options]]:
     location = parse_backup_location(place, os.environ)
     if location.is_local and not Path(location.text, BACKUPS).is_dir():
-        raise ExportFailed(f"{location.text} is neither the place of backups nor a drive of a node.")
+        is_minio = Path(location.text, SYSTEM_DIRECTORY).is_dir()
+        advice = " It is a volume of MinIO, which `anvil import minio` reads." if is_minio else ""
+        raise ExportFailed(f"{location.text} is neither the place of backups nor a drive of a node.{advice}")
     target, keys = open_target(location), LocalKeys()
     manifest = select_manifest(target, time)
     if (report := keys.check_manifest(manifest)).result is not KeyResult.OPENS or keys.options is None:
         missing = f"The export needs the server key. Set {SERVER_KEY} or {SERVER_KEY}_FILE to your saved copy."
         raise ExportFailed(missing if f"Set {SERVER_KEY} to" in report.message else report.message)
-    output.notice(f"reading the backup {manifest.id}")
+    output.notice(f"reading the backup {manifest.id}. {report.message}")
     select_binaries(keys.options.embedded_database_binaries)
     scratch.mkdir(mode=0o711)
     with open_backup(target, manifest, Envelope(KeyRing(*keys.options.secret_keys)), scratch) as source:
@@ -106,7 +109,7 @@ def _drives(
     paths = [store.path for store in stores]
     if is_claimed(paths):
         raise ExportFailed(
-            "A node or a command is using these drives. Stop it, or copy from the node with `anvil sync`."
+            "A node or another command is using these drives. Stop it, or copy from the node with `anvil sync`."
         )
     lock = StorageLock(paths)
     try:
@@ -136,7 +139,8 @@ def _options_of(nodes: Sequence[StorageSurvey]) -> Options:
         raise UsageError(str(error)) from error
     if options.secret_encryption_key is None:
         raise ExportFailed(
-            f"These drives do not hold the server key. Set {SERVER_KEY} to the value that the nodes had."
+            f"These drives do not hold the server key. If the nodes had {SERVER_KEY}, set it. If they generated "
+            "their key, give more of their drives."
         )
     return options
 

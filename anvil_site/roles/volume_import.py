@@ -75,6 +75,11 @@ class VolumeImport:
         except CommandFailed as error:
             raise StorageError(f"MinIO's data cannot be imported: {error}.") from error
         self._output.notice(f"MinIO has {counted(count, 'version')} with {readable_size(size)}")
+        if omitted := self._volume.drives.omitted:
+            self._output.notice(
+                f"warning: MinIO had {counted(omitted, 'more drive')}. The node's redundancy depends on the number of "
+                "its directories, so add any that you have forgotten"
+            )
         require_space(options.storage_paths, count, size)
 
     def run(self) -> None:

@@ -11,6 +11,9 @@ from pathlib import Path
 
 import pytest
 
+from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, EmbeddedPostgres
+from anvil_durability.maintenance.scratch import copy_database
+from anvil_durability.storage_layout import StorageLayout
 from tests.support.crashes.drive_node import drive_node, flip_byte
 from tests.support.node_process import PRESENT, READY_SECONDS, node_environment
 from tests.support.packs import wait_until_packed
@@ -165,3 +168,29 @@ def test_without_a_database_the_snapshot_is_used_and_the_status_says_so(stopped:
     result = export(*drives, tmp_path / "out", "--bucket=names", "--prefix=a/", status=1)
     assert "changes after the snapshot" in result.stderr
     assert files_in(tmp_path / "out") == {"names/a/b": b"a/b"}
+
+
+@pytest.mark.long
+def test_a_backup_is_exported_from_another_store(stopped: Stopped, minio: OtherStore, tmp_path: Path) -> None:
+    s3 = minio.s3()
+    s3.create_bucket(Bucket="exported-backups")
+    for name, content in files_in(stopped.backups).items():
+        s3.put_object(Bucket="exported-backups", Key=f"place/{name}", Body=content)
+    export("s3://exported-backups/place", tmp_path, "--bucket=local", status=0, variables=KEY | minio.environment())
+    assert files_in(tmp_path / "local") == BODIES
+
+
+@pytest.mark.long
+def test_drives_are_exported_with_an_external_database(stopped: Stopped, tmp_path: Path) -> None:
+    server = EmbeddedPostgres(copy_database(StorageLayout(stopped.drives[0]), tmp_path / "database"))
+    server.start()
+    try:
+        urls = {
+            "GLOBAL_DATABASE_URL": server.url(GLOBAL_DATABASE),
+            "REGIONAL_DATABASE_URL": server.url(REGIONAL_DATABASE),
+        }
+        result = export(*stopped.drives[1:], tmp_path / "out", "--bucket=kms", status=0, variables=KEY | urls)
+    finally:
+        server.stop()
+    assert "reading a copy" not in result.stderr
+    assert files_in(tmp_path / "out" / "kms") == BODIES

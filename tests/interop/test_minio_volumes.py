@@ -96,6 +96,7 @@ def test_a_volume_is_taken_over_despite_a_kill_and_removed_after_a_comparison(di
     assert "anvil server" in server.run(*PRESENT.command("serve", "--storage-path=data"), status=1)
 
     with server.running(**variables, IMPORT_MINIO="true"):
+        assert "is not empty" not in log.read_text()
         assert refusal(anvil.s3().head_object, Bucket="logs", Key="a-b")[0] == 404
         remove = PRESENT.command("import", "remove-minio", "data")
         message = server.run(*remove, status=1, **variables)
@@ -188,6 +189,7 @@ def test_damage_is_repaired_or_named_and_nothing_deleted_returns(directory: Path
         assert "is left from a deletion" in server.output(*command, status=1, **KMS_KEY)
         found = {each["Key"]: content(s3, "files", each["Key"]) for each in s3.list_objects(Bucket="files")["Contents"]}
         assert found == {"repaired": body, "replaced": b"newer", "secret": body}
+        assert "1 more drive" in server.run(*PRESENT.command("import", "remove-minio", *map(str, drives[:5])), status=1)
         assert "only 2 here" in server.run(*PRESENT.command("import", "minio", *map(str, drives[:2])), status=1)
 
 

@@ -57,6 +57,9 @@ class Command(AnvilCommand):
             raise CommandError(str(error), returncode=error.status) from error
         except (BackupFailed, DomainError, EmbeddedPostgresError, ExportFailed, StorageError) as error:
             raise CommandError(str(error), returncode=EXIT_FAILURE) from error
+        except KeyboardInterrupt:
+            output.notice("interrupted; run the same command to resume")
+            raise
         except BrokenPipeError:
             raise
         except (OSError, psycopg.Error) as error:

@@ -43,7 +43,9 @@ def _remove(session: CommandSession, given: dict[str, Any]) -> None:
     if is_moved and empty_trash(paths, session.output):
         return
     volume, target, journals = open_volume(session, paths, given)
-    require_removable(volume.drives.present)
+    require_removable(volume.drives)
+    for warning in volume.drives.warnings:
+        session.output.notice(warning)
     found = compare_volume(session, volume, target, journals)
     if found.has_losses and not given["accept_data_loss"]:
         raise CommandFailed(
@@ -59,3 +61,5 @@ def _remove(session: CommandSession, given: dict[str, Any]) -> None:
     else:
         move_to_trash(volume.drives.present)
         empty_trash(volume.drives.present, session.output)
+        if remaining := [str(path) for path in paths if (path / SYSTEM_DIRECTORY).exists()]:
+            raise CommandFailed(f"MinIO's files remain on damaged drives; delete them yourself: {', '.join(remaining)}")

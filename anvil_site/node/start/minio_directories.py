@@ -24,7 +24,7 @@ OWN_DIRECTORIES: Final = frozenset(
 """The directories that a node creates in its stores. Temporary ones add a suffix that starts with a dot."""
 IN_PLACE_TARGET: Final = "in-place"
 """The name of the target in the journal of IMPORT_MINIO, whose node has another URL at each start."""
-_JOURNAL_DIRECTORY: Final = "minio-import.journal"
+_JOURNAL_DIRECTORY: Final = "minio_import"  # Unlike a name with a hyphen, this cannot stand for a bucket.
 _FINISHED_FILE: Final = "minio-import.finished"
 """The file in each store that records MinIO's last activity before a finished import."""
 
