@@ -30,6 +30,8 @@ from anvil_cli.s3_import.report import ImportOutcome, ImportReport
 from anvil_cli.s3_import.version_reader import SourcePart, VersionReader
 from anvil_cli.transfers.workers import TransferPool
 
+VOLUME_JOBS = 32
+"""The default number of threads. They hold little memory, and the target commits their small objects in batches."""
 _MAX_PART_BYTES = 5 << 30
 
 
@@ -140,6 +142,7 @@ class MinioVolume:
 class _VolumeReader:
     version: ImportListingEntry
     content: VolumeObject
+    buffered_bytes: int = 1 << 20
     has_stable_etag: bool = True
 
     @property

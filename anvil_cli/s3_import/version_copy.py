@@ -27,7 +27,7 @@ from anvil_cli.s3_import.object_headers import (
     is_supported,
     stored_headers,
 )
-from anvil_cli.s3_import.version_reader import BLOCK_BYTES, SourcePart, VersionReader, part_count
+from anvil_cli.s3_import.version_reader import SourcePart, VersionReader, part_count
 from anvil_cli.transfers.download import is_md5
 from dataplane.contracts.guards import ImportedVersion
 from dataplane.metadata.records.import_header import format_import_header
@@ -96,10 +96,10 @@ class VersionCopier:
         return result
 
     def _open(self, version: ImportListingEntry) -> tuple[BufferedResponse, bytes | None]:
-        """Return the version's headers, and its content if that is one block."""
+        """Return the version's headers, and its content if that is small."""
         reader = self.context.source.reader(version)
         try:
-            if 0 < version.size <= BLOCK_BYTES and not part_count(version.etag):
+            if 0 < version.size <= reader.buffered_bytes and not part_count(version.etag):
                 return reader.whole()
             return reader.head(), None if version.size else b""
         except NotFoundError as error:
@@ -138,7 +138,12 @@ class VersionCopier:
             headers |= content_md5(content)
         elif has_md5:
             headers["content-md5"] = base64.b64encode(bytes.fromhex(transfer.etag)).decode()
-        return self.context.target.put(version.place, body, version.size, headers).header("etag")
+        try:
+            return self.context.target.put(version.place, body, version.size, headers).header("etag")
+        except S3ResponseError as error:
+            if error.code == "BadDigest" and content is None and has_md5:
+                raise CommandFailed(f"{_DAMAGED} ({error})") from error
+            raise
 
     def _put_parts(self, transfer: _Transfer) -> str:
         target, workers, reader = self.context.target, self.context.workers, transfer.reader
@@ -178,7 +183,7 @@ class VersionCopier:
 
         headers = part.checksum.header if part.checksum else {}
         body: Body = blocks
-        if span.length <= BLOCK_BYTES:
+        if span.length <= reader.buffered_bytes:
             body = b"".join(blocks())
             headers["content-md5"] = base64.b64encode(digest.digest()).decode()
         etag = self.context.target.put_part(upload, span.number, body, span.length, headers).strip('"')

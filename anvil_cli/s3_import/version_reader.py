@@ -18,7 +18,7 @@ from anvil_cli.s3_import.listing import ImportListingEntry
 from anvil_cli.s3_import.object_headers import SourceChecksum, checksum_of
 from anvil_cli.transfers.workers import TransferPool
 
-BLOCK_BYTES: Final = 8 << 20
+_BLOCK_BYTES: Final = 8 << 20
 """The maximum amount of content that a thread holds in memory."""
 _WITH_CHECKSUM: Final = {"x-amz-checksum-mode": "ENABLED"}
 _MULTIPART_ETAG: Final = re.compile(r"[0-9a-f]{32}-([1-9][0-9]{0,4})")
@@ -44,6 +44,10 @@ class VersionReader(Protocol):
     def version(self) -> ImportListingEntry: ...
 
     @property
+    def buffered_bytes(self) -> int:
+        """The size up to which an object or part is read before it is sent, instead of being streamed."""
+
+    @property
     def has_content_etag(self) -> bool:
         """Whether an ETag that looks like a digest of the content is one, apart from those of encrypted objects."""
 
@@ -55,7 +59,7 @@ class VersionReader(Protocol):
         """Return the version's S3 headers with its checksum. Raises `NotFoundError`."""
 
     def whole(self) -> tuple[BufferedResponse, bytes]:
-        """Return the headers and the content of a version that is at most one block."""
+        """Return the headers and the content of a version of at most `buffered_bytes`."""
 
     def blocks(self, start: int, length: int) -> Iterator[bytes]: ...
 
@@ -76,6 +80,7 @@ class S3VersionReader:
     version: ImportListingEntry
     etag: str = ""
     """The expected ETag. If it is set, requests fail once the version's content changes."""
+    buffered_bytes: int = _BLOCK_BYTES
     has_content_etag: bool = True
     has_stable_etag: bool = False
 
@@ -99,8 +104,8 @@ class S3VersionReader:
         return reply, body
 
     def blocks(self, start: int, length: int) -> Iterator[bytes]:
-        for position in range(start, start + length, BLOCK_BYTES):
-            span = PartRange(0, position, min(BLOCK_BYTES, start + length - position))
+        for position in range(start, start + length, _BLOCK_BYTES):
+            span = PartRange(0, position, min(_BLOCK_BYTES, start + length - position))
             _, block = self._get(span.length, {"range": span.range})
             if len(block) != span.length:
                 raise CommandFailed(f"the store sent {len(block):,} bytes for the range {span.range}")

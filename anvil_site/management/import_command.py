@@ -15,7 +15,7 @@ from django.core.management.base import CommandError
 from anvil.s3.errors import CommandFailed, UsageError
 from anvil.s3.path_ranges import expand_path_ranges
 from anvil_cli.minio_import.migration import open_target
-from anvil_cli.minio_volume.source import MinioVolume
+from anvil_cli.minio_volume.source import VOLUME_JOBS, MinioVolume
 from anvil_cli.output import CommandOutput
 from anvil_cli.s3_import.stores import S3Store
 from anvil_cli.session import CommandSession
@@ -24,6 +24,7 @@ from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.node.start.minio_directories import IN_PLACE_TARGET, find_journal
 
 _DEFAULT_TARGET = "s3://"
+_STORE_JOBS = 8
 
 
 def add_target_arguments(parser: ArgumentParser) -> None:
@@ -35,7 +36,13 @@ def add_target_arguments(parser: ArgumentParser) -> None:
         metavar="FOLDER",
         help="where runs record what they wrote; default: anvil/imports in XDG_STATE_HOME or ~/.local/state",
     )
-    add("--jobs", type=int, choices=range(1, 65), default=8, metavar="N", help="default: 8")
+    add(
+        "--jobs",
+        type=int,
+        choices=range(1, 65),
+        metavar="N",
+        help=f"default: {_STORE_JOBS}, or {VOLUME_JOBS} for a volume",
+    )
 
 
 def journal_root(given: Mapping[str, Any]) -> Path:
@@ -44,11 +51,11 @@ def journal_root(given: Mapping[str, Any]) -> Path:
 
 
 @contextmanager
-def import_session(given: Mapping[str, Any]) -> Iterator[CommandSession]:
+def import_session(given: Mapping[str, Any], *, is_volume: bool = False) -> Iterator[CommandSession]:
     """Yield a session for the command's flags, and convert its errors."""
     output = CommandOutput(as_json=given["json"])
     try:
-        yield CommandSession(os.environ, output, given["jobs"])
+        yield CommandSession(os.environ, output, given["jobs"] or (VOLUME_JOBS if is_volume else _STORE_JOBS))
     except CommandFailed as error:
         raise CommandError(str(error), returncode=error.status) from error
     except KeyboardInterrupt:  # Threads may be waiting for the network.

@@ -25,7 +25,7 @@ from anvil.s3.endpoints import Endpoint
 from anvil.s3.errors import CommandFailed
 from anvil.s3.request_signing import Credential
 from anvil_cli.minio_import.migration import import_volume
-from anvil_cli.minio_volume.source import MinioVolume
+from anvil_cli.minio_volume.source import VOLUME_JOBS, MinioVolume
 from anvil_cli.output import CommandOutput, counted, readable_size
 from anvil_cli.s3_import.context import ImportOptions
 from anvil_cli.s3_import.stores import S3Store
@@ -46,7 +46,6 @@ from dataplane.erasure.profile import choose_profile
 
 _ANVIL: Final = (sys.executable, "-P", "-m", "anvil_site")
 _PRIVATE_OPTIONS: Final = {"api_listen": "127.0.0.1:0", "admin_listen": "127.0.0.1:0", "tls_required": "false"}
-_JOBS: Final = 8
 _POLL_SECONDS: Final = 0.05
 _OUTAGE_SECONDS: Final = 60.0
 """The time for which requests are retried, which covers the restart of a worker."""
@@ -85,7 +84,7 @@ class VolumeImport:
     def run(self) -> None:
         """Import, and record that this is done. Raises `StorageError` if the node must not start."""
         journal = find_journal(self._volumes) or new_journal(self._volume.drives.present[0])
-        session = CommandSession({}, self._output, _JOBS)
+        session = CommandSession({}, self._output, VOLUME_JOBS)
         try:
             with self._private_node() as target:
                 self._create_kms_key()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import uuid
+from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
 from typing import Any
 from urllib.parse import urlencode
@@ -142,3 +143,22 @@ def test_a_version_with_a_foreign_id_is_replicated(s3_node: S3Node, s3: Any, ver
 )
 def test_an_invalid_header_is_refused(s3_node: S3Node, versioned: str, given: dict[str, str]) -> None:
     assert s3_node.main.raw("PUT", f"/{versioned}/k", headers=given).code == "InvalidArgument"
+
+
+def test_only_an_object_without_a_digest_keeps_its_etag(s3_node: S3Node, s3: Any, bucket: str) -> None:
+    kept = header("null", day(1), etag="a" * 32)
+    for key, encryption in (("plain", {}), ("kms", {"x-amz-server-side-encryption": "aws:kms"})):
+        assert s3_node.main.raw("PUT", f"/{bucket}/{key}", headers=kept | encryption, body=b"imported").status == 200
+    etags = [each["ETag"].strip('"') for each in s3.list_objects_v2(Bucket=bucket)["Contents"]]
+    assert etags == ["a" * 32, hashlib.md5(b"imported").hexdigest()]
+    assert put(s3_node.main, bucket, "null", day(1), etag="not-one").status == 400
+
+
+def test_of_concurrent_first_versions_only_one_becomes_current(s3_node: S3Node, s3: Any, versioned: str) -> None:
+    ids = [str(uuid.UUID(int=number + 1, version=4)) for number in range(8)]
+    with ThreadPoolExecutor(len(ids)) as threads:
+        statuses = list(threads.map(lambda each: put(s3_node.main, versioned, each, day(1)).status, ids))
+    accepted = {each for each, code in zip(ids, statuses, strict=True) if code == 200}
+    found = s3.list_object_versions(Bucket=versioned)["Versions"]
+    assert set(statuses) <= {200, 412} and {each["VersionId"] for each in found} == accepted
+    assert [each["VersionId"] for each in found if each["IsLatest"]] == [max(accepted)]

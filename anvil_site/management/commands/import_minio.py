@@ -33,10 +33,14 @@ class Command(import_s3.Command):
             help="an alias with MinIO's root key (see `anvil alias set`), or the directories of `minio server`",
         )
 
-    def run_import(self, session: CommandSession, given: dict[str, Any], options: ImportOptions) -> None:
+    def reads_volume(self, given: dict[str, Any], /) -> bool:
         first, *others = given["source"]
-        if others or first.startswith(("/", ".", "~")) or "{" in first or (":" not in first and Path(first).exists()):
+        is_path = first.startswith(("/", ".", "~")) or "{" in first or (":" not in first and Path(first).exists())
+        return is_path or bool(others)
+
+    def run_import(self, session: CommandSession, given: dict[str, Any], options: ImportOptions) -> None:
+        if self.reads_volume(given):
             volume, target, journal = open_volume(session, volume_paths(given["source"]), given)
             import_volume(session, volume, target, replace(options, journal_folder=journal))
         else:
-            import_minio(session, first, given["to"], options)
+            import_minio(session, given["source"][0], given["to"], options)

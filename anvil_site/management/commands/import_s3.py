@@ -35,6 +35,9 @@ class Command(AnvilCommand):
             help="`anvil alias set` names a store; ALIAS: is all its buckets, ALIAS:BUCKET/PREFIX a part of one",
         )
 
+    def reads_volume(self, _given: dict[str, Any], /) -> bool:
+        return False
+
     def run_import(self, session: CommandSession, given: dict[str, Any], options: ImportOptions) -> None:
         _import(session, given["sources"], given["to"], options)
 
@@ -64,7 +67,7 @@ class Command(AnvilCommand):
             given["restore_missing"],
             frozenset(given["skip"] or ()),
         )
-        with import_session(given) as session:
+        with import_session(given, is_volume=self.reads_volume(given)) as session:
             self.run_import(session, given, options)
         if session.output.has_failed:
             raise CommandError("the import is incomplete; see the lines above", returncode=EXIT_FAILURE)
