@@ -93,8 +93,7 @@ def _backup(
     target, keys = open_target(location), LocalKeys()
     manifest = select_manifest(target, time)
     if (report := keys.check_manifest(manifest)).result is not KeyResult.OPENS or keys.options is None:
-        missing = f"The export needs the server key. Set {SERVER_KEY} or {SERVER_KEY}_FILE to your saved copy."
-        raise ExportFailed(missing if f"Set {SERVER_KEY} to" in report.message else report.message)
+        raise ExportFailed(f"The export needs the server key of the backup. {report.message}")
     output.notice(f"reading the backup {manifest.id}. {report.message}")
     select_binaries(keys.options.embedded_database_binaries)
     scratch.mkdir(mode=0o711)

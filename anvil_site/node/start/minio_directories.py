@@ -55,7 +55,8 @@ def inspect_volumes(paths: Sequence[Path], *, may_import: bool) -> VolumeState:
         state = "contains MinIO's data (.minio.sys)" if imported is None else "has been used by MinIO since its import"
         raise StorageError(
             f"{with_minio[0]} {state}. Nothing was changed. Set IMPORT_MINIO=true to import that data at the start, "
-            "which leaves MinIO's files as they are (docs/start/minio-volume.md), or use an empty directory."
+            "which leaves MinIO's files as they are. Or start Anvil on an empty directory, and run `anvil import "
+            "minio` (docs/start/minio-volume.md)."
         )
     return VolumeState(stores, needs_import=True)
 

@@ -1,7 +1,7 @@
 """Commits a version in its own transaction.
 
 This path supports conditions, all versioning states, Object Lock, shared blobs and parts. Plain puts are batched by
-`put_batch.py` and `put_batch_versioned.py`. `multipart.py` moves in the parts of uploads.
+`put_batch.py` and its siblings. `multipart.py` moves in the parts of uploads.
 """
 
 from __future__ import annotations
