@@ -32,7 +32,7 @@ _JSON_ESCAPES: Final = {ord(character): f"\\u{ord(character):04x}" for character
 
 @dataclass(frozen=True, slots=True)
 class MinioSecrets:
-    """What MinIO gets from its environment, and so is not on its volume. Unknown values are empty."""
+    """The root credentials and the KMS key, which MinIO does not store on its volume. Unknown values are empty."""
 
     root_user: str = ""
     root_password: str = field(default="", repr=False)

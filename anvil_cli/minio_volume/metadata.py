@@ -70,7 +70,7 @@ class StoredVersion:
 
 
 class DriveEntry(NamedTuple):
-    """What one drive has of a version."""
+    """One drive's metadata for a version, with the number and location of its shard."""
 
     version: StoredVersion
     shard: int = 0

@@ -27,4 +27,4 @@ class ExportSource:
     verify: Callable[[ObjectVersion], None] | None = None
     """Checks content that a read does not authenticate. It blocks, and raises `BackupFailed`."""
     remedy: str = ""
-    """What to do about an object that cannot be read."""
+    """The advice that is appended to the error for an unreadable object."""

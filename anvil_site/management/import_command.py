@@ -19,9 +19,9 @@ from anvil_cli.minio_volume.source import VOLUME_JOBS, MinioVolume
 from anvil_cli.output import CommandOutput
 from anvil_cli.s3_import.stores import S3Store
 from anvil_cli.session import CommandSession
-from anvil_site.configuration.minio_secrets import read_minio_secrets
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.node.start.minio_directories import IN_PLACE_TARGET, find_journal
+from anvil_site.node.start.minio_secrets import read_minio_secrets
 
 _DEFAULT_TARGET = "s3://"
 _STORE_JOBS = 8

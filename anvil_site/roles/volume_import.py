@@ -34,7 +34,6 @@ from anvil_durability.child_process import make_preexec_fn, python_environment
 from anvil_durability.drive_calls import free_bytes
 from anvil_durability.node_state.primary_store import find_layout
 from anvil_durability.storage_layout import StorageError
-from anvil_site.configuration.minio_secrets import read_minio_secrets
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import environment_with_flags
 from anvil_site.configuration.options import Options
@@ -42,6 +41,7 @@ from anvil_site.configuration.provisioning_options import IMPORTING_VARIABLE
 from anvil_site.node.drives.reserved_space import database_reserve
 from anvil_site.node.processes.running_node import read_running_node
 from anvil_site.node.start.minio_directories import IN_PLACE_TARGET, find_journal, new_journal, record_import
+from anvil_site.node.start.minio_secrets import read_minio_secrets
 from dataplane.erasure.profile import choose_profile
 
 _ANVIL: Final = (sys.executable, "-P", "-m", "anvil_site")

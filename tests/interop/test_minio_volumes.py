@@ -12,6 +12,7 @@ from typing import Any
 
 import pytest
 
+from tests.support.crashes.drive_node import flip_byte
 from tests.support.minio_style_server import Server
 from tests.support.node_process import PRESENT, READY_SECONDS, STOP_SECONDS
 from tests.support.programs.import_command import content, public_policy
@@ -56,12 +57,6 @@ def fill(volume: Volume, **variables: str) -> dict[str, Any]:
 
 def refused_start(server: Server, **variables: str) -> str:
     return server.run(*PRESENT.command(*server.arguments), status=1, **variables)
-
-
-def flip_byte(path: Path, offset: int) -> None:
-    data = bytearray(path.read_bytes())
-    data[offset] ^= 1
-    path.write_bytes(data)
 
 
 @pytest.mark.long
@@ -163,11 +158,12 @@ def test_damage_is_repaired_or_named_and_nothing_deleted_returns(directory: Path
     drives = [volume.directory / f"d{number}" for number in range(1, 7)]
     shutil.rmtree(drives[0] / "files")
     (directory / "offline").rename(drives[0] / "files")
-    for position, drive in enumerate(drives):
+    for position, drive in enumerate(drives):  # Each drive is damaged, but only three in each block.
         [shard] = drive.glob("files/repaired/*/part.1")
-        flip_byte(shard, 100 if position % 2 else -1)  # Each drive is damaged, but only three in each block.
+        flip_byte(shard, 100 if position % 2 else shard.stat().st_size - 1)
     for drive in drives[:4]:
-        flip_byte(next(drive.glob("files/lost/*/part.1")), -1)
+        [shard] = drive.glob("files/lost/*/part.1")
+        flip_byte(shard, shard.stat().st_size - 1)
         flip_byte(drive / "files" / "unlisted" / "xl.meta", 50)
     (drives[2] / "files" / "dropped.txt").write_text("copied into the volume")
     (drives[2] / "files" / "link").symlink_to("/etc")
