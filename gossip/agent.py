@@ -31,7 +31,7 @@ from gossip.transport.quic import MemberUnreachable, QuicEndpoint
 from gossip.transport.resolver import resolve
 from gossip.view import MembershipView, to_member_view
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("gossip.agent")
 
 EXCHANGE_SECONDS = 10.0
 MAX_EXCHANGES = 4

@@ -22,7 +22,7 @@ from gossip.transport.connection import GossipConnection
 from gossip.transport.quic import MemberUnreachable, QuicEndpoint, format_address
 from gossip.transport.resolver import resolve
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("gossip.dialer")
 
 MAX_DIALS = 32
 """The maximum number of concurrent connection attempts. The protocol retransmits what cannot be sent now."""

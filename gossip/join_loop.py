@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Sequence
 
 from gossip.addresses import ClusterAddress
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("gossip.join_loop")
 
 DiscoverySource = Callable[[], Sequence[ClusterAddress]]
 """A function that returns candidate addresses before each attempt. They may be unreachable or in another cluster."""

@@ -47,7 +47,7 @@ from s3gateway.services import GatewayServices
 from s3gateway.website.site import error_page
 from s3gateway.xml.error_document import error_document
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("s3gateway.app")
 
 _MASK = (1 << 64) - 1
 _REQUEST_ID_STEP = 0x9E3779B97F4A7C15

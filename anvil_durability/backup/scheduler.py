@@ -24,7 +24,7 @@ from dataplane.tasks.registry import IDLE_INTERVAL_SECONDS, PeriodicJob
 from dataplane.tasks.waiting import pause
 from dataplane.telemetry import metrics
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.backup.scheduler")
 
 _INTERVAL_SECONDS: Final = 20.0
 

@@ -30,7 +30,7 @@ from control.services.topology import cluster_members
 from control.services.topology.cluster_members import MemberDetails
 from dataplane.errors import AccessDenied, DomainError
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.cluster.agent")
 
 _ROUND_SECONDS = 3.0
 _REFRESH_SECONDS = 20.0

@@ -37,7 +37,7 @@ from control.services.origin import AuditOrigin
 from control.services.topology import cluster_members, pods
 from dataplane.errors import AccessDenied
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.cluster.issuer")
 
 _POD_TOKEN_TIME = timedelta(minutes=10)
 

@@ -24,7 +24,7 @@ from anvil_durability.cluster.addresses import Endpoint, format_endpoint
 from anvil_durability.cluster.certificates import encode_public_key
 from anvil_durability.cluster.membership import ClusterError, ClusterFiles
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.cluster.protocol")
 
 Message = Mapping[str, Any]
 VERSION = 1

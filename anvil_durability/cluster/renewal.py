@@ -33,7 +33,7 @@ from anvil_durability.cluster.revocations import Revocations
 from anvil_durability.durable_files import write_private
 from anvil_durability.storage_layout import StorageError, StorageLayout
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.cluster.renewal")
 
 _RENEWAL_THRESHOLD = LIFETIME * 2 / 3
 _PROVISIONAL_LIFETIME = timedelta(days=1)

@@ -19,7 +19,7 @@ from control.services.topology.cluster_members import is_removed, membership_loc
 from control.services.topology.secret_rotation import Phase, first_version_after
 from dataplane.crypto.keys import DecryptionError
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.cluster.secret_sync")
 
 ENCRYPTION_CONTEXT = "cluster-secrets:1"
 

@@ -12,7 +12,7 @@ from anvil_durability.databases.db_router import URL_VARIABLES
 from dataplane.metadata.database.failover_connection import FailoverConnection
 from dataplane.metadata.database.session_settings import MINIMUM_SERVER_VERSION, REQUIRED
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.databases.external_checks")
 
 _SETTINGS = (
     "synchronous_commit",

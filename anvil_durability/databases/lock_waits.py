@@ -17,7 +17,7 @@ LOCK_TIMEOUT: Final = "2s"
 """The lock timeout for migrations. It exceeds `deadlock_timeout`, after which autovacuum yields its lock."""
 PAUSE_SECONDS: Final = 5.0
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.databases.lock_waits")
 
 
 def retry_on_lock_timeout(alias: str, migrate: Callable[[], object]) -> None:

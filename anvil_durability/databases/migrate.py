@@ -21,7 +21,7 @@ _MIGRATION_LOCK = 0x616E76696C_6D  # This is "anvilm" in ASCII. Only one node mi
 _LOCK_RETRY_SECONDS = 0.2
 _PROGRESS_SECONDS = 2.0
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.databases.migrate")
 
 
 def migrate(urls: Mapping[str, str]) -> list[str]:

@@ -30,7 +30,7 @@ from anvil_durability.databases.postgres import data_version
 from anvil_durability.durable_files import write_private
 from anvil_durability.storage_layout import StorageLayout
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.maintenance.cluster_upgrade")
 
 _CHECK, _FENCE = "upgrade-check-1", "upgrade-fence-1"
 _FENCED = (

@@ -17,7 +17,7 @@ from anvil_durability.durable_files import make_private_directory, write_private
 from anvil_durability.storage_layout import StorageLayout
 from dataplane.shards.store.identity import DirectoryNotEmptyError, NotAStore, read_identity, recreate_store
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.node_state.drive_replacement")
 
 
 class DriveReplacementFailed(Exception):

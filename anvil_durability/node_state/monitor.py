@@ -22,7 +22,7 @@ from anvil_durability.node_state.node_files import read_all_files, refresh_files
 from anvil_durability.node_state.replicas import NodeStateReplicas, SplitBrainError
 from anvil_durability.storage_layout import StorageLayout
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.node_state.monitor")
 
 _ROUND_SECONDS = 2.0
 _FAILED_ROUNDS = 2

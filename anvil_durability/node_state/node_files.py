@@ -17,7 +17,7 @@ from anvil_durability.options import DurabilityOptions
 from anvil_durability.storage_layout import StorageError, StorageLayout
 from dataplane.shards.store.durable_directory import sync_directory
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.node_state.node_files")
 
 
 def read_all_files(layout: StorageLayout) -> NodeFiles:

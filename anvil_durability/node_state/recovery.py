@@ -30,7 +30,7 @@ from anvil_durability.storage_layout import StorageLayout
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.store.durable_directory import sync_directory
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.node_state.recovery")
 
 
 class PrimaryRecoveryFailed(Exception):

@@ -23,7 +23,7 @@ from anvil_durability.storage_layout import StorageError, StorageLayout
 from dataplane.shards.store.identity import IDENTITY_FILE, NotAStore, prepare_store, read_identity
 from gossip.identity import NodeKey, format_node_id
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.node_state.stores")
 
 
 @dataclass(frozen=True, slots=True)

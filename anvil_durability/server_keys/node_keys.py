@@ -21,7 +21,7 @@ from control.models.node import NodeState
 from control.services.topology.node_versions import is_old_version
 from dataplane.crypto.fingerprints import fingerprint_of
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.server_keys.node_keys")
 
 _USED_PREFIX: Final = "server-key-used/"
 _NODE_PREFIX: Final = "server-keys/"

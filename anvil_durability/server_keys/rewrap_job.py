@@ -30,7 +30,7 @@ from dataplane.tasks.lease_state import HeldLease
 from dataplane.tasks.leased import LeaseLostError, LeaseManager
 from dataplane.tasks.registry import PeriodicJob
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.server_keys.rewrap_job")
 
 _INTERVAL_SECONDS: Final = 30.0
 _TABLE_NAMES: Final = (*(table.name for table in WRAPPED_TABLES), None)

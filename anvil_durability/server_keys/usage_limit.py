@@ -18,7 +18,7 @@ from control.services.topology.node_versions import exclude_old_nodes
 from dataplane.crypto.keys import WRITE_FORMAT
 from dataplane.tasks.registry import PeriodicJob
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.server_keys.usage_limit")
 
 SWITCH_USES: Final = 1 << 30
 REPORT_USES: Final = 1000

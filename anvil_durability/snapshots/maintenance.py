@@ -22,7 +22,7 @@ from dataplane.tasks.lease_state import HeldLease
 from dataplane.tasks.leased import LeaseLostError
 from dataplane.transport.base import ShardTransport
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.snapshots.maintenance")
 
 _MAX_ATTEMPTS: Final = 3
 """The maximum number of snapshot attempts in one run. Each attempt avoids the stores that failed before."""

@@ -30,7 +30,7 @@ from dataplane.metadata.database.tables import BUCKET_STATE, LEASE
 from dataplane.metadata.redundancy.removal_rows import KNOWN_RELEASES, RECORD_REACHED
 from dataplane.shards.store.sweep_mark import REMOVAL_MARK_FILE, read_mark
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.snapshots.start_check")
 
 _GUIDE: Final = "docs/operate/recover.md"
 

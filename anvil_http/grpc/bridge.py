@@ -29,7 +29,7 @@ from anvil_http.http2 import grpc_wire
 from anvil_http.http2.streams import Http2Stream
 from anvil_http.limits import ListenerLimits
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_http.grpc.bridge")
 
 STATUS_SECONDS = 5.0
 """The time to wait for a status after a failed write. On a Unix socket it arrives immediately or never."""

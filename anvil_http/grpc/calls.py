@@ -27,7 +27,7 @@ from anvil_http.http2.streams import COPY_THRESHOLD_BYTES, Http2Stream
 from anvil_http.limits import ListenerLimits
 from dataplane.native.zero_copy import ZeroCopyMessage, accepts_buffers
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_http.grpc.calls")
 
 RESPONSE_HEADERS: Final = [(b":status", b"200"), (b"content-type", b"application/grpc")]
 _ENCODED_HEADERS: Final = encode_literals(RESPONSE_HEADERS)

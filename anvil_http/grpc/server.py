@@ -22,7 +22,7 @@ from anvil_http.grpc.bridge import GrpcBridge
 from anvil_http.grpc.calls import ServicerRegistry
 from anvil_http.limits import ListenerLimits
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_http.grpc.server")
 
 UNIX_PATH_BYTES = 107
 """The kernel's limit on the path of a unix socket."""

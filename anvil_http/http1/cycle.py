@@ -18,7 +18,7 @@ from uvicorn.protocols.http.httptools_impl import STATUS_LINE, RequestResponseCy
 from anvil_http.abort import abort_connection
 from anvil_http.errors import ClientGone
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_http.http1.cycle")
 
 PIECE_OVERHEAD_BYTES = 64
 """The overhead charged for each buffered piece, so that a body of tiny chunks cannot use unbounded memory."""

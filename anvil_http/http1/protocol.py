@@ -23,7 +23,7 @@ from anvil_http.http1.upgrades import SWITCHING_PROTOCOLS, UpgradeHandler, Upgra
 from anvil_http.http2.request_head import is_valid_host
 from anvil_http.limits import ListenerLimits
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_http.http1.protocol")
 
 
 _INTERPRETED_HEADERS = frozenset((b"host", b"content-length", b"expect", b"transfer-encoding"))

@@ -14,7 +14,7 @@ from starlette.types import ASGIApp, Message, Scope
 from anvil_http.errors import ClientGone
 from anvil_http.http2.streams import Http2Stream
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_http.http2.asgi_exchange")
 
 
 _CONNECTION_HEADERS = frozenset((b"connection", b"keep-alive", b"proxy-connection", b"transfer-encoding", b"upgrade"))

@@ -54,7 +54,7 @@ from anvil_http.http2.write_scheduler import WriteScheduler
 from anvil_http.limits import ListenerLimits
 from dataplane.contracts.connection import TLS_VERSION
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_http.http2.protocol")
 
 SMALL_FRAME_BYTES = 256
 _DRAIN_PING = b"draining"

@@ -14,7 +14,7 @@ from anvil_http.limits import ListenerLimits
 from anvil_http.tls.transport import TlsTransport
 from dataplane.contracts.connection import TLS_CIPHER, TLS_VERSION
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_http.tls.handshakes")
 
 _HANDSHAKE_RECORD: Final = 0x16
 """The first byte of every TLS connection. No HTTP request begins with it."""

@@ -13,7 +13,7 @@ import ssl
 from collections.abc import Iterable
 from typing import Any, Final, cast
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_http.tls.transport")
 
 _RECORD_BYTES: Final = 16 * 1024
 """The maximum amount of plaintext in a TLS record."""

@@ -11,7 +11,7 @@ from anvil_site.configuration.options import Options
 from anvil_site.configuration.provisioning_options import IMPORTING_VARIABLE
 from control.services.origin import AuditOrigin
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.apply.at_start")
 
 
 def apply_at_start(options: Options, origin: AuditOrigin) -> None:

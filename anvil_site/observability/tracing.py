@@ -14,7 +14,7 @@ from dataplane.telemetry import tracing
 if TYPE_CHECKING:
     from anvil_site.observability.otlp import OtlpTracer
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.observability.tracing")
 
 _ENDPOINTS = ("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "OTEL_EXPORTER_OTLP_ENDPOINT")
 _PROTOCOLS = ("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "OTEL_EXPORTER_OTLP_PROTOCOL")

@@ -33,7 +33,7 @@ from control.services.origin import AuditOrigin
 from control.services.topology import database_roles, nodes
 from dataplane.metadata.database.timeout_connection import is_connection_lost
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.roles.cluster_member")
 
 _POLL_SECONDS = 0.25
 _LOG_SECONDS = 15.0

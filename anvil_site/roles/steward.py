@@ -88,7 +88,7 @@ from dataplane.tasks.leased import LeaseManager
 from dataplane.tasks.registry import IDLE_INTERVAL_SECONDS, PeriodicJob, TaskDefinition, TaskRegistry
 from dataplane.tasks.worker import run_tasks
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.roles.steward")
 
 POOL_SIZE = 4
 """The number of connections to the regional database. It is small so that background work cannot starve requests."""

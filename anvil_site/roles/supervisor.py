@@ -77,7 +77,7 @@ from dataplane.errors import DomainError
 from dataplane.runtime import failpoints
 from dataplane.transport.peers.replay_cache import create_nonce_table
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.roles.supervisor")
 
 _STOP_SIGNALS = (signal.SIGTERM, signal.SIGINT)
 _SHUTDOWN_GRACE_SECONDS = 5.0

@@ -109,7 +109,7 @@ from s3gateway.select.queries import installed as select_is_installed
 from s3gateway.services import GatewayServices
 from s3gateway.settings import GatewaySettings
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.roles.worker")
 
 
 def preload() -> None:

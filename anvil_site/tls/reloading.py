@@ -20,7 +20,7 @@ from typing import Final
 from anvil_site.tls.certificate import ServerCertificate, load_certificate
 from anvil_site.tls.directory import KeyPair, NoCertificateError, TlsFileError, read_authorities, read_key_pair
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.tls.reloading")
 
 CHECK_SECONDS: Final = 10.0
 

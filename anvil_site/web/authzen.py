@@ -25,7 +25,7 @@ from dataplane.relations.evaluate import PermissionResult
 from dataplane.relations.port import RelationshipStore
 from dataplane.relations.relationship import ObjectRef, Subject
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.web.authzen")
 
 MAX_BYTES: Final = 64 * 1024
 """The maximum size of a request body."""

@@ -11,7 +11,7 @@ from django.core.cache.backends import redis as backend
 from django.core.cache.backends.base import DEFAULT_TIMEOUT
 from django.core.cache.backends.locmem import LocMemCache
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.web.redis_cache")
 
 TIMEOUT_SECONDS = 1.0
 """The connection and response timeout. It is short because sign-ins wait for the cache."""

@@ -20,7 +20,7 @@ from dataplane.metadata.models import BucketUsageRow, VectorIndexRow
 
 __all__ = ["SizeField", "attach_usage", "format_tenant_usage", "format_with_quota", "usage_of"]
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("control.admin.usage")
 
 
 class SizeField(forms.CharField):

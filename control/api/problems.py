@@ -17,7 +17,7 @@ from rest_framework.response import Response
 from control.request_ids import request_id_of
 from dataplane import errors
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("control.api.problems")
 
 CONTENT_TYPE = "application/problem+json"
 RETRY_AFTER_SECONDS = 5

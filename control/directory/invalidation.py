@@ -27,7 +27,7 @@ from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.clock import seconds_to_next_multiple
 from dataplane.tasks.changes import SNAPSHOT, CommitWatcher
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("control.directory.invalidation")
 
 PING_SECONDS = 1.0
 """The interval between pings. A dead connection is detected after this time plus `PING_TIMEOUT_SECONDS`."""

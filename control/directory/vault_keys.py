@@ -19,7 +19,7 @@ from dataplane.crypto.vault import VaultTransit
 from dataplane.errors import VaultUnavailable
 from dataplane.telemetry import metrics
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("control.directory.vault_keys")
 
 _THREADS = 4
 _CALLS_LIMIT = 256

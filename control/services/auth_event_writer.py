@@ -14,7 +14,7 @@ from django.db import InterfaceError, InternalError, OperationalError, connectio
 from control.models import AdminUser, AuditEntry, Credential
 from dataplane.telemetry.auth_events import AUTH_EVENTS, AuthEvent, AuthEventQueue
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("control.services.auth_event_writer")
 
 RETAINED_FAILURES: Final = 100_000
 RETAINED_SUCCESSES: Final = 1_000_000

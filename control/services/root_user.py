@@ -20,7 +20,7 @@ from control.services.provisioning import DEFAULT_APP, DEFAULT_TENANT, lock_prov
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidArgument
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("control.services.root_user")
 
 
 def set_root_user(

@@ -25,7 +25,7 @@ from control.sign_in_config import LDAP_ISSUER, LdapConfig, RoleRule, first_matc
 from dataplane.errors import AccessDenied
 from dataplane.net.trust_store import system_bundle
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("control.sign_in.ldap_directory")
 
 MAX_GROUPS: Final = 1_000
 RETRY_SECONDS: Final = 3.0

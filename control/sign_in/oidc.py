@@ -22,7 +22,7 @@ from control.sign_in.provider_accounts import admit, current_config, limit_pendi
 from control.sign_in_config import CALLBACK_PATH, START_PATH, OidcConfig, first_match
 from dataplane.errors import DomainError
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("control.sign_in.oidc")
 
 BACKEND: Final = "control.sign_in.oidc.OidcBackend"
 

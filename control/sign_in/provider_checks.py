@@ -26,7 +26,7 @@ from control.sign_in_config import LDAP_ISSUER, RoleRule, SignInConfig, first_ma
 from dataplane.crypto.keys import DecryptionError
 from dataplane.errors import AccessDenied, DomainError
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("control.sign_in.provider_checks")
 
 CLAIM_LIFETIME: Final = timedelta(minutes=2)
 """The time for which no other node repeats an unfinished check. A refresh token may be valid only once."""

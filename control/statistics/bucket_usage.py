@@ -13,7 +13,7 @@ from control.models import Bucket
 from dataplane.contracts.buckets import Versioning
 from dataplane.metadata.models import BucketStateRow, BucketUsageRow, CompressionSavingRow, ObjectVersionRow
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("control.statistics.bucket_usage")
 
 MAX_COUNTED_VERSIONS = 5_000
 """The largest versioned bucket whose current objects are counted when a list of buckets is shown."""

@@ -17,7 +17,7 @@ import pyeclib
 from dataplane.runtime.failpoints import hit
 from dataplane.runtime.libcrypto import load_extension
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.erasure.native_coder")
 
 _disabled = threading.Event()
 

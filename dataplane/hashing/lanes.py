@@ -15,7 +15,7 @@ from types import ModuleType
 from dataplane.runtime.failpoints import hit
 from dataplane.runtime.libcrypto import load_extension
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.hashing.lanes")
 
 LANES = 8
 ALGORITHMS = ("md5", "sha256")

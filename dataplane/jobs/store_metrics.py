@@ -9,7 +9,7 @@ from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardFailure, StoreSpace
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.jobs.store_metrics")
 
 INTERVAL_SECONDS = 10.0
 FULL_BYTES = 64 << 20

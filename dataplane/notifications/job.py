@@ -26,7 +26,7 @@ from dataplane.tasks.leased import LeaseManager
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.notifications.job")
 
 RECORDS_PER_MESSAGE = 100
 UNSENT_LIMIT = 100_000

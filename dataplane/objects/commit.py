@@ -17,7 +17,7 @@ from dataplane.objects.ingest import StoredBody
 from dataplane.runtime.failpoints import hit
 from dataplane.telemetry import metrics
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.objects.commit")
 
 Result = TypeVar("Result")
 

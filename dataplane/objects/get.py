@@ -25,7 +25,7 @@ from dataplane.shards.reading.packed import read_packed
 from dataplane.shards.reading.reader import ShardReader
 from dataplane.telemetry import metrics
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.objects.get")
 
 
 @dataclass(frozen=True, slots=True)

@@ -26,7 +26,7 @@ from dataplane.tasks.leased import LeaseManager
 from dataplane.tasks.registry import LONG_IDLE_INTERVAL_SECONDS, PeriodicJob
 from dataplane.telemetry import metrics
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.personaldb.projection_job")
 
 INTERVAL_SECONDS: Final = 2.0
 _READER_BATCH_SIZE: Final = 20

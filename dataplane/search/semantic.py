@@ -14,7 +14,7 @@ from dataplane.search.embeddings import Embedder, EmbeddingsUnavailable, TextRej
 from dataplane.search.hybrid import HybridSearch
 from dataplane.search.service import SearchService
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.search.semantic")
 
 _RETRY_HINT: Final = "Search without `semantic`, or try again later."
 

@@ -19,7 +19,7 @@ from dataplane.objects.delegation import Delegate
 from dataplane.tables.documents import MAX_METADATA_BYTES, check_metadata_size
 from dataplane.tables.errors import bad_request
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.tables.files")
 
 SUFFIX: Final = ".metadata.json"
 _VERSION: Final = re.compile(r"/v?([0-9]{1,18})[-.][^/]*$")

@@ -13,7 +13,7 @@ from dataplane.ports import ObjectLister
 from dataplane.tables.rows import CatalogRows
 from dataplane.tasks.registry import TaskDefinition, TaskPayload
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.tables.purge")
 
 
 @dataclass(frozen=True, slots=True)

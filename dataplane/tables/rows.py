@@ -21,7 +21,7 @@ from dataplane.metadata.tasks.task_enqueue import NewTask, enqueue
 from dataplane.tables.errors import CatalogError, ErrorKind, StaleTableError, bad_request
 from dataplane.tables.names import TableName, folders_of, parent_of
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.tables.rows")
 Result = TypeVar("Result")
 
 MAX_NAMESPACES: Final = 10_000

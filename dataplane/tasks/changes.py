@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable
 from dataplane.runtime.clock import seconds_to_next_multiple
 from dataplane.tasks.waiting import pause
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.tasks.changes")
 
 POLL_SECONDS = 1.0
 

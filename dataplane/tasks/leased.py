@@ -17,7 +17,7 @@ from dataplane.tasks.lease_state import HeldLease
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.tasks.leased")
 
 __all__ = ["LeaseLostError", "LeaseManager", "LeaseRows"]
 

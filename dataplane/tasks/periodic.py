@@ -14,7 +14,7 @@ from dataplane.tasks.registry import PeriodicJob
 from dataplane.tasks.waiting import cancel_and_wait, pause, wait_for_first
 from dataplane.telemetry import metrics
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.tasks.periodic")
 
 PERIODIC_GRACE_SECONDS = 2.0
 

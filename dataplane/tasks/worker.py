@@ -28,7 +28,7 @@ from dataplane.tasks.rules import PollInterval, TaskLease
 from dataplane.tasks.waiting import cancel_and_wait, pause, wait_for_first
 from dataplane.telemetry import metrics
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.tasks.worker")
 
 UNREACHABLE_WAIT_SECONDS = 5.0
 PAUSED_WAIT_SECONDS = 1.0

@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from dataplane.runtime.clock import Clock
 from dataplane.transport.base import ShardFailure, StoreFailed, StoreSpace
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.transport.probes")
 
 SpaceProbe = Callable[[], Awaitable[StoreSpace]]
 

@@ -22,7 +22,7 @@ from dataplane.metadata.journal.change_order import (
     TransactionSample,
 )
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.watch.feed")
 
 POLL_SECONDS: Final = 0.02
 """The polling interval while changes are arriving."""

@@ -15,7 +15,7 @@ from typing import Any
 from gossip.addresses import ClusterAddress, address_of
 from gossip.discovery.kubernetes_api import SERVICE_ACCOUNT, KubernetesApi, KubernetesApiError
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("gossip.discovery.kubernetes")
 
 INITIAL_POLL_SECONDS = 1.0
 MAX_POLL_SECONDS = 30.0

@@ -15,7 +15,7 @@ from zeroconf.asyncio import AsyncServiceBrowser, AsyncServiceInfo, AsyncZerocon
 
 from gossip.addresses import ClusterAddress, parse_cluster_address
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("gossip.discovery.mdns")
 
 SERVICE = "_anvil._udp.local."
 MAX_DISCOVERED = 256

@@ -30,7 +30,7 @@ from gossip.core.messages import NodeId
 from gossip.identity import NodeKey
 from gossip.transport.connection import CloseCode, GossipConnection, GossipConnectionClosed, SessionSecret
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("gossip.transport.quic")
 
 MAX_CONNECTIONS = 1024
 """The maximum number of connections, each of which takes about 65 KB.

@@ -23,7 +23,7 @@ from s3gateway.shapes.rules.logging_rule import UNIQUE_CHARACTERS, has_valid_key
 if TYPE_CHECKING:
     from dataplane.metadata.journal.access_log_rows import AccessLogRows
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("s3gateway.access_logs.delivery")
 
 BATCH_SIZE: Final = 5_000
 """The maximum number of rows in one log object, which limits it to tens of megabytes.

@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from s3gateway.http.response import Response
     from s3gateway.settings import GatewaySettings
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("s3gateway.access_logs.recorder")
 
 BATCH_SECONDS: Final = 0.2
 MAX_BUFFERED_LINES: Final = 5_000

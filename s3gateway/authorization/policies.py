@@ -30,7 +30,7 @@ from s3gateway.settings import GatewaySettings
 if TYPE_CHECKING:
     from s3gateway.authorization.context import RequestContext
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("s3gateway.authorization.policies")
 
 _KINDS: Final = frozenset((DocumentKind.POLICY, DocumentKind.ACL, DocumentKind.PUBLIC_ACCESS_BLOCK))
 _policies: dict[tuple[str, str], Policy] = {}

@@ -33,7 +33,7 @@ from dataplane.relations.port import PermissionSource
 from dataplane.relations.relationship import ObjectRef
 from s3gateway.http.errors import S3Error
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("s3gateway.authorization.relationships")
 
 Right: TypeAlias = tuple[str, str]
 """An action and a key, or a prefix for list actions. An empty key means the bucket itself."""

@@ -24,7 +24,7 @@ from s3gateway.iam.sts_events import report_sts_failure, report_sts_success
 from s3gateway.routing.spec import Operation, ResourceScope
 from s3gateway.settings import KIB, GatewaySettings
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("s3gateway.iam.adapter")
 
 MAX_BODY_BYTES: Final = 256 * KIB
 """The maximum size of a request body. It allows for an encoded policy of 6,144 characters plus whitespace."""

@@ -36,7 +36,7 @@ from s3gateway.minio_admin.metrics_token import token_credential
 from s3gateway.routing.spec import Operation, ResourceScope
 from s3gateway.settings import KIB, GatewaySettings
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("s3gateway.minio_admin.adapter")
 
 MINIO_PREFIX: Final = b"/minio/"
 MAX_BODY_BYTES: Final = 512 * KIB

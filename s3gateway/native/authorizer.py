@@ -39,7 +39,7 @@ from s3gateway.routing.spec import ResourceScope
 from s3gateway.routing.table import OPERATIONS
 from s3gateway.services import GatewayServices
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("s3gateway.native.authorizer")
 
 _OPERATIONS: Final = {row.name: row for row in OPERATIONS}
 

@@ -24,7 +24,7 @@ from s3gateway.select.queries import QueryProcessError
 from s3gateway.select.selection import SelectRequest
 from s3gateway.shapes.select import parse_selection
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("s3gateway.operations.object_select")
 
 MAX_REQUEST_BYTES: Final = 512 << 10
 """The maximum size of a request body. It allows for a 256 KiB expression plus XML escaping."""

@@ -27,7 +27,7 @@ from s3gateway.http.stream import RequestStream
 from s3gateway.regions.relay_header import RELAY_HEADER, RELAY_TLS_HEADER, RelayKeys
 from s3gateway.settings import GatewaySettings
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("s3gateway.regions.relay")
 
 CONNECT_SECONDS: Final = 3.0
 MAX_CONNECTIONS: Final = 256

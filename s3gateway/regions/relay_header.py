@@ -17,7 +17,7 @@ from typing import Final
 from s3gateway.http.client_address import FORWARDED, ClientOrigin
 from s3gateway.http.request import S3Request
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("s3gateway.regions.relay_header")
 
 RELAY_HEADER: Final = b"x-anvil-relayed"
 RELAY_TLS_HEADER: Final = b"x-anvil-relayed-tls"

@@ -11,7 +11,7 @@ from s3gateway.error_map import to_s3_error
 from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("s3gateway.tables.responses")
 
 
 def json_response(document: object, status: int = 200, *, metadata: bytes = b"") -> Response:

@@ -39,7 +39,7 @@ from s3gateway.vectors.errors import to_vector_error
 from s3gateway.vectors.operations import OPERATIONS
 from s3gateway.vectors.parameters import VectorParameters
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("s3gateway.vectors.adapter")
 
 MAX_BODY_BYTES: Final = 20 << 20
 """The maximum size of a request body, as in S3 Vectors."""

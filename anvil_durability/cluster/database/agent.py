@@ -47,7 +47,7 @@ from anvil_durability.storage_layout import StorageError, StorageLayout
 if TYPE_CHECKING:
     from anvil_durability.cluster.database.host import DatabaseHost
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.cluster.database.agent")
 
 _ROUND_SECONDS = 1.0
 _REAP_SECONDS = 0.2

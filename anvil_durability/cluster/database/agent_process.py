@@ -13,7 +13,7 @@ from collections.abc import Callable, Mapping, Sequence
 
 from anvil_durability.child_process import make_preexec_fn, python_environment
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.cluster.database.agent_process")
 
 REOPEN_STATUS = 75
 """The exit status with which the agent asks the supervisor to carry out a `PendingStep`."""

@@ -15,7 +15,7 @@ from anvil_durability.cluster.database.report import AgentReport, is_handover_co
 from anvil_durability.cluster.database.routing.gate_state import GateState
 from anvil_durability.cluster.membership import Member, MembershipRecord
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.cluster.database.coordinator")
 
 _SERVER = b"SELECT (pg_current_wal_flush_lsn() - '0/0')::bigint, current_setting('max_connections')::int"
 _STANDBYS = b"""

@@ -24,7 +24,7 @@ from anvil_durability.cluster.membership import Member, MembershipRecord
 from anvil_durability.durable_files import write_private
 from dataplane.shards.store.durable_directory import sync_directory
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.cluster.database.etcd")
 
 _HELP_SECONDS = 30.0
 _RESTART_KEY = "/etcd-restart"

@@ -20,7 +20,7 @@ from anvil_durability.cluster.database.standby import GrantWatch, ReadCheck
 from anvil_durability.cluster.database.state import DatabaseFiles
 from anvil_durability.cluster.membership import Member
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.cluster.database.failover")
 
 _RETRY_SECONDS = 0.1
 _SUSPENDED_SECONDS = 1.0

@@ -31,7 +31,7 @@ from anvil_durability.cluster.revocations import Revocations
 from anvil_durability.durable_files import write_private
 from anvil_durability.storage_layout import StorageLayout
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.cluster.database.host")
 
 _PATRONI_STOP_SECONDS = 22.0
 _ETCD_STOP_SECONDS = 3.0

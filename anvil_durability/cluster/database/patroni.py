@@ -25,7 +25,7 @@ from anvil_durability.cluster.database.state import SERVER_PORT, DatabaseFiles, 
 from anvil_durability.databases.ballast import ensure_ballast, free_ballast_if_needed
 from anvil_durability.durable_files import write_private
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.cluster.database.patroni")
 
 _REAP_SECONDS = 0.2
 _CHECK_SECONDS = 5.0

@@ -16,7 +16,7 @@ from anvil_durability.child_process import can_traverse, make_preexec_fn, unpriv
 from anvil_durability.databases.binaries import find_binaries, program_environment
 from dataplane.runtime.backoff import Backoff
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.cluster.database.program")
 
 _BACKOFF = Backoff(first_seconds=0.5, factor=2.0, max_seconds=10.0)
 _HEALTHY_AFTER_SECONDS = 30.0

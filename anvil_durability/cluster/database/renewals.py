@@ -17,7 +17,7 @@ from anvil_durability.cluster.database.grants import GrantStore
 from anvil_durability.cluster.database.routing.gate_state import GateState, now
 from anvil_durability.cluster.database.standby import POLL_SECONDS
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.cluster.database.renewals")
 
 _LATE_SECONDS = RENEW_SECONDS + POLL_SECONDS
 """With this limit, a renewal that the watch misses is read no later than by polling alone."""

@@ -15,7 +15,7 @@ from anvil_durability.cluster.database.gate import LocalSession
 from anvil_durability.cluster.database.grants import GrantStore, Observation
 from anvil_durability.cluster.database.routing.tunnel import ReadState
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.cluster.database.standby")
 
 DEPOSE_AFTER_SECONDS = 0.75
 """The shortest time from the expiry of a grant to the election. A silent primary first makes a probe time out."""

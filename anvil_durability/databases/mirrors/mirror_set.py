@@ -31,7 +31,7 @@ from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.drive_thread import start_drive_call
 from dataplane.runtime.failpoints import hit
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.databases.mirrors.mirror_set")
 
 _BUSY_TICK_SECONDS = 0.1
 _TICK_SECONDS = 1.0

@@ -12,7 +12,7 @@ from anvil_durability.databases.mirrors.primary import PrimaryDamaged, PrimarySe
 from anvil_durability.databases.mirrors.programs import ProgramFailed
 from dataplane.runtime.drive_thread import start_drive_call
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.databases.mirrors.primary_check")
 
 _RETRY_SECONDS = 30.0
 

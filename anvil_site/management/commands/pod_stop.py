@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from control.services.origin import AuditOrigin
     from control.services.topology.stateful_sets import StatefulSet
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.management.commands.pod_stop")
 
 _POLL_SECONDS = 2.0
 _OUTAGE_SECONDS = 60.0

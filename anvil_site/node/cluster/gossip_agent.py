@@ -50,7 +50,7 @@ from gossip.identity import NodeKey
 from gossip.join_loop import DiscoverySource
 from gossip.view import MembershipView
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.node.cluster.gossip_agent")
 
 PUBLISH_INTERVAL_SECONDS = 30.0
 SAVE_INTERVAL_SECONDS = 5.0

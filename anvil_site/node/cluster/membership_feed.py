@@ -18,7 +18,7 @@ from pathlib import Path
 
 from gossip.view import MembershipView, load_view
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.node.cluster.membership_feed")
 
 MAX_LINE_BYTES = 4 << 20
 """The maximum line length. A view has at most 1024 members, each of about 300 bytes and at most a kilobyte."""

@@ -17,7 +17,7 @@ from dataplane.tasks.changes import CommitWatcher
 from dataplane.tasks.periodic import run_periodically
 from dataplane.tasks.registry import LONG_IDLE_INTERVAL_SECONDS, PeriodicJob
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.node.cluster.region_endpoints")
 
 INTERVAL_SECONDS = 5.0
 

@@ -17,7 +17,7 @@ from control.services.topology.nodes import NodeLastSeen
 from gossip.addresses import ClusterAddress, known_addresses
 from gossip.view import MembershipView
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.node.cluster.registered_nodes")
 
 POLL_INTERVAL_SECONDS = 10.0
 

@@ -23,7 +23,7 @@ from control.services.topology.store_faults import escape_text
 from dataplane.contracts.storage import StoreRecord
 from dataplane.telemetry import metrics
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.node.drives.drive_meter")
 
 WINDOW_SAMPLES: Final = 5
 

@@ -21,7 +21,7 @@ from dataplane.shards.store.layout import make_directories
 from dataplane.shards.store.store_health import HANGING_SECONDS, FaultReason, StoreFault, StoreProber, probe_store
 from dataplane.tasks.registry import PeriodicJob
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.node.drives.drive_monitor")
 
 INTERVAL_SECONDS = 4.0
 

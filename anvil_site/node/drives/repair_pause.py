@@ -14,7 +14,7 @@ from dataplane.jobs.redundancy.repair_blob import RepairHandler
 from dataplane.tasks.registry import IDLE_INTERVAL_SECONDS, LONG_IDLE_INTERVAL_SECONDS, PeriodicJob
 from dataplane.telemetry import metrics
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.node.drives.repair_pause")
 
 POLL_INTERVAL_SECONDS = 2.0
 

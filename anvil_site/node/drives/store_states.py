@@ -29,7 +29,7 @@ from dataplane.tasks.waiting import pause
 from dataplane.transport.base import known_spaces
 from dataplane.transport.local import LocalTransport
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.node.drives.store_states")
 
 POLL_INTERVAL_SECONDS = 5.0
 HEARTBEAT_INTERVAL_SECONDS = 60.0

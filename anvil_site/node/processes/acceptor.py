@@ -15,7 +15,7 @@ from collections.abc import Callable
 
 from anvil_site.node.processes.load_table import LoadTable
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.node.processes.acceptor")
 
 YIELD_SECONDS = 0.002
 """The time for which a worker leaves a connection to a less loaded worker before accepting it anyway."""

@@ -16,7 +16,7 @@ from control.services.origin import AuditOrigin
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import BucketAlreadyExists, BucketAlreadyOwnedByYou, InvalidArgument, OperationAborted
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.node.start.default_buckets")
 
 _WRITE_ACTIONS: Final = ("AbortMultipartUpload", "DeleteObject", "ListMultipartUploadParts", "PutObject")
 _ANONYMOUS_ACTIONS: Final[dict[str, tuple[Sequence[str], Sequence[str]]]] = {

@@ -8,7 +8,7 @@ from typing import Final
 from anvil_site.configuration.resources import MIB, Resources
 from dataplane.runtime.control_group import ControlGroup
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.node.start.memory_limit")
 
 _HOPELESS_BYTES: Final = 192 * MIB
 """Below this limit, no configuration starts, and the kernel may kill the supervisor before it can explain that."""

@@ -45,7 +45,7 @@ from dataplane.transport.base import StoreSpace
 _KEY_VARIABLES = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")
 _USER_VARIABLES = ("ANVIL_ADMIN_USER", "ANVIL_ADMIN_PASSWORD")
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.node.start.provisioning")
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,7 +16,7 @@ from anvil_site.node.state.recorded_options import read_recorded_options
 from anvil_site.node.state.secret_files import describe_key_refusal
 from control.services.provisioning import lock_provisioning
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.node.start.server_keys")
 
 _GUIDE: Final = "docs/security/server-key.md"
 

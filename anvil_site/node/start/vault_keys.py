@@ -14,7 +14,7 @@ from dataplane.crypto.vault import MISSING_CLIENT
 from dataplane.errors import VaultUnavailable
 from dataplane.runtime.backoff import Backoff
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.node.start.vault_keys")
 
 _BACKOFF = Backoff(first_seconds=0.25, factor=2.0, max_seconds=2.0)
 _LOG_INTERVAL_SECONDS = 30.0

@@ -36,7 +36,7 @@ from anvil_site.node.drives.reserved_space import max_wal_size, reserved_bytes
 from anvil_site.node.state.node_storage import NodeStorage, StorageFailure
 from dataplane.runtime.failpoints import hit
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.node.state.member_storage")
 
 _WATCH_SECONDS = 0.5
 _STOP_MIRRORS_SECONDS = 3.0

@@ -31,7 +31,7 @@ from anvil_site.node.state.plaintext_keys import PlaintextKeyRemoval
 from anvil_site.node.state.secret_files import ensure_secrets, refuse_missing_key
 from dataplane.runtime.failpoints import hit
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.node.state.node_storage")
 
 _REOPEN_TIMEOUT_SECONDS = 10.0
 """The drive timeout when reopening the stores. It is short because the drives are already spinning."""

@@ -19,7 +19,7 @@ from anvil_site.configuration.options import Options
 from anvil_site.configuration.wrapped_keys import ServerKey, parse_server_key
 from dataplane.errors import VaultUnavailable
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.node.state.plaintext_keys")
 
 _KEY_FILE = StorageLayout(Path()).secret_encryption_key
 

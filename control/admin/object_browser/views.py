@@ -26,7 +26,7 @@ from control.object_access.signing import SigningKey
 from control.store_access import StoreAccess, StoreTimeout, browser_endpoint
 from dataplane.errors import NoSuchResource
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("control.admin.object_browser.views")
 
 SESSION_SECONDS = 12 * 3600
 """The lifetime of the key that signs a page's URLs. It must cover the many requests of a playing video."""

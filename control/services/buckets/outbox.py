@@ -18,7 +18,7 @@ from control.services.buckets import bucket_phases
 from dataplane.errors import OperationAborted
 from dataplane.runtime.backoff import Backoff
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("control.services.buckets.outbox")
 
 BATCH_LIMIT = 100
 _RETRY_BACKOFF = Backoff(first_seconds=2.0, factor=2.0, max_seconds=300.0)

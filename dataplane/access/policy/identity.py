@@ -27,7 +27,7 @@ from dataplane.contracts.identity import IdentityPolicyResult
 from dataplane.errors import MalformedPolicy
 from dataplane.metadata.listings.key_ranges import KeyRanges
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.access.policy.identity")
 
 NO_POLICY: Final = Policy((), is_public=False)
 

@@ -14,7 +14,7 @@ from dataplane.tasks.leased import LeaseManager
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.jobs.cleanup.abandoned_uploads")
 
 INTERVAL_SECONDS = 900.0
 """The interval between runs, unless the idle limit is shorter."""

@@ -12,7 +12,7 @@ from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.shards.store.layout import TEMPORARY_DIRECTORY
 from dataplane.tasks.registry import PeriodicJob
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.jobs.cleanup.expire_spool")
 
 EXPIRE_AFTER_SECONDS = 6 * 3600.0
 """The time after its last write at which a file is removed. Even the slowest client sends segments far more often."""

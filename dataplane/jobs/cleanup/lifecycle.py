@@ -38,7 +38,7 @@ from dataplane.replication.rules import ReplicationConfig
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.jobs.cleanup.lifecycle")
 
 NAME = "lifecycle"
 PAGE_SIZE = 1000

@@ -15,7 +15,7 @@ from dataplane.tasks.leased import LeaseManager
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.jobs.packing.compaction")
 
 NAME = "compaction"
 MAX_GRACE_SECONDS = 60.0

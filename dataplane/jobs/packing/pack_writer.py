@@ -37,7 +37,7 @@ from dataplane.shards.writing.store_selection import WriteSettings, choose_store
 from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardFailure, ShardTransport
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.jobs.packing.pack_writer")
 
 LOAD_BYTES = 2 << 20
 READ_CONCURRENCY = 8

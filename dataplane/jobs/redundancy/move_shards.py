@@ -20,7 +20,7 @@ from dataplane.metadata.redundancy.store_blobs import BlobSelection
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.jobs.redundancy.move_shards")
 
 MOVES = "moves"
 """The name of the region-wide pass and its lease."""

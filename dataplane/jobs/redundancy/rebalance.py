@@ -33,7 +33,7 @@ from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardFailure, ShardTransport
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.jobs.redundancy.rebalance")
 
 PROFILE = "profile"
 """The key in the pass state that records the best profile for the current stores."""

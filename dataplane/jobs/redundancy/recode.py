@@ -31,7 +31,7 @@ from dataplane.tasks.lease_state import HeldLease
 from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardFailure, ShardTransport
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.jobs.redundancy.recode")
 
 SPARE_BYTES = 1 << 30
 """The space to leave free on each store.

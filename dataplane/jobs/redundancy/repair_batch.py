@@ -22,7 +22,7 @@ from dataplane.shards.maintenance.inspect import ShardState, length_state
 from dataplane.telemetry import metrics
 from dataplane.transport.base import BatchTransport
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.jobs.redundancy.repair_batch")
 
 
 class BatchRepair:

@@ -30,7 +30,7 @@ from dataplane.tasks.rules import RetryPolicy
 from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardTransport, StoreFull
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.jobs.redundancy.repair_blob")
 
 KIND = "RepairBlob"
 

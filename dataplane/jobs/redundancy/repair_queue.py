@@ -20,7 +20,7 @@ from dataplane.erasure.profile import MAX_SHARDS
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.telemetry import metrics
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.jobs.redundancy.repair_queue")
 
 MAX_BLOBS = 10_000
 """The maximum number of buffered blobs, which take about 4 MiB."""

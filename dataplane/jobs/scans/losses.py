@@ -28,7 +28,7 @@ from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardName, ShardTransport, StoreFailed
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.jobs.scans.losses")
 
 BLOBS_PER_PAGE = 100
 SHARDS_PER_CHECK = 500

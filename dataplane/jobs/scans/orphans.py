@@ -47,7 +47,7 @@ from dataplane.telemetry import metrics
 from dataplane.transport.background_executor import BackgroundExecutor
 from dataplane.transport.base import ShardTransport, StoreFailed
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.jobs.scans.orphans")
 
 Result = TypeVar("Result")
 

@@ -18,7 +18,7 @@ from dataplane.tasks.leased import LeaseLostError, LeaseManager
 from dataplane.tasks.leased import LeaseRows as LeaseTable
 from dataplane.tasks.registry import LONG_IDLE_INTERVAL_SECONDS, PeriodicJob
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.jobs.scans.passes")
 
 POLL_SECONDS = 10.0
 """The interval between checks for a due or requested pass."""

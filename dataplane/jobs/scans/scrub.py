@@ -26,7 +26,7 @@ from dataplane.telemetry import metrics
 from dataplane.transport.background_executor import BackgroundExecutor
 from dataplane.transport.base import Extent, StoreFailed
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.jobs.scans.scrub")
 
 NAMES_PER_BATCH = 256
 """The number of files whose rows are fetched in one query."""

@@ -16,7 +16,7 @@ from dataplane.jobs.scans.passes import PassProgress, PassRunner, PassState
 from dataplane.tasks.periodic import log_failure
 from dataplane.tasks.waiting import pause
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.jobs.scans.store_scans")
 
 MIN_COOLDOWN_SECONDS = 60.0
 COOLDOWN_FACTOR = 10.0

@@ -31,7 +31,7 @@ from dataplane.tiers.bucket import TierBucket
 from dataplane.tiers.layout import CopyLayout
 from dataplane.tiers.store import TierStore, layout_of
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.jobs.tiering.transfers")
 
 RETRY_FOREVER = RetryPolicy(Backoff(first_seconds=2.0), max_attempts=None)
 MAX_WAIT_SECONDS = 3600.0

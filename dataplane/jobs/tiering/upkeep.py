@@ -21,7 +21,7 @@ from dataplane.tiers.retries import PATIENT
 from dataplane.tiers.store import CACHE_SECONDS, TierStore
 from dataplane.tiers.versioning import versioning_problem
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.jobs.tiering.upkeep")
 
 SCRUB = "tier-scrub"
 BACKFILL = "storage-classes"

@@ -41,7 +41,7 @@ from dataplane.metadata.database.timeout_connection import (
 from dataplane.runtime.failpoints import hit
 from dataplane.telemetry import metrics, tracing
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.metadata.database.pool")
 
 Result = TypeVar("Result")
 

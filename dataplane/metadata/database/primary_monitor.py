@@ -25,7 +25,7 @@ from psycopg.rows import TupleRow
 
 from dataplane.metadata.database.commit_warnings import CommitWarnings
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.metadata.database.primary_monitor")
 
 PROBE_SECONDS = 1.0
 """The interval between probes. It is four times shorter while there is no primary."""

@@ -24,7 +24,7 @@ from dataplane.metadata.database.timeout_connection import TimeoutConnection
 from dataplane.runtime.backoff import Backoff
 from dataplane.telemetry import metrics
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.metadata.database.replica")
 
 WAIT_SECONDS: Final = 0.5
 """The maximum time to wait for a pooled connection to the replica."""

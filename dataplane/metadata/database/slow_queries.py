@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from typing import Final
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.metadata.database.slow_queries")
 
 _MAX_CHARACTERS: Final = 500
 

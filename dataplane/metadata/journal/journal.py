@@ -28,7 +28,7 @@ from dataplane.metadata.journal.journal_periods import (
 )
 from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.metadata.journal.journal")
 
 RETENTION = timedelta(days=7)
 MAX_BYTES = 8 << 30

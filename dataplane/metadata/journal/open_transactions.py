@@ -15,7 +15,7 @@ from prometheus_client import Gauge
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.telemetry import metrics
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.metadata.journal.open_transactions")
 
 LONG_SECONDS = 10.0
 """The age from which a transaction is logged. The node's own transactions are shorter on a healthy database."""

@@ -19,7 +19,7 @@ import logging
 from dataplane.metadata.database.pool import Connection
 from dataplane.metadata.database.tables import BUCKET_USAGE, JOURNAL, JOURNAL_CURSOR, statement
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.metadata.journal.restored_journal")
 
 RECOUNT = "recount"
 """The name of the cursor row that exists while bucket usage must be recounted.

@@ -22,7 +22,7 @@ from dataplane.metadata.journal.horizon import ANY_TIME
 from dataplane.metadata.journal.restored_journal import RECOUNT
 from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.metadata.journal.usage_recount")
 
 COUNT_TIMEOUT_SECONDS = 6 * 3600
 """The timeout for counting one bucket. One core counts about a million versions per second."""

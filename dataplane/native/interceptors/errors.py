@@ -13,7 +13,7 @@ from dataplane.native.error_map import ERROR_NAME_KEY, status_of
 from dataplane.native.interceptors.metrics import status_name
 from dataplane.native.interceptors.request_id import REQUEST_ID_KEY, request_id
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.native.interceptors.errors")
 
 _UNIMPLEMENTED: Final = grpc.StatusCode.UNIMPLEMENTED
 MAX_DETAIL_CHARACTERS = 1000

@@ -15,7 +15,7 @@ from dataplane.native.v1 import auth_pb2, auth_pb2_grpc
 from dataplane.runtime.clock import Clock
 from dataplane.telemetry.auth_events import AUTH_EVENTS, AuthEvent, AuthKind
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.native.servicers.auth")
 
 
 class AuthServicer(auth_pb2_grpc.AuthServiceServicer):

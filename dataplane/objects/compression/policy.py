@@ -13,7 +13,7 @@ from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.objects import ObjectAttributes
 from dataplane.errors import Unavailable
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.objects.compression.policy")
 
 RECHECK_SECONDS = 30.0
 

@@ -14,7 +14,7 @@ import sys
 from pathlib import Path
 from typing import Final
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.runtime.sandbox.fork_server")
 
 _ROOT: Final = Path(__file__).parents[3]
 

@@ -33,7 +33,7 @@ from dataplane.search.vectors.values import NewVector, VectorFields
 from dataplane.tasks.registry import LONG_IDLE_INTERVAL_SECONDS, PeriodicJob, TaskDefinition, TaskPayload, TaskPostponed
 from dataplane.tasks.rules import RetryPolicy
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.search.indexer.embed_documents")
 
 NAME: Final = "embeddings"
 INTERVAL_SECONDS: Final = 2.0

@@ -31,7 +31,7 @@ from dataplane.search.postgres.document_search import DocumentMatch, DocumentMat
 from dataplane.search.postgres.external_index_rows import nth_newest_time
 from dataplane.search.postgres.index_rows import TextIndex
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.search.opensearch.search")
 
 MAX_RESULT_WINDOW: Final = 10_000
 """The maximum number of documents in one response, which is OpenSearch's default limit."""

@@ -10,7 +10,7 @@ from dataplane.metadata.database.tables import VECTOR_INDEX, VECTOR_ITEM, Statem
 from dataplane.search.vectors.nearest import half_precision
 from dataplane.search.vectors.values import DistanceMetric, VectorIndex, VectorIndexMode
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.search.vectors.upkeep")
 
 GRAPH_THRESHOLD: Final = 10_000
 """The number of vectors above which an index gets a graph. An exact search of fewer takes tens of milliseconds."""

@@ -10,7 +10,7 @@ from dataplane.tasks.lease_state import HeldLease
 from dataplane.tasks.leased import LeaseManager
 from dataplane.tasks.registry import LONG_IDLE_INTERVAL_SECONDS, PeriodicJob
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.search.vectors.upkeep_job")
 
 NAME = "vectors"
 EVERY_SECONDS = 10.0

@@ -29,7 +29,7 @@ from dataplane.transport.base import (
     ShardUnreadable,
 )
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.shards.reading.fragments")
 
 OnDamage = Callable[[BlobRecord, int, RepairReason], None]
 """A callback that is invoked for each missing or corrupt shard. It must not raise."""

@@ -21,7 +21,7 @@ from dataplane.shards.reading.reader import ShardReader
 from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardFailure
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.shards.reading.packed")
 
 
 def entry_checksum(data: bytes) -> int:

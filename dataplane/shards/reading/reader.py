@@ -40,7 +40,7 @@ from dataplane.transport.base import ShardTransport
 if TYPE_CHECKING:
     from dataplane.tiers.store import TierStore
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.shards.reading.reader")
 
 LONG_SEGMENTS = 3 * SPAN_SEGMENTS
 """The minimum number of segments for decrypting in a thread. Shorter reads finish before it pays off."""

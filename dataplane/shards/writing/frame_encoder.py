@@ -17,7 +17,7 @@ from dataplane.erasure.frames import frame_head, shard_seed
 from dataplane.erasure.native_coder import native_coder
 from dataplane.transport.base import Buffer
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.shards.writing.frame_encoder")
 
 
 class FrameEncoder:

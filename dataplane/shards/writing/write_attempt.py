@@ -28,7 +28,7 @@ from dataplane.shards.writing.store_selection import WriteSettings, shard_bytes
 from dataplane.telemetry import metrics
 from dataplane.transport.base import Buffer, ShardFailure, ShardFailures, ShardTransport, StoreFull, WriteGroup
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.shards.writing.write_attempt")
 
 WIDE_GRACE_FACTOR = 5
 """The factor on the grace period for a wide stripe, where giving up on a slow shard means writing the blob again."""

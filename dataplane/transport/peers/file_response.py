@@ -16,7 +16,7 @@ from collections.abc import Callable, Sequence
 from dataplane.runtime.failpoints import hit
 from dataplane.transport.base import Extent, OpenShard, ShardFailure, ShardUnreadable
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.transport.peers.file_response")
 
 
 class FileResponse:

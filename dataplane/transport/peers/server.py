@@ -62,7 +62,7 @@ from dataplane.transport.peers.replay_cache import ReplayCache
 from dataplane.transport.peers.server_stream import ServerStream
 from dataplane.transport.peers.wire import PROTOCOL
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.transport.peers.server")
 
 _MUTATING_PATHS = frozenset({WRITE, WRITE_FILES, DELETE, CALL})
 """The paths that need replay protection. Replaying the others reveals only what an eavesdropper already saw."""

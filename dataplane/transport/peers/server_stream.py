@@ -24,7 +24,7 @@ from dataplane.transport.peers.messages import (
 )
 from dataplane.transport.peers.wire import NONCE_HEADER, PROTOCOL, MessageWire
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("dataplane.transport.peers.server_stream")
 
 IDLE_SECONDS: Final = 180.0
 """The idle timeout of a connection. Peers close unused connections well before it expires."""

@@ -32,7 +32,7 @@ from s3gateway.operations.new_object import new_object
 from s3gateway.operations.subrequest_log import Subrequest, SubrequestKind, failed_subrequest, log_subrequests
 from s3gateway.routing.addressing import check_key
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("s3gateway.operations.extensions.object_extract")
 
 EXTRACT: Final = USER_METADATA_PREFIX + EXTRACT_METADATA.encode()
 MAX_ENTRIES: Final = 100_000

@@ -18,7 +18,7 @@ from anvil_durability.cluster.database.routing import forwarder
 from anvil_durability.cluster.database.routing.sessions import Entrance, Routes
 from dataplane.runtime.backoff import Backoff
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_durability.cluster.database.routing.forwarders")
 
 _BACKOFF = Backoff(first_seconds=0.5, factor=2.0, max_seconds=60.0)
 _RESEND_SECONDS = 0.05

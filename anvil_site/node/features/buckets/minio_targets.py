@@ -13,7 +13,7 @@ from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidArgument, QuotaExceeded
 from dataplane.notifications.minio_variables import MinioTarget, read_targets
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.node.features.buckets.minio_targets")
 
 
 def provision_targets(

@@ -23,7 +23,7 @@ from dataplane.tasks.leased import LeaseManager
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry.traffic import RequestTotals, TrafficCounter
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.node.features.monitoring.statistics")
 
 FIRST_WRITE_DELAY_SECONDS: Final = 5.0
 """The delay before statistics are written for the first request after an idle period."""

@@ -13,7 +13,7 @@ from dataplane.metadata.statistics.trace_rows import RETENTION_SECONDS, TraceRow
 from dataplane.telemetry.live_trace import LiveTrace, TraceFilter
 from dataplane.telemetry.traffic import TrafficCounter
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.node.features.monitoring.trace")
 
 WRITE_INTERVAL_SECONDS: Final = 0.5
 POLL_INTERVAL_SECONDS: Final = 3.0

@@ -13,7 +13,7 @@ from dataplane.metadata.database.pool import MetadataPool
 from dataplane.search.vectors.bucket_rows import VectorBucketRows
 from dataplane.tasks.registry import IDLE_INTERVAL_SECONDS, PeriodicJob
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("anvil_site.node.features.queries.tenant_vectors")
 
 INTERVAL_SECONDS: Final = 30.0
 
