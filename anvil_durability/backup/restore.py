@@ -55,7 +55,7 @@ from control.services import audit
 from control.services.buckets import bucket_phases
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
-from control.services.topology.node_versions import exclude_old_nodes
+from control.services.topology.node_versions import FORMATS_OF_0_2, FORMATS_OF_0_3, StoredFormats, exclude_old_nodes
 from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
@@ -142,8 +142,8 @@ async def restore(
             # Background jobs have worked on the loaded rows since, so loading them again would miscount references.
             losses = RestoreLosses(**cursor["losses"])
         else:
-            if await asyncio.to_thread(steps.has_new_formats):
-                await in_thread(require_format_support, options.region)
+            for formats in await asyncio.to_thread(steps.new_formats):
+                await in_thread(require_format_support, options.region, formats)
             await _save_cursor(leases, lease, cursor)
             losses = await steps.load_region()
         if not (is_loaded or request.region_only):
@@ -200,11 +200,12 @@ def require_compatible(options: DurabilityOptions, manifest: Manifest) -> None:
         )
 
 
-def require_format_support(region: str) -> None:
-    """Raise `BackupFailed` if a node of the region cannot read packed or compressed objects."""
-    if nodes := exclude_old_nodes(region):
+def require_format_support(region: str, formats: StoredFormats = FORMATS_OF_0_2) -> None:
+    """Raise `BackupFailed` if a node of the region cannot read the formats."""
+    if nodes := exclude_old_nodes(region, formats):
         raise BackupFailed(
-            f"The backup holds data that needs Anvil 0.2. Upgrade or remove these nodes first: {', '.join(nodes)}."
+            f"The backup holds data that needs Anvil {formats.release}. "
+            f"Upgrade or remove these nodes first: {', '.join(nodes)}."
         )
 
 
@@ -278,14 +279,16 @@ class _Restore:
         self._urls = urls_by_alias(self._options)
         self._settings = destination.write_settings
 
-    def has_new_formats(self) -> bool:
-        """Return whether the backup has packs, or its region has excluded old nodes, as compression does first."""
-        if any(table["rows"] for table in self._manifest.tables if table["table"] == PACK):
-            return True
-        regions = SavedTables(self._target, self._manifest, self._envelope).rows(
-            "control_region", name=self._manifest.region
-        )
-        return "t" in [row.get("refuses_old_nodes") for row in regions]
+    def new_formats(self) -> list[StoredFormats]:
+        """Return the formats that the backup may hold, newest first. Its region excluded old nodes before using one."""
+        tables = SavedTables(self._target, self._manifest, self._envelope)
+        regions = list(tables.rows("control_region", name=self._manifest.region))
+        has_packs = any(table["rows"] for table in self._manifest.tables if table["table"] == PACK)
+        return [
+            formats
+            for formats in (FORMATS_OF_0_3, FORMATS_OF_0_2)
+            if "t" in [row.get(formats.region_field) for row in regions] or (has_packs and formats is FORMATS_OF_0_2)
+        ]
 
     def check_preconditions(self, aliases: Sequence[str]) -> None:
         self._require_no_client_data()
@@ -401,6 +404,7 @@ class _Restore:
             values = line.split(b"\t")
             blob_id = values[place["id"]].decode()
             wanted, key_id = values[place["wanted_profile"]], values[place["encryption_key_id"]]
+            chunk_bytes = values[place["chunk_bytes"]] if "chunk_bytes" in place else _NULL
             blob = BlobRecord(
                 UUID(blob_id),
                 int(values[place["size"]]),
@@ -410,6 +414,7 @@ class _Restore:
                 None if key_id == _NULL else Encryption(key_id.decode(), b""),
                 wanted_profile=None if wanted == _NULL else parse_profile(wanted.decode()),
                 storage_class=decode_copy_field(values[place["storage_class"]]) if "storage_class" in place else None,
+                chunk_bytes=0 if chunk_bytes == _NULL else int(chunk_bytes),
             )
             yield _Row(values, blob)
 

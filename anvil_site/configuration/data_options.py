@@ -45,6 +45,16 @@ class DataOptions:
         "Erasure coding profiles by storage class, comma separated: REDUCED_REDUNDANCY=2+1,STANDARD_IA=8+3. They "
         "take precedence over a bucket's profile. Use the same value on all nodes.",
     )
+    encrypt_at_rest: bool = _option(
+        "ENCRYPT_AT_REST", kinds.BOOLEAN, "true", "Encryption at rest: encrypt new objects with AES-256-GCM."
+    )
+    encrypt_in_chunks: bool = _option(
+        "ENCRYPT_IN_CHUNKS",
+        kinds.BOOLEAN,
+        "true",
+        "Once all nodes run version 0.3 or later, encrypt new objects in chunks of 64 KiB, so that a range reads only "
+        "its own bytes. Earlier versions cannot start after that: set false on all nodes to keep a rollback possible.",
+    )
     archives_need_restore: bool = _option(
         "ARCHIVES_NEED_RESTORE",
         kinds.BOOLEAN,

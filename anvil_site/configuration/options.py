@@ -264,7 +264,7 @@ class Options(SignInOptions):
         "SEGMENT_BYTES",
         kinds.size(64 << 10, 16 << 20),
         "1MiB",
-        "The unit in which objects are encrypted, erasure coded and read. Existing objects keep theirs.",
+        "The unit in which objects are erasure coded and streamed. Existing objects keep theirs.",
         unit="bytes",
     )
     native_reads: bool = _option(
@@ -273,9 +273,6 @@ class Options(SignInOptions):
         "true",
         "Use native code to hash, encode and read large objects and to write small shards, which saves processor "
         "time. It is built during installation if a C compiler is available. Everything also works without it.",
-    )
-    encrypt_at_rest: bool = _option(
-        "ENCRYPT_AT_REST", kinds.BOOLEAN, "true", "Encryption at rest: encrypt new objects with AES-256-GCM."
     )
     min_profile: ErasureProfile = _option(
         "MIN_PROFILE",

@@ -26,7 +26,7 @@ from anvil_site.node.drives.reserved_space import cluster_space_check, database_
 from anvil_site.node.drives.store_states import StoreStateCache
 from anvil_site.node.processes.running_node import RunningNode
 from control.directory.lookups import bucket_ids_of
-from control.services.topology.node_versions import exclude_old_nodes
+from control.services.topology.node_versions import FORMATS_OF_0_2, FORMATS_OF_0_3, StoredFormats, exclude_old_nodes
 from dataplane.contracts.storage import BlobRecord, Peer, RepairReason, StoreRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
@@ -123,7 +123,12 @@ async def _open_engine(
     watch = _store_states(options, transport)
     repairs = RepairQueue(RepairRows(metadata.pool))
     envelope = Envelope(KeyRing(*options.secret_keys))
-    writer = ShardWriter(transport, envelope if options.encrypt_at_rest else None, write_settings(options))
+    writer = ShardWriter(
+        transport,
+        envelope if options.encrypt_at_rest else None,
+        write_settings(options),
+        exclude_old_nodes=partial(_exclude_old_nodes, options.region, FORMATS_OF_0_3),
+    )
     allow_native_coder(options.native_reads)
     own_files = own_stores if options.native_reads else None
     tiers = TierStore(metadata.reads, KeyRing(*options.secret_keys), tier_retries)
@@ -134,7 +139,7 @@ async def _open_engine(
         reader,
         envelope,
         _object_settings(options),
-        exclude_old_nodes=partial(_exclude_old_nodes, options.region),
+        exclude_old_nodes=partial(_exclude_old_nodes, options.region, FORMATS_OF_0_2),
         require_space=_space_check(options, node, own_stores),
         quotas=QuotaEnforcer(UsageRows(metadata.pool), buckets_of or tenant_buckets_lookup(options.region)),
     )
@@ -191,7 +196,11 @@ def member_standby_url(options: Options, node: RunningNode, database: str) -> st
 
 
 def write_settings(options: Options) -> WriteSettings:
-    return WriteSettings(segment_bytes=options.segment_bytes, floor_profile=options.min_profile)
+    return WriteSettings(
+        segment_bytes=options.segment_bytes,
+        encrypts_in_chunks=options.encrypt_in_chunks,
+        floor_profile=options.min_profile,
+    )
 
 
 def tenant_buckets_lookup(region: str) -> BucketsOf:
@@ -240,8 +249,8 @@ def _object_settings(options: Options) -> ObjectSettings:
     )
 
 
-async def _exclude_old_nodes(region: str) -> list[str]:
+async def _exclude_old_nodes(region: str, formats: StoredFormats) -> list[str]:
     try:
-        return await in_thread(exclude_old_nodes, region)
+        return await in_thread(exclude_old_nodes, region, formats)
     except (DatabaseError, InterfaceError) as error:
         raise MetadataUnavailable(str(error)) from error

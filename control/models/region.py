@@ -24,6 +24,8 @@ class Region(models.Model):
     """The number of drives that may fail in addition to those nodes."""
     refuses_old_nodes = models.BooleanField(default=False, db_default=False, editable=False)
     """Whether the region may hold data that version 0.1 cannot read."""
+    has_chunked_blobs = models.BooleanField(default=False, db_default=False, editable=False)
+    """Whether the region may hold blobs that are encrypted in chunks, which versions 0.1 and 0.2 cannot read."""
     created_at = models.DateTimeField(db_default=Now(), editable=False)
 
     class Meta:

@@ -12,7 +12,7 @@ from uuid import UUID
 class Encryption:
     """The key material of an encrypted body: its own AES-256-GCM data key, wrapped by the server key `key_id`.
 
-    `wrapped_key` has one of the formats of `dataplane.crypto.keys`. Segment i uses nonce i (96-bit big endian).
+    `wrapped_key` has one of the formats of `dataplane.crypto.keys`.
     """
 
     key_id: str
@@ -75,6 +75,8 @@ class BlobRecord:
     storage_class: str | None = None
     """The class that decides where the blob belongs, or None if only STANDARD objects have ever used it."""
     tier_copy: TierCopy | None = None
+    chunk_bytes: int = 0
+    """The unit of encryption within a segment, or 0 if each segment is encrypted as a whole or not at all."""
 
     @property
     def logical_size(self) -> int:

@@ -1,50 +1,46 @@
-"""Encrypts each object body with a random data key, wrapped by the key ring, using AES-256-GCM per segment.
+"""Encrypts each object body with a random data key, wrapped by the key ring, using AES-256-GCM.
 
 - The data key is wrapped with the body's ID as associated data (`INLINE_BINDING` for bodies stored in the version row),
   so it cannot be attached to another body.
-- Segment i uses nonce i (96 bits, big endian). The key is unique to the body, so nonces never repeat.
-- The associated data is `binding + b"\\x01"` for the last segment and `binding + b"\\x00"` for the others. Decryption
-  therefore fails for reordered or foreign segments, and for a body truncated at a segment boundary. The segment count
-  is not needed in advance, so a body of unknown length can be streamed.
-- An encrypted segment is `TAG_BYTES` longer than its plaintext.
+- A segment is encrypted in chunks, or as a single one. The nonce is the chunk's number within the segment (32 bits) and
+  the segment's number (64 bits), both big endian. The key is unique to the body, so nonces never repeat.
+- The associated data is `binding + b"\\x01"` for the body's last chunk and `binding + b"\\x00"` for the others.
+  Decryption therefore fails for reordered or foreign chunks, and for a body truncated between two. The length is not
+  needed in advance, so a body of unknown length can be streamed.
+- An encrypted chunk is `TAG_BYTES` longer than its plaintext.
 """
 
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
+from collections.abc import Iterator
 
 from cryptography.exceptions import InvalidTag
-from cryptography.hazmat.primitives.ciphers import Cipher
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
-from cryptography.hazmat.primitives.ciphers.algorithms import AES
-from cryptography.hazmat.primitives.ciphers.modes import GCM
 
 from dataplane.contracts.objects import InlineBody
-from dataplane.contracts.storage import Encryption
+from dataplane.contracts.storage import BlobRecord, Encryption
 from dataplane.crypto.keys import KEY_BYTES, NONCE_BYTES, TAG_BYTES, DecryptionError, KeyRing
 from dataplane.crypto.object_keys import ObjectKeyRing
-from dataplane.runtime.buffers import uninitialized_buffer
 
-__all__ = ["INLINE_BINDING", "TAG_BYTES", "Envelope", "SegmentCipher"]
+__all__ = ["INLINE_BINDING", "TAG_BYTES", "Envelope", "SegmentCipher", "not_authentic"]
 
 INLINE_BINDING = b"anvil/v1/inline"
 """The associated data shared by all inline bodies, which lets a copy reuse the ciphertext."""
-
-_JOIN_BYTES = 128 << 10
-"""The segment size up to which joining the pieces is cheaper than setting up an incremental decryption."""
 
 
 class SegmentCipher:
     """A thread-safe cipher that encrypts and decrypts the segments of one body."""
 
-    __slots__ = ("_data_key", "_inner", "_key", "_last")
+    __slots__ = ("_data_key", "_inner", "_key", "_last", "chunk_bytes")
 
-    def __init__(self, data_key: bytes, binding: bytes) -> None:
+    def __init__(self, data_key: bytes, binding: bytes, chunk_bytes: int = 0) -> None:
+        """Create the cipher. If `chunk_bytes` is 0, each segment is one chunk."""
         self._data_key = data_key
         self._key = AESGCM(data_key)
         self._inner = binding + b"\x00"
         self._last = binding + b"\x01"
+        self.chunk_bytes = chunk_bytes
 
     @property
     def key_and_binding(self) -> tuple[bytes, bytes]:
@@ -52,34 +48,38 @@ class SegmentCipher:
         return self._data_key, self._inner[:-1]
 
     def seal(self, index: int, plain: bytes | memoryview, *, last: bool) -> bytes:
-        return self._key.encrypt(index.to_bytes(NONCE_BYTES, "big"), plain, self._last if last else self._inner)
+        if not self.chunk_bytes:
+            return self._key.encrypt(_nonce(index, 0), plain, self._last if last else self._inner)
+        return b"".join([self._key.encrypt(*each) for each in self._chunks(index, 0, plain, self.chunk_bytes, last)])
 
-    def open(self, index: int, sealed: bytes | bytearray | memoryview, *, last: bool) -> bytes:
-        """Decrypt a segment. Raises `DecryptionError` if authentication fails."""
+    def open(self, index: int, sealed: bytes | bytearray | memoryview, *, last: bool, first_chunk: int = 0) -> bytes:
+        """Decrypt a segment, or consecutive chunks of it. `last` means that they end the body.
+
+        Raises `DecryptionError` if authentication fails.
+        """
         try:
-            return self._key.decrypt(index.to_bytes(NONCE_BYTES, "big"), sealed, self._last if last else self._inner)
+            if not self.chunk_bytes:
+                return self._key.decrypt(_nonce(index, 0), sealed, self._last if last else self._inner)
+            chunks = self._chunks(index, first_chunk, sealed, self.chunk_bytes + TAG_BYTES, last)
+            return b"".join([self._key.decrypt(*each) for each in chunks])
         except InvalidTag:
-            raise _not_authentic(index) from None
+            raise not_authentic(index) from None
 
-    def open_pieces(self, index: int, pieces: Sequence[memoryview], *, last: bool) -> bytes | memoryview:
-        """Decrypt a segment like `open`, but from consecutive pieces, without joining them."""
-        size = sum(map(len, pieces)) - TAG_BYTES
-        if size <= _JOIN_BYTES:
-            return self.open(index, b"".join(pieces), last=last)
-        context = Cipher(AES(self._data_key), GCM(index.to_bytes(NONCE_BYTES, "big"))).decryptor()
-        context.authenticate_additional_data(self._last if last else self._inner)
-        plain, done, tag = memoryview(uninitialized_buffer(size)), 0, b""
-        for piece in pieces:
-            tag += piece[size - done :]
-            done += context.update_into(piece[: size - done], plain[done:])
-        try:
-            context.finalize_with_tag(tag)
-        except InvalidTag:
-            raise _not_authentic(index) from None
-        return plain.toreadonly()
+    def _chunks(
+        self, index: int, first: int, data: bytes | bytearray | memoryview, size: int, last: bool
+    ) -> Iterator[tuple[bytes, memoryview, bytes]]:
+        """Yield the nonce, content and associated data of each chunk. Empty data has one empty chunk."""
+        view = memoryview(data)
+        for chunk, start in enumerate(range(0, len(view) or 1, size), first):
+            ends = last and start + size >= len(view)
+            yield _nonce(index, chunk), view[start : start + size], self._last if ends else self._inner
 
 
-def _not_authentic(index: int) -> DecryptionError:
+def _nonce(segment: int, chunk: int) -> bytes:
+    return (chunk << 64 | segment).to_bytes(NONCE_BYTES, "big")
+
+
+def not_authentic(index: int) -> DecryptionError:
     return DecryptionError(f"segment {index}: decryption failed: altered, moved or truncated, or another key")
 
 
@@ -90,13 +90,19 @@ class Envelope:
         self._ring = ring
         self.object_keys = ObjectKeyRing(ring)
 
-    def create(self, binding: bytes) -> tuple[Encryption, SegmentCipher]:
+    def create(self, binding: bytes, chunk_bytes: int = 0) -> tuple[Encryption, SegmentCipher]:
         data_key = os.urandom(KEY_BYTES)
-        return self._ring.wrap(data_key, binding), SegmentCipher(data_key, binding)
+        return self._ring.wrap(data_key, binding), SegmentCipher(data_key, binding, chunk_bytes)
 
     def cipher(self, encryption: Encryption, binding: bytes) -> SegmentCipher:
-        """Return the cipher for an existing body. Raises `EncryptionKeyMissing` or `DecryptionError`."""
+        """Return the cipher for a body that is not a blob. Raises `EncryptionKeyMissing` or `DecryptionError`."""
         return SegmentCipher(self.data_key(encryption, binding), binding)
+
+    def blob_cipher(self, blob: BlobRecord) -> SegmentCipher | None:
+        """Return the cipher of a blob, or None if it is not encrypted. Raises the same errors as `cipher`."""
+        if blob.encryption is None:
+            return None
+        return SegmentCipher(self.data_key(blob.encryption, blob.id.bytes), blob.id.bytes, blob.chunk_bytes)
 
     def data_key(self, encryption: Encryption, binding: bytes) -> bytes:
         """Unwrap a body's data key. Raises `EncryptionKeyMissing` or `DecryptionError`."""

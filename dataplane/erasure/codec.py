@@ -83,13 +83,9 @@ class ErasureCodec:
 
     def decode(self, fragments: Mapping[int, Fragment], segment_bytes: int) -> bytes:
         """Decode a segment of length `segment_bytes` from any k verified fragments, keyed by index."""
-        return b"".join(self.decode_pieces(fragments, segment_bytes))
-
-    def decode_pieces(self, fragments: Mapping[int, Fragment], segment_bytes: int) -> list[memoryview]:
-        """Decode a segment like `decode`, but return it as consecutive pieces, which avoids copying them."""
         k, size = self.profile.k, self.fragment_bytes(segment_bytes)
         data = self.reconstruct(fragments, segment_bytes, range(k))
-        return [piece[: segment_bytes - i * size] for i, piece in enumerate(data) if i * size < segment_bytes]
+        return b"".join([piece[: segment_bytes - i * size] for i, piece in enumerate(data) if i * size < segment_bytes])
 
     def reconstruct(
         self, fragments: Mapping[int, Fragment], segment_bytes: int, wanted: Sequence[int]

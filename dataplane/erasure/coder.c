@@ -105,37 +105,63 @@ static PyObject *combine(PyObject *Py_UNUSED(self), PyObject *arguments) {
 typedef struct {
     int k, shards;
     const byte *key, *binding, *seeds;
-    Py_ssize_t key_size, binding_size;
+    Py_ssize_t key_size, binding_size, chunk;
     void *cipher;
     byte *next[MAX_SHARDS], tables[TABLE * MAX_SHARDS * MAX_SHARDS];
 } encoder;
 
+static size_t chunk_size(const encoder *e, const Py_buffer *segment) {
+    return (size_t)(e->chunk ? e->chunk : segment->len);
+}
+
 static size_t fragment_size(const encoder *e, const Py_buffer *segment) {
-    return ((size_t)segment->len + (e->key_size ? TAG : 0) + (size_t)e->k - 1) / (size_t)e->k;
+    size_t size = (size_t)segment->len, chunk = chunk_size(e, segment);
+    return (size + (e->key_size ? (size + chunk - 1) / chunk * TAG : 0) + (size_t)e->k - 1) / (size_t)e->k;
 }
 
 static void put_big_endian(byte *to, uint64_t value, int size) {
     for (; size > 0; value >>= 8) to[--size] = (byte)value;
 }
 
-/* Fill the data fragments with the segment or its ciphertext and tag, followed by zeros. */
-static int fill_data(encoder *e, const Py_buffer *segment, uint64_t index, byte last, byte **fragments) {
-    size_t fragment = fragment_size(e, segment), size = (size_t)segment->len;
-    byte nonce[NONCE], tail[TAG + MAX_SHARDS] = {0};
-    int written;
-    put_big_endian(nonce, index, NONCE);
-    if (e->cipher && (lib.init(e->cipher, NULL, NULL, NULL, nonce) <= 0 ||
-                      lib.update(e->cipher, NULL, &written, e->binding, (int)e->binding_size) <= 0 ||
-                      lib.update(e->cipher, NULL, &written, &last, 1) <= 0)) return 0;
-    for (size_t at = 0; at < size; at += fragment) {
-        int part = (int)(size - at < fragment ? size - at : fragment);
-        byte *from = (byte *)segment->buf + at, *to = fragments[at / fragment];
-        if (!e->cipher) memcpy(to, from, (size_t)part);
-        else if (lib.update(e->cipher, to, &written, from, part) <= 0 || written != part) return 0;
+/* The data fragments of a segment, which are filled in order. */
+typedef struct {
+    byte **fragments;
+    size_t size, filled;
+} data_fragments;
+
+/* Append bytes to the fragments, encrypting them if there is a cipher. */
+static int append(data_fragments *data, void *cipher, const byte *from, size_t size) {
+    while (size > 0) {
+        size_t offset = data->filled % data->size, part = size < data->size - offset ? size : data->size - offset;
+        byte *to = data->fragments[data->filled / data->size] + offset;
+        int written;
+        if (!cipher) memcpy(to, from, part);
+        else if (lib.update(cipher, to, &written, from, (int)part) <= 0 || written != (int)part) return 0;
+        from += part, size -= part, data->filled += part;
     }
-    if (e->cipher && (lib.final(e->cipher, tail, &written) <= 0 || lib.control(e->cipher, GET_TAG, TAG, tail) <= 0)) return 0;
-    for (size_t at = size; at < fragment * (size_t)e->k; at++) fragments[at / fragment][at % fragment] = tail[at - size];
     return 1;
+}
+
+/* Fill the data fragments with the segment, or with the ciphertext and tag of each chunk, followed by zeros. */
+static int fill_data(encoder *e, const Py_buffer *segment, uint64_t index, byte last, byte **fragments) {
+    static const byte zeros[MAX_SHARDS];
+    data_fragments data = {fragments, fragment_size(e, segment), 0};
+    size_t size = (size_t)segment->len, chunk = chunk_size(e, segment);
+    byte nonce[NONCE], tag[TAG];
+    int written;
+    put_big_endian(nonce + 4, index, 8);
+    if (!e->cipher) append(&data, NULL, segment->buf, size);
+    for (size_t at = 0; e->cipher && at < size; at += chunk) {
+        byte ends = last && size - at <= chunk;
+        put_big_endian(nonce, at / chunk, 4);
+        if (lib.init(e->cipher, NULL, NULL, NULL, nonce) <= 0 ||
+            lib.update(e->cipher, NULL, &written, e->binding, (int)e->binding_size) <= 0 ||
+            lib.update(e->cipher, NULL, &written, &ends, 1) <= 0 ||
+            !append(&data, e->cipher, (byte *)segment->buf + at, size - at < chunk ? size - at : chunk) ||
+            lib.final(e->cipher, tag, &written) <= 0 || lib.control(e->cipher, GET_TAG, TAG, tag) <= 0) return 0;
+        append(&data, NULL, tag, TAG);
+    }
+    return append(&data, NULL, zeros, data.size * (size_t)e->k - data.filled);
 }
 
 /* Append the segment's frame to each shard. frames.py defines the format. */
@@ -165,11 +191,13 @@ static PyObject *frames(PyObject *Py_UNUSED(self), PyObject *arguments) {
     PyObject *items;
     Py_buffer segments[MAX_SEGMENTS];
     int ends, good = 1;
-    if (!PyArg_ParseTuple(arguments, "iy#y#y#y#KO!p", &e.k, &matrix, &matrix_size, &e.seeds, &seeds_size, &e.key,
-                          &e.key_size, &e.binding, &e.binding_size, &first, &PyTuple_Type, &items, &ends)) return NULL;
+    if (!PyArg_ParseTuple(arguments, "iy#y#y#y#nKO!p", &e.k, &matrix, &matrix_size, &e.seeds, &seeds_size, &e.key,
+                          &e.key_size, &e.binding, &e.binding_size, &e.chunk, &first, &PyTuple_Type, &items,
+                          &ends)) return NULL;
     e.shards = (int)(seeds_size / 8);
     if (seeds_size > 8 * MAX_SHARDS || seeds_size % 8 || e.k < 1 || e.k > e.shards || matrix_size != e.k * (e.shards - e.k) ||
-        (e.key_size != 0 && e.key_size != KEY) || e.binding_size > MAX_BYTES) return invalid();
+        (e.key_size != 0 && e.key_size != KEY) || e.binding_size > MAX_BYTES || e.chunk > MAX_BYTES ||
+        (e.chunk != 0 && e.chunk < TAG)) return invalid();
     int count = get_inputs(items, segments, MAX_SEGMENTS);
     if (!count) return NULL;
     size_t size = 0;
@@ -194,8 +222,8 @@ static PyMethodDef functions[] = {
     {"use", use, METH_VARARGS, "use(libcrypto, libisal, libxxhash): load the libraries, or raise OSError."},
     {"combine", combine, METH_VARARGS, "combine(matrix, fragments): return one fragment for each row of the matrix."},
     {"frames", frames, METH_VARARGS,
-     "frames(k, parity_matrix, seeds, key, binding, first, segments, ends): return each shard's frames, or None if "
-     "OpenSSL fails. An empty key means no encryption."},
+     "frames(k, parity_matrix, seeds, key, binding, chunk_bytes, first, segments, ends): return each shard's frames, "
+     "or None if OpenSSL fails. An empty key means no encryption."},
     {NULL, NULL, 0, NULL},
 };
 static struct PyModuleDef definition = {PyModuleDef_HEAD_INIT, "_coder", NULL, -1, functions, NULL, NULL, NULL, NULL};

@@ -1,4 +1,4 @@
-"""Encodes and decodes version 1 of the shard file format (docs/reference/formats.md).
+"""Encodes and decodes the shard file format (docs/reference/formats.md).
 
     header   64 bytes    magic, version, profile, sizes, blob id, header checksum
     frame 0  20 bytes    fragment length and checksum, followed by the fragment
@@ -21,7 +21,9 @@ from dataplane.contracts.storage import ErasureProfile
 from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES, StripeLayout
 
 MAGIC = b"ANVILSHD"
-VERSION = 1
+VERSION = 2
+VERSION_WITHOUT_CHUNKS = 1
+"""The version of files whose segments are not encrypted in chunks. Every release reads it."""
 
 _FLAG_SEALED = 1
 
@@ -37,7 +39,7 @@ HEADER_FIELDS = (
     ("I", "segment bytes"),
     ("Q", "size of the plain body"),
     ("16s", "blob id"),
-    ("2x", "zero"),
+    ("H", "chunk size in KiB; zero in version 1"),
 )
 """The `struct` format and description of each header field, in order. The header checksum follows them."""
 _HEADER = struct.Struct(">" + "".join(kind for kind, _ in HEADER_FIELDS))
@@ -68,7 +70,7 @@ def pack_header(header: ShardHeader) -> bytes:
     stripes = header.stripes
     fields = _HEADER.pack(
         MAGIC,
-        VERSION,
+        VERSION if stripes.chunk_bytes else VERSION_WITHOUT_CHUNKS,
         SHARD_HEADER_BYTES,
         _FLAG_SEALED if stripes.sealed else 0,
         stripes.profile.k,
@@ -77,6 +79,7 @@ def pack_header(header: ShardHeader) -> bytes:
         stripes.segment_bytes,
         stripes.size,
         header.blob_id.bytes,
+        stripes.chunk_bytes >> 10,
     )
     return fields + xxhash.xxh3_128_digest(fields)
 
@@ -85,14 +88,16 @@ def unpack_header(data: bytes | memoryview) -> ShardHeader:
     """Parse a shard header. Raises `BadFrame` if it is corrupt or has an unsupported version."""
     if len(data) < SHARD_HEADER_BYTES:
         raise BadFrame(f"a shard header has {SHARD_HEADER_BYTES} bytes; there are {len(data)}")
-    magic, version, size, flags, k, m, index, segment_bytes, plain_bytes, blob_id = _HEADER.unpack_from(data)
+    magic, version, size, flags, k, m, index, segment_bytes, plain_bytes, blob_id, chunk_kib = _HEADER.unpack_from(data)
     if magic != MAGIC:
         raise BadFrame("not a shard file: wrong magic number")
-    if version != VERSION or size != SHARD_HEADER_BYTES:
-        raise BadFrame(f"unsupported shard format version {version}; this node supports version {VERSION}")
+    if version != (VERSION if chunk_kib else VERSION_WITHOUT_CHUNKS) or size != SHARD_HEADER_BYTES:
+        raise BadFrame(f"unsupported shard format version {version}; this node supports versions 1 to {VERSION}")
     if xxhash.xxh3_128_digest(data[: _HEADER.size]) != data[_HEADER.size : SHARD_HEADER_BYTES]:
         raise BadFrame("the shard header does not match its checksum")
-    stripes = StripeLayout(plain_bytes, segment_bytes, ErasureProfile(k, m), bool(flags & _FLAG_SEALED))
+    stripes = StripeLayout(
+        plain_bytes, segment_bytes, ErasureProfile(k, m), bool(flags & _FLAG_SEALED), chunk_kib << 10
+    )
     return ShardHeader(UUID(bytes=blob_id), index, stripes)
 
 

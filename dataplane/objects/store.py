@@ -30,7 +30,7 @@ from dataplane.contracts.seals import ObjectSeal
 from dataplane.crypto.envelope import Envelope
 from dataplane.errors import DomainError
 from dataplane.objects.commit import Committer
-from dataplane.objects.compression.policy import CompressionPolicy, ExcludeOldNodes
+from dataplane.objects.compression.policy import CompressionPolicy
 from dataplane.objects.get import GetService
 from dataplane.objects.ingest import Ingest
 from dataplane.objects.metadata_port import MetadataPort
@@ -44,6 +44,7 @@ from dataplane.objects.sse import SealService, decrypt_part_checksums
 from dataplane.ports import Body
 from dataplane.runtime.bulk import bulk_threads
 from dataplane.shards.reading.reader import ShardReader
+from dataplane.shards.writing.format_gate import ExcludeOldNodes
 from dataplane.shards.writing.writer import ShardWriter
 from dataplane.usage.quotas import NO_RESERVATION, QuotaEnforcer, QuotaReservation
 

@@ -5,16 +5,27 @@ from __future__ import annotations
 import importlib
 from collections.abc import Callable, Sequence
 from functools import lru_cache
+from typing import NamedTuple
 
 from dataplane.runtime.libcrypto import load_extension
 
-NativeRead = Callable[..., bytes | None]
-"""The type of `span` in spans.c.
 
-Its arguments are the paths, the headers, the data key, the blob id, the first segment, the number of segments, whether
-the last one ends the blob, the size of a full segment, the size of the last one, the start and end of the requested
-bytes within the segments, and whether to read only from the page cache.
-"""
+class NativeRead(NamedTuple):
+    """The functions of spans.c that decrypt. Each returns the requested plaintext, or None on any failure."""
+
+    span: Callable[..., bytes | None]
+    """Reads from shard files.
+
+    Its arguments are the paths, the headers, the data key, the blob id, the chunk size, the first segment, the number
+    of segments, whether the last one ends the blob, the size of a full segment, the size of the last one, the start and
+    end of the requested bytes within the segments, and whether to read only from the page cache.
+    """
+    segment: Callable[..., bytes | None]
+    """Reads from memory.
+
+    Its arguments are the k data fragments, the data key, the blob id, the chunk size, the segment's number, whether it
+    ends the blob, its size, and the start and end of the requested bytes.
+    """
 
 
 CachedRead = Callable[[bytes, Sequence[tuple[int, int]]], bytes | None]
@@ -33,9 +44,10 @@ def cached_read() -> CachedRead | None:
 
 @lru_cache(maxsize=1)
 def native_read() -> NativeRead | str:
-    """Return the native read function, or a message that explains why it is unavailable."""
+    """Return the native read functions, or a message that explains why they are unavailable."""
     module = load_extension("dataplane.shards._spans")
     if isinstance(module, str):
         return module
-    read: NativeRead | None = getattr(module, "span", None)
-    return read or "it was built from an older version: install Anvil again (in a checkout: make install)"
+    if not hasattr(module, "segment"):
+        return "it was built from an older version: install Anvil again (in a checkout: make install)"
+    return NativeRead(module.span, module.segment)

@@ -1,8 +1,8 @@
-/* Reads and decrypts segments from local shard files in one call, without holding the GIL. It also reads raw extents
-   from the page cache for peers. The extension is optional; see dataplane/shards/reading/spans.py.
+/* Decrypts segments from local shard files or from received fragments, without holding the GIL. It also reads raw
+   extents from the page cache. The extension is optional; see dataplane/shards/reading/spans.py.
 
-   Data passes through a staging buffer that fits in the CPU cache. The AES-GCM tag authenticates every byte of a
-   segment, so frame checksums are not verified here. On any failure the result is None, and the Python path uses the
+   Data passes through a staging buffer that fits in the CPU cache. The AES-GCM tags authenticate every byte that is
+   returned, so frame checksums are not verified here. On any failure the result is None, and the Python path uses the
    checksums to identify the damaged shard.
 
    libcrypto is resolved at run time, so building this file does not require the OpenSSL headers. */
@@ -22,7 +22,7 @@
 #include <unistd.h>
 
 enum { MAX_SHARDS = 32, MAX_BINDING = 63, KEY = 32, NONCE = 12, TAG = 16, SHARD_HEADER = 64, FRAME_HEAD = 20 };
-enum { MAX_EXTENTS = 64, STAGE = 64 << 10, SET_TAG = 0x11 /* EVP_CTRL_AEAD_SET_TAG */ };
+enum { MAX_EXTENTS = 64, STAGE = (64 << 10) + TAG, SET_TAG = 0x11 /* EVP_CTRL_AEAD_SET_TAG */ };
 
 typedef struct cipher_context cipher_context;
 static const void *aes_256_gcm;
@@ -49,11 +49,11 @@ static PyObject *use(PyObject *self, PyObject *arguments) {
     *(void **)&decrypt_init = dlsym(library, "EVP_DecryptInit_ex");
     *(void **)&decrypt_update = dlsym(library, "EVP_DecryptUpdate");
     *(void **)&decrypt_final = dlsym(library, "EVP_DecryptFinal_ex");
-    void *(*fetch)(void *, const char *, const char *);
+    void *(*fetch_cipher)(void *, const char *, const char *);
     const void *(*built_in)(void);
-    *(void **)&fetch = dlsym(library, "EVP_CIPHER_fetch"); /* In OpenSSL 3, this avoids a lookup per call. */
+    *(void **)&fetch_cipher = dlsym(library, "EVP_CIPHER_fetch"); /* In OpenSSL 3, this avoids a lookup per call. */
     *(void **)&built_in = dlsym(library, "EVP_aes_256_gcm");
-    const void *cipher = fetch != NULL ? fetch(NULL, "AES-256-GCM", NULL) : built_in != NULL ? built_in() : NULL;
+    const void *cipher = fetch_cipher != NULL ? fetch_cipher(NULL, "AES-256-GCM", NULL) : built_in != NULL ? built_in() : NULL;
     if (!context_new || !context_free || !context_control || !decrypt_init || !decrypt_update || !decrypt_final || !cipher) {
         PyErr_Format(PyExc_OSError, "%s does not provide OpenSSL's AES-256-GCM functions", name);
         return NULL;
@@ -97,41 +97,95 @@ static int read_all(int file, unsigned char *to, size_t size, off_t offset, int 
 
 typedef struct {
     int files[MAX_SHARDS], shards, nowait;
+    const Py_buffer *fragments; /* The fragments of one segment, or NULL if the files are read. */
+    off_t offset;               /* The position of the current segment's fragment in each file. */
+    size_t fragment, chunk;     /* The size of that fragment, and of a chunk's plaintext. */
     unsigned char *stage;
     cipher_context *context;
     unsigned char binding[MAX_BINDING + 1];
     int binding_size;
 } span_reader;
 
-/* Authenticate a whole segment and write its plaintext bytes [from, upto) to `to`. The concatenated fragments contain
-   the ciphertext, the tag and padding, in that order. */
-static int read_segment(span_reader *r, uint64_t segment, int last, off_t frame, size_t fragment, size_t plain, size_t from,
-                        size_t upto, unsigned char *to) {
-    unsigned char nonce[NONCE] = {0}, tag[TAG];
+static size_t least(size_t a, size_t b) { return a < b ? a : b; }
+
+static size_t fragment_size(const span_reader *r, size_t plain) {
+    return (plain + (plain + r->chunk - 1) / r->chunk * TAG + (size_t)r->shards - 1) / (size_t)r->shards;
+}
+
+/* Return the address of the concatenated fragments' bytes from `at`, or NULL. `size` is lowered to their number. */
+static const unsigned char *fetch(span_reader *r, size_t at, size_t *size) {
+    size_t shard = at / r->fragment, within = at % r->fragment;
+    *size = least(least(*size, STAGE), r->fragment - within);
+    if (r->fragments != NULL) return (const unsigned char *)r->fragments[shard].buf + within;
+    return read_all(r->files[shard], r->stage, *size, r->offset + (off_t)within, r->nowait) ? r->stage : NULL;
+}
+
+/* Authenticate the chunk that has a segment's plaintext bytes [begin, end), and write those within [from, upto) to
+   their place in `to`. The concatenated fragments contain each chunk's ciphertext and tag, and then padding. */
+static int read_chunk(span_reader *r, uint64_t segment, int last, size_t begin, size_t end, size_t from, size_t upto,
+                      unsigned char *to) {
+    unsigned char nonce[NONCE], tag[TAG];
+    size_t number = begin / r->chunk;
     int written;
+    for (int i = 0; i < 4; i++) nonce[3 - i] = (unsigned char)(number >> (8 * i));
     for (int i = 0; i < 8; i++) nonce[NONCE - 1 - i] = (unsigned char)(segment >> (8 * i));
     r->binding[r->binding_size] = last ? 1 : 0;
     if (decrypt_init(r->context, NULL, NULL, NULL, nonce) <= 0) return 0;
     if (decrypt_update(r->context, NULL, &written, r->binding, r->binding_size + 1) <= 0) return 0;
-    size_t done = 0;
-    for (int shard = 0; shard < r->shards && done < plain + TAG; shard++) {
-        for (size_t at = 0; at < fragment && done < plain + TAG;) {
-            size_t size = fragment - at < STAGE ? fragment - at : STAGE;
-            if (size > plain + TAG - done) size = plain + TAG - done;
-            if (!read_all(r->files[shard], r->stage, size, frame + FRAME_HEAD + (off_t)at, r->nowait)) return 0;
-            size_t text = done < plain ? plain - done : 0;
-            if (text > size) text = size;
-            int all = from <= done && done + text <= upto;
-            if (text && decrypt_update(r->context, all ? to + (done - from) : r->stage, &written, r->stage, (int)text) <= 0) return 0;
-            if (!all) {
-                size_t begin = from > done ? from : done, end = upto < done + text ? upto : done + text;
-                if (begin < end) memcpy(to + (begin - from), r->stage + (begin - done), end - begin);
-            }
-            if (size > text) memcpy(tag + (done + text - plain), r->stage + text, size - text);
-            at += size, done += size;
-        }
+    for (size_t done = begin; done < end + TAG;) {
+        size_t size = end + TAG - done;
+        const unsigned char *data = fetch(r, done + number * TAG, &size);
+        if (data == NULL) return 0;
+        size_t text = done < end ? least(end - done, size) : 0;
+        int all = from <= done && done + text <= upto;
+        if (text && decrypt_update(r->context, all ? to + (done - from) : r->stage, &written, data, (int)text) <= 0) return 0;
+        size_t first = from > done ? from : done, stop = least(upto, done + text);
+        if (!all && first < stop) memcpy(to + (first - from), r->stage + (first - done), stop - first);
+        if (size > text) memcpy(tag + (done + text - end), data + text, size - text);
+        done += size;
     }
-    return done == plain + TAG && context_control(r->context, SET_TAG, TAG, tag) > 0 && decrypt_final(r->context, r->stage, &written) > 0;
+    return context_control(r->context, SET_TAG, TAG, tag) > 0 && decrypt_final(r->context, r->stage, &written) > 0;
+}
+
+/* Write the plaintext bytes [from, upto) of a segment of `plain` bytes to `to`. Only their chunks are read. */
+static int read_segment(span_reader *r, uint64_t segment, int last, size_t plain, size_t from, size_t upto, unsigned char *to) {
+    r->fragment = fragment_size(r, plain);
+    for (size_t begin = from / r->chunk * r->chunk; begin < upto; begin += r->chunk) {
+        size_t end = least(begin + r->chunk, plain);
+        if (!read_chunk(r, segment, last && end == plain, begin, end, from, upto, to)) return 0;
+    }
+    return 1;
+}
+
+/* Check the arguments that all reads have, and store them. A `chunk` of 0 stands for a whole segment. */
+static int configure(span_reader *r, Py_ssize_t shards, Py_ssize_t key_size, const unsigned char *binding,
+                     Py_ssize_t binding_size, Py_ssize_t chunk, Py_ssize_t plain) {
+    if (aes_256_gcm == NULL || shards < 1 || shards > MAX_SHARDS || key_size != KEY || binding_size > MAX_BINDING ||
+        plain < 1 || plain > (1 << 30) || chunk < 0 || chunk > (1 << 30)) return 0;
+    r->shards = (int)shards, r->chunk = (size_t)(chunk ? chunk : plain), r->binding_size = (int)binding_size;
+    memcpy(r->binding, binding, (size_t)binding_size);
+    for (int i = 0; i < MAX_SHARDS; i++) r->files[i] = -1;
+    return 1;
+}
+
+static int start_reader(span_reader *r, const unsigned char *key) {
+    r->stage = malloc(STAGE);
+    r->context = context_new();
+    return r->stage && r->context && decrypt_init(r->context, aes_256_gcm, NULL, key, NULL) > 0;
+}
+
+static void stop_reader(span_reader *r) {
+    for (int i = 0; i < r->shards; i++) if (r->files[i] >= 0) close(r->files[i]);
+    if (r->context) context_free(r->context);
+    free(r->stage);
+}
+
+static PyObject *invalid(void) { return PyErr_Format(PyExc_ValueError, "invalid shards or sizes for a span"); }
+
+static PyObject *result_or_none(PyObject *result, int good) {
+    if (good) return result;
+    Py_DECREF(result);
+    Py_RETURN_NONE;
 }
 
 /* Open all shards and check that each has the expected header. */
@@ -146,58 +200,73 @@ static int open_all(span_reader *r, const char **paths, const unsigned char *hea
     return 1;
 }
 
-/* span(paths, headers, key, binding, first, count, ends, plain, last_plain, start, stop, nowait)
+/* span(paths, headers, key, binding, chunk, first, count, ends, plain, last_plain, start, stop, nowait)
    The arguments are described in native_read.py. */
 static PyObject *read_span(PyObject *self, PyObject *arguments) {
     PyObject *names;
     const unsigned char *headers, *key, *binding;
-    Py_ssize_t headers_size, key_size, binding_size, plain, last_plain, start, stop;
+    Py_ssize_t headers_size, key_size, binding_size, chunk, plain, last_plain, start, stop;
     unsigned long long first;
-    int count, ends, nowait;
+    int count, ends, good;
     const char *paths[MAX_SHARDS];
+    span_reader r = {.fragments = NULL};
     (void)self;
-    if (!PyArg_ParseTuple(arguments, "Oy#y#y#Kipnnnnp", &names, &headers, &headers_size, &key, &key_size, &binding,
-                          &binding_size, &first, &count, &ends, &plain, &last_plain, &start, &stop, &nowait)) return NULL;
-    Py_ssize_t shards = PyTuple_Size(names);
-    if (shards < 0) return NULL;
-    if (aes_256_gcm == NULL || shards < 1 || shards > MAX_SHARDS || headers_size != shards * SHARD_HEADER || key_size != KEY ||
-        binding_size > MAX_BINDING || count < 1 || last_plain < 1 || last_plain > plain || plain > (1 << 30) ||
+    if (!PyArg_ParseTuple(arguments, "O!y#y#y#nKipnnnnp", &PyTuple_Type, &names, &headers, &headers_size, &key, &key_size,
+                          &binding, &binding_size, &chunk, &first, &count, &ends, &plain, &last_plain, &start, &stop,
+                          &r.nowait)) return NULL;
+    if (!configure(&r, PyTuple_Size(names), key_size, binding, binding_size, chunk, plain) ||
+        headers_size != r.shards * SHARD_HEADER || count < 1 || last_plain < 1 || last_plain > plain ||
         plain > PY_SSIZE_T_MAX / count || start < 0 || start >= plain || start >= stop ||
-        stop <= (count - 1) * plain || stop > (count - 1) * plain + last_plain) {
-        PyErr_SetString(PyExc_ValueError, "invalid shards or sizes for a span");
-        return NULL;
-    }
-    for (Py_ssize_t i = 0; i < shards; i++) {
+        stop <= (count - 1) * plain || stop > (count - 1) * plain + last_plain) return invalid();
+    for (int i = 0; i < r.shards; i++) {
         paths[i] = PyBytes_AsString(PyTuple_GetItem(names, i));
         if (paths[i] == NULL) return NULL;
     }
     PyObject *found = PyBytes_FromStringAndSize(NULL, stop - start);
     if (found == NULL) return NULL;
     unsigned char *to = (unsigned char *)PyBytes_AsString(found);
-    span_reader r = {.shards = (int)shards, .nowait = nowait, .binding_size = (int)binding_size};
-    for (int i = 0; i < MAX_SHARDS; i++) r.files[i] = -1;
-    memcpy(r.binding, binding, (size_t)binding_size);
-    int good;
     Py_BEGIN_ALLOW_THREADS
-    r.stage = malloc(STAGE);
-    r.context = context_new();
-    good = r.stage && r.context && open_all(&r, paths, headers) && decrypt_init(r.context, aes_256_gcm, NULL, key, NULL) > 0;
-    size_t whole = ((size_t)plain + TAG + (size_t)shards - 1) / (size_t)shards;
+    good = open_all(&r, paths, headers) && start_reader(&r, key);
+    size_t frame = FRAME_HEAD + fragment_size(&r, (size_t)plain);
     for (int i = 0; good && i < count; i++) {
         size_t size = (size_t)(i == count - 1 ? last_plain : plain);
-        off_t frame = SHARD_HEADER + (off_t)((first + (unsigned)i) * (FRAME_HEAD + whole));
         size_t from = i == 0 ? (size_t)start : 0, upto = i == count - 1 ? (size_t)(stop - i * plain) : size;
-        size_t fragment = (size + TAG + (size_t)shards - 1) / (size_t)shards;
-        good = read_segment(&r, first + (unsigned)i, ends && i == count - 1, frame, fragment, size, from, upto, to);
+        r.offset = (off_t)(SHARD_HEADER + (first + (unsigned)i) * frame + FRAME_HEAD);
+        good = read_segment(&r, first + (unsigned)i, ends && i == count - 1, size, from, upto, to);
         to += upto - from;
     }
-    for (int i = 0; i < r.shards; i++) if (r.files[i] >= 0) close(r.files[i]);
-    if (r.context) context_free(r.context);
-    free(r.stage);
+    stop_reader(&r);
     Py_END_ALLOW_THREADS
-    if (good) return found;
-    Py_DECREF(found);
-    Py_RETURN_NONE;
+    return result_or_none(found, good);
+}
+
+/* segment(fragments, key, binding, chunk, index, last, plain, start, stop): see native_read.py. */
+static PyObject *open_segment(PyObject *self, PyObject *arguments) {
+    PyObject *items, *found = NULL;
+    const unsigned char *key, *binding;
+    Py_ssize_t key_size, binding_size, chunk, plain, start, stop;
+    unsigned long long index;
+    int last, held = 0, good = 1;
+    Py_buffer fragments[MAX_SHARDS];
+    span_reader r = {.fragments = fragments};
+    (void)self;
+    if (!PyArg_ParseTuple(arguments, "O!y#y#nKpnnn", &PyTuple_Type, &items, &key, &key_size, &binding, &binding_size,
+                          &chunk, &index, &last, &plain, &start, &stop)) return NULL;
+    if (!configure(&r, PyTuple_Size(items), key_size, binding, binding_size, chunk, plain) || start < 0 || start >= stop ||
+        stop > plain) return invalid();
+    for (; held < r.shards && PyObject_GetBuffer(PyTuple_GetItem(items, held), &fragments[held], PyBUF_SIMPLE) == 0; held++)
+        good &= (size_t)fragments[held].len == fragment_size(&r, (size_t)plain);
+    if (held == r.shards) found = good ? PyBytes_FromStringAndSize(NULL, stop - start) : invalid();
+    if (found != NULL) {
+        unsigned char *to = (unsigned char *)PyBytes_AsString(found);
+        Py_BEGIN_ALLOW_THREADS
+        good = start_reader(&r, key) && read_segment(&r, index, last, (size_t)plain, (size_t)start, (size_t)stop, to);
+        stop_reader(&r);
+        Py_END_ALLOW_THREADS
+        found = result_or_none(found, good);
+    }
+    while (held > 0) PyBuffer_Release(&fragments[--held]);
+    return found;
 }
 
 /* cached(path, extents): Return the concatenated (offset, length) extents, or None unless all are cached. */
@@ -235,14 +304,13 @@ static PyObject *read_cached(PyObject *self, PyObject *arguments) {
     for (Py_ssize_t i = 0; good && i < count; to += sizes[i], i++) good = read_all(file, to, sizes[i], offsets[i], 1);
     if (file >= 0) close(file);
     Py_END_ALLOW_THREADS
-    if (good) return found;
-    Py_DECREF(found);
-    Py_RETURN_NONE;
+    return result_or_none(found, good);
 }
 
 static PyMethodDef functions[] = {
     {"use", use, METH_VARARGS, "Resolve the cipher functions in a libcrypto."},
     {"span", read_span, METH_VARARGS, "Return a plaintext range of consecutive segments, or None on failure."},
+    {"segment", open_segment, METH_VARARGS, "Return a plaintext range of a segment's data fragments, or None on failure."},
     {"cached", read_cached, METH_VARARGS, "Return the joined extents of a file, or None unless all are cached."},
     {NULL, NULL, 0, NULL},
 };

@@ -12,7 +12,7 @@ from anvil_durability.node_state import record
 from anvil_durability.snapshots import descriptor, layout
 from dataplane.crypto.envelope import TAG_BYTES
 from dataplane.erasure import frames
-from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SHARD_HEADER_BYTES
+from dataplane.erasure.stripes import CHUNK_BYTES, FRAME_HEAD_BYTES, SHARD_HEADER_BYTES
 from dataplane.objects.compression.blocks import BLOCK_BYTES
 from dataplane.objects.settings import ObjectSettings
 from dataplane.shards import snapshot_ids
@@ -40,17 +40,19 @@ def formats_page() -> str:
         "be shorter, and an empty body has none. Each segment goes through the following steps.",
         table(("step", "description"), _steps()),
         "## Shard file",
-        f"The format version is {frames.VERSION}. Shard *i* of a blob holds fragment *i* of every segment. The file "
-        "consists of a header followed by one frame per segment.",
+        f"The format version is {frames.VERSION} for a blob with chunks, and {frames.VERSION_WITHOUT_CHUNKS} "
+        "otherwise. Shard *i* of a blob holds fragment *i* of every segment. The file consists of a header followed by "
+        "one frame per segment.",
         table(("offset", "bytes", "header"), _header()),
         table(("property of a frame", "description"), _frame()),
         "## Packs",
         "A [pack](../operate/packs.md) is an unencrypted blob that consists of bodies without separators. Each body is "
-        "encrypted as one segment with its own data key. Its row in `object_version` holds that key, the offset, and "
+        "encrypted as one chunk with its own data key. Its row in `object_version` holds that key, the offset, and "
         "the XXH3-64 of the stored bytes. Versions before 0.2.0 cannot read packs.",
         "## Objects on a tier",
         f"A blob's segments are concatenated and cut into blocks of {tier_layout.BLOCK_BYTES >> 10} KiB. Each block is "
-        f"encrypted like a segment, with `{tier_layout.FORMAT}`, the blob ID and the copy ID as its binding. The key "
+        f"encrypted like a segment of one chunk, with `{tier_layout.FORMAT}`, the blob ID and the "
+        f"copy ID as its binding. The key "
         "is the HMAC-SHA256 of that binding under the tier's data key. Up to "
         f"{tier_layout.BLOCKS_PER_OBJECT:,} blocks form the object `{tier_layout.FORMAT}/XX/YY/BLOB.COPY.N`, where "
         "the blob ID ends in YYXX and N counts from 0.",
@@ -82,11 +84,18 @@ def formats_page() -> str:
 def _steps() -> list[tuple[str, str]]:
     return [
         (
+            "chunks",
+            "If the blob's row has a `chunk_bytes`, the segment is cut into chunks of that size. Otherwise it is a "
+            f"single chunk. New encrypted blobs of more than {2 * CHUNK_BYTES >> 10} KiB get chunks of "
+            f"{CHUNK_BYTES >> 10} KiB, unless `ENCRYPT_IN_CHUNKS` is off or a node runs a version before 0.3.0.",
+        ),
+        (
             "encryption",
-            f"Unless `ENCRYPT_AT_REST` is off, the segment is encrypted with AES-256-GCM, which adds {TAG_BYTES} "
+            f"Unless `ENCRYPT_AT_REST` is off, each chunk is encrypted with AES-256-GCM, which adds {TAG_BYTES} "
             "bytes. Each blob has its own key, which is stored in its database row, wrapped by the server key with "
-            "the blob id as associated data. The nonce is the 96-bit segment number. A segment's associated data is "
-            "the 16-byte blob id, followed by a byte that is 1 for the last segment and 0 otherwise.",
+            "the blob id as associated data. The nonce is the chunk's number within the segment (32 bits), followed "
+            "by the segment's number (64 bits). The associated data is the 16-byte blob id, followed by a byte that "
+            "is 1 for the blob's last chunk and 0 otherwise.",
         ),
         (
             "erasure coding",
@@ -107,12 +116,13 @@ def _header() -> list[tuple[str, str, str]]:
 
 
 def _frame() -> list[tuple[str, str]]:
-    head = f"{SHARD_HEADER_BYTES} + n * ({FRAME_HEAD_BYTES} + ceil((segment bytes + {TAG_BYTES}) / k))"
+    coded = f"segment bytes + {TAG_BYTES} * chunks in a segment"
+    head = f"{SHARD_HEADER_BYTES} + n * ({FRAME_HEAD_BYTES} + ceil(({coded}) / k))"
     seed = f"(XXH3-64(blob id + index byte) + segment number * 0x{frames.SEED_STEP:X}) mod 2^64"
     return [
         ("content", "length of the fragment (4 bytes), its seeded XXH3-128 (16 bytes), the fragment"),
         ("seed", f"{code(seed)}: a fragment in the wrong file or position fails its checksum"),
-        ("offset of frame n", f"{code(head)}, without the {TAG_BYTES} if segments are not encrypted"),
+        ("offset of frame n", f"{code(head)}, with no chunks counted if segments are not encrypted"),
         (
             "re-encoded objects",
             "the encrypted segments are coded with the new k and m. Header, seeds and names have a new id, "
@@ -185,7 +195,8 @@ def _backup() -> list[tuple[str, str]]:
         (
             f"`{one}/global/TABLE`, `.../regional/TABLE`",
             "rows as PostgreSQL's `COPY` writes them, with the `columns` of the manifest: compressed with gzip, "
-            f"cut into pieces of {packed_files.SEGMENT_BYTES >> 20} MiB, each encrypted like a segment, with "
+            f"cut into pieces of {packed_files.SEGMENT_BYTES >> 20} MiB, each encrypted like a segment "
+            f"of one chunk, with "
             "`anvil/v1/backup/` and the file's name instead of the blob id. The key is `wrapped_key`, under the "
             "server key `key_id`",
         ),

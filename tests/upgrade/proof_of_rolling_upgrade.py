@@ -34,7 +34,12 @@ TRIES = 4
 PAUSE_SECONDS = 0.5
 SIZES = (1_000, 60_000, 300_000, (2 << 20) + 7)
 KEPT = {f"/kept/{number}": content(f"kept-{number}", SIZES[number % len(SIZES)]) for number in range(24)}
-OPTIONS = {"LOG_LEVEL": "warning", "DELETE_GRACE_SECONDS": "1", "REPAIR_GRACE_SECONDS": "30"}
+OPTIONS = {
+    "LOG_LEVEL": "warning",
+    "DELETE_GRACE_SECONDS": "1",
+    "REPAIR_GRACE_SECONDS": "30",
+    "ENCRYPT_IN_CHUNKS": "false",
+}
 
 
 class Readers(ClientThreads):

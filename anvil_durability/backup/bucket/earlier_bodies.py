@@ -87,9 +87,9 @@ class EarlierBodies:
 
     def _blob_plaintext(self, blob: BlobRecord) -> bytes:
         content, stripes = b"".join(verified_content(self._target, str(blob.id))), StripeLayout.of(blob)
-        if blob.encryption is None:
+        if (cipher := self._envelope.blob_cipher(blob)) is None:
             return content
-        cipher, size = self._envelope.cipher(blob.encryption, blob.id.bytes), stripes.coded_bytes(0)
+        size = stripes.coded_bytes(0)
         return b"".join(
             cipher.open(index, content[index * size : (index + 1) * size], last=stripes.is_last(index))
             for index in range(stripes.segments)

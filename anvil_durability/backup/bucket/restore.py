@@ -18,7 +18,7 @@ from django.db import transaction
 
 from anvil_durability.backup.bucket import blob_rows, objects, packs
 from anvil_durability.backup.bucket.access_entries import access_entry_notices
-from anvil_durability.backup.bucket.blob_rows import BLOBS
+from anvil_durability.backup.bucket.blob_rows import BLOBS, has_chunked_blobs
 from anvil_durability.backup.bucket.content_repair import LIST_CONTENT, NO_ROW, ContentRepair, report_empty_copies
 from anvil_durability.backup.bucket.grantees import stale_grant_warnings
 from anvil_durability.backup.bucket.objects import PARTS, PREPARE_TABLES, VERSIONS, BucketRestoreReport
@@ -48,6 +48,7 @@ from anvil_durability.databases.in_thread import in_thread, in_thread_to_end
 from control.directory.lookups import load_bucket
 from control.services import audit
 from control.services.repair.repair import retry_now
+from control.services.topology.node_versions import FORMATS_OF_0_3
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope
@@ -114,6 +115,8 @@ class BucketRestore:
             await in_thread_to_end(_require_session, connection)
             saved, bucket, read_rules = await in_thread(self._prepare, request)
             await in_thread_to_end(partial(self._load, connection, saved.id, bucket.id, repair=request.repair))
+            if await in_thread_to_end(has_chunked_blobs, connection):
+                await in_thread(require_format_support, self._options.region, FORMATS_OF_0_3)
             if await in_thread_to_end(objects.has_compressed, connection):
                 await in_thread(require_format_support, self._options.region)
             await in_thread_to_end((await in_thread(read_rules)).apply_to_all, connection, self._report)

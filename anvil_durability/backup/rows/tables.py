@@ -16,6 +16,7 @@ from psycopg import sql
 
 from anvil_durability.backup.rows.snapshot import Connection
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS, alias_of
+from dataplane.erasure.stripes import SEAL_BYTES
 from dataplane.jobs.key_usage import NAME as KEY_USES
 from dataplane.metadata.database.tables import (
     BLOB,
@@ -75,8 +76,10 @@ _ROW_FILTERS: Final = {
 _ESCAPED: Final = re.compile(rb"\\(.)", re.DOTALL)
 _CHARACTERS: Final = {b"b": b"\b", b"f": b"\f", b"n": b"\n", b"r": b"\r", b"t": b"\t", b"v": b"\v"}
 BLOB_LIST: Final = f"""
-    SELECT id, size + CASE WHEN encryption_key_id IS NULL THEN 0 ELSE ceil(size::numeric / segment_bytes) * 16 END
-    FROM {BLOB} WHERE refs > 0 ORDER BY id
+    SELECT id, size + CASE WHEN encryption_key_id IS NULL THEN 0 ELSE {SEAL_BYTES} * (
+        size / segment_bytes * ((segment_bytes + chunk - 1) / chunk) + (mod(size, segment_bytes) + chunk - 1) / chunk
+    ) END
+    FROM {BLOB}, LATERAL (SELECT coalesce(chunk_bytes, segment_bytes) AS chunk) unit WHERE refs > 0 ORDER BY id
     """
 """The query for the id and content length of each live blob. The length is `StripeLayout.content_bytes`."""
 BLOB_REFERENCES: Final = f"""

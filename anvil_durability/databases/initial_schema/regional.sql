@@ -203,6 +203,7 @@ CREATE TABLE public.blob (
     storage_class text,
     tier_copy_id uuid,
     tier_id bigint,
+    chunk_bytes integer,
     CONSTRAINT blob_refs_not_negative CHECK ((refs >= 0))
 );
 CREATE TABLE public.blob_user (
@@ -849,12 +850,13 @@ INSERT INTO public.django_migrations VALUES
 	(44, 'metadata', '0044_compression', now()),
 	(45, 'metadata', '0045_storage_classes', now()),
 	(46, 'metadata', '0046_snapshot_holds', now()),
-	(47, 'metadata', '0047_awaited_moves', now());
+	(47, 'metadata', '0047_awaited_moves', now()),
+	(48, 'metadata', '0048_chunk_bytes', now());
 INSERT INTO public.journal_cursor VALUES
 	('recount', '0', 0, now(), NULL);
 SELECT pg_catalog.setval('public.access_log_id_seq', 1, false);
 SELECT pg_catalog.setval('public.compression_change_id_seq', 1, false);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 47, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 48, true);
 SELECT pg_catalog.setval('public.iceberg_namespace_id_seq', 1, false);
 SELECT pg_catalog.setval('public.iceberg_table_id_seq', 1, false);
 SELECT pg_catalog.setval('public.journal_id_seq', 1, false);

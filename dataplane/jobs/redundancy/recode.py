@@ -123,8 +123,7 @@ class BlobRecoder:
         Corrupt data must not replace the shards from which it might still be recovered.
         """
         stripes = StripeLayout.of(blob)
-        if blob.encryption is not None:
-            cipher = self._envelope.cipher(blob.encryption, blob.id.bytes)
+        if (cipher := self._envelope.blob_cipher(blob)) is not None:
 
             def open_segment(segment: int, coded: bytes) -> None:
                 cipher.open(segment, coded, last=stripes.is_last(segment))

@@ -208,7 +208,7 @@ class _FullRead:
         feed = DigestFeed([content, *digests] if blob.content_hash else digests, pool)
         groups = self._transport.read_groups(blob.shards_id, {index: blob.stores[index] for index in good})
         try:
-            cipher = self._envelope.cipher(blob.encryption, blob.id.bytes) if blob.encryption else None
+            cipher = self._envelope.blob_cipher(blob)
             for segment in range(self._stripes.segments):
                 fragments = await self._fragments(groups, segment)
                 if len(fragments) < blob.profile.k:

@@ -47,6 +47,8 @@ class BlobRow(models.Model):
     tier_copy_id = models.UUIDField(null=True)
     """The verified copy on the tier `tier_id`. `stores` is empty unless the blob is also kept locally."""
     tier_id = models.BigIntegerField(null=True)
+    chunk_bytes = models.IntegerField(null=True)
+    """See `BlobRecord.chunk_bytes`. It is NULL in a blob without chunks."""
 
     class Meta:
         db_table = "blob"

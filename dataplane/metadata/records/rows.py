@@ -78,6 +78,7 @@ BLOB_FIELDS = (
     "storage_class",
     "tier_copy_id",
     "tier_id",
+    "chunk_bytes",
 )
 PART_FIELDS = ("number", "size", "etag", "checksum_algorithm", "checksum_value", "checksum_type", "created")
 ATTRIBUTE_FIELDS = (
@@ -153,7 +154,7 @@ def read_blob(row: Sequence[Any]) -> BlobRecord:
     """Build a `BlobRecord` from a row of BLOB_FIELDS."""
     (
         blob_id, size, k, m, segment_bytes, stores, key_id, wrapped_key, content_hash, coded_as, wanted, original_size,
-        storage_class, copy_id, tier_id,
+        storage_class, copy_id, tier_id, chunk_bytes,
     ) = row  # fmt: skip
     return BlobRecord(
         blob_id,
@@ -168,6 +169,7 @@ def read_blob(row: Sequence[Any]) -> BlobRecord:
         original_size,
         storage_class,
         None if copy_id is None else TierCopy(copy_id, tier_id),
+        chunk_bytes or 0,
     )
 
 

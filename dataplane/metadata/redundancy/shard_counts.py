@@ -16,10 +16,11 @@ from dataplane.erasure.stripes import FRAME_HEAD_BYTES, SEAL_BYTES, SHARD_HEADER
 from dataplane.metadata.database.tables import BLOB, TASK, Statement, statement
 from dataplane.metadata.tasks.kinds import TaskKind
 
-# This matches `StripeLayout.shard_bytes` to within one byte per segment.
+# This matches `StripeLayout.shard_bytes` to within a few bytes per segment.
 _SEGMENTS = "ceil(b.size::float8 / b.segment_bytes)"
+_CHUNKS = "ceil(b.size::float8 / coalesce(b.chunk_bytes, b.segment_bytes))"
 _SHARD_BYTES = f"""
-    ({SHARD_HEADER_BYTES} + {FRAME_HEAD_BYTES} * {_SEGMENTS} + ceil((b.size + {SEAL_BYTES} * {_SEGMENTS}) / b.k))
+    ({SHARD_HEADER_BYTES} + {FRAME_HEAD_BYTES} * {_SEGMENTS} + ceil((b.size + {SEAL_BYTES} * {_CHUNKS}) / b.k))
 """
 
 # The subquery has one row per shard, and blobs are counted by their first shard. `spare` is the number of further

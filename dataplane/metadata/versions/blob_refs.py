@@ -33,6 +33,7 @@ BLOB_TYPES = {
     "wanted_profile": "text",
     "original_size": "bigint",
     "storage_class": "text",
+    "chunk_bytes": "bigint",
 }
 
 
@@ -93,6 +94,7 @@ def blob_parameters(blobs: Sequence[BlobRecord]) -> dict[str, PgArray]:
         "new_blob_k": Int8Array([blob.profile.k for blob in blobs]),
         "new_blob_m": Int8Array([blob.profile.m for blob in blobs]),
         "new_blob_segment_bytes": Int8Array([blob.segment_bytes for blob in blobs]),
+        "new_blob_chunk_bytes": Int8Array([blob.chunk_bytes or None for blob in blobs]),
         "new_blob_stores": TextArray(["{" + ",".join(map(str, blob.stores)) + "}" for blob in blobs]),
         "new_blob_encryption_key_id": TextArray([seal.key_id if seal else None for seal in seals]),
         "new_blob_wrapped_key": ByteaArray([seal.wrapped_key if seal else None for seal in seals]),

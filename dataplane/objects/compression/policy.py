@@ -2,23 +2,15 @@
 
 from __future__ import annotations
 
-import asyncio
 import logging
-import time
-from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.objects import ObjectAttributes
-from dataplane.errors import Unavailable
+from dataplane.shards.writing.format_gate import ExcludeOldNodes, FormatGate
 
 logger = logging.getLogger("dataplane.objects.compression.policy")
-
-RECHECK_SECONDS = 30.0
-
-ExcludeOldNodes = Callable[[], Awaitable[Sequence[str]]]
-"""Returns the nodes that cannot read compressed data. If there are none, none can join later. Raises `Unavailable`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,27 +40,7 @@ class CompressionPolicy:
 
     def __init__(self, default: CompressionDefault, exclude_old_nodes: ExcludeOldNodes | None) -> None:
         self._default = default
-        self._exclude_old_nodes = exclude_old_nodes
-        """This becomes None as soon as it has succeeded."""
-        self._lock = asyncio.Lock()
-        self._recheck_at = 0.0
+        self._gate = FormatGate(exclude_old_nodes, logger, "Objects are not compressed")
 
     async def compresses(self, bucket: BucketRecord, key: str, attributes: ObjectAttributes) -> bool:
-        if not self._default.selects(bucket, key, attributes):
-            return False
-        if self._exclude_old_nodes is not None:
-            async with self._lock:
-                await self._check_nodes()
-        return self._exclude_old_nodes is None
-
-    async def _check_nodes(self) -> None:
-        if self._exclude_old_nodes is None or time.monotonic() < self._recheck_at:
-            return
-        try:
-            if nodes := await self._exclude_old_nodes():
-                logger.warning("Objects are not compressed until all nodes are upgraded", extra={"nodes": nodes})
-            else:
-                self._exclude_old_nodes = None
-        except Unavailable as error:
-            logger.warning("Objects are not compressed until the node versions are known", extra={"reason": str(error)})
-        self._recheck_at = time.monotonic() + RECHECK_SECONDS
+        return self._default.selects(bucket, key, attributes) and await self._gate.is_open()

@@ -7,19 +7,18 @@ So is a pack on a tier.
 
 from __future__ import annotations
 
-import asyncio
 import logging
 from collections.abc import Sequence
-from contextlib import aclosing, closing
+from contextlib import aclosing
 
 import xxhash
 
 from dataplane.contracts.objects import InlineBody, PackedBody
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.errors import ObjectDamaged
+from dataplane.shards.reading.extents import read_extents
 from dataplane.shards.reading.reader import ShardReader
 from dataplane.telemetry import metrics
-from dataplane.transport.base import ShardFailure
 
 logger = logging.getLogger("dataplane.shards.reading.packed")
 
@@ -33,13 +32,7 @@ async def read_packed(reader: ShardReader, body: PackedBody) -> InlineBody:
     """Return a packed body, verified but not decrypted. Raises `ObjectDamaged`."""
     pack, start, stop = body.pack, body.offset, body.offset + body.length
     extents = [] if pack.is_remote else StripeLayout.of(pack).data_extents(start, stop)
-    cached = [_read_cached(reader, body, *extent) for extent in extents]
-    if all(cached):
-        data = b"".join(cached)
-    elif len(extents) == 1:
-        data = bytes(await _read_extent(reader, body, *extents[0]))
-    else:
-        data = b"".join(await asyncio.gather(*(_read_extent(reader, body, *extent) for extent in extents)))
+    data = b"".join(await read_extents(reader, pack, extents, lambda: reader.settings.patience.hedge_seconds) or ())
     if entry_checksum(data) != body.checksum:
         async with aclosing(reader.read(pack, start, stop)) as pieces:
             data = b"".join([piece async for piece in pieces])
@@ -60,30 +53,3 @@ async def read_together(reader: ShardReader, bodies: Sequence[PackedBody]) -> li
         InlineBody(data, body.encryption, body.compressed_size) if entry_checksum(data) == body.checksum else None
         for body, data in found
     ]
-
-
-def _read_cached(reader: ShardReader, body: PackedBody, shard: int, offset: int, length: int) -> bytes:
-    """Return an extent of a shard from this node's page cache, or nothing."""
-    if reader.own_files is None:
-        return b""
-    found = reader.own_files.cached(body.pack.shards_id, {shard: body.pack.stores[shard]}, [(offset, length)])
-    return found[shard] if found else b""
-
-
-async def _read_extent(
-    reader: ShardReader, body: PackedBody, shard: int, offset: int, length: int
-) -> bytes | memoryview:
-    """Return an extent of a shard, or nothing if its store fails or is slow."""
-    groups = reader.transport.read_groups(body.pack.shards_id, {shard: body.pack.stores[shard]})
-    if not groups:
-        return b""
-    patience_seconds = reader.settings.patience.hedge_seconds
-    with closing(groups[0]) as group:
-        if group.suspect or group.latency_seconds > patience_seconds:
-            return b""
-        try:
-            async with asyncio.timeout(patience_seconds):
-                found = (await group.read([shard], [(offset, length)]))[shard]
-        except TimeoutError:
-            return b""
-    return b"" if isinstance(found, ShardFailure) else found[0]

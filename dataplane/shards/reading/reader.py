@@ -1,8 +1,8 @@
 """Reads blobs from shards, decoding each segment from any k verified fragments (`dataplane.shards.reading.fragments`).
 
 Only the segments that a range covers are read. While memory allows, they are read in batches and ahead of the consumer.
-Blobs whose data shards are on this node use a fast path (`spans.py`). If that fails to return a segment,
-the rest of the read uses the general path.
+There are two fast paths: for short ranges (`short_ranges.py`), and for blobs whose data shards are on this node
+(`spans.py`). If one fails to return a segment, the rest of the read uses the general path.
 """
 
 from __future__ import annotations
@@ -18,13 +18,14 @@ from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
 from dataplane.contracts.storage import BlobRecord
-from dataplane.crypto.envelope import Envelope, SegmentCipher
+from dataplane.crypto.envelope import Envelope, SegmentCipher, not_authentic
 from dataplane.crypto.keys import DecryptionError
 from dataplane.erasure.codec import codec_for
 from dataplane.erasure.stripes import SegmentRange, StripeLayout
 from dataplane.errors import ObjectDamaged
 from dataplane.runtime.bulk import bulk_threads, bulk_turn
 from dataplane.runtime.read_ahead import FIRST_SPAN_SEGMENTS, ReadAhead, SpanSizer
+from dataplane.shards.native_read import NativeRead, native_read
 from dataplane.shards.reading.fragments import (
     FragmentReader,
     Fragments,
@@ -33,6 +34,7 @@ from dataplane.shards.reading.fragments import (
     TooFewFragmentsError,
     batch_segments,
 )
+from dataplane.shards.reading.short_ranges import read_short_range, short_range_extents
 from dataplane.shards.reading.spans import SPAN_SEGMENTS, LocalShardLocator, SpanReader, span_reader
 from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardTransport
@@ -122,8 +124,14 @@ class ShardReader:
         ranges = StripeLayout.of(blob).cover(start, stop)
         if not ranges:
             return
-        spans = self._span_reader(blob)
-        if spans is not None:
+        cipher = _cipher_of(self.envelope, blob)
+        if (extents := short_range_extents(blob, ranges)) is not None:
+            parts = list(zip(ranges, extents, strict=True))
+            if (found := await read_short_range(self, blob, cipher, parts, self.settings.patience)) is not None:
+                for part in found:
+                    yield part
+                return
+        elif (spans := span_reader(self.own_files, cipher, blob)) is not None:
             yielded = 0
             async with aclosing(self._fast_path(spans, ranges)) as pieces:
                 async for piece in pieces:
@@ -133,7 +141,7 @@ class ShardReader:
             ranges = ranges[yielded:]
             if not ranges:
                 return
-        segment_reader = _SegmentReader(self, blob, batched=len(ranges) > 1)
+        segment_reader = _SegmentReader(self, blob, cipher, batched=len(ranges) > 1)
         try:
             if len(ranges) == 1:
                 yield await segment_reader.open(ranges[0], await segment_reader.fetch(ranges))
@@ -154,12 +162,6 @@ class ShardReader:
             raise ObjectDamaged(str(blob.id), error.left, blob.profile.k) from error
         finally:
             await segment_reader.close()
-
-    def _span_reader(self, blob: BlobRecord) -> SpanReader | None:
-        try:
-            return span_reader(self.own_files, self.envelope, blob)
-        except DecryptionError as error:
-            raise _decryption_error(blob, error) from error
 
     async def _fast_path(
         self, spans: SpanReader, ranges: Sequence[SegmentRange]
@@ -224,16 +226,22 @@ async def read_copy(
     stripes = StripeLayout.of(blob)
     if not (ranges := stripes.cover(start, stop)):
         return
-    if blob.encryption is None:
+    if (cipher := _cipher_of(envelope, blob)) is None:
         async with aclosing(copy.read(blob, start, stop)) as pieces:
             async for piece in pieces:
                 yield piece
         return
     try:
-        cipher = envelope.cipher(blob.encryption, blob.id.bytes)
         async with aclosing(copy.segments(blob, ranges[0].index, ranges[-1].index + 1)) as segments:
             for each in ranges:
                 yield _slice(cipher.open(each.index, await anext(segments), last=stripes.is_last(each.index)), each)
+    except DecryptionError as error:
+        raise _decryption_error(blob, error) from error
+
+
+def _cipher_of(envelope: Envelope, blob: BlobRecord) -> SegmentCipher | None:
+    try:
+        return envelope.blob_cipher(blob)
     except DecryptionError as error:
         raise _decryption_error(blob, error) from error
 
@@ -247,16 +255,12 @@ def _slice(segment: bytes | memoryview, wanted: SegmentRange) -> bytes | memoryv
 class _SegmentReader:
     """Fetches, decodes and decrypts the segments for one read of a blob."""
 
-    def __init__(self, owner: ShardReader, blob: BlobRecord, *, batched: bool) -> None:
+    def __init__(self, owner: ShardReader, blob: BlobRecord, cipher: SegmentCipher | None, *, batched: bool) -> None:
         self._blob = blob
         self._stripes = StripeLayout.of(blob)
         self._codec = codec_for(blob.profile)
-        self._cipher: SegmentCipher | None = None
-        if blob.encryption is not None:
-            try:
-                self._cipher = owner.envelope.cipher(blob.encryption, blob.id.bytes)
-            except DecryptionError as error:
-                raise _decryption_error(blob, error) from error
+        self._cipher = cipher
+        self._native = None if owner.own_files is None else native_read()
         # In batches, fetching a data shard is cheaper than decoding. With one or two data shards, local parity is still
         # used, because it saves at least half of the network traffic.
         prefer_data = batched and blob.profile.k > 2
@@ -279,22 +283,31 @@ class _SegmentReader:
         index = wanted.index
         if (fragments := fetched.pop(index, None)) is not None:
             try:
-                return _slice(self._decode(index, fragments), wanted)
+                return self._decode(wanted, fragments)
             except DecryptionError:
                 self._fragments.find_damage(index, fragments)
         try:
-            return _slice(self._decode(index, await self._fragments.take(index)), wanted)
+            return self._decode(wanted, await self._fragments.take(index))
         except DecryptionError as error:
             # All frames were intact, so the row's key or sizes must be wrong.
             raise _decryption_error(self._blob, error) from error
 
-    def _decode(self, index: int, good: Fragments) -> bytes | memoryview:
+    def _decode(self, wanted: SegmentRange, good: Fragments) -> bytes | memoryview:
         if self._codec.missing_data(good):
             metrics.BLOB_SEGMENTS_DEGRADED.inc()
-        pieces = self._codec.decode_pieces(good, self._stripes.coded_bytes(index))
-        if self._cipher is None:
-            return b"".join(pieces)
-        plain = self._cipher.open_pieces(index, pieces, last=self._stripes.is_last(index))
+        index, cipher = wanted.index, self._cipher
+        coded_bytes, last = self._stripes.coded_bytes(index), self._stripes.is_last(index)
+        if cipher is None:
+            return _slice(self._codec.decode(good, coded_bytes), wanted)
+        plain: bytes | memoryview | None
+        if isinstance(self._native, NativeRead):
+            data = tuple(self._codec.reconstruct(good, coded_bytes, range(self._blob.profile.k)))
+            sizes = self._stripes.plain_bytes(index), wanted.start, wanted.stop
+            plain = self._native.segment(data, *cipher.key_and_binding, cipher.chunk_bytes, index, last, *sizes)
+        else:
+            plain = _slice(cipher.open(index, self._codec.decode(good, coded_bytes), last=last), wanted)
+        if plain is None:
+            raise not_authentic(index)
         if not good.verified:
             metrics.SHARD_FRAMES_GOOD.inc(len(good))
         return plain

@@ -13,7 +13,7 @@ from typing import Protocol
 from uuid import UUID
 
 from dataplane.contracts.storage import BlobRecord
-from dataplane.crypto.envelope import Envelope
+from dataplane.crypto.envelope import SegmentCipher
 from dataplane.erasure.frames import ShardHeader, pack_header
 from dataplane.erasure.stripes import SegmentRange, StripeLayout
 from dataplane.runtime.failpoints import hit
@@ -81,11 +81,12 @@ class SpanReader:
             return None
         stripes, first, last, count = self._stripes, span[0].index, span[-1].index, len(span)
         segment_bytes = self._blob.segment_bytes
-        found = self._native(
+        found = self._native.span(
             self._local.paths,
             self._headers,
             self._key,
             self._blob.id.bytes,
+            self._blob.chunk_bytes,
             first,
             count,
             stripes.is_last(last),
@@ -100,12 +101,12 @@ class SpanReader:
         return found
 
 
-def span_reader(locator: LocalShardLocator | None, envelope: Envelope, blob: BlobRecord) -> SpanReader | None:
-    """Return a fast-path reader for the blob, or None if it has none. Raises the errors of `Envelope.data_key`."""
+def span_reader(locator: LocalShardLocator | None, cipher: SegmentCipher | None, blob: BlobRecord) -> SpanReader | None:
+    """Return a fast-path reader for the blob, or None if it has none."""
     native = native_read()
-    if locator is None or blob.encryption is None or isinstance(native, str):
+    if locator is None or cipher is None or isinstance(native, str):
         return None
     local = locator.local_shards(blob.shards_id, blob.stores[: blob.profile.k])
     if local is None:
         return None
-    return SpanReader(native, local, blob, envelope.data_key(blob.encryption, blob.id.bytes))
+    return SpanReader(native, local, blob, cipher.key_and_binding[0])

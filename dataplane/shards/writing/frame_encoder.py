@@ -37,9 +37,10 @@ class FrameEncoder:
 
     def _in_c(self, native: ModuleType, first: int, segments: Sequence[bytes], ends: bool) -> list[bytes] | None:
         key, binding = self._cipher.key_and_binding if self._cipher else (b"", b"")
+        chunk_bytes = self._cipher.chunk_bytes if self._cipher else 0
         codec, seeds = self._codec, struct.pack(f"={len(self._seeds)}Q", *self._seeds)
         found: list[bytes] | None = native.frames(
-            codec.profile.k, codec.parity_matrix, seeds, key, binding, first, tuple(segments), ends
+            codec.profile.k, codec.parity_matrix, seeds, key, binding, chunk_bytes, first, tuple(segments), ends
         )
         return found
 
@@ -57,7 +58,7 @@ class FrameEncoder:
 def _passes_self_test(native: ModuleType) -> bool:
     """Return whether the libraries that the extension has loaded give the same frames as the Python packages."""
     sample = hashlib.shake_128().digest(9001)
-    encoder = FrameEncoder(UUID(int=1), ErasureProfile(4, 2), SegmentCipher(sample[:32], b"self-test"))
+    encoder = FrameEncoder(UUID(int=1), ErasureProfile(4, 2), SegmentCipher(sample[:32], b"self-test", 4000))
     arguments = (7, [sample, sample[:5]], True)
     passed = encoder._in_c(native, *arguments) == list(map(b"".join, encoder._in_python(*arguments).values()))
     if not passed:

@@ -6,7 +6,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from dataplane.contracts.storage import ErasureProfile, StoreRecord
-from dataplane.erasure.stripes import StripeLayout
+from dataplane.erasure.stripes import CHUNK_BYTES, StripeLayout
 from dataplane.errors import QuorumNotReached, StorageFull
 from dataplane.placement.domains import node_count
 from dataplane.placement.policy import StripePolicy
@@ -19,6 +19,7 @@ class WriteSettings:
     """The settings for writing blobs."""
 
     segment_bytes: int = 1 << 20
+    encrypts_in_chunks: bool = True
     wanted_profile: ErasureProfile | None = None
     """The region's configured erasure coding profile, or None to choose one from the profile ladder."""
     floor_profile: ErasureProfile | None = None
@@ -105,9 +106,9 @@ def _stripes_of_class(
 
 
 def shard_bytes(size: int | None, profile: ErasureProfile, settings: WriteSettings) -> int:
-    """Return the length of each shard file of a blob. If `size` is None, assume one segment."""
+    """Return the space that each shard file of a new blob may need. If `size` is None, assume one segment."""
     plain = settings.segment_bytes if size is None else size
-    return StripeLayout(plain, settings.segment_bytes, profile, sealed=True).shard_bytes
+    return StripeLayout(plain, settings.segment_bytes, profile, sealed=True, chunk_bytes=CHUNK_BYTES).shard_bytes
 
 
 def _too_few_stores(stores: Sequence[StoreRecord], floor: ErasureProfile | None) -> QuorumNotReached:

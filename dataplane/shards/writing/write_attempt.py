@@ -49,6 +49,7 @@ class WriteAttempt:
         stripe: Stripe,
         topology: Topology,
         size: int | None,
+        chunk_bytes: int,
         on_straggler: Callable[[asyncio.Task[ShardFailures]], None],
         is_final: bool,
     ) -> None:
@@ -71,10 +72,11 @@ class WriteAttempt:
         self._on_straggler = on_straggler
         self.blob_id = new_blob_id()
         self._profile = profile
+        self._chunk_bytes = chunk_bytes
         self._encryption: Encryption | None = None
         self._cipher: SegmentCipher | None = None
         if envelope is not None:
-            self._encryption, self._cipher = envelope.create(self.blob_id.bytes)
+            self._encryption, self._cipher = envelope.create(self.blob_id.bytes, chunk_bytes)
         self.encoder = FrameEncoder(self.blob_id, profile, self._cipher)
         self._expected_bytes = shard_bytes(size, profile, settings)
         self._stores = dict(enumerate(stripe.place(self.blob_id.bytes, topology)))
@@ -92,6 +94,7 @@ class WriteAttempt:
             stores=tuple(self._stores[index].number for index in range(self._profile.shards)),
             encryption=self._encryption,
             content_hash=content_hash,
+            chunk_bytes=self._chunk_bytes,
         )
 
     @property
@@ -170,7 +173,9 @@ class WriteAttempt:
         return replaced
 
     def _headers(self, size: int) -> dict[int, bytes]:
-        stripes = StripeLayout(size, self._settings.segment_bytes, self._profile, self._cipher is not None)
+        stripes = StripeLayout(
+            size, self._settings.segment_bytes, self._profile, self._cipher is not None, self._chunk_bytes
+        )
         return {shard: pack_header(ShardHeader(self.blob_id, shard, stripes)) for shard in range(self._profile.shards)}
 
     async def _send_to(

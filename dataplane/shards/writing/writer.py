@@ -14,6 +14,7 @@ before the write is acknowledged.
 from __future__ import annotations
 
 import asyncio
+import logging
 import time
 from contextlib import aclosing
 from dataclasses import dataclass, replace
@@ -21,15 +22,19 @@ from dataclasses import dataclass, replace
 from dataplane.contracts.storage import BlobRecord, ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.object_keys import ObjectCipher
+from dataplane.erasure.stripes import CHUNK_BYTES
 from dataplane.errors import DomainError, QuorumNotReached
 from dataplane.runtime.budget import ByteBudget
 from dataplane.runtime.bulk import bulk_threads
 from dataplane.shards.reading.coded_segments import read_content
 from dataplane.shards.reading.fragments import TooFewFragmentsError
+from dataplane.shards.writing.format_gate import ExcludeOldNodes, FormatGate
 from dataplane.shards.writing.store_selection import WriteSettings, choose_stores
 from dataplane.shards.writing.write_attempt import Frames, WriteAttempt
 from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardFailures, ShardTransport
+
+logger = logging.getLogger("dataplane.shards.writing.writer")
 
 MAX_PLACEMENTS = 3
 """The maximum number of placements tried for a blob. Each retry uses the remaining stores."""
@@ -60,8 +65,14 @@ class ShardWriter:
     """Creates `BlobWriter`s. Each process has one instance. If `envelope` is None, data is stored unencrypted."""
 
     def __init__(
-        self, transport: ShardTransport, envelope: Envelope | None, settings: WriteSettings | None = None
+        self,
+        transport: ShardTransport,
+        envelope: Envelope | None,
+        settings: WriteSettings | None = None,
+        *,
+        exclude_old_nodes: ExcludeOldNodes | None = None,
     ) -> None:
+        """Create the writer. `exclude_old_nodes` concerns the nodes that cannot read chunks."""
         self.transport = transport
         self.envelope = envelope
         self.settings = settings or WriteSettings()
@@ -69,6 +80,7 @@ class ShardWriter:
         self.batch_memory = ByteBudget("segments held back", self.settings.max_batched_bytes)
         self.threads = bulk_threads(ENCODE_THREADS, "encode")
         self._stragglers: set[asyncio.Task[ShardFailures]] = set()
+        self._chunk_gate = FormatGate(exclude_old_nodes, logger, "Objects are not encrypted in chunks")
 
     def begin(
         self,
@@ -83,6 +95,12 @@ class ShardWriter:
         erasure coding profile, which is used if enough stores are available.
         """
         return BlobWriter(self, size, key, profile, None if storage_class == "STANDARD" else storage_class)
+
+    async def chunk_bytes(self, size: int | None) -> int:
+        """Return the `BlobRecord.chunk_bytes` of a new blob. A range can touch two chunks, so fewer gain nothing."""
+        largest = min(self.settings.segment_bytes, self.settings.segment_bytes if size is None else size)
+        is_wanted = self.envelope is not None and self.settings.encrypts_in_chunks and largest > 2 * CHUNK_BYTES
+        return CHUNK_BYTES if is_wanted and await self._chunk_gate.is_open() else 0
 
     async def close(self) -> None:
         """Wait for the shard writes that were still running when their blob reached quorum."""
@@ -265,6 +283,7 @@ class BlobWriter:
     async def _place(self) -> WriteAttempt:
         owner, settings = self._owner, self._owner.settings
         self._attempts += 1
+        chunk_bytes = await owner.chunk_bytes(self._declared_size)
         topology, stripe = await choose_stores(
             owner.transport,
             self._declared_size,
@@ -280,6 +299,7 @@ class BlobWriter:
             stripe=stripe,
             topology=topology,
             size=self._declared_size,
+            chunk_bytes=chunk_bytes,
             on_straggler=owner.leave,
             is_final=self._attempts >= MAX_PLACEMENTS,
         )

@@ -15,7 +15,7 @@ from uuid import UUID
 
 from dataplane.contracts.storage import BlobRecord, ErasureProfile
 from dataplane.crypto.envelope import Envelope, SegmentCipher
-from dataplane.erasure.codec import codec_for
+from dataplane.erasure.codec import ErasureCodec, codec_for
 from dataplane.erasure.frames import BadFrame, pack_header, unpack_header
 from dataplane.erasure.profile import MAX_SHARDS
 from dataplane.errors import ObjectDamaged
@@ -23,6 +23,7 @@ from dataplane.jobs.verify.block_check import BlockCheck
 from dataplane.objects.compression.blocks import BLOCK_BYTES, INDEX_ENTRY, encode_block
 from dataplane.objects.digests import ContentHash
 from dataplane.shards.maintenance.inspect import ShardState, inspect_source
+from dataplane.shards.native_read import NativeRead, native_read
 from dataplane.shards.reading.reader import ShardReader
 from dataplane.shards.store.identity import IDENTITY_FILE, NotAStore, read_identity
 from dataplane.shards.writing.frame_encoder import FrameEncoder
@@ -134,7 +135,8 @@ def run_coder(data: bytes) -> None:
     source = Source(data)
     k = 1 + source.byte() % MAX_SHARDS
     profile, rng = ErasureProfile(k, source.byte() % (MAX_SHARDS + 1 - k)), random.Random(data)
-    cipher = SegmentCipher(rng.randbytes(32), rng.randbytes(16)) if source.flag() else None
+    chunk_bytes = rng.choice([0, 16, 100, 4096])
+    cipher = SegmentCipher(rng.randbytes(32), rng.randbytes(16), chunk_bytes) if source.flag() else None
     encoder, codec = FrameEncoder(UUID(bytes=rng.randbytes(16)), profile, cipher), codec_for(profile)
     first, ends = source.integer(5), source.flag()
     segments = [rng.randbytes(1 + source.integer(1 + source.flag())) for _ in range(1 + source.byte() % 4)]
@@ -148,6 +150,26 @@ def run_coder(data: bytes) -> None:
     assert encode() == (frames, fragments)
     left = dict(rng.sample(list(enumerate(fragments)), k))
     assert list(map(bytes, codec.reconstruct(left, len(segments[0]), range(profile.shards)))) == fragments
+    if cipher is not None and not isinstance(native := native_read(), str):
+        _check_native_decryption(native, cipher, codec, segments[0], rng)
+
+
+def _check_native_decryption(
+    native: NativeRead, cipher: SegmentCipher, codec: ErasureCodec, plain: bytes, rng: random.Random
+) -> None:
+    """Decrypt a range of a segment. After a bit has flipped, the result must be the same or None."""
+    sealed = cipher.seal(9, plain, last=True)
+    data = tuple(map(bytearray, codec.encode(sealed)[: codec.profile.k]))
+    start, stop = sorted(rng.sample(range(len(plain) + 1), 2))
+
+    def decrypt(start: int, stop: int) -> bytes | None:
+        return native.segment(data, *cipher.key_and_binding, cipher.chunk_bytes, 9, True, len(plain), start, stop)
+
+    assert decrypt(start, stop) == plain[start:stop]
+    shard, position = divmod(rng.randrange(len(sealed)), len(data[0]))
+    data[shard][position] ^= 1
+    assert decrypt(start, stop) in (None, plain[start:stop])
+    assert decrypt(0, len(plain)) is None
 
 
 def run_header(data: bytes) -> None:
@@ -210,7 +232,7 @@ TARGETS = (
     ),
     Target("coder", run_coder, lambda: [bytes(1), *(random.Random(seed).randbytes(22) for seed in range(20))]),
     Target("compressed_blob", run_compressed, _compressed_seeds),
-    Target("shard_header", run_header, _header_seeds, (b"ANVILSHD", b"\x00\x01", b"\x00\x40")),
+    Target("shard_header", run_header, _header_seeds, (b"ANVILSHD", b"\x00\x01", b"\x00\x02", b"\x00\x40")),
     Target(
         "store_json",
         run_identity,

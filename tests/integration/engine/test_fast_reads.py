@@ -15,7 +15,7 @@ import pytest
 
 from dataplane.contracts.storage import BlobRecord, RepairReason
 from dataplane.crypto.envelope import Envelope
-from dataplane.erasure.stripes import SegmentRange
+from dataplane.erasure.stripes import CHUNK_BYTES, SegmentRange, StripeLayout
 from dataplane.errors import ObjectDamaged
 from dataplane.runtime import failpoints
 from dataplane.shards.reading import spans
@@ -49,13 +49,36 @@ class Stored:
         self.shard(index).write_bytes(data)
 
 
+@pytest.fixture
+def settings() -> WriteSettings:
+    return WriteSettings(segment_bytes=SEGMENT)
+
+
+@pytest.fixture
+def is_encrypted() -> bool:
+    return True
+
+
+ALL_FORMATS = pytest.mark.parametrize(
+    ("settings", "is_encrypted"),
+    [
+        pytest.param(WriteSettings(segment_bytes=SEGMENT), True, id="chunks"),
+        pytest.param(WriteSettings(segment_bytes=SEGMENT + 1001), True, id="partial-last-chunk"),
+        pytest.param(WriteSettings(segment_bytes=SEGMENT, encrypts_in_chunks=False), True, id="whole-segments"),
+        pytest.param(WriteSettings(segment_bytes=SEGMENT), False, id="unencrypted"),
+    ],
+)
+
+
 @pytest.fixture(params=[1, 3, 6], ids=["1+0", "2+1", "4+2"])
-async def stored(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[Stored]:
+async def stored(
+    request: pytest.FixtureRequest, tmp_path: Path, settings: WriteSettings, is_encrypted: bool
+) -> AsyncIterator[Stored]:
     stores = make_stores(tmp_path, request.param)
     envelope = Envelope(RING)
-    writing = ShardWriter(stores.transport, envelope, WriteSettings(segment_bytes=SEGMENT)).begin(SIZE)
-    for start in range(0, SIZE, SEGMENT):
-        await writing.write(DATA[start : start + SEGMENT], last=start + SEGMENT >= SIZE)
+    writing = ShardWriter(stores.transport, envelope if is_encrypted else None, settings).begin(SIZE)
+    for start in range(0, SIZE, step := settings.segment_bytes):
+        await writing.write(DATA[start : start + step], last=start + step >= SIZE)
     damage: list[tuple[int, RepairReason]] = []
     reader = ShardReader(
         stores.transport,
@@ -78,18 +101,54 @@ def only_fast(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_the_native_extension_is_built_and_finds_libcrypto() -> None:
-    assert callable(spans.native_read()), spans.native_read()
+    assert not isinstance(spans.native_read(), str), spans.native_read()
 
 
-@pytest.mark.usefixtures("only_fast")
-async def test_the_fast_path_returns_every_range_correctly(stored: Stored) -> None:
+@ALL_FORMATS
+async def test_the_fast_paths_return_every_range_correctly(stored: Stored, request: pytest.FixtureRequest) -> None:
+    if stored.blob.encryption is not None:  # Long reads of other blobs have no fast path.
+        request.getfixturevalue("only_fast")
     chance = random.Random(11)
-    edges = [0, 1, SEGMENT - 1, SEGMENT, SEGMENT + 1, 3 * SEGMENT, SIZE - 12_345, SIZE - 1, SIZE]
+    edges = [
+        0,
+        1,
+        CHUNK_BYTES,
+        CHUNK_BYTES + 1,
+        SEGMENT - 1,
+        SEGMENT,
+        SEGMENT + 1,
+        3 * SEGMENT,
+        SIZE - 12_345,
+        SIZE - 1,
+        SIZE,
+    ]
     ranges = [(a, b) for a in edges for b in edges if a <= b]
     ranges += [tuple(sorted((chance.randrange(SIZE), chance.randrange(SIZE)))) for _ in range(40)]  # type: ignore[misc]
     for start, stop in ranges:
         assert await stored.read(start, stop) == DATA[start:stop], (start, stop)
     assert stored.damage == []
+
+
+@pytest.mark.parametrize("stored", [6], ids=["4+2"], indirect=True)
+@pytest.mark.parametrize("is_encrypted", [True, False])
+async def test_a_short_range_needs_only_the_shard_that_holds_it(stored: Stored) -> None:
+    for index in (0, 1, 3, 4, 5):
+        stored.shard(index).unlink()
+    start = 3 * SEGMENT + SEGMENT // 2 + 10
+    assert await stored.read(start, start + 5000) == DATA[start : start + 5000]
+    assert stored.damage == []
+
+
+@ALL_FORMATS
+async def test_a_damaged_short_range_is_reported_and_never_returned(stored: Stored) -> None:
+    stored.flip(0, StripeLayout.of(stored.blob).frame_offset(1) + 100)
+    start = stored.blob.segment_bytes
+    if stored.blob.profile.m == 0:
+        with pytest.raises(ObjectDamaged):
+            await stored.read(start, start + 200)
+    else:
+        assert await stored.read(start, start + 200) == DATA[start : start + 200]
+    assert set(stored.damage) == {(0, RepairReason.CORRUPT)}
 
 
 @pytest.mark.usefixtures("only_fast")
@@ -103,7 +162,7 @@ async def test_uncached_data_is_read_in_a_thread(stored: Stored, monkeypatch: py
         return await original(lane, job)  # type: ignore[arg-type]
 
     monkeypatch.setattr(DriveExecutor, "read", noted)
-    assert await stored.read(5, 10) == DATA[5:10]
+    assert await stored.read(0, SEGMENT) == DATA[:SEGMENT]
     assert len(read) == 1
 
 
@@ -165,16 +224,15 @@ async def test_a_long_read_yields_to_the_event_loop_after_each_segment(stored: S
 async def test_a_damaged_shard_is_reported_and_its_data_reconstructed(stored: Stored, where: str) -> None:
     """A shard that is wrong somewhere in its fourth segment, after three that were sent already."""
     k, m = stored.blob.profile.k, stored.blob.profile.m
-    frame = 64 + 3 * (20 + -(-(SEGMENT + 16) // k))
+    stripes = StripeLayout.of(stored.blob)
+    frame = stripes.frame_offset(3)
     if where == "gone":
         stored.shard(k - 1).unlink()
     elif where == "cut short":
         with stored.shard(k - 1).open("r+b") as file:
             file.truncate(frame + 100)
     else:
-        stored.flip(
-            k - 1, {"header": 20, "ciphertext": frame + 5000, "tag": frame + 20 + -(-(SEGMENT + 16) // k) - k}[where]
-        )
+        stored.flip(k - 1, {"header": 20, "ciphertext": frame + 5000, "tag": frame + stripes.frame_bytes(3) - k}[where])
     if m == 0:
         with pytest.raises(ObjectDamaged):
             await stored.read()
@@ -183,6 +241,7 @@ async def test_a_damaged_shard_is_reported_and_its_data_reconstructed(stored: St
     assert {index for index, _ in stored.damage} == {k - 1}
 
 
+@ALL_FORMATS
 @pytest.mark.parametrize("stored", [3, 6], ids=["2+1", "4+2"], indirect=True)
 async def test_native_and_python_reads_agree_on_randomly_damaged_shards(stored: Stored) -> None:
     chance, reference = random.Random(5), ShardReader(stored.stores.transport, Envelope(RING))
@@ -221,6 +280,7 @@ async def test_an_abandoned_read_releases_its_read_ahead_memory(stored: Stored) 
 
 
 async def test_reads_work_without_the_native_extension(stored: Stored, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(spans, "native_read", lambda: "it was not built")
+    for module in ("spans", "reader"):
+        monkeypatch.setattr(f"dataplane.shards.reading.{module}.native_read", lambda: "it was not built")
     assert await stored.read() == DATA
     assert await stored.read(SEGMENT - 3, SEGMENT + 3) == DATA[SEGMENT - 3 : SEGMENT + 3]

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import pytest
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from dataplane.contracts.objects import InlineBody
-from dataplane.crypto.envelope import INLINE_BINDING, TAG_BYTES, Envelope
+from dataplane.crypto.envelope import INLINE_BINDING, TAG_BYTES, Envelope, SegmentCipher
 from dataplane.crypto.keys import DecryptionError, KeyRing
 
 RING = KeyRing("one", {"one": b"o" * 32})
@@ -20,22 +21,29 @@ def test_segments_round_trip() -> None:
     assert [opening.open(i, sealed[i], last=i == 2) for i in range(3)] == [b"segment 0", b"segment 1", b"segment 2"]
 
 
-@pytest.mark.parametrize("size", [100, 200_001])
-@pytest.mark.parametrize("last_piece", [1, TAG_BYTES, TAG_BYTES + 1, 50])
-def test_pieces_are_authenticated_wherever_the_tag_is_split(size: int, last_piece: int) -> None:
-    _, cipher = Envelope(RING).create(b"blob")
-    plain = b"p" * size
-    sealed = memoryview(bytearray(cipher.seal(3, plain, last=True)))
-    pieces = [sealed[:7], sealed[7:-last_piece], sealed[-last_piece:]]
-    assert cipher.open_pieces(3, pieces, last=True) == plain
-    for index, last in ((2, True), (3, False)):
+def test_a_chunk_opens_alone_but_only_in_its_place() -> None:
+    _, cipher = Envelope(RING).create(b"blob", 4)
+    sealed, step = cipher.seal(3, b"aaaabbbbcc", last=True), 4 + TAG_BYTES
+    first, second, third = (sealed[start : start + step] for start in range(0, len(sealed), step))
+    assert cipher.open(3, sealed, last=True) == b"aaaabbbbcc"
+    assert cipher.open(3, second, last=False, first_chunk=1) == b"bbbb"
+    assert cipher.open(3, second + third, last=True, first_chunk=1) == b"bbbbcc"
+    for index, data, last in (
+        (2, sealed, True),
+        (3, sealed, False),
+        (3, first + second, True),
+        (3, second + first, False),
+        (3, b"", True),
+    ):
         with pytest.raises(DecryptionError):
-            cipher.open_pieces(index, pieces, last=last)
-    for piece in pieces:
-        piece[-1] ^= 1
-        with pytest.raises(DecryptionError):
-            cipher.open_pieces(3, pieces, last=True)
-        piece[-1] ^= 1
+            cipher.open(index, data, last=last)
+
+
+def test_chunks_have_the_documented_nonces_and_associated_data() -> None:
+    key = bytes(range(32))
+    expected = [(bytes(11) + b"\x05", b"ab", b"id\x00"), (b"\0\0\0\x01" + bytes(7) + b"\x05", b"c", b"id\x01")]
+    sealed = SegmentCipher(key, b"id", 2).seal(5, b"abc", last=True)
+    assert sealed == b"".join(AESGCM(key).encrypt(*each) for each in expected)
 
 
 def test_a_segment_opens_in_its_place_only() -> None:

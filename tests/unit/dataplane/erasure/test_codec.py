@@ -91,7 +91,6 @@ def test_any_k_fragments_reconstruct_all_others(k: int, m: int, size: int) -> No
         left = {i: fragments[i] for i in chosen}
         assert codec.reconstruct(left, size, range(k + m)[::-1]) == fragments[::-1]
         assert [codec.reconstruct(left, size, [i])[0] for i in range(k + m)] == fragments
-        assert b"".join(codec.decode_pieces(left, size)) == segment
 
 
 @pytest.mark.parametrize("kind", [bytearray, memoryview])

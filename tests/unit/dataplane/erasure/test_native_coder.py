@@ -14,7 +14,16 @@ from dataplane.shards.writing.frame_encoder import FrameEncoder
 
 native = pytest.importorskip("dataplane.erasure._coder", reason="The native coder was not built.")
 
-VALID = {"k": 2, "matrix": b"ab", "seeds": bytes(24), "key": bytes(32), "binding": b"", "first": 0, "segments": (b"x",)}
+VALID = {
+    "k": 2,
+    "matrix": b"ab",
+    "seeds": bytes(24),
+    "key": bytes(32),
+    "binding": b"",
+    "chunk": 0,
+    "first": 0,
+    "segments": (b"x",),
+}
 
 
 @pytest.fixture(autouse=True)
@@ -31,6 +40,8 @@ def _libraries_are_found() -> None:
         {"seeds": bytes(25)},
         {"k": 33, "matrix": b"", "seeds": bytes(33 * 8)},
         {"key": bytes(16)},
+        {"chunk": -1},
+        {"chunk": 1},
         {"segments": ()},
         {"segments": (b"x", b"")},
         {"segments": (b"x",) * 17},

@@ -10,7 +10,6 @@ import pytest
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.objects import ObjectAttributes, ObjectHeaders
 from dataplane.errors import MetadataUnavailable
-from dataplane.objects.compression import policy
 from dataplane.objects.compression.policy import CompressionDefault, CompressionPolicy
 
 BUCKET = BucketRecord(1, "logs", 1, "acme", "local", datetime.now(UTC))
@@ -39,7 +38,7 @@ def test_sse_s3_needs_its_own_option(allowed: bool) -> None:
 
 
 async def test_nothing_is_compressed_until_old_nodes_are_excluded(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(policy, "RECHECK_SECONDS", 0)
+    monkeypatch.setattr("dataplane.shards.writing.format_gate.RECHECK_SECONDS", 0)
     answers = [["old-node"], None, []]
 
     async def exclude() -> list[str]:

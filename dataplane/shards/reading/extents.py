@@ -1,0 +1,69 @@
+"""Reads single extents of data shards, for requests that need much less than a segment from every drive.
+
+There is no hedging and no damage report here. If a shard is slow or unavailable, the caller reads whole segments.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from typing import Protocol
+
+from dataplane.contracts.storage import BlobRecord
+from dataplane.erasure.stripes import ShardExtent
+from dataplane.shards.reading.spans import LocalShardLocator
+from dataplane.transport.base import ShardFailure, ShardTransport
+
+
+class ShardAccess(Protocol):
+    @property
+    def transport(self) -> ShardTransport: ...
+
+    @property
+    def own_files(self) -> LocalShardLocator | None: ...
+
+
+async def read_extents(
+    shards: ShardAccess,
+    blob: BlobRecord,
+    extents: Sequence[ShardExtent],
+    patience_seconds: Callable[[], float],
+    *,
+    signed: bool = True,
+) -> list[bytes | memoryview] | None:
+    """Return the unverified data of each extent, or None if a store fails or takes longer than `patience_seconds`."""
+    found = [_read_cached(shards.own_files, blob, extent) for extent in extents]
+    if missing := [place for place, data in enumerate(found) if not data]:
+        seconds = patience_seconds()
+        reads = [_read_extent(shards.transport, blob, extents[place], seconds, signed) for place in missing]
+        results = [await reads[0]] if len(reads) == 1 else await asyncio.gather(*reads)
+        for place, data in zip(missing, results, strict=True):
+            found[place] = data
+    return found if all(found) else None
+
+
+def _read_cached(own_files: LocalShardLocator | None, blob: BlobRecord, extent: ShardExtent) -> bytes | memoryview:
+    """Return an extent from this node's page cache, or nothing."""
+    shard, offset, length = extent
+    found = own_files and own_files.cached(blob.shards_id, {shard: blob.stores[shard]}, [(offset, length)])
+    return found[shard] if found else b""
+
+
+async def _read_extent(
+    transport: ShardTransport, blob: BlobRecord, extent: ShardExtent, patience_seconds: float, signed: bool
+) -> bytes | memoryview:
+    """Return an extent, or nothing if its store fails or is slow."""
+    shard, offset, length = extent
+    groups = transport.read_groups(blob.shards_id, {shard: blob.stores[shard]})
+    if not groups:
+        return b""
+    with closing(groups[0]) as group:
+        if group.suspect or group.latency_seconds > patience_seconds:
+            return b""
+        try:
+            async with asyncio.timeout(patience_seconds):
+                found = (await group.read([shard], [(offset, length)], signed=signed))[shard]
+        except TimeoutError:
+            return b""
+    return b"" if isinstance(found, ShardFailure) else found[0]
