@@ -54,9 +54,10 @@ from anvil_site.node.features.queries.tenant_vectors import tenant_vectors_job
 from anvil_site.node.features.replication.jobs import replication_jobs
 from anvil_site.node.features.replication.remote_copies import RemoteDestinations
 from anvil_site.node.features.storage.backups import backup_source
+from anvil_site.node.features.storage.deletions import deletion_handler
 from anvil_site.node.features.storage.packing import packing_jobs
-from anvil_site.node.features.storage.past_states import recoverable_period, recovery_window
-from anvil_site.node.features.storage.repairs import RepairJobs, open_repairs
+from anvil_site.node.features.storage.past_states import recovery_window
+from anvil_site.node.features.storage.repairs import open_repairs
 from anvil_site.node.features.storage.store_passes import open_store_passes
 from anvil_site.node.features.storage.tiering import tiering_jobs, tiering_tasks
 from anvil_site.node.processes.idle_memory import HeapTrimmer
@@ -67,14 +68,12 @@ from anvil_site.roles.pod_succession import succession_job
 from control.deployment import get_deployment
 from control.services.buckets import outbox
 from control.services.repair.repair import retry_now
-from dataplane.jobs.cleanup.recovery_window import RecoveryWindow
 from dataplane.jobs.scans.passes import PassRunner
 from dataplane.jobs.steward_jobs import node_periodic_jobs, region_periodic_jobs, steward_tasks
 from dataplane.jobs.verify.recheck import LostVersionRecheck
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.journal.journal import Journal
 from dataplane.metadata.journal.usage_rows import UsageRows
-from dataplane.metadata.redundancy.backup_rows import BackupRows
 from dataplane.metadata.statistics.log_rows import LogRows
 from dataplane.metadata.statistics.statistics_rows import StatisticsRows
 from dataplane.metadata.tasks.lease_rows import LeaseLockMode, LeaseRows
@@ -116,10 +115,11 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
         repairs = await stack.enter_async_context(open_repairs(options, node, engine, leases=rows, keeper=keeper))
         reload_callbacks.append(repairs.apply_store_states)
         delegation = await stack.enter_async_context(open_delegation(options, engine, node.node_id))
-        event_jobs, event_tasks = _event_jobs(options, engine, delegation.delegates, keeper, stack)
+        event_jobs, other_tasks = _event_jobs(options, engine, delegation.delegates, keeper, stack)
         uploads, journal = UploadCleanup(pool), _journal(options, pool)
         window = recovery_window(options, pool)
-        tasks = _task_kinds(options, engine, uploads, repairs, event_tasks, window=window)
+        other_tasks += tiering_tasks(options, engine, repairs.throttle)
+        tasks = steward_tasks(deletion_handler(options, engine, window), uploads, repairs.blobs, *other_tasks)
         periodic = [
             *membership_jobs,
             *([succession_job(node.node_id, membership)] if options.stateful_set else []),
@@ -152,29 +152,6 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
         is_local = node.embedded_database and not node.is_member
         log = WalActivity(find_layout(options.storage_paths).postgres) if is_local else None
         await _run_jobs(TaskRows(pool, holder), tasks, periodic, DatabaseChangeToken(pool, log).look, stop)
-
-
-def _task_kinds(
-    options: Options,
-    engine: Engine,
-    uploads: UploadCleanup,
-    repairs: RepairJobs,
-    others: Sequence[TaskDefinition],
-    *,
-    window: RecoveryWindow,
-) -> TaskRegistry:
-    return steward_tasks(
-        engine.metadata,
-        engine.transport,
-        uploads,
-        repairs.blobs,
-        *others,
-        *tiering_tasks(options, engine, repairs.throttle),
-        delete_grace_seconds=options.delete_grace_seconds,
-        is_held=BackupRows(engine.metadata.pool).is_held,
-        snapshot_period=partial(recoverable_period, options, engine.metadata.pool),
-        window=window,
-    )
 
 
 def _event_jobs(

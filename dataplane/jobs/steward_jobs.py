@@ -9,10 +9,8 @@ from pathlib import Path
 from dataplane.jobs.cleanup.abandoned_uploads import AbandonedUploadsJob
 from dataplane.jobs.cleanup.completed_uploads import CompletedUploadsJob
 from dataplane.jobs.cleanup.delete_bucket import DeleteBucketHandler
-from dataplane.jobs.cleanup.delete_object import GRACE_SECONDS, DeleteObjectHandler, IsHeld
+from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler
 from dataplane.jobs.cleanup.expire_spool import SpoolCleanupJob
-from dataplane.jobs.cleanup.recovery_window import RecoveryWindow
-from dataplane.jobs.packing.compaction import SnapshotPeriod
 from dataplane.jobs.redundancy.repair_blob import RepairHandler
 from dataplane.jobs.store_metrics import StoreMetricsJob
 from dataplane.metadata.database.pool import MetadataPool
@@ -21,12 +19,10 @@ from dataplane.metadata.journal.journal import Journal
 from dataplane.metadata.journal.open_transactions import OpenTransactionMonitor
 from dataplane.metadata.journal.usage_rows import UsageRows
 from dataplane.metadata.uploads.upload_cleanup import UploadCleanup
-from dataplane.objects.metadata_port import ReleasedBlobs
 from dataplane.search.vectors.upkeep import VectorUpkeep
 from dataplane.search.vectors.upkeep_job import VectorJob
 from dataplane.tasks.leased import LeaseManager
 from dataplane.tasks.registry import LONG_IDLE_INTERVAL_SECONDS, PeriodicJob, TaskDefinition, TaskRegistry
-from dataplane.transport.base import ShardTransport
 from dataplane.transport.local import LocalTransport
 
 USAGE_EVERY_SECONDS = 5.0
@@ -34,32 +30,10 @@ OPEN_WRITERS_EVERY_SECONDS = 15.0
 
 
 def steward_tasks(
-    metadata: ReleasedBlobs,
-    transport: ShardTransport,
-    uploads: UploadCleanup,
-    repair: RepairHandler,
-    *others: TaskDefinition,
-    delete_grace_seconds: float = GRACE_SECONDS,
-    is_held: IsHeld | None = None,
-    snapshot_period: SnapshotPeriod | None = None,
-    window: RecoveryWindow | None = None,
+    deletions: DeleteObjectHandler, uploads: UploadCleanup, repair: RepairHandler, *others: TaskDefinition
 ) -> TaskRegistry:
     """Return the task kinds that this node handles. `others` are those with dependencies outside the engine."""
-    return TaskRegistry(
-        [
-            DeleteObjectHandler(
-                metadata,
-                transport,
-                grace_seconds=delete_grace_seconds,
-                is_held=is_held,
-                snapshot_period=snapshot_period,
-                window=window,
-            ).task_kind(),
-            DeleteBucketHandler(uploads).task_kind(),
-            repair.task_kind(),
-            *others,
-        ]
-    )
+    return TaskRegistry([deletions.task_kind(), DeleteBucketHandler(uploads).task_kind(), repair.task_kind(), *others])
 
 
 def node_periodic_jobs(own_stores: LocalTransport, store_paths: Sequence[Path]) -> list[PeriodicJob]:

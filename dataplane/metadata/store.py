@@ -494,13 +494,13 @@ class MetadataStore:
         """Restart the deletion grace period of the unreferenced shards with the given ids."""
         await blob_refs.postpone_removal(self._pool, shards_ids)
 
-    async def released_blob(self, blob_id: UUID) -> BlobRecord | None:
-        """Return an unreferenced blob, or None if it is still referenced or its row is gone."""
-        return await blob_refs.released_blob(self._pool, blob_id)
+    async def released_blobs(self, blob_ids: Sequence[UUID]) -> list[BlobRecord]:
+        """Return those of the blobs that are unreferenced and still have a row."""
+        return await blob_refs.released_blobs(self._pool, blob_ids)
 
-    async def delete_blob_row(self, blob_id: UUID) -> None:
-        """Delete the row of an unreferenced blob. This is idempotent."""
-        await blob_refs.delete_blob_row(self._pool, blob_id)
+    async def delete_blob_rows(self, blob_ids: Sequence[UUID]) -> None:
+        """Delete the rows of unreferenced blobs. This is idempotent."""
+        await blob_refs.delete_blob_rows(self._pool, blob_ids)
 
     async def _transaction(
         self,

@@ -167,10 +167,10 @@ class MetadataPort(Protocol):
 class ReleasedBlobs(Protocol):
     """The metadata operations that the DeleteObject job needs."""
 
-    async def released_blob(self, blob_id: UUID) -> BlobRecord | None:
-        """Return an unreferenced blob, or None if it is still referenced or its row is gone."""
+    async def released_blobs(self, blob_ids: Sequence[UUID]) -> list[BlobRecord]:
+        """Return those of the blobs that are unreferenced and still have a row."""
         ...
 
-    async def delete_blob_row(self, blob_id: UUID) -> None:
-        """Delete the row of an unreferenced blob. This is idempotent."""
+    async def delete_blob_rows(self, blob_ids: Sequence[UUID]) -> None:
+        """Delete the rows of unreferenced blobs. This is idempotent."""
         ...

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -38,6 +38,17 @@ def _always() -> bool:
 
 
 @dataclass(frozen=True, slots=True)
+class TaskBatching:
+    """Lets the tasks of a kind run together. They are claimed and recorded with one statement each."""
+
+    run: Callable[[Sequence[TaskPayload]], Awaitable[Sequence[Exception | None]]]
+    """The function that performs a batch, and returns each task's exception or None. Raising one fails them all."""
+    size: int
+    gather_seconds: float
+    """The wait after a batch that was not full, in which more tasks become due."""
+
+
+@dataclass(frozen=True, slots=True)
 class TaskDefinition:
     """A kind of task and its limits.
 
@@ -53,7 +64,7 @@ class TaskDefinition:
     """
     retry: RetryPolicy = field(default_factory=RetryPolicy)
     concurrency: int = 4
-    """The maximum number of concurrent tasks of this kind in one process."""
+    """The maximum number of concurrent tasks or batches of this kind in one process."""
     total: int | None = None
     """The maximum number of concurrent tasks of this kind in the whole region, or None for no limit."""
     lease_seconds: float = 60.0
@@ -64,8 +75,11 @@ class TaskDefinition:
     """The time that a task waits in the queue before its first attempt."""
     wanted: Callable[[], bool] = _always
     """A function that returns whether this process may start new tasks. Running tasks are not affected."""
+    batching: TaskBatching | None = None
 
     def __post_init__(self) -> None:
+        if self.batching is not None and self.retry.max_attempts is not None:
+            raise ValueError(f"task kind {self.name!r}: a batch cannot tell which task has used up its attempts")
         if self.concurrency < 1 or (self.total is not None and self.total < 1):
             raise ValueError(f"task kind {self.name!r}: of a kind at least one must be allowed to run")
         if self.lease_seconds <= 0 or self.longest_seconds <= 0:

@@ -88,9 +88,12 @@ class TaskWorker:
                     wait_seconds = PAUSED_WAIT_SECONDS
                 elif free_slots:
                     lease = TaskLease(self._clock.monotonic(), kind.lease_seconds)
-                    claimed = await self._claim(kind, free_slots)
+                    claimed = await self._claim(kind, kind.batching.size if kind.batching else free_slots)
                     wait_seconds = UNREACHABLE_WAIT_SECONDS if claimed is None else pacing.after(len(claimed))
-                    running.update(asyncio.create_task(self._attempt(kind, task, lease)) for task in claimed or ())
+                    batches = [claimed] if claimed and kind.batching else [[task] for task in claimed or ()]
+                    running.update(asyncio.create_task(self._attempt(kind, batch, lease)) for batch in batches)
+                    if claimed and kind.batching and len(claimed) < kind.batching.size:
+                        await pause(stop, kind.batching.gather_seconds)
                 if wait_seconds is not None and pacing.idle:
                     await wait_for_first(stop, running, None, wake)
                 else:
@@ -129,63 +132,76 @@ class TaskWorker:
             log_failure(logger, "Cannot claim tasks", error, kind=kind.name)
             return None
 
-    async def _attempt(self, kind: TaskDefinition, task: ClaimedTask, lease: TaskLease) -> None:
+    async def _attempt(self, kind: TaskDefinition, tasks: Sequence[ClaimedTask], lease: TaskLease) -> None:
         began = self._clock.monotonic()
         try:
-            outcome = await self._run(kind, task, lease)
+            outcomes = await self._run(kind, tasks, lease)
         except Exception as error:
-            # The task becomes available again when its lease expires.
-            log_failure(logger, "Cannot record a task's result", error, kind=kind.name, task=task.id)
+            # The tasks become available again when their leases expire.
+            log_failure(logger, "Cannot record a task's result", error, kind=kind.name, task=tasks[0].id)
             return
-        metrics.TASK_RUNS.labels(kind.name, outcome).inc()
-        metrics.TASK_SECONDS.labels(kind.name).observe(self._clock.monotonic() - began)
+        seconds = self._clock.monotonic() - began
+        for outcome in outcomes:
+            metrics.TASK_RUNS.labels(kind.name, outcome).inc()
+            metrics.TASK_SECONDS.labels(kind.name).observe(seconds / len(tasks))
 
-    async def _run(self, kind: TaskDefinition, task: ClaimedTask, lease: TaskLease) -> str:
-        """Run a task while its lease is held, record the result and return the outcome label for the metrics."""
-        max_attempts = kind.retry.max_attempts
-        if max_attempts is not None and task.tries > max_attempts:
+    async def _run(self, kind: TaskDefinition, tasks: Sequence[ClaimedTask], lease: TaskLease) -> list[str]:
+        """Run a task or batch while its lease is held, record the results and return their labels for the metrics."""
+        first, max_attempts = tasks[0], kind.retry.max_attempts
+        if max_attempts is not None and first.tries > max_attempts:
             # The last attempt left no result: the task may be what crashes its workers.
-            return await self._fail(kind, task, f"no result after {task.tries - 1} attempts: the worker exited or hung")
+            reason = f"no result after {first.tries - 1} attempts: the worker exited or hung"
+            return [await self._fail(kind, first, reason)]
         if (now := self._clock.monotonic()) >= lease.renew_at:
             # The claim was slow, for example behind a paused worker's lock, so its lease may already have expired.
             lease = TaskLease(now, kind.lease_seconds)
-            held = await self._queue.renew([task], kind.lease_seconds)
-            if task.id not in held or self._clock.monotonic() >= lease.stop_at:
-                logger.warning("Task lease lost before the task ran", extra={"kind": kind.name, "task": task.id})
-                return "lost"
-        working = asyncio.ensure_future(kind.run(task.payload))
-        renewing = asyncio.ensure_future(self._renew_lease(kind, task, lease))
+            held = await self._queue.renew(tasks, kind.lease_seconds)
+            if len(held) < len(tasks) or self._clock.monotonic() >= lease.stop_at:
+                logger.warning("Task lease lost before the task ran", extra={"kind": kind.name, "task": first.id})
+                return ["lost"] * len(tasks)
+        working = asyncio.ensure_future(_perform(kind, tasks))
+        renewing = asyncio.ensure_future(self._renew_lease(kind, tasks, lease))
         try:
             await asyncio.wait({working, renewing}, timeout=kind.longest_seconds, return_when=asyncio.FIRST_COMPLETED)
             is_done, is_lost = working.done(), renewing.done()
         except asyncio.CancelledError:
             await cancel_and_wait(working, renewing)
-            await self._release(kind, task)
+            await self._release(kind, tasks)
             raise
         await cancel_and_wait(working, renewing)
         if not is_done and is_lost:
-            logger.warning("Task lease lost while the task ran", extra={"kind": kind.name, "task": task.id})
-            return "lost"
-        if not is_done:
-            return await self._fail(kind, task, f"timed out after {kind.longest_seconds:g} s")
-        if working.cancelled():
-            return await self._fail(kind, task, "cancelled")
-        if isinstance(error := working.exception(), TaskPostponed):
+            logger.warning("Task lease lost while the task ran", extra={"kind": kind.name, "task": first.id})
+            return ["lost"] * len(tasks)
+        if not is_done or working.cancelled():
+            reason = "cancelled" if is_done else f"timed out after {kind.longest_seconds:g} s"
+            return [await self._fail(kind, task, reason) for task in tasks]
+        errors = working.result() if (error := working.exception()) is None else [error] * len(tasks)
+        return await self._record_all(kind, list(zip(tasks, errors, strict=True)))
+
+    async def _record_all(
+        self, kind: TaskDefinition, results: Sequence[tuple[ClaimedTask, BaseException | None]]
+    ) -> list[str]:
+        recorded: dict[int, str] = {}
+        if len(results) > 1:
+            done = await self._queue.complete_many([task for task, error in results if error is None])
+            delays = [(task, str(e), e.seconds, e.priority) for task, e in results if isinstance(e, TaskPostponed)]
+            recorded = dict.fromkeys(done, "done") | dict.fromkeys(await self._queue.release_many(delays), "postponed")
+        return [recorded.get(task.id) or await self._record(kind, task, error) for task, error in results]
+
+    async def _record(self, kind: TaskDefinition, task: ClaimedTask, error: BaseException | None) -> str:
+        if error is None:
+            return "done" if await self._queue.complete(task) else "lost"
+        if isinstance(error, TaskPostponed):
             released = await self._queue.release(task, str(error), error.seconds, priority=error.priority)
             return "postponed" if released else "lost"
-        if error is not None:
-            if permanent := isinstance(error, PERMANENT_ERRORS):
-                logger.error(
-                    "Task failed with a non-retryable error", exc_info=error, extra={"kind": kind.name, "task": task.id}
-                )
-            priority = error.priority if isinstance(error, FailedWithPriority) else None
-            return await self._fail(
-                kind, task, f"{type(error).__name__}: {error}", permanent=permanent, priority=priority
-            )
-        return "done" if await self._queue.complete(task) else "lost"
+        if permanent := isinstance(error, PERMANENT_ERRORS):
+            extra = {"kind": kind.name, "task": task.id}
+            logger.error("Task failed with a non-retryable error", exc_info=error, extra=extra)
+        priority = error.priority if isinstance(error, FailedWithPriority) else None
+        return await self._fail(kind, task, f"{type(error).__name__}: {error}", permanent=permanent, priority=priority)
 
-    async def _renew_lease(self, kind: TaskDefinition, task: ClaimedTask, lease: TaskLease) -> None:
-        """Renew a task's lease repeatedly, and return when it is lost."""
+    async def _renew_lease(self, kind: TaskDefinition, tasks: Sequence[ClaimedTask], lease: TaskLease) -> None:
+        """Renew the tasks' leases repeatedly, and return when one is lost."""
         while (now := self._clock.monotonic()) < lease.stop_at:
             await asyncio.sleep(lease.next_renewal(now) - now)
             requested_at = self._clock.monotonic()
@@ -193,14 +209,14 @@ class TaskWorker:
                 return
             try:
                 async with asyncio.timeout(lease.stop_at - requested_at):
-                    held = await self._queue.renew([task], kind.lease_seconds)
+                    held = await self._queue.renew(tasks, kind.lease_seconds)
             except Exception as error:
                 reason = repr(error)
                 logger.warning(
-                    "Task lease renewal failed", extra={"kind": kind.name, "task": task.id, "reason": reason}
+                    "Task lease renewal failed", extra={"kind": kind.name, "task": tasks[0].id, "reason": reason}
                 )
                 continue
-            if task.id not in held:
+            if len(held) < len(tasks):
                 return
             lease = TaskLease(requested_at, kind.lease_seconds)
 
@@ -229,11 +245,12 @@ class TaskWorker:
         )
         return "dead" if retry_seconds is None else "failed"
 
-    async def _release(self, kind: TaskDefinition, task: ClaimedTask) -> None:
-        """Return a task to the queue, so that it does not have to wait for its lease to expire."""
+    async def _release(self, kind: TaskDefinition, tasks: Sequence[ClaimedTask]) -> None:
+        """Return tasks to the queue, so that they do not have to wait for their leases to expire."""
         try:
             async with asyncio.timeout(RELEASE_TIMEOUT_SECONDS):
-                await self._queue.release(task)
+                for task in tasks:
+                    await self._queue.release(task)
         except Exception as error:
             reason = repr(error)
             logger.warning("Cannot release a task", extra={"kind": kind.name, "task": task.id, "reason": reason})
@@ -260,6 +277,13 @@ class TaskWorker:
             await pause(stop, max(MEASURE_EVERY_SECONDS, MEASURE_IDLE_FACTOR * (self._clock.monotonic() - began)))
             if is_empty:
                 await wait_for_change(stop, self._changes, changed, LONG_IDLE_INTERVAL_SECONDS)
+
+
+async def _perform(kind: TaskDefinition, tasks: Sequence[ClaimedTask]) -> Sequence[BaseException | None]:
+    if kind.batching is not None:
+        return await kind.batching.run([task.payload for task in tasks])
+    await kind.run(tasks[0].payload)
+    return [None]
 
 
 async def run_tasks(

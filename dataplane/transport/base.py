@@ -129,10 +129,10 @@ class OpenShard(Protocol):
 BatchPublisher = Callable[
     [Mapping[int, PendingShard], Mapping[int, bytes], Mapping[int, Sequence[Buffer]]], dict[int, ShardFailure] | None
 ]
-"""A function that writes and publishes several still empty shards of one drive in a single call.
+"""A function that finishes and publishes several shards of one drive in a single call.
 
-It takes the shards, headers and buffers by index, and returns the failures. If it cannot be used, it writes nothing and
-returns None.
+It takes the shards, headers and buffers by index, and returns the failures. If it cannot be used, it publishes nothing
+and returns None.
 """
 
 
@@ -178,8 +178,8 @@ class StoreFiles(Protocol):
         """Return the size of a shard's file in bytes. `ShardMissing` is raised only if the store itself is present."""
         ...
 
-    def delete(self, blob_id: UUID, index: int) -> bool:
-        """Durably delete a shard. Return False if it did not exist."""
+    def delete(self, shards: Sequence[tuple[UUID, int]]) -> list[ShardFailure | None]:
+        """Durably delete shards, given as (blob id, index), and return the failure of each or None."""
         ...
 
 
@@ -285,8 +285,18 @@ class ShardTransport(Protocol):
         ...
 
     async def delete(self, blob_id: UUID, stores: Mapping[int, int]) -> ShardFailures:
-        """Delete shards and return the failures. Shards that do not exist count as deleted."""
+        """Delete shards of one blob like `delete_shards`, and return the failures."""
         ...
+
+    async def delete_shards(self, names: Sequence[ShardName]) -> list[ShardFailure | None]:
+        """Durably delete shards, and return the failure of each or None. Those that do not exist count as deleted."""
+        ...
+
+
+async def delete_by_index(transport: ShardTransport, blob_id: UUID, stores: Mapping[int, int]) -> ShardFailures:
+    """Implement `ShardTransport.delete`."""
+    found = await transport.delete_shards([(blob_id, index, number) for index, number in stores.items()])
+    return {index: failure for index, failure in zip(stores, found, strict=True) if failure is not None}
 
 
 class BatchTransport(ShardTransport, Protocol):

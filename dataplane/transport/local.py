@@ -38,6 +38,7 @@ from dataplane.transport.base import (
     StoreFiles,
     StoreSpace,
     WriteGroup,
+    delete_by_index,
     usable_bytes,
     write_refusal,
 )
@@ -323,27 +324,18 @@ class LocalTransport:
         return [found[place] for place in range(len(names))]
 
     async def delete(self, blob_id: UUID, stores: Mapping[int, int]) -> ShardFailures:
-        failures: dict[int, ShardFailure] = {
-            index: StoreFailed(f"store {number} is not known to this node")
-            for index, number in stores.items()
-            if number not in self._files
-        }
-        known = {index: number for index, number in stores.items() if number in self._files}
+        return await delete_by_index(self, blob_id, stores)
 
-        async def on_one_drive(executor: DriveExecutor, indexes: Sequence[int]) -> None:
-            def job() -> dict[int, ShardFailure]:
-                files = {i: self._files[known[i]] for i in indexes}
-                return _each(files, lambda index, store: store.delete(blob_id, index))[1]
+    async def delete_shards(self, names: Sequence[ShardName]) -> list[ShardFailure | None]:
+        def delete(stores: Mapping[int, StoreFiles]) -> dict[int, ShardFailure | None]:
+            found: dict[int, ShardFailure | None] = {}
+            for store in set(stores.values()):
+                places = [place for place in stores if stores[place] is store]
+                found.update(zip(places, store.delete([names[place][:2] for place in places]), strict=True))
+            return found
 
-            try:
-                failures.update(await executor.write(job))
-            except StoreFailed as failure:
-                failures.update(dict.fromkeys(indexes, drop_tracebacks(failure)))
-
-        async with asyncio.TaskGroup() as group:
-            for executor, indexes in self._by_executor(known):
-                group.create_task(on_one_drive(executor, indexes))
-        return {index: failure for index, failure in failures.items() if stores[index] not in self._removed}
+        results = await self._on_drives(names, lambda executor, stores: executor.write(partial(delete, stores)))
+        return [None if name[2] in self._removed else failure for name, failure in zip(names, results, strict=True)]
 
     def _by_executor(self, stores: Mapping[int, int]) -> list[tuple[DriveExecutor, list[int]]]:
         executors: dict[DriveExecutor, list[int]] = defaultdict(list)
@@ -440,21 +432,19 @@ class _LocalWriteGroup:
             if headers is None:
                 _, found = _each(self._pending, _append(frames))
             else:
-                found = self._publish(headers, frames, whole=whole)
+                found = self._publish(headers, frames)
             # Failed shards are discarded and removed from the group.
             for index in found:
                 self._pending.pop(index).discard()
             return failures | found
 
-    def _publish(
-        self, headers: Mapping[int, bytes], frames: Mapping[int, Sequence[Buffer]], *, whole: bool
-    ) -> dict[int, ShardFailure]:
+    def _publish(self, headers: Mapping[int, bytes], frames: Mapping[int, Sequence[Buffer]]) -> dict[int, ShardFailure]:
         """Publish the pending shards and return the failures.
 
         Their fsyncs overlap if possible, because for a large body they take longer than everything else.
         """
         assert self._pending is not None
-        if whole and (publish_all := next(iter(self._stores.values())).together()) is not None:
+        if (publish_all := next(iter(self._stores.values())).together()) is not None:
             found = publish_all(self._pending, headers, frames)
             if found is not None:
                 return found

@@ -29,6 +29,7 @@ from dataplane.transport.base import (
     ShardReadResult,
     StoreFailed,
     WriteGroup,
+    delete_by_index,
     usable_bytes,
 )
 from dataplane.transport.cooldowns import Cooldowns
@@ -234,13 +235,11 @@ class RegionTransport:
         return [found[place] for place in range(len(names))]
 
     async def delete(self, blob_id: UUID, stores: Mapping[int, int]) -> ShardFailures:
-        split = self._split(stores)
-        failures = dict(split.away)
-        results = [self._local.delete(blob_id, split.own)]
-        results += [delete_on_peer(link, blob_id, shards) for link, shards in split.at_peers]
-        for result in await asyncio.gather(*results):
-            failures.update(result)
-        return {index: failure for index, failure in failures.items() if not self._is_removed(stores[index])}
+        return await delete_by_index(self, blob_id, stores)
+
+    async def delete_shards(self, names: Sequence[ShardName]) -> list[ShardFailure | None]:
+        found = await self._on_nodes(names, names, self._local.delete_shards, delete_on_peer)
+        return [None if self._is_removed(name[2]) else failure for name, failure in zip(names, found, strict=True)]
 
     def _is_removed(self, number: int) -> bool:
         return number in self._conditions and self._conditions[number].state is StoreState.REMOVED

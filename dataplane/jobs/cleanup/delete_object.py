@@ -1,20 +1,27 @@
-"""Deletes an unreferenced blob: first its shards on every store, then its row."""
+"""Deletes unreferenced blobs: first their shards on every store, then their rows.
+
+Blobs are deleted in batches, which share their commits and the syncs of their directories.
+"""
 
 from __future__ import annotations
 
+import asyncio
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection, Sequence
+from itertools import islice
 from uuid import UUID
 
 from dataplane.contracts.storage import BlobRecord
 from dataplane.jobs.cleanup.recovery_window import RecoveryWindow
 from dataplane.jobs.packing.compaction import SnapshotPeriod
+from dataplane.jobs.redundancy.repair_throttle import DRIVE_SHARE
 from dataplane.metadata.redundancy.recode_rows import HELD_PRIORITY
 from dataplane.objects.metadata_port import ReleasedBlobs
 from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.failpoints import hit
-from dataplane.tasks.registry import TaskDefinition, TaskPayload, TaskPostponed
+from dataplane.tasks.registry import TaskBatching, TaskDefinition, TaskPayload, TaskPostponed
 from dataplane.tasks.rules import RetryPolicy
+from dataplane.tasks.worker import PERMANENT_ERRORS
 from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardTransport
 
@@ -27,7 +34,12 @@ HELD_SECONDS = 60.0
 """The delay before retrying a blob that a backup is still reading."""
 MAX_SNAPSHOT_WAIT_SECONDS = 3600.0
 
-IsHeld = Callable[[UUID], Awaitable[bool]]
+BATCH_TASKS = 256
+MAX_GATHER_SECONDS = 5.0
+MAX_PAUSE_SECONDS = 5.0
+"""The longest pause for clients after a batch. It bounds how far deletions can fall behind."""
+
+HeldBlobs = Callable[[Sequence[UUID]], Awaitable[Collection[UUID]]]
 
 
 class ShardDeletionError(Exception):
@@ -35,7 +47,7 @@ class ShardDeletionError(Exception):
 
 
 class DeleteObjectHandler:
-    """The task handler that deletes a blob. It is idempotent and skips blobs that are gone or still referenced."""
+    """The task handler that deletes blobs. It is idempotent and skips blobs that are gone or still referenced."""
 
     def __init__(
         self,
@@ -43,17 +55,23 @@ class DeleteObjectHandler:
         transport: ShardTransport,
         *,
         grace_seconds: float = GRACE_SECONDS,
-        is_held: IsHeld | None = None,
+        held: HeldBlobs | None = None,
         snapshot_period: SnapshotPeriod | None = None,
         window: RecoveryWindow | None = None,
+        should_yield: Callable[[], Awaitable[bool]] | None = None,
     ) -> None:
-        """Create the handler. `is_held` reports whether an unreferenced blob's shards are still needed."""
+        """Create the handler.
+
+        `held` returns the unreferenced blobs whose shards are still needed. While `should_yield` is true, a backlog
+        takes only a share of the drives' time.
+        """
         self._blobs = blobs
         self._transport = transport
         self._grace_seconds = grace_seconds
-        self._is_held = is_held
+        self._held = held
         self._snapshot_period = snapshot_period
         self._window = window
+        self._should_yield = should_yield
 
     def task_kind(self) -> TaskDefinition:
         # Retry forever, because a store may be unavailable for a long time and giving up would leak its space.
@@ -61,31 +79,51 @@ class DeleteObjectHandler:
             KIND,
             self.run,
             retry=RetryPolicy(Backoff(first_seconds=2.0), max_attempts=None),
-            concurrency=8,
+            concurrency=1,
             settle_seconds=self._grace_seconds,
+            batching=TaskBatching(self.run_batch, BATCH_TASKS, min(MAX_GATHER_SECONDS, self._grace_seconds / 10)),
         )
 
     async def run(self, payload: TaskPayload) -> None:
         """Delete the blob given by the payload {"blob_id": ...}. Raises `ShardDeletionError` or `TaskPostponed`."""
-        if "in_use" in payload:  # The hold must last even if the blob still has a reference.
-            await self._require_unused_by_snapshots(*payload["in_use"])
-        blob = await self._blobs.released_blob(UUID(payload["blob_id"]))
-        if blob is None:
-            return
-        if self._is_held is not None and await self._is_held(blob.id):
-            raise TaskPostponed("a backup still reads the blob", HELD_SECONDS)
-        if self._window is not None:
-            await self._window.admit_removal(blob.id)
-        await self._remove_shards(blob)
-        hit("jobs.shards_removed")
-        await self._blobs.delete_blob_row(blob.id)
-        hit("jobs.blob_forgotten")
+        [error] = await self.run_batch([payload])
+        if error is not None:
+            raise error
 
-    async def _require_unused_by_snapshots(self, created: float, moved: float) -> None:
+    async def run_batch(self, payloads: Sequence[TaskPayload]) -> list[Exception | None]:
+        """Run several tasks, and return for each the exception that `run` would raise, or None."""
+        checked = await self._check_payloads(payloads)
+        blobs = await self._blobs.released_blobs([each for each in checked if isinstance(each, UUID)])
+        errors: dict[UUID, Exception] = {}
+        if blobs and self._held is not None:
+            held = await self._held([blob.id for blob in blobs])
+            errors |= dict.fromkeys(held, TaskPostponed("a backup still reads the blob", HELD_SECONDS))
+        if blobs and self._window is not None:
+            errors |= await self._window.admit_removals([blob.id for blob in blobs if blob.id not in errors])
+        began = time.monotonic()
+        errors |= await self._remove([blob for blob in blobs if blob.id not in errors])
+        if len(payloads) >= BATCH_TASKS and self._should_yield is not None and await self._should_yield():
+            await asyncio.sleep(min(MAX_PAUSE_SECONDS, (time.monotonic() - began) * (1 / DRIVE_SHARE - 1)))
+        return [errors.get(each) if isinstance(each, UUID) else each for each in checked]
+
+    async def _check_payloads(self, payloads: Sequence[TaskPayload]) -> list[UUID | Exception]:
+        """Return each task's blob ID, or the reason why it cannot run."""
+        period = None
+        if self._snapshot_period is not None and any("in_use" in payload for payload in payloads):
+            period = await self._snapshot_period()
+        checked: list[UUID | Exception] = []
+        for payload in payloads:
+            try:
+                if period is not None and "in_use" in payload:  # The hold must last even if the blob has a reference.
+                    self._require_unused_by_snapshots(period, *payload["in_use"])
+                checked.append(UUID(payload["blob_id"]))
+            except (TaskPostponed, *PERMANENT_ERRORS) as error:
+                checked.append(error)
+        return checked
+
+    def _require_unused_by_snapshots(self, period: tuple[float, float], created: float, moved: float) -> None:
         """Postpone the task if a metadata snapshot dates from the time in which the blob was at this location."""
-        if self._snapshot_period is None:
-            return
-        start, end = await self._snapshot_period()
+        start, end = period
         # A blob that seems to have been created after it moved dates from a time when the clock was ahead.
         if start <= moved + self._grace_seconds and (created <= end or (moved < created and start <= end)):
             # The delay grows with the wait, because the snapshots of a large region are hours apart.
@@ -93,10 +131,21 @@ class DeleteObjectHandler:
             reason = "a metadata snapshot still refers to the blob's previous location"
             raise TaskPostponed(reason, seconds, priority=HELD_PRIORITY)
 
-    async def _remove_shards(self, blob: BlobRecord) -> None:
-        failures = await self._transport.delete(blob.shards_id, dict(enumerate(blob.stores)))
-        metrics.SHARD_DELETES_DONE.inc(len(blob.stores) - len(failures))
-        if failures:
-            metrics.SHARD_DELETES_FAILED.inc(len(failures))
-            reasons = "; ".join(sorted({str(failure) for failure in failures.values()}))
-            raise ShardDeletionError(f"{len(failures)} of {len(blob.stores)} shards of {blob.id} remain: {reasons}")
+    async def _remove(self, blobs: Sequence[BlobRecord]) -> dict[UUID, ShardDeletionError]:
+        """Remove the blobs' shards and rows, and return the errors of those with remaining shards."""
+        blobs = sorted(blobs, key=lambda blob: blob.shards_id)  # This is also the order of their directories.
+        names = [(blob.shards_id, index, store) for blob in blobs for index, store in enumerate(blob.stores)]
+        results, errors = iter(await self._transport.delete_shards(names) if names else ()), {}
+        for blob in blobs:
+            failures = [failure for failure in islice(results, len(blob.stores)) if failure is not None]
+            metrics.SHARD_DELETES_DONE.inc(len(blob.stores) - len(failures))
+            if failures:
+                metrics.SHARD_DELETES_FAILED.inc(len(failures))
+                reasons = "; ".join(sorted({str(failure) for failure in failures}))
+                message = f"{len(failures)} of {len(blob.stores)} shards of {blob.id} remain: {reasons}"
+                errors[blob.id] = ShardDeletionError(message)
+        if removed := [blob.id for blob in blobs if blob.id not in errors]:
+            hit("jobs.shards_removed")
+            await self._blobs.delete_blob_rows(removed)
+            hit("jobs.blob_forgotten")
+        return errors

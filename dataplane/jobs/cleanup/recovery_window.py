@@ -8,6 +8,7 @@ is too old for the stores, and `anvil_durability.snapshots.start_check` refuses 
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 from uuid import UUID
@@ -34,16 +35,22 @@ class RecoveryWindow:
     def periodic_job(self, grace_seconds: float) -> PeriodicJob:
         return PeriodicJob(NAME, self.run, min(MAX_INTERVAL_SECONDS, max(1.0, grace_seconds)))
 
-    async def admit_removal(self, blob_id: UUID) -> None:
-        """Raise `TaskPostponed` if a blob was released within the window. Otherwise note that it is being removed."""
-        if (found := await self._rows.release_time(blob_id)) is None:
-            raise TaskPostponed("the task has been discarded", 0)
-        released, age_seconds, reached = found
-        if (left_seconds := self._seconds - max(0.0, age_seconds)) > 0:
-            raise TaskPostponed("the data is kept for the recovery window", left_seconds, priority=WINDOW_PRIORITY)
-        if reached is None or reached < released:  # The task is about to go, and with it the proof of this release.
-            await self._rows.record_reached(released)
-        self._removed = max(self._removed, released)
+    async def admit_removals(self, blob_ids: Sequence[UUID]) -> dict[UUID, TaskPostponed]:
+        """Return the postponements of the blobs that are within the window, and note that the others are removed."""
+        times, postponed, latest = await self._rows.release_times(blob_ids), {}, 0.0
+        for blob_id in blob_ids:
+            if blob_id not in times:
+                postponed[blob_id] = TaskPostponed("the task has been discarded", 0)
+            elif (left_seconds := self._seconds - max(0.0, times[blob_id][1])) > 0:
+                reason = "the data is kept for the recovery window"
+                postponed[blob_id] = TaskPostponed(reason, left_seconds, priority=WINDOW_PRIORITY)
+            else:
+                latest = max(latest, times[blob_id][0])
+        # The tasks are about to go, and with them the proof of these releases.
+        if latest and ((reached := await self._rows.reached()) is None or reached < latest):
+            await self._rows.record_reached(latest)
+        self._removed = max(self._removed, latest)
+        return postponed
 
     async def run(self) -> None:
         if self._marked is None:

@@ -20,13 +20,11 @@ LEASE_NAME = "backup"
 SNAPSHOT_TIME_KEY = "before"
 """The key of the snapshot time in the lease's cursor. Older blobs are held, or all blobs while it is null."""
 
-IS_HELD = statement(
+HELD_BLOBS = statement(
     f"""
-    SELECT EXISTS (
-        SELECT FROM {LEASE} l, {BLOB} b
-        WHERE l.name = '{LEASE_NAME}' AND l.expires > clock_timestamp() AND b.id = %(blob_id)s::uuid
-            AND b.created < coalesce((l.cursor ->> '{SNAPSHOT_TIME_KEY}')::timestamptz, 'infinity')
-    )
+    SELECT b.id FROM {LEASE} l, {BLOB} b
+    WHERE l.name = '{LEASE_NAME}' AND l.expires > clock_timestamp() AND b.id = ANY (%(blob_ids)s::uuid[])
+        AND b.created < coalesce((l.cursor ->> '{SNAPSHOT_TIME_KEY}')::timestamptz, 'infinity')
     """
 )
 
@@ -37,9 +35,9 @@ class BackupRows:
     def __init__(self, pool: MetadataPool) -> None:
         self._pool = pool
 
-    async def is_held(self, blob_id: UUID) -> bool:
-        [(held,)] = await self._pool.read(IS_HELD, {"blob_id": blob_id})
-        return bool(held)
+    async def held(self, blob_ids: Sequence[UUID]) -> set[UUID]:
+        """Return those of the blobs that a running backup may still read."""
+        return {row[0] for row in await self._pool.read(HELD_BLOBS, {"blob_ids": UuidArray(blob_ids)})}
 
     async def blobs(self, blob_ids: Sequence[UUID]) -> dict[UUID, BlobRecord]:
         """Return the current records of the given blobs, including unreferenced ones."""

@@ -5,8 +5,10 @@ A blob is released when its DeleteObject task is created. All times are Unix sec
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from uuid import UUID
 
+from dataplane.metadata.database.arrays import TextArray
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import LEASE, TASK, statement
 from dataplane.metadata.tasks.kinds import TaskKind
@@ -19,11 +21,10 @@ WINDOW_PRIORITY = 2
 _DELETIONS = f"kind = '{TaskKind.DELETE_OBJECT}' AND NOT dead"
 _REACHED = f"(cursor ->> 'reached')::float8 FROM {LEASE} WHERE name = '{LEASE_NAME}'"
 
-RELEASE_TIME = statement(
+RELEASE_TIMES = statement(
     f"""
-    SELECT extract(epoch FROM created)::float8, extract(epoch FROM clock_timestamp() - created)::float8,
-        (SELECT {_REACHED})
-    FROM {TASK} WHERE {_DELETIONS} AND key = %(blob_id)s::text AND key IS NOT NULL
+    SELECT key, extract(epoch FROM created)::float8, extract(epoch FROM clock_timestamp() - created)::float8
+    FROM {TASK} WHERE {_DELETIONS} AND key = ANY (%(keys)s::text[]) AND key IS NOT NULL
     """
 )
 REACHED = statement(f"SELECT {_REACHED}")
@@ -60,13 +61,10 @@ class RemovalRows:
     def __init__(self, pool: MetadataPool) -> None:
         self._pool = pool
 
-    async def release_time(self, blob_id: UUID) -> tuple[float, float, float | None] | None:
-        """Return when a blob was released, how long ago that was, and the result of `reached`.
-
-        Return None if the blob has no task.
-        """
-        rows = await self._pool.read(RELEASE_TIME, {"blob_id": str(blob_id)})
-        return (rows[0][0], rows[0][1], rows[0][2]) if rows else None
+    async def release_times(self, blob_ids: Sequence[UUID]) -> dict[UUID, tuple[float, float]]:
+        """Return when each blob was released and how long ago that was. Blobs without a task are omitted."""
+        rows = await self._pool.read(RELEASE_TIMES, {"keys": TextArray([str(blob_id) for blob_id in blob_ids])})
+        return {UUID(key): (released, age_seconds) for key, released, age_seconds in rows}
 
     async def reached(self) -> float | None:
         rows = await self._pool.read(REACHED, {})

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from uuid import UUID
 
 from dataplane.contracts.storage import BlobRecord, RepairReason
-from dataplane.metadata.database.arrays import Int8Array, TextArray, UuidArray
+from dataplane.metadata.database.arrays import TextArray, UuidArray
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import BLOB, TASK, columns, statement
 from dataplane.metadata.models import BlobRow
@@ -43,20 +43,7 @@ CLAIM = statement(
     """
 )
 
-# This statement and the next skip locked rows, because waiting for one while holding others could deadlock.
-COMPLETE = statement(
-    f"""
-    DELETE FROM {TASK} WHERE id = ANY (ARRAY(
-        SELECT id FROM {TASK}
-        WHERE id = ANY (%(ids)s::bigint[]) AND NOT dead
-            AND attempts = (%(attempts)s::bigint[])[array_position(%(ids)s::bigint[], id)]
-            AND changed = (%(changed)s::bigint[])[array_position(%(ids)s::bigint[], id)]
-        FOR UPDATE SKIP LOCKED
-    ))
-    RETURNING id
-    """
-)
-
+# This skips locked rows, because waiting for one while holding others could deadlock.
 MOVE_SHARDS = statement(
     f"""
     UPDATE {BLOB} b SET stores = item.after::smallint[]
@@ -98,12 +85,7 @@ class RepairBatchRows:
 
     async def finish(self, claimed: Sequence[ClaimedTask], done: Sequence[ClaimedTask]) -> int:
         """Delete the `done` tasks, return all others to the queue, and return the number deleted."""
-        parameters = {
-            "ids": Int8Array([task.id for task in done]),
-            "attempts": Int8Array([task.attempts for task in done]),
-            "changed": Int8Array([task.changed for task in done]),
-        }
-        deleted = {row[0] for row in await self._pool.fetch(COMPLETE, parameters)}
+        deleted = await self._tasks.complete_many(done)
         for task in claimed:
             if task.id not in deleted:
                 await self._tasks.release(task)

@@ -6,6 +6,7 @@ its worker dies. `attempts` is the fencing token that prevents that worker from 
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
@@ -123,6 +124,34 @@ RELEASE = statement(
     UPDATE {TASK} SET holder = NULL, due = now() + make_interval(secs => %(seconds)s::float8), forgiven = forgiven + 1,
         last_error = coalesce(%(reason)s::text, last_error), priority = coalesce(%(priority)s::smallint, priority)
     WHERE {_HELD}
+    """
+)
+
+# This statement and the next skip locked rows, because waiting for one while holding others could deadlock.
+COMPLETE_MANY = statement(
+    f"""
+    DELETE FROM {TASK} WHERE id = ANY (ARRAY(
+        SELECT id FROM {TASK}
+        WHERE id = ANY (%(ids)s::bigint[]) AND NOT dead
+            AND attempts = (%(attempts)s::bigint[])[array_position(%(ids)s::bigint[], id)]
+            AND changed = (%(changed)s::bigint[])[array_position(%(ids)s::bigint[], id)]
+        FOR UPDATE SKIP LOCKED
+    ))
+    RETURNING id
+    """
+)
+
+RELEASE_MANY = statement(
+    f"""
+    UPDATE {TASK} t SET holder = NULL, due = now() + item.milliseconds * interval '1 ms', forgiven = forgiven + 1,
+        last_error = item.reason, priority = coalesce(item.priority, t.priority)
+    FROM unnest(
+        %(ids)s::bigint[], %(attempts)s::bigint[], %(reasons)s::text[], %(milliseconds)s::bigint[],
+        %(priorities)s::bigint[]
+    ) AS item (id, attempts, reason, milliseconds, priority)
+    WHERE t.id = ANY (ARRAY(SELECT id FROM {TASK} WHERE id = ANY (%(ids)s::bigint[]) FOR UPDATE SKIP LOCKED))
+        AND t.id = item.id AND t.attempts = item.attempts AND NOT t.dead
+    RETURNING t.id
     """
 )
 
@@ -260,6 +289,29 @@ class TaskRows:
         escaped = reason and reason.replace("\0", "\\0")
         parameters = {"id": task.id, "attempts": task.attempts, "reason": escaped, "seconds": seconds}
         return await self._pool.execute(RELEASE, parameters | {"priority": priority}) > 0
+
+    async def complete_many(self, tasks: Sequence[ClaimedTask]) -> set[int]:
+        """Delete finished tasks and return their ids. Those that are locked, lost or enqueued again are skipped."""
+        parameters = {
+            "ids": Int8Array([task.id for task in tasks]),
+            "attempts": Int8Array([task.attempts for task in tasks]),
+            "changed": Int8Array([task.changed for task in tasks]),
+        }
+        return {row[0] for row in await self._pool.fetch(COMPLETE_MANY, parameters)} if tasks else set()
+
+    async def release_many(self, delays: Sequence[tuple[ClaimedTask, str, float, int | None]]) -> set[int]:
+        """Apply the arguments of `release` to each task, and return their ids. Locked and lost ones are skipped."""
+        if not delays:
+            return set()
+        tasks, reasons, seconds, priorities = zip(*delays, strict=True)
+        parameters = {
+            "ids": Int8Array([task.id for task in tasks]),
+            "attempts": Int8Array([task.attempts for task in tasks]),
+            "reasons": TextArray([reason.replace("\0", "\\0") for reason in reasons]),
+            "milliseconds": Int8Array([math.ceil(1000 * each) for each in seconds]),
+            "priorities": Int8Array(priorities),
+        }
+        return {row[0] for row in await self._pool.fetch(RELEASE_MANY, parameters)}
 
     async def counts(self) -> list[TaskCount]:
         return [TaskCount(*row) for row in await self._pool.read(COUNTS, {})]

@@ -172,11 +172,18 @@ POSTPONE_REMOVAL = statement(
     """
 )
 
-RELEASED_BLOB = statement(
-    f"SELECT {columns(BlobRow, *BLOB_FIELDS)} FROM {BLOB} WHERE id = %(blob_id)s::uuid AND refs = 0"
+RELEASED_BLOBS = statement(
+    f"SELECT {columns(BlobRow, *BLOB_FIELDS)} FROM {BLOB} WHERE id = ANY (%(blob_ids)s::uuid[]) AND refs = 0"
 )
 
-DELETE_BLOB_ROW = statement(f"DELETE FROM {BLOB} WHERE id = %(blob_id)s::uuid AND refs = 0")
+# This locks in id order, like `LOCK_BLOBS`.
+DELETE_BLOB_ROWS = statement(
+    f"""
+    DELETE FROM {BLOB} WHERE id = ANY (ARRAY(
+        SELECT id FROM {BLOB} WHERE id = ANY (%(blob_ids)s::uuid[]) AND refs = 0 ORDER BY id FOR UPDATE
+    ))
+    """
+)
 
 
 async def share_blobs(connection: Connection, blob_ids: Sequence[UUID]) -> None:
@@ -201,12 +208,11 @@ async def postpone_removal(pool: MetadataPool, shards_ids: Collection[UUID]) -> 
     await pool.execute(POSTPONE_REMOVAL, {"keys": keys, "shards_ids": UuidArray(list(shards_ids))})
 
 
-async def released_blob(pool: MetadataPool, blob_id: UUID) -> BlobRecord | None:
-    """Return an unreferenced blob, or None if it is still referenced or its row is gone."""
-    rows = await pool.read(RELEASED_BLOB, {"blob_id": blob_id})
-    return read_blob(rows[0]) if rows else None
+async def released_blobs(pool: MetadataPool, blob_ids: Sequence[UUID]) -> list[BlobRecord]:
+    """Return those of the blobs that are unreferenced and still have a row."""
+    return [read_blob(row) for row in await pool.read(RELEASED_BLOBS, {"blob_ids": UuidArray(blob_ids)})]
 
 
-async def delete_blob_row(pool: MetadataPool, blob_id: UUID) -> None:
-    """Delete the row of an unreferenced blob. This is idempotent."""
-    await pool.execute(DELETE_BLOB_ROW, {"blob_id": blob_id})
+async def delete_blob_rows(pool: MetadataPool, blob_ids: Sequence[UUID]) -> None:
+    """Delete the rows of unreferenced blobs. This is idempotent."""
+    await pool.execute(DELETE_BLOB_ROWS, {"blob_ids": UuidArray(blob_ids)})

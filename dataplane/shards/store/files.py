@@ -1,7 +1,7 @@
 """Creates, publishes, reads and deletes the shard files of one store directory, with blocking I/O.
 
 A shard is written under a temporary name, synced and renamed into place, and then its directory is synced.
-`layout.py` defines the paths. Small shards on one drive are written in one native call (`publish.c`).
+`layout.py` defines the paths. If it was built, `publish.c` finishes the shards of one drive with fewer flushes.
 
 This module never creates `tmp` or `shards`. If they are missing, the drive is not mounted, and writes would fill the
 wrong one.
@@ -15,7 +15,7 @@ import errno
 import os
 import stat
 import threading
-from collections import OrderedDict
+from collections import OrderedDict, defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from uuid import UUID
@@ -23,7 +23,7 @@ from uuid import UUID
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES
 from dataplane.runtime.failpoints import any_armed, hit
 from dataplane.runtime.tracebacks import drop_tracebacks
-from dataplane.shards.native_publish import MAX_BUFFERS, PublishStep, WholeShard, native_publish
+from dataplane.shards.native_publish import MAX_BUFFERS, PublishStep, WholeShard, native_directory_sync, native_publish
 from dataplane.shards.native_read import cached_read
 from dataplane.shards.store.directory_sync import DirectoryChange, DirectorySync
 from dataplane.shards.store.identity import NotAStore, read_identity
@@ -80,7 +80,7 @@ class StoreDirectory:
     ) -> None:
         """Create a handle for the store whose `store.json` has `store_id`. Another drive at `path` is not written to.
 
-        `native` enables the native writer for small shards, if it was built. `reserve_by_device` overrides
+        `native` enables the native code of `publish.c`, if it was built. `reserve_by_device` overrides
         `reserve_bytes` while the store is on a device that it shares with other data.
         """
         self._number = number
@@ -191,22 +191,53 @@ class StoreDirectory:
             raise ShardUnreadable(f"store {self._number}: {blob_id}.{index} in {self._path} is not a file")
         return found.st_size
 
-    def delete(self, blob_id: UUID, index: int) -> bool:
-        path = shard_path(str(self._path), blob_id, index)
-        with self._translate_errors("delete", f"{blob_id}.{index}"):
-            hit("shards.delete")
-            try:
-                leaf, name = os.path.split(path)
-                with self._sync.changing(leaf) as change:
-                    os.unlink(name, dir_fd=change.descriptor)
+    def delete(self, shards: Sequence[tuple[UUID, int]]) -> list[ShardFailure | None]:
+        """Unlink the shards and then sync each of their directories once. Return each shard's failure, or None."""
+        errors: dict[int, OSError] = {}
+        places_in: dict[str, list[int]] = defaultdict(list)
+        with contextlib.ExitStack() as stack:
+            opened: dict[str, int] = {}
+            for place, shard in enumerate(shards):
+                leaf, name = os.path.split(self.path_of(*shard))
+                try:
+                    hit("shards.delete")
+                    if leaf not in opened:  # Only a descriptor from before the change learns of a lost write.
+                        opened[leaf] = os.open(leaf, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+                        stack.callback(os.close, opened[leaf])
+                    os.unlink(name, dir_fd=opened[leaf])
                     hit("shards.unlinked")
-                    change.sync()
-            except FileNotFoundError:
-                # Either the shard or the whole store is missing. This raises in the second case, so that the delete is
-                # retried.
-                self.space()
-                return False
-            return True
+                    places_in[leaf].append(place)
+                except OSError as error:
+                    errors[place] = drop_tracebacks(error)
+            numbers = self._sync_directories(tuple(opened[leaf] for leaf in places_in))
+        for places, number in zip(places_in.values(), numbers, strict=True):
+            if number:
+                errors |= dict.fromkeys(places, OSError(number, os.strerror(number)))
+        return [
+            self._delete_failure(shard, errors[place]) if place in errors else None
+            for place, shard in enumerate(shards)
+        ]
+
+    def _sync_directories(self, descriptors: tuple[int, ...]) -> list[int]:
+        """Sync open directories, and return the errno of each or 0. Concurrent syncs share a commit of the journal."""
+        if self._native and len(descriptors) > 1 and (sync := native_directory_sync()) is not None:
+            return sync(descriptors)
+        numbers = [0] * len(descriptors)
+        for place, descriptor in enumerate(descriptors):
+            try:
+                os.fsync(descriptor)
+            except OSError as error:
+                numbers[place] = error.errno or errno.EIO
+        return numbers
+
+    def _delete_failure(self, shard: tuple[UUID, int], error: OSError) -> ShardFailure | None:
+        if not isinstance(error, FileNotFoundError):
+            return self.failure("delete", f"{shard[0]}.{shard[1]}", error)
+        try:
+            self.space()  # Either the shard or the whole store is missing. Only the second needs a retry.
+        except ShardFailure as failure:
+            return drop_tracebacks(failure)
+        return None
 
     def publish(self, temporary: str, final: str, *, replacing: bool = False) -> None:
         """Rename a temporary file to its final path and sync the directory."""
@@ -351,9 +382,13 @@ class PendingFile:
         leaf, name = os.path.split(self._final)
         try:
             self._store.ensure_directory(leaf)
+            if self._position > SHARD_HEADER_BYTES:
+                # The position stays, because `publish` repeats this step if the native call declines.
+                _write_all(self._descriptor, buffers, self._position)
+                buffers = ()
         except OSError as error:
             raise self._store.failure("publish", self._name, error) from error
-        return os.fsencode(self._temporary), os.fsencode(leaf), os.fsencode(name), (header, *buffers)
+        return os.fsencode(self._temporary), os.fsencode(leaf), os.fsencode(name), (header, *buffers), self._descriptor
 
     def settle(self, failed: int, error_number: int) -> None:
         """Handle the outcome of a native write, in which `failed` is the `PublishStep` at which it stopped.
@@ -361,9 +396,10 @@ class PendingFile:
         Raises `ShardFailure` if the shard is not durable.
         """
         self._renamed = failed in {PublishStep.DONE, PublishStep.SYNC_NAME}
-        if failed == PublishStep.DONE:
-            return
         try:
+            self._close()
+            if failed == PublishStep.DONE:
+                return
             if failed != PublishStep.NAME:
                 raise OSError(error_number, os.strerror(error_number))
             # The data is durable, but the name is taken or the directory has been removed.
@@ -399,7 +435,7 @@ class PendingFile:
 def publish_batch(
     pending: Mapping[int, PendingShard], headers: Mapping[int, bytes], frames: Mapping[int, Sequence[Buffer]]
 ) -> dict[int, ShardFailure] | None:
-    """Publish several small shards in one native call. See `BatchPublisher` for the result."""
+    """Publish several shards in one native call. See `BatchPublisher` for the result."""
     native = native_publish()
     files = {index: shard for index, shard in pending.items() if isinstance(shard, PendingFile)}
     if native is None or len(files) < len(pending) or any(len(parts) >= MAX_BUFFERS for parts in frames.values()):

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Mapping, Sequence
+from itertools import takewhile
 from uuid import UUID
 
 from dataplane.runtime.bulk import BULK_BYTES, bulk_turn
@@ -34,6 +35,8 @@ from dataplane.transport.peers.messages import (
 
 MAX_NAMES = 5000
 """The maximum number of shard names in one message."""
+MAX_DELETED_NAMES = 128
+"""The maximum number of shards that one message deletes. A hard drive needs a few seconds for them."""
 MAX_STEP_BYTES = 48 << 20
 """The maximum size of the frames in one message. With the headers, it is within every release's payload limit."""
 
@@ -85,7 +88,7 @@ class PeerWriteGroup:
         if self._stream is not None:
             self._stream.close()
         if self._publishing is not None and not self._replacing:
-            await delete_on_peer(self._link, self._blob_id, self._stores)
+            await delete_on_peer(self._link, [(self._blob_id, index, store) for index, store in self._stores.items()])
 
     async def _send(
         self, frames: Mapping[int, Sequence[Buffer]], headers: Mapping[int, bytes], *, last: bool
@@ -281,12 +284,25 @@ async def write_peer_files(link: PeerLink, files: Sequence[tuple[ShardName, Buff
     return [failures.get(place) for place in range(len(files))]
 
 
-async def delete_on_peer(link: PeerLink, blob_id: UUID, stores: Mapping[int, int]) -> ShardFailures:
-    """Delete the shards `stores` (index -> store number) on a peer and return the failures."""
+async def delete_on_peer(link: PeerLink, names: Sequence[ShardName]) -> list[ShardFailure | None]:
+    """Delete shards on a peer, and return the failure of each or None."""
+    found: list[ShardFailure | None] = []
     try:
-        return _failures(await link.request(DELETE, {"blob": str(blob_id), "shards": stores}))
+        while batch := names[len(found) : len(found) + MAX_DELETED_NAMES]:
+            # Versions before 0.3 ignore `names`, and delete only the shards of the first blob.
+            first = list(takewhile(lambda name: name[0] == batch[0][0], batch))
+            request = {
+                "blob": str(batch[0][0]),
+                "shards": {index: number for _, index, number in first},
+                "names": [(str(blob_id), index, number) for blob_id, index, number in batch],
+            }
+            reply = await link.request(DELETE, request)
+            failures = _failures(reply)
+            keys = range(len(batch)) if reply.description.get("by_position") else [index for _, index, _ in first]
+            found += [failures.get(key) for key in keys]
     except PeerFailed as failure:
-        return dict.fromkeys(stores, drop_tracebacks(failure))
+        found += [drop_tracebacks(failure)] * (len(names) - len(found))
+    return found
 
 
 def _failures(reply: PeerMessage) -> dict[int, ShardFailure]:

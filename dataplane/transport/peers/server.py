@@ -3,7 +3,7 @@
     POST /shards/write      writes shards, with one message and one response per step
     POST /shards/read       reads extents of some shards of a blob
     POST /shards/lengths    returns the sizes of any shards
-    POST /shards/delete     deletes shards of one blob
+    POST /shards/delete     deletes shards
     POST /shards/read-files, /shards/write-files    read or replace whole shards of many blobs
     POST /node/call         runs a diagnostic function, if `serve_calls` has enabled that
 
@@ -240,8 +240,7 @@ class PeerServer:
 
     async def _lengths(self, exchange: Exchange) -> None:
         request = (await exchange.receive_message()).description
-        names = [(UUID(blob), int(index), int(number)) for blob, index, number in request["names"]]
-        found = await self._stores.lengths(names)
+        found = await self._stores.lengths(_parse_names(request))
         await exchange.respond(
             {"lengths": [encode_failure(each) if isinstance(each, ShardFailure) else each for each in found]}
         )
@@ -268,8 +267,13 @@ class PeerServer:
 
     async def _delete(self, exchange: Exchange) -> None:
         request = (await exchange.receive_message()).description
-        failures = await self._stores.delete(UUID(request["blob"]), _parse_placement(request["shards"]))
-        await exchange.respond({"failures": _encode_failures(failures)})
+        if "names" in request:
+            found = await self._stores.delete_shards(_parse_names(request))
+            by_position = {place: failure for place, failure in enumerate(found) if failure is not None}
+            await exchange.respond({"failures": _encode_failures(by_position), "by_position": True})
+        else:
+            failures = await self._stores.delete(UUID(request["blob"]), _parse_placement(request["shards"]))
+            await exchange.respond({"failures": _encode_failures(failures)})
 
 
 class _IncomingWrite:
@@ -316,6 +320,10 @@ class _IncomingWrite:
         if not self._publishing:
             for group in self._groups:
                 await group.discard()
+
+
+def _parse_names(request: Mapping[str, Any]) -> list[ShardName]:
+    return [(UUID(blob), int(index), int(number)) for blob, index, number in request["names"]]
 
 
 def _parse_files(message: PeerMessage) -> list[tuple[ShardName, int]]:

@@ -18,6 +18,8 @@ from dataplane.jobs.redundancy.repair_throttle import RepairThrottle
 from dataplane.shards.maintenance.inspect import ShardState, inspect_shard
 from dataplane.shards.writing.store_selection import WriteSettings
 from dataplane.shards.writing.writer import ShardWriter
+from dataplane.transport.peers.link import PeerLink
+from dataplane.transport.peers.messages import PeerMessage
 from tests.support.doubles.blob_row import Rows
 from tests.support.engine import RING
 from tests.support.peers import PeerNode, Region, running_region
@@ -115,10 +117,10 @@ class Released:
     def __init__(self, blob: BlobRecord) -> None:
         self.blob: BlobRecord | None = blob
 
-    async def released_blob(self, blob_id: UUID) -> BlobRecord | None:
-        return self.blob
+    async def released_blobs(self, blob_ids: list[UUID]) -> list[BlobRecord]:
+        return [self.blob] if self.blob else []
 
-    async def delete_blob_row(self, blob_id: UUID) -> None:
+    async def delete_blob_rows(self, blob_ids: list[UUID]) -> None:
         self.blob = None
 
 
@@ -136,3 +138,21 @@ async def test_deletions_wait_for_an_unreachable_node(region: Region) -> None:
     await job.run({"blob_id": str(blob.id)})
     assert released.blob is None
     assert region.shard_files() == []
+
+
+@pytest.mark.parametrize("peers_are_old", [False, True])
+async def test_a_peer_deletes_many_blobs_in_one_request_unless_it_is_old(
+    region: Region, monkeypatch: pytest.MonkeyPatch, peers_are_old: bool
+) -> None:
+    blobs, request, sent = [await put(region) for _ in range(5)], PeerLink.request, []
+
+    async def send(link: PeerLink, path: str, description: dict[str, object]) -> PeerMessage:
+        sent.append(link.peer.node_id)
+        known = {name: value for name, value in description.items() if name != "names" or not peers_are_old}
+        return await request(link, path, known)
+
+    monkeypatch.setattr(PeerLink, "request", send)
+    names = [(blob.id, index, store) for blob in blobs for index, store in enumerate(blob.stores)]
+    assert await region.transport.delete_shards(names) == [None] * len(names)
+    assert region.shard_files() == []
+    assert (len(sent) > len(set(sent))) == peers_are_old

@@ -12,6 +12,7 @@ import psycopg
 
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.objects import DeleteItem, ObjectAttributes
+from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler
 from dataplane.jobs.redundancy.repair_blob import RepairHandler
 from dataplane.jobs.redundancy.repair_throttle import RepairThrottle
 from dataplane.jobs.steward_jobs import node_periodic_jobs, steward_tasks
@@ -27,6 +28,12 @@ from tests.support.waiting import until
 
 PLAIN = ObjectAttributes()
 DATA = random.Random(1).randbytes(200_000)
+NOTE_COMMITS = """
+    CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql
+        AS 'BEGIN INSERT INTO commits VALUES (pg_current_xact_id()); RETURN NULL; END';
+    CREATE TRIGGER note AFTER DELETE ON task FOR EACH ROW EXECUTE FUNCTION note();
+    CREATE TRIGGER note AFTER DELETE ON blob FOR EACH ROW EXECUTE FUNCTION note()
+    """
 
 
 @asynccontextmanager
@@ -51,13 +58,11 @@ async def steward(engine: Engine, metadata: MetadataStore, *, grace_seconds: flo
         run_tasks(
             TaskRows(metadata.pool, "steward"),
             steward_tasks(
-                metadata,
-                transport,
+                DeleteObjectHandler(metadata, transport, grace_seconds=grace_seconds),
                 UploadCleanup(metadata.pool),
                 RepairHandler(
                     RepairRows(metadata.pool), transport, dict, RepairThrottle(1 << 40), bytes_per_second=1 << 40
                 ),
-                delete_grace_seconds=grace_seconds,
             ),
             node_periodic_jobs(transport, engine.stores.paths),
             stop,
@@ -72,7 +77,7 @@ async def steward(engine: Engine, metadata: MetadataStore, *, grace_seconds: flo
 
 def execute(url: str, query: str, parameters: list[str]) -> None:
     with psycopg.connect(url, autocommit=True) as connection:
-        connection.execute(query, parameters)
+        connection.execute(query, parameters or None)
 
 
 async def until_shards(engine: Engine, count: int) -> None:
@@ -92,6 +97,24 @@ async def test_replacing_and_deleting_objects_frees_their_shards(databases: Data
             await engine.objects.delete(bucket, [DeleteItem(f"key-{number}") for number in range(5)])
             await until_shards(engine, 0)
         assert rows(databases.regional_url, "SELECT (SELECT count(*) FROM blob), count(*) FROM task") == [(0, 0)]
+
+
+async def test_deletions_share_their_commits_and_a_bad_task_spoils_no_other(
+    databases: Databases, tmp_path: Path
+) -> None:
+    url = databases.regional_url
+    async with engine_and_bucket(databases, tmp_path) as (engine, metadata, bucket):
+        for number in range(30):
+            await engine.objects.put(bucket, str(number), MemoryBody(DATA), PLAIN)
+        await engine.objects.delete(bucket, [DeleteItem(str(number)) for number in range(30)])
+        execute(url, "INSERT INTO task (kind, payload) VALUES ('DeleteObject', %s)", ['{"blob_id": "nonsense"}'])
+        execute(url, "CREATE TABLE commits (id xid8)", [])
+        execute(url, NOTE_COMMITS, [])
+        async with steward(engine, metadata, grace_seconds=0.0):
+            left = "SELECT payload, last_error IS NOT NULL FROM task"
+            await until(lambda: rows(url, left) == [({"blob_id": "nonsense"}, True)], "only the bad task is left")
+        assert engine.stores.shard_files() == []
+        assert rows(url, "SELECT count(DISTINCT id) FROM commits") == [(2,)]
 
 
 async def test_a_deleted_object_stays_readable_during_the_grace_period(databases: Databases, tmp_path: Path) -> None:

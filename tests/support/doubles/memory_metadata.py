@@ -103,12 +103,12 @@ class MemoryMetadata:
     async def postpone_removal(self, shards_ids: Collection[UUID]) -> None:
         self.postponed.append(set(shards_ids))
 
-    async def released_blob(self, blob_id: UUID) -> BlobRecord | None:
-        return self.blobs[blob_id] if self.references.get(blob_id) == 0 else None
+    async def released_blobs(self, blob_ids: Sequence[UUID]) -> list[BlobRecord]:
+        return [self.blobs[blob_id] for blob_id in blob_ids if self.references.get(blob_id) == 0]
 
-    async def delete_blob_row(self, blob_id: UUID) -> None:
-        if self.references.get(blob_id) == 0:
-            del self.references[blob_id], self.blobs[blob_id]
+    async def delete_blob_rows(self, blob_ids: Sequence[UUID]) -> None:
+        for blob in await self.released_blobs(blob_ids):
+            del self.references[blob.id], self.blobs[blob.id]
 
     # Versions
 

@@ -15,7 +15,8 @@ async def test_content_of_the_instant_is_held_until_the_lease_ends(store: Metada
     old, new = make_blob(), make_blob()
 
     async def held() -> tuple[bool, bool]:
-        return await backups.is_held(old.id), await backups.is_held(new.id)
+        found = await backups.held([old.id, new.id])
+        return old.id in found, new.id in found
 
     with psycopg.connect(regional_url, autocommit=True) as connection:
         await store.put(bucket, make_sharded(bucket, "old", old))

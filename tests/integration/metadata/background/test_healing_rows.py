@@ -93,10 +93,9 @@ async def test_barred_ids_are_forgotten_in_time(store: MetadataStore, regional_u
     await healing.bar([blob_id], keep_seconds=7200)
     query = "SELECT kind, payload, key, due > now() + interval '1 hour' FROM task"
     assert rows(regional_url, query) == [("DeleteObject", {"blob_id": str(blob_id)}, str(blob_id), True)]
-    released = await store.released_blob(blob_id)
-    assert released is not None
+    [released] = await store.released_blobs([blob_id])
     assert released.stores == ()
-    await store.delete_blob_row(blob_id)
+    await store.delete_blob_rows([blob_id])
     assert rows(regional_url, "SELECT count(*) FROM blob") == [(0,)]
 
 

@@ -307,3 +307,15 @@ def test_a_claim_from_a_long_backlog_reads_only_what_it_takes(regional_url: str,
     assert "Sort" not in plan and "Seq Scan" not in plan, plan
     most_rows = max(float(count) for count in re.findall(r"actual rows=([0-9.]+)", plan))
     assert most_rows <= 8, plan
+
+
+async def test_a_batch_changes_only_the_tasks_that_it_still_holds(queue: TaskRows, regional_url: str) -> None:
+    enqueue(regional_url, "A", 5)
+    done, lost, repeated, delayed, stolen = await queue.claim("A", 5, 60)
+    with psycopg.connect(regional_url, autocommit=True) as connection:
+        connection.execute("UPDATE task SET attempts = attempts + 1 WHERE id IN (%s, %s)", [lost.id, stolen.id])
+        connection.execute("UPDATE task SET changed = changed + 1 WHERE id = %s", [repeated.id])
+    assert await queue.complete_many([done, lost, repeated]) == {done.id}
+    assert await queue.release_many([(delayed, "later", 7200.0, 2), (stolen, "later", 7200.0, None)]) == {delayed.id}
+    query = "SELECT id, last_error, priority, holder, forgiven FROM task WHERE due > now() + interval '1 hour'"
+    assert rows(regional_url, query) == [(delayed.id, "later", 2, None, 1)]

@@ -169,7 +169,7 @@ async def test_the_steward_registers_all_tasks_and_periodic_jobs(tmp_path: Path)
     stores, metadata = make_stores(tmp_path, 1), MemoryMetadata()
     never_asked: Any = None
     repair = RepairHandler(never_asked, stores.transport, dict, RepairThrottle(1.0), bytes_per_second=1.0)
-    registry = steward_tasks(metadata, stores.transport, never_asked, repair, delete_grace_seconds=1.0)
+    registry = steward_tasks(DeleteObjectHandler(metadata, stores.transport, grace_seconds=1.0), never_asked, repair)
     assert {(kind.name, kind.settle_seconds) for kind in registry} == {
         ("DeleteObject", 1.0),
         ("DeleteBucket", 0.0),

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import os
 import resource
 import shutil
 from collections.abc import Iterator
 from pathlib import Path
+from uuid import UUID
 
 import pytest
 
@@ -44,6 +46,10 @@ def contents(stores: Stores) -> dict[int, bytes]:
     return {int(path.suffix[1:]): path.read_bytes() for path in stores.shard_files()}
 
 
+def open_files() -> list[str]:
+    return [os.path.realpath(path) for path in Path("/proc/self/fd").iterdir()]
+
+
 BLOB = new_blob_id()
 WRITTEN = {i: HEADER + b"%dxxxxx" % i for i in INDEXES}
 
@@ -62,6 +68,26 @@ async def test_shards_are_published_with_and_without_native_code(
         for group in stores.transport.write_groups(BLOB, {0: 1, 1: 2}, TOGETHER, replacing=True):
             assert await group.append({0: [b"0xxxxx"], 1: [b"1xxxxx"]}, {0: HEADER, 1: HEADER}) == {}
         assert {i: contents(stores)[i] for i in (0, 1)} == {0: WRITTEN[0], 1: WRITTEN[1]}
+
+
+@pytest.mark.parametrize("is_declined", [False, True])
+async def test_a_streamed_shard_is_finished_once(
+    stores: Stores, monkeypatch: pytest.MonkeyPatch, is_declined: bool
+) -> None:
+    if is_declined:
+        monkeypatch.setattr(files, "native_publish", lambda: lambda _shards: None)
+    (group,) = stores.transport.write_groups(BLOB, {i: i + 1 for i in INDEXES}, TOGETHER)
+    assert await group.append({i: [b"%d" % i] for i in INDEXES}) == {}
+    assert await group.append({i: [b"xx", b"xxx"] for i in INDEXES}, dict.fromkeys(INDEXES, HEADER)) == {}
+    assert contents(stores) == WRITTEN
+    assert not [path for path in open_files() if str(BLOB) in path]
+
+
+async def test_shards_in_several_directories_are_deleted_together(stores: Stores) -> None:
+    names = [(UUID(int=number << 96), 0, 1) for number in range(40)]
+    assert await stores.transport.write_files([(name, HEADER) for name in names]) == [None] * 40
+    assert await stores.transport.delete_shards(names[1:]) == [None] * 39
+    assert [path.name for path in stores.shard_files()] == [f"{names[0][0]}.0"]
 
 
 async def test_a_failing_store_does_not_affect_the_others(stores: Stores) -> None:

@@ -84,15 +84,32 @@ def test_a_discarded_shard_leaves_nothing(store: StoreDirectory, publish: bool) 
 def test_deleting_is_idempotent(store: StoreDirectory) -> None:
     pending = store.create(BLOB, 0, 100)
     pending.publish(HEADER)
-    assert store.delete(BLOB, 0)
-    assert not store.delete(BLOB, 0)
+    assert store.delete([(BLOB, 0)]) == [None]
+    assert store.delete([(BLOB, 0)]) == [None]
     assert published(store) == []
 
 
 def test_deleting_from_an_unreachable_store_fails(store: StoreDirectory, tmp_path: Path) -> None:
     tmp_path.rename(tmp_path.with_name("away"))
-    with pytest.raises(StoreFailed):
-        store.delete(BLOB, 0)
+    [failure] = store.delete([(BLOB, 0)])
+    assert isinstance(failure, StoreFailed)
+
+
+def test_deleted_shards_share_the_sync_of_their_directory_and_its_failure(
+    store: StoreDirectory, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for index in range(3):
+        store.create(BLOB, index, 100).publish(HEADER)
+    synced = []
+
+    def failing_sync(descriptor: int) -> None:
+        synced.append(descriptor)
+        raise OSError(errno.EIO, "failed")
+
+    monkeypatch.setattr(os, "fsync", failing_sync)
+    found = store.delete([(BLOB, index) for index in range(4)])
+    assert [isinstance(failure, StoreFailed) for failure in found] == [True, True, True, False]
+    assert len(synced) == 1
 
 
 def test_an_unmounted_drive_is_not_written(store: StoreDirectory, tmp_path: Path) -> None:
