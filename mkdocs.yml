@@ -179,6 +179,7 @@ nav:
       - reference/commands.md
       - reference/s3-compatibility.md
       - reference/minio-differences.md
+      - reference/minio-import.md
       - reference/iam.md
       - reference/errors.md
       - reference/limits.md
