@@ -72,7 +72,7 @@ def test_large_uploads_succeed(load: Load, fault: faults.Fault, tmp_path: Path) 
 
 
 @pytest.mark.parametrize("fault", [faults.killed, faults.frozen])
-def test_load_balancers_keep_the_survivors(load: Load, fault: faults.Fault) -> None:
+def test_a_surviving_node_stays_ready_during_a_failover(load: Load, fault: faults.Fault) -> None:
     cluster, primary, results = load.cluster, load.cluster.primary, []
     with repeating({"probe": lambda: results.append(cluster.is_ready(cluster.others(primary)[0]))}):
         faults.survive(load, fault, primary, min_seconds=FAULT_SECONDS)

@@ -52,7 +52,7 @@ def test_an_outage_narrows_the_stripe_and_keeps_its_protection(down: tuple[int, 
     assert best(StripePolicy(cluster(4, 4, 4)), down) == f"{profile}: any 4 drives or 1 machine"
 
 
-def test_settings_change_the_stripe() -> None:
+def test_the_profile_follows_the_tolerance_the_minimum_and_the_layout() -> None:
     three, four = StripePolicy(cluster(4, 4, 4)), StripePolicy(cluster(4, 4, 4, 4))
     assert best(replace(three, configured=Tolerance(1, 2))) == "6+6: any 6 drives, or 1 machine and 2 more drives"
     assert best(replace(four, configured=Tolerance(2))) == "4+4: any 4 drives or 2 machines"
