@@ -90,6 +90,7 @@ nav:
       - deploy/postgresql.md
       - deploy/regions.md
   - Operate:
+      - operate/protect-your-data.md
       - operate/apply.md
       - operate/monitor.md
       - operate/minio-monitoring.md
