@@ -90,6 +90,7 @@ nav:
       - deploy/postgresql.md
       - deploy/regions.md
   - Operate:
+      - operate/protect-your-data.md
       - operate/apply.md
       - operate/monitor.md
       - operate/minio-monitoring.md
@@ -179,6 +180,7 @@ nav:
       - reference/commands.md
       - reference/s3-compatibility.md
       - reference/minio-differences.md
+      - reference/minio-import.md
       - reference/iam.md
       - reference/errors.md
       - reference/limits.md
