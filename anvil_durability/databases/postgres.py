@@ -37,6 +37,7 @@ from anvil_durability.databases.binaries import (
     selected_version,
 )
 from anvil_durability.drive_calls import free_bytes
+from anvil_durability.supervised_process import start_process, stop_process
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.store.durable_directory import make_durable_directory, sync_directory
 
@@ -191,17 +192,7 @@ class EmbeddedPostgres:
         """Stop the server with a fast shutdown, or an immediate shutdown after the timeout. This is idempotent."""
         process, self._process = self._process, None
         if process is not None:
-            for signum, wait_seconds in ((signal.SIGINT, timeout_seconds), (signal.SIGQUIT, 5.0)):
-                if process.poll() is None:
-                    process.send_signal(signum)
-                    try:
-                        process.wait(wait_seconds)
-                    except subprocess.TimeoutExpired:
-                        continue
-            if process.poll() is None:
-                process.kill()
-                with contextlib.suppress(subprocess.TimeoutExpired):  # It may be stuck on a hung drive.
-                    process.wait(5.0)
+            stop_process(process, [(signal.SIGINT, timeout_seconds), (signal.SIGQUIT, 5.0), (signal.SIGKILL, 5.0)])
         if self._lock_fd is not None:
             os.close(self._lock_fd)
             self._lock_fd = None
@@ -209,12 +200,7 @@ class EmbeddedPostgres:
     def abandon(self) -> None:
         """Stop a server whose drive has failed or hung, without a checkpoint and with only a brief wait."""
         if (process := self._process) is not None:
-            process.send_signal(signal.SIGQUIT)
-            with contextlib.suppress(subprocess.TimeoutExpired):
-                process.wait(2.0)
-            process.kill()
-            with contextlib.suppress(subprocess.TimeoutExpired):  # It may be stuck on a hung drive.
-                process.wait(1.0)
+            stop_process(process, [(signal.SIGQUIT, 2.0), (signal.SIGKILL, 1.0)])
             self._process = None
         self.stop()
 
@@ -319,16 +305,16 @@ class EmbeddedPostgres:
             command += ["-c", f"{name}={value}"]
         log_fd = self._open_log()
         try:
-            self._process = subprocess.Popen(  # noqa: S603 - our own binary
+            self._process = start_process(
                 command,
-                stdin=subprocess.DEVNULL,
+                program_environment(),
+                signal.SIGINT,
+                account=account,
+                search_all_paths=search,
+                directory=self._directory,
+                inherited=(self._lock_fd,),
                 stdout=log_fd,
                 stderr=log_fd,
-                env=program_environment(),
-                cwd=self._directory,
-                pass_fds=(self._lock_fd,),
-                start_new_session=True,  # Ctrl-C must reach only the supervisor, which stops the server last.
-                preexec_fn=make_preexec_fn(signal.SIGINT, account, search_all_paths=search),  # noqa: PLW1509
             )
         except (OSError, subprocess.SubprocessError) as error:
             raise self._launch_error(error, account, search=search) from error

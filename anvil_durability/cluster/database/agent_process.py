@@ -11,7 +11,8 @@ import sys
 import threading
 from collections.abc import Callable, Mapping, Sequence
 
-from anvil_durability.child_process import make_preexec_fn, python_environment
+from anvil_durability.child_process import python_environment
+from anvil_durability.supervised_process import start_process
 
 logger = logging.getLogger("anvil_durability.cluster.database.agent_process")
 
@@ -66,13 +67,6 @@ class AgentProcess:
         with self._lock:
             if self._stopping.is_set():
                 return 0
-            self._process = subprocess.Popen(  # noqa: S603 - our own module
-                self._command,
-                stdin=subprocess.DEVNULL,
-                env=self._environment,
-                pass_fds=self._inherited,
-                start_new_session=True,
-                preexec_fn=make_preexec_fn(signal.SIGQUIT),  # noqa: PLW1509
-            )
+            self._process = start_process(self._command, self._environment, signal.SIGQUIT, inherited=self._inherited)
         logger.info("Process started", extra={"child": "database-agent", "child_pid": self._process.pid})
         return self._process.wait()

@@ -6,14 +6,13 @@ import contextlib
 import logging
 import os
 import signal
-import subprocess
 import sys
-import time
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from anvil_durability.child_process import can_traverse, make_preexec_fn, unprivileged_account
+from anvil_durability.child_process import can_traverse, unprivileged_account
 from anvil_durability.databases.binaries import find_binaries, program_environment
+from anvil_durability.supervised_process import SupervisedProcess, start_process
 from dataplane.runtime.backoff import Backoff
 
 logger = logging.getLogger("anvil_durability.cluster.database.program")
@@ -23,29 +22,14 @@ _HEALTHY_AFTER_SECONDS = 30.0
 _LOG_LIMIT_BYTES = 4 << 20
 
 
-class Program:
+class Program(SupervisedProcess):
     """A child process. Call `start` from the main thread, because the child ends with the thread that started it."""
 
     def __init__(self, name: str, directory: Path, death_signal: signal.Signals) -> None:
-        self.failures = 0
-        """The number of consecutive exits that came soon after a start."""
+        super().__init__(_BACKOFF, _HEALTHY_AFTER_SECONDS)
         self._name = name
         self._log = directory / f"{name.lower()}.log"
         self._death_signal = death_signal
-        self._process: subprocess.Popen[bytes] | None = None
-        self._started_at = self._restart_at = self._delay_seconds = 0.0
-
-    @property
-    def pid(self) -> int | None:
-        return None if self._process is None else self._process.pid
-
-    @property
-    def is_due(self) -> bool:
-        return self._process is None and time.monotonic() >= self._restart_at
-
-    @property
-    def uptime_seconds(self) -> float:
-        return time.monotonic() - self._started_at
 
     @property
     def problem(self) -> str:
@@ -58,47 +42,34 @@ class Program:
         )
         search = account is not None and not all(can_traverse(path, account) for path in needed)
         with open(self._log, "ab", opener=_open_private) as log:
-            self._process = subprocess.Popen(  # noqa: S603 - the command is built from the node's own configuration
+            self._process = start_process(
                 command,
-                stdin=subprocess.DEVNULL,
+                {**program_environment(), **environment},
+                self._death_signal,
+                account=account,
+                search_all_paths=search,
+                directory=self._log.parent,
+                inherited=inherited,
                 stdout=log,
                 stderr=log,
-                env={**program_environment(), **environment},
-                cwd=self._log.parent,
-                pass_fds=inherited,
-                start_new_session=True,
-                preexec_fn=make_preexec_fn(self._death_signal, account, search_all_paths=search),  # noqa: PLW1509
             )
-        self._started_at = time.monotonic()
+        self._record_start()
         logger.info("Process started", extra={"child": self._name, "child_pid": self.pid})
 
     def has_exited(self) -> bool:
         """Return whether the process has exited since the last call, and schedule its restart if so."""
-        if self._process is None:
-            return False
-        if self.uptime_seconds >= _HEALTHY_AFTER_SECONDS:
-            self.failures, self._delay_seconds = 0, 0.0
-        if (status := self._process.poll()) is None:
+        if (status := self.exited()) is not None:
+            extra = {"child": self._name, "status": status, "path": str(self._log)}
+            logger.error("Database process exited", extra=extra)
+        elif self.pid is not None:
             with contextlib.suppress(OSError):
                 self._rotate_log()
-            return False
-        logger.error("Database process exited", extra={"child": self._name, "status": status, "path": str(self._log)})
-        self._process, self._restart_at = None, time.monotonic() + self._delay_seconds
-        self.failures, self._delay_seconds = self.failures + 1, _BACKOFF.next_seconds(self._delay_seconds)
-        return True
-
-    def send(self, number: signal.Signals) -> None:
-        if self._process is not None:
-            self._process.send_signal(number)
+        return status is not None
 
     def stop(self, timeout_seconds: float) -> None:
-        """Ask the process to stop, and kill it after the timeout."""
-        for number, seconds in ((signal.SIGTERM, timeout_seconds), (signal.SIGKILL, 1.0)):
-            if self._process is not None and seconds:
-                self._process.send_signal(number)
-                with contextlib.suppress(subprocess.TimeoutExpired):
-                    self._process.wait(seconds)
-        self._process, self.failures = None, 0
+        """Ask the process to stop, and kill it after the timeout. A timeout of 0 kills it without asking."""
+        graceful = [(signal.SIGTERM, timeout_seconds)] if timeout_seconds else []
+        self._stop([*graceful, (signal.SIGKILL, 1.0)])
 
     def _rotate_log(self) -> None:
         """Copy and truncate the log, because the process keeps it open."""

@@ -8,8 +8,9 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
-from anvil_durability.child_process import UnixAccount, make_preexec_fn
+from anvil_durability.child_process import UnixAccount
 from anvil_durability.databases.binaries import ProgramUnusable, find_binaries, program_environment
+from anvil_durability.supervised_process import start_process, stop_process
 
 _MAX_MESSAGE_BYTES = 4096
 _LOADER_FAILED = 127
@@ -36,15 +37,15 @@ class PostgresProgram:
         self._name = name
         self._errors = open(os.memfd_create(name), "rb", buffering=0)  # noqa: SIM115 - closed by `close`
         try:
-            self._process = subprocess.Popen(  # noqa: S603 - our own binary
+            self._process = start_process(
                 [find_binaries() / name, *arguments],
-                stdin=subprocess.DEVNULL,
+                program_environment(),
+                signal.SIGKILL,
+                account=account,
+                search_all_paths=account is not None,
+                directory=directory,
                 stdout=subprocess.PIPE if read_output else subprocess.DEVNULL,
                 stderr=self._errors,
-                env=program_environment(),
-                cwd=directory,
-                start_new_session=True,
-                preexec_fn=make_preexec_fn(signal.SIGKILL, account, search_all_paths=account is not None),  # noqa: PLW1509
             )
         except BaseException:
             self._errors.close()
@@ -81,11 +82,8 @@ class PostgresProgram:
 
     def close(self) -> None:
         """Kill the program if it still runs, and release its descriptors."""
-        self.kill()
         try:
-            self._process.wait(0.5)
-        except subprocess.TimeoutExpired:
-            pass
+            stop_process(self._process, [(signal.SIGKILL, 0.5)])
         finally:
             self._errors.close()
             if self._process.stdout is not None:

@@ -10,7 +10,7 @@ import threading
 import time
 from collections.abc import Mapping, Sequence
 
-from anvil_durability.child_process import make_preexec_fn
+from anvil_durability.supervised_process import ProcessHandle, SupervisedProcess, start_process
 from anvil_site.observability.process_statistics import zombie_status
 from dataplane.runtime.backoff import Backoff
 
@@ -23,7 +23,7 @@ _POLL_SECONDS = 0.005
 
 
 class _AdoptedProcess:
-    """The methods of `subprocess.Popen` that `ChildProcess` needs, for a child that another process has forked."""
+    """A `ProcessHandle` for a child that another process has forked."""
 
     def __init__(self, pid: int) -> None:
         self.pid = pid
@@ -47,16 +47,13 @@ class _AdoptedProcess:
             time.sleep(_POLL_SECONDS)
         return status
 
-    def send_signal(self, sign: signal.Signals) -> None:
+    def send_signal(self, number: int, /) -> None:
         if self.poll() is None:
-            os.kill(self.pid, sign)
-
-    def kill(self) -> None:
-        self.send_signal(signal.SIGKILL)
+            os.kill(self.pid, number)
 
 
-class ChildProcess:
-    """A supervised child process.
+class ChildProcess(SupervisedProcess):
+    """A worker or the steward.
 
     After `start()`, call `read_ready()` when `ready_fd` is readable, and poll `exited()`.
     """
@@ -65,15 +62,13 @@ class ChildProcess:
         self, name: str, program: Sequence[str], arguments: Sequence[str] = (), *, inherited: Sequence[int]
     ) -> None:
         """Define a child that runs `program` with `arguments`, `--name NAME --ready-fd N` and the given descriptors."""
+        super().__init__(_RESTART_BACKOFF, _HEALTHY_AFTER_SECONDS)
         self.name = name
         self.program = tuple(program)
         self.inherited = tuple(inherited)
         self._arguments = tuple(arguments)
-        self._process: subprocess.Popen[bytes] | _AdoptedProcess | None = None
         self._start_fd: int | None = None
         """The socket on which an adopted process waits to be started."""
-        self._backoff_seconds = 0.0
-        self._started_at = 0.0
         self.last_pid = 0
         self.ready_fd: int | None = None
         """A pipe that becomes readable when the child is ready or exits.
@@ -83,12 +78,6 @@ class ChildProcess:
         self.ready = False
         self.was_ready = False
         """Whether the child has ever been ready since the node started."""
-        self.restart_at: float | None = None
-        """The monotonic time at which the child should be restarted, or None while it runs."""
-
-    @property
-    def pid(self) -> int | None:
-        return None if self._process is None else self._process.pid
 
     @property
     def is_waiting(self) -> bool:
@@ -114,29 +103,27 @@ class ChildProcess:
             with contextlib.suppress(ConnectionError):  # `exited()` reports an early exit.
                 os.write(self.ready_fd, b"\0")
         self.ready = False
-        self.restart_at = None
-        self._started_at = time.monotonic()
+        self._record_start()
 
     def _spawn(self, environ: Mapping[str, str], secrets: bytes) -> None:
         read_end, write_end = os.pipe()
         try:
-            self._process = subprocess.Popen(  # noqa: S603 - our own module
+            self._process = process = start_process(
                 [*self.program, *self.arguments(write_end)],
+                environ,
+                signal.SIGKILL,
+                inherited=(*self.inherited, write_end),
                 stdin=subprocess.PIPE,
-                env=dict(environ),
-                pass_fds=(*self.inherited, write_end),
-                start_new_session=True,  # Ctrl-C must reach only the supervisor, which drains the child.
-                preexec_fn=make_preexec_fn(signal.SIGKILL),  # noqa: PLW1509
             )
         except BaseException:
             os.close(read_end)
             raise
         finally:
             os.close(write_end)
-        self.last_pid = self._process.pid
+        self.last_pid = process.pid
         self.ready_fd = read_end
-        assert self._process.stdin is not None
-        with contextlib.suppress(BrokenPipeError), self._process.stdin as pipe:  # `exited()` reports an early exit.
+        assert process.stdin is not None
+        with contextlib.suppress(BrokenPipeError), process.stdin as pipe:  # `exited()` reports an early exit.
             pipe.write(secrets)
 
     def read_ready(self) -> None:
@@ -147,33 +134,27 @@ class ChildProcess:
             self.was_ready = self.was_ready or self.ready
             self.close_pipe()
 
-    def exited(self) -> int | None:
-        """If the child has exited since the last call, schedule its restart and return its exit status."""
-        if self._process is None or (status := _exit_status(self._process)) is None:
-            return None
-        self._forget_process()
-        self.ready = False
-        uptime_seconds = time.monotonic() - self._started_at
-        if uptime_seconds >= _HEALTHY_AFTER_SECONDS:
-            self._backoff_seconds = 0.0
-        self.restart_at = time.monotonic() + self._backoff_seconds
-        self._backoff_seconds = _RESTART_BACKOFF.next_seconds(self._backoff_seconds)
-        return status
-
-    def send(self, sign: signal.Signals) -> None:
-        if self._process is not None and self._process.poll() is None:
-            self._process.send_signal(sign)
-
     def kill(self, timeout_seconds: float) -> None:
         """Kill the child and stop tracking it. A child blocked on a hung drive exits only when the drive responds."""
-        if self._process is not None:
-            self._process.kill()
-            with contextlib.suppress(subprocess.TimeoutExpired):
-                self._process.wait(timeout_seconds)
-            self._forget_process()
+        self._stop([(signal.SIGKILL, timeout_seconds)])
+
+    def _exit_status(self, process: ProcessHandle) -> int | None:
+        """Return the exit status, or None while the process runs.
+
+        A process cannot be reaped while one of its threads waits in the kernel for a drive that hangs. It runs no code
+        any more once its main thread has ended, so it counts as exited and is reaped later.
+        """
+        if (status := process.poll()) is not None:
+            return status
+        if (status := zombie_status(process.pid)) is None:
+            return None
+        try:
+            return process.wait(_THREAD_EXIT_SECONDS)
+        except subprocess.TimeoutExpired:
+            return status
 
     def _forget_process(self) -> None:
-        process, self._process = self._process, None
+        process, self._process, self.ready = self._process, None, False
         if isinstance(process, _AdoptedProcess) and process.poll() is None:  # It is blocked on a hung drive.
             threading.Thread(target=_reap, args=(process.pid,), name="reap-child", daemon=True).start()
         if self._start_fd is not None:
@@ -189,19 +170,3 @@ class ChildProcess:
 def _reap(pid: int) -> None:
     with contextlib.suppress(ChildProcessError):
         os.waitpid(pid, 0)
-
-
-def _exit_status(process: subprocess.Popen[bytes] | _AdoptedProcess) -> int | None:
-    """Return the exit status, or None while the process runs.
-
-    A process cannot be reaped while one of its threads waits in the kernel for a drive that hangs. It runs no code
-    any more once its main thread has ended, so it counts as exited and is reaped later.
-    """
-    if (status := process.poll()) is not None:
-        return status
-    if (status := zombie_status(process.pid)) is None:
-        return None
-    try:
-        return process.wait(_THREAD_EXIT_SECONDS)
-    except subprocess.TimeoutExpired:
-        return status
