@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import json
 import logging
-import threading
 import time
 from datetime import datetime
 from typing import Any
@@ -29,6 +28,7 @@ from control.services.origin import AuditOrigin
 from control.services.topology import cluster_members
 from control.services.topology.cluster_members import MemberDetails
 from dataplane.errors import AccessDenied, DomainError
+from dataplane.runtime.periodic_thread import PeriodicThread, RunOutcome
 
 logger = logging.getLogger("anvil_durability.cluster.agent")
 
@@ -53,7 +53,14 @@ class MemberAgent:
         self._settled: object = None
         """The state of the database and the files before the last round that left nothing to do."""
         self._server: EnrollmentServer | None = None
-        self._stopping = threading.Event()
+        self._thread = PeriodicThread(
+            "member-agent",
+            self._round,
+            _ROUND_SECONDS,
+            logger=logger,
+            failure_message="Cannot update the cluster membership",
+            on_stop=connections.close_all,
+        )
 
     def start(self) -> None:
         """Register the member and start the threads. Raises `ClusterError`, OSError or a database error."""
@@ -71,10 +78,10 @@ class MemberAgent:
             raise ClusterError(
                 f"Cannot bind the enrollment port {format_endpoint(endpoint)}: {error.strerror}. Free that port."
             ) from error
-        threading.Thread(target=self._run, name="member-agent", daemon=True).start()
+        self._thread.start(immediately=True)
 
     def stop(self) -> None:
-        self._stopping.set()
+        self._thread.stop()
         if self._server is not None:
             self._server.stop()
             self._server = None
@@ -114,15 +121,6 @@ class MemberAgent:
             logger.error("Cannot update the cluster secret", extra={"reason": str(error)})
             return False
 
-    def _run(self) -> None:
-        while not self._stopping.is_set():
-            try:
-                self._round()
-            except Exception:  # The next round may succeed, and nothing else renews the certificate.
-                logger.exception("Cannot update the cluster membership")
-            self._stopping.wait(_ROUND_SECONDS)
-        connections.close_all()
-
     def _follow_database(self) -> dict[str, Any]:
         """Reconcile the files with the database, unless neither has changed. Return the description of the members."""
         state = _current_snapshot(), self._file_versions(), DatabaseState.load(self._layout).hosts
@@ -140,14 +138,14 @@ class MemberAgent:
                 versions[path.name] = found.st_ino, found.st_size, found.st_ctime_ns
         return versions
 
-    def _round(self) -> None:
+    def _round(self) -> RunOutcome:
         try:
             members = self._follow_database()
         except Error:
             members = None  # The database may have moved to nodes that only the other members know.
             connections.close_all()
-        if self._stopping.is_set():
-            return
+        if self._thread.is_stopping:
+            return RunOutcome.SKIPPED
         if members is not None:
             renewal.update_members(self._layout, members)
         is_due = renewal.needs_renewal(self._files, require_membership(self._layout))
@@ -158,9 +156,12 @@ class MemberAgent:
                 renewal.refresh(self._layout, self._revision or 0)
             except MemberRemoved as error:
                 logger.error("The other nodes refuse this one: stop it", extra={"reason": str(error)})
+                return RunOutcome.FAILED
             except ClusterError as error:
                 if is_due:
                     logger.warning("Cannot renew the cluster certificate", extra={"reason": str(error)})
+                    return RunOutcome.FAILED
+        return RunOutcome.FAILED if members is None else RunOutcome.DONE
 
     def _follow_certificates(self) -> None:
         """Report this member's certificate, and read the removed members and the progress of a rotation."""
@@ -185,7 +186,7 @@ class MemberAgent:
         # A node that was mistaken for lost may be the primary or a needed voter, so it first hands over its role.
         exempt = [name, *(host.name for host in DatabaseState.load(self._layout).hosts)]
         with files_lock(self._files):
-            if not self._stopping.is_set():
+            if not self._thread.is_stopping:
                 Revocations(removed, [row.public_key for row in active]).without(exempt).save(self._files)
 
 

@@ -21,6 +21,7 @@ from anvil_durability.drive_calls import (
 from anvil_durability.node_state.node_files import read_all_files, refresh_files
 from anvil_durability.node_state.replicas import NodeStateReplicas, SplitBrainError
 from anvil_durability.storage_layout import StorageLayout
+from dataplane.runtime.periodic_thread import PeriodicThread, RunOutcome
 
 logger = logging.getLogger("anvil_durability.node_state.monitor")
 
@@ -55,15 +56,22 @@ class NodeStateMonitor:
         self._probe: DriveCall[None] | None = None
         self._failed_rounds = 0
         self._hung_rounds = 0
-        self._stopping = threading.Event()
+        self._rounds = 0
+        self._thread = PeriodicThread(
+            "state-watch",
+            self._round,
+            _ROUND_SECONDS,
+            logger=logger,
+            failure_message="Cannot update the node's state on its stores",
+        )
         replicas.share(self._files, START_TIMEOUT_SECONDS)
 
     def start(self) -> None:
         if len(self._replicas.record.stores) > 1:
-            threading.Thread(target=self._run, name="state-watch", daemon=True).start()
+            self._thread.start()
 
     def stop(self) -> None:
-        self._stopping.set()
+        self._thread.stop()
 
     def share_changed_files(self) -> None:
         """Distribute new shares if the node's files have changed. Raises OSError if the primary store fails."""
@@ -73,21 +81,13 @@ class NodeStateMonitor:
                 self._files = files
                 self._replicas.share(files)
 
-    def _run(self) -> None:
-        rounds = 0
-        while not self._stopping.wait(_ROUND_SECONDS):
-            rounds += 1
-            try:
-                self._round(probe=rounds % _PROBE_EVERY_ROUNDS == 0)
-            except Exception:  # The next round may succeed, and nothing else monitors the primary store.
-                logger.exception("Cannot update the node's state on its stores")
-
-    def _round(self, *, probe: bool) -> None:
-        fault = self._primary_fault(probe=probe)
+    def _round(self) -> RunOutcome:
+        self._rounds += 1
+        fault = self._primary_fault(probe=self._rounds % _PROBE_EVERY_ROUNDS == 0)
         self._hung_rounds = self._hung_rounds + 1 if isinstance(fault, DriveTimeout) else 0
         self._failed_rounds = self._failed_rounds + 1 if fault and not self._hung_rounds else 0
-        if self._stopping.is_set():
-            return
+        if self._thread.is_stopping:
+            return RunOutcome.SKIPPED
         diverged = [path for path, error in self._replicas.faults.items() if isinstance(error, SplitBrainError)]
         if diverged and self.has_database:
             self._on_failure(f"The store {diverged[0]} has run the database without the other stores.")
@@ -96,6 +96,7 @@ class NodeStateMonitor:
             if self._probe is not None:
                 self._probe.outcome(0)  # Abandon the probe, so that nothing waits for this drive again.
             self._on_failure(f"The primary store {self._layout.root} has failed: {describe_os_error(fault)}.")
+        return RunOutcome.DONE if fault is None else RunOutcome.FAILED
 
     def _primary_fault(self, *, probe: bool) -> OSError | None:
         try:

@@ -13,7 +13,7 @@ import os
 import platform
 import shutil
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple, get_args
 
@@ -21,6 +21,7 @@ from anvil_durability.databases.mirrors.status import DatabaseStatus, MirrorStat
 from anvil_site import __version__
 from anvil_site.observability.process_statistics import age_seconds, node_processes
 from anvil_site.observability.usage_table import MAX_BUCKETS, MAX_TENANTS, OTHERS, read_table
+from dataplane.runtime.run_counts import read_run_counts
 
 if TYPE_CHECKING:
     from prometheus_client.metrics_core import Metric
@@ -200,6 +201,7 @@ class MetricsRenderer:
                 certificate=certificate,
             )
         )
+        self._supervisor_pid = supervisor_pid
         self._lock = asyncio.Lock()
         self._page = b""
         self._rendered_at = float("-inf")
@@ -212,7 +214,7 @@ class MetricsRenderer:
             return self._page
 
     def collect(self) -> Iterator[Metric]:
-        for family in self._registry.collect():
+        for family in _with_supervisor_runs(self._registry.collect(), self._supervisor_pid):
             if family.type == "gauge":  # See `metrics.ENDED`.
                 family.samples = [sample for sample in family.samples if not math.isnan(sample.value)]
             yield family
@@ -222,6 +224,18 @@ class MetricsRenderer:
         from prometheus_client import generate_latest  # noqa: PLC0415
 
         return generate_latest(self)
+
+
+def _with_supervisor_runs(families: Iterable[Metric], supervisor_pid: int) -> Iterable[Metric]:
+    """Add the runs of the supervisor's periodic threads to those of the other processes' jobs."""
+    from dataplane.telemetry.metrics import JOB_RUNS  # noqa: PLC0415 - see `NodeMetric`
+
+    by_name = {family.name: family for family in families}
+    [empty] = JOB_RUNS.describe()
+    for (job, outcome), count in read_run_counts(supervisor_pid).items():
+        family = by_name.setdefault(empty.name, empty)
+        family.add_sample(f"{family.name}_total", {"job": job, "outcome": outcome}, count)
+    return by_name.values()
 
 
 _BY_NAME = {metric.name: metric for metric in NODE_METRICS}

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import logging
-import threading
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 from typing import Final
 
 from django.db import InterfaceError, InternalError, OperationalError, connections
 
 from control.models import AdminUser, AuditEntry, Credential
+from dataplane.runtime.periodic_thread import PeriodicThread, RunOutcome
+from dataplane.telemetry import metrics
 from dataplane.telemetry.auth_events import AUTH_EVENTS, AuthEvent, AuthEventQueue
 
 logger = logging.getLogger("control.services.auth_event_writer")
@@ -32,41 +34,51 @@ class AuthEventWriter:
         self._queue = queue
         self._unwritten: list[AuthEvent] = []
         self._prune_at: dict[str, float] = {}
+        self._is_failing = False
 
     @contextmanager
     def running(self) -> Iterator[None]:
-        """Write events in a daemon thread, which cannot hold up a shutdown if the database does not respond."""
-        stop = threading.Event()
-        thread = threading.Thread(target=self._run, args=(stop,), name="audit-writer", daemon=True)
+        """Write events in the background, and once more when the block ends."""
+        thread = PeriodicThread(
+            "audit-writer",
+            self._round,
+            _FLUSH_SECONDS,
+            logger=logger,
+            failure_message="Cannot write sign-ins to the audit trail",
+            on_stop=partial(self._round, final=True),
+            count=lambda job, outcome: metrics.JOB_RUNS.labels(job, outcome).inc(),
+        )
         thread.start()
         try:
             yield
         finally:
-            stop.set()
-            thread.join(_STOP_SECONDS)
+            thread.stop(_STOP_SECONDS)
 
-    def flush(self, *, final: bool = False) -> None:
-        """Write the queued events. After a database error, the next call writes them."""
+    def flush(self, *, final: bool = False) -> bool:
+        """Write the queued events, and return whether there were any. After a database error, the next call retries."""
+        had_events = bool(self._unwritten)
         self._write()
         self._unwritten = self._queue.drain(final=final)
+        had_events |= bool(self._unwritten)
         self._write()
+        return had_events
 
-    def _run(self, stop: threading.Event) -> None:
-        is_last = is_failing = False
-        while not is_last:
-            is_last = stop.wait(_FLUSH_SECONDS)
-            try:
-                self.flush(final=is_last)
-                is_failing = False
-            except (OperationalError, InterfaceError, InternalError) as error:  # A standby raises the last of these.
-                if not is_failing:
-                    logger.warning("Sign-ins will be audited when the database is writable again: %s", error)
-                is_failing = True
-            except Exception:
-                logger.exception("%d sign-ins could not be written to the audit trail", len(self._unwritten))
-                self._unwritten = []
-            finally:
-                connections.close_all()
+    def _round(self, *, final: bool = False) -> RunOutcome:
+        try:
+            had_events = self.flush(final=final)
+        except (OperationalError, InterfaceError, InternalError) as error:  # A standby raises the last of these.
+            if not self._is_failing:
+                logger.warning("Sign-ins will be audited when the database is writable again: %s", error)
+            self._is_failing = True
+            return RunOutcome.FAILED
+        except Exception:
+            logger.exception("%d sign-ins could not be written to the audit trail", len(self._unwritten))
+            self._unwritten = []
+            return RunOutcome.FAILED
+        finally:
+            connections.close_all()
+        self._is_failing = False
+        return RunOutcome.DONE if had_events else RunOutcome.SKIPPED
 
     def _write(self) -> None:
         events = self._unwritten

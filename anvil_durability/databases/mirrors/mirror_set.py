@@ -30,6 +30,7 @@ from anvil_durability.storage_layout import StorageLayout
 from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.drive_thread import start_drive_call
 from dataplane.runtime.failpoints import hit
+from dataplane.runtime.periodic_thread import PeriodicThread, RunOutcome
 
 logger = logging.getLogger("anvil_durability.databases.mirrors.mirror_set")
 
@@ -115,9 +116,15 @@ class MirrorSet:
         self._needed_bytes = 0
         self._size = 0, float("-inf")
         self._published: DatabaseStatus | None = None
-        self._stopping = threading.Event()
         self._complete = threading.Event()
-        self._thread = threading.Thread(target=self._run, name="mirrors", daemon=True)
+        self._thread = PeriodicThread(
+            "mirrors",
+            self._round,
+            0.0,  # The first round starts at once, and each round sets the next interval.
+            logger=logger,
+            failure_message="Supervision of the database's mirrors failed",
+            on_stop=self._close,
+        )
 
     def start(self) -> None:
         self._thread.start()
@@ -145,28 +152,29 @@ class MirrorSet:
 
     def stop(self) -> None:
         """End the thread and with it the receivers. A thread that is stuck on a hung drive is abandoned."""
-        self._stopping.set()
+        self._thread.stop()
         self.cancel_backups()
-        if self._thread.is_alive():
-            self._thread.join(3.0)
+        self._thread.stop(wait_seconds=3.0)
         for mirror in tuple(self._mirrors):
             mirror.kill_receiver()
 
-    def _run(self) -> None:
-        pause = 0.0
-        while not self._stopping.wait(pause):
-            try:
-                self._tick(pause)
-            except psycopg.Error as error:  # The server is restarting, so nothing is being committed.
-                self._check.note_error(error)
-            except OSError as error:
-                logger.warning("Cannot update the database's mirrors", extra={"reason": describe_os_error(error)})
-                self._fail_if_drive_full(error)
-            except Exception:  # Commits would wait forever if this thread ended.
-                logger.exception("Supervision of the database's mirrors failed")
-            self._report()
+    def _round(self) -> RunOutcome:
+        try:
+            self._tick(self._thread.interval_seconds)
+        except psycopg.Error as error:  # The server is restarting, so nothing is being committed.
+            self._check.note_error(error)
+            return RunOutcome.FAILED
+        except OSError as error:
+            logger.warning("Cannot update the database's mirrors", extra={"reason": describe_os_error(error)})
+            self._fail_if_drive_full(error)
+            return RunOutcome.FAILED
+        finally:
             is_busy = any(mirror.is_starting for mirror in self._mirrors)
-            pause = _BUSY_TICK_SECONDS if is_busy else _TICK_SECONDS
+            self._thread.interval_seconds = _BUSY_TICK_SECONDS if is_busy else _TICK_SECONDS
+            self._report()
+        return RunOutcome.DONE
+
+    def _close(self) -> None:
         for mirror in self._mirrors:
             mirror.close()
         self._primary.close()

@@ -6,11 +6,10 @@ All other members are *replicated*. The node record holds the mode, so a change 
 
 from __future__ import annotations
 
-import contextlib
 import dataclasses
 import logging
 import socket
-import threading
+from functools import partial
 from pathlib import Path
 
 from anvil_durability.cluster.addresses import format_endpoint
@@ -35,6 +34,7 @@ from anvil_site.node.cluster.member_stores import is_replicated
 from anvil_site.node.drives.reserved_space import max_wal_size, reserved_bytes
 from anvil_site.node.state.node_storage import NodeStorage, StorageFailure
 from dataplane.runtime.failpoints import hit
+from dataplane.runtime.periodic_thread import PeriodicThread, RunOutcome
 
 logger = logging.getLogger("anvil_site.node.state.member_storage")
 
@@ -55,8 +55,7 @@ class MemberStorage(NodeStorage):
     membership: MembershipRecord
     _agent: AgentProcess | None = None
     _listener: socket.socket | None = None
-    _closing: threading.Event | None = None
-    _watcher: threading.Thread | None = None
+    _watcher: PeriodicThread | None = None
     _has_partner = False
     """Whether another database node is waiting to replicate the standalone database."""
 
@@ -80,11 +79,7 @@ class MemberStorage(NodeStorage):
         make_private_directory(self.layout.run)
         _remove_status(self.layout.root)
         self._spawn_agent()
-        self._closing = threading.Event()
-        self._watcher = threading.Thread(
-            target=self._watch_peers, args=(self._closing,), name="database-peers", daemon=True
-        )
-        self._watcher.start()
+        self._start_watcher()
 
     def replicate_if_possible(self) -> None:
         """Hand the standalone database to Patroni once a second database node runs. Raises OSError."""
@@ -164,36 +159,46 @@ class MemberStorage(NodeStorage):
         )
 
     def _stop_agent(self, *, gracefully: bool) -> None:
-        if self._closing is not None and self._watcher is not None:
-            self._closing.set()
-            self._watcher.join(_STOP_MIRRORS_SECONDS)  # A base backup would delay the shutdown of the server.
+        if self._watcher is not None:
+            self._watcher.stop(_STOP_MIRRORS_SECONDS)  # A base backup would delay the shutdown of the server.
         if self._agent is not None:
             self._agent.stop(gracefully=gracefully)
             call_on_drives([self.layout.root], _remove_status)
         if self._listener is not None:
             self._listener.close()
 
-    def _watch_peers(self, closing: threading.Event) -> None:
-        """Watch for a second database node, and keep a replicated database mirrored."""
+    def _start_watcher(self) -> None:
         assert self._replicas is not None
         placement = dataclasses.replace(self._placement, is_replicated=True)
         upkeep = dataclasses.replace(self._maintenance_settings(), placement=placement, on_damage=None)
         mirrors = NodeMirrors(
             self.layout, {store.path: store.store_id for store in self.stores}, self._replicas, upkeep
         )
-        while not closing.wait(_WATCH_SECONDS):
-            status = read_cluster_database_status(self.layout)
-            roles = {each.name: each.role for each in status.members} if status is not None and status.primary else {}
-            self._has_partner = "starting" in roles.values()
-            if self.database is not None:
-                continue
-            role = roles.get(self.membership.node.name)
-            # Such errors come from the primary store, whose monitor reports them.
-            with contextlib.suppress(OSError, StorageError, ClusterError):
-                mirrors.update(is_replicating=role in ("primary", "standby"))
-                if role is None and status and status.tolerated_failures and not self.layout.control_file.exists():
-                    mirrors.delete()
-        mirrors.stop()
+        self._watcher = PeriodicThread(
+            "database-peers",
+            partial(self._watch_peers, mirrors),
+            _WATCH_SECONDS,
+            logger=logger,
+            failure_message="Cannot follow the state of the database nodes",
+            on_stop=mirrors.stop,
+        )
+        self._watcher.start()
+
+    def _watch_peers(self, mirrors: NodeMirrors) -> RunOutcome:
+        """Look for a second database node, and keep a replicated database mirrored."""
+        status = read_cluster_database_status(self.layout)
+        roles = {each.name: each.role for each in status.members} if status is not None and status.primary else {}
+        self._has_partner = "starting" in roles.values()
+        if self.database is not None:
+            return RunOutcome.DONE
+        role = roles.get(self.membership.node.name)
+        try:
+            mirrors.update(is_replicating=role in ("primary", "standby"))
+            if role is None and status and status.tolerated_failures and not self.layout.control_file.exists():
+                mirrors.delete()
+        except (OSError, StorageError, ClusterError):  # They come from the primary store, whose monitor reports them.
+            return RunOutcome.FAILED
+        return RunOutcome.DONE
 
 
 def _step(layout: StorageLayout) -> PendingStep:

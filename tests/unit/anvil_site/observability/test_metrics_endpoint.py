@@ -44,6 +44,20 @@ async def count():
     metrics.S3_RECEIVED_BYTES.inc(4)
 asyncio.run(count())
 """
+RUN_THREAD = """
+import logging, threading
+from dataplane.runtime.periodic_thread import PeriodicThread, RunOutcome
+from dataplane.telemetry import metrics
+metrics.JOB_RUNS.labels("in-a-worker", "done").inc()
+outcomes, ended = ["done", "raises ValueError", "skipped", "failed", "done"], threading.Event()
+def run():
+    if len(outcomes) == 1:
+        thread.stop()
+    return RunOutcome(outcomes.pop(0))
+thread = PeriodicThread("probe", run, 0.0, logger=logging.getLogger(), failure_message="Failed", on_stop=ended.set)
+thread.start()
+assert ended.wait(20)
+"""
 SCRAPE = """
 import asyncio, os, sys
 from pathlib import Path
@@ -88,6 +102,16 @@ def test_metrics_of_a_busy_process_are_fully_flushed(tmp_path: Path) -> None:
     assert "anvil_s3_ttfb_seconds_sum 1.5" in page
     assert 'anvil_s3_ttfb_seconds_bucket{le="0.5"} 0.0' in page
     assert 'anvil_s3_ttfb_seconds_bucket{le="1.0"} 2.0' in page
+
+
+def test_a_periodic_thread_survives_an_exception_and_is_counted_with_other_jobs(tmp_path: Path) -> None:
+    page = run(RUN_THREAD + SCRAPE, tmp_path)
+    assert sorted(line for line in page.splitlines() if line.startswith("anvil_job_runs_total")) == [
+        'anvil_job_runs_total{job="in-a-worker",outcome="done"} 1.0',
+        'anvil_job_runs_total{job="probe",outcome="done"} 2.0',
+        'anvil_job_runs_total{job="probe",outcome="failed"} 2.0',
+    ]
+    assert page.count("# TYPE anvil_job_runs_total counter") == 1
 
 
 def test_gauges_of_a_dead_process_no_longer_count(tmp_path: Path) -> None:
