@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
+import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -70,6 +71,10 @@ def test_a_single_node_becomes_a_cluster_and_a_member_survives_losing_its_primar
     second.wait_until_ready()
     assert s3_client(second.port, credentials).get_object(Bucket="photos", Key="before")["Body"].read() == body
     wait_until(second.tolerates_a_failure, "the database is replicated again", READY_SECONDS, 0.5)
+    with urllib.request.urlopen(f"http://127.0.0.1:{second.port}/metrics", timeout=30) as response:
+        page = response.read().decode()
+    for job in ("member-agent", "state-watch", "database-peers"):
+        assert f'anvil_job_runs_total{{job="{job}",outcome="done"}}' in page
 
     token = second.run("cluster", "token").stdout.strip()
     first.stop()
