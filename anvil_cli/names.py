@@ -6,7 +6,6 @@ are rejected instead of silently renamed, so that two objects never map to the s
 
 from __future__ import annotations
 
-import posixpath
 import unicodedata
 from typing import Final
 
@@ -54,15 +53,6 @@ def validate_key(name: str) -> str:
             f"{escape_unprintable(name)} would be a key of {size} bytes; at most {MAX_KEY_BYTES} are allowed"
         )
     return name
-
-
-def as_path(key: str) -> str:
-    """Return the key under which a store that treats keys as paths would keep the object."""
-    if "\\" not in key and "//" not in f"/{key}" and "/." not in f"/{key}":
-        return key
-    slashed = key.replace("\\", "/")
-    path = posixpath.normpath(f"/{slashed}").lstrip("/")
-    return f"{path}/" if path and slashed.endswith("/") else path
 
 
 def unicode_variants(key: str) -> list[str]:

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from anvil.s3.client import as_path
 from anvil.s3.connection import BufferedResponse
 from anvil.s3.errors import CommandFailed, FatalError, NotFoundError, S3ResponseError, UsageError
 from anvil.s3.protocol import LINK_HEADER
-from anvil_cli.names import as_path, escape_unprintable
+from anvil_cli.names import escape_unprintable
 from anvil_cli.s3.locations import RemoteLocation
 from anvil_cli.session import CommandSession
 

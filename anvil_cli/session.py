@@ -8,13 +8,13 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from anvil.s3.client import S3Client, StoredObject
 from anvil.s3.connection import S3Connection
 from anvil.s3.endpoints import Endpoint, endpoint_from_environment, read_aliases
 from anvil.s3.errors import CommandFailed, UsageError
 from anvil_cli.names import escape_unprintable, unicode_variants
 from anvil_cli.output import CommandOutput
 from anvil_cli.patterns import NameFilter
-from anvil_cli.s3.client import S3Client, StoredObject
 from anvil_cli.s3.locations import (
     ENVIRONMENT_ALIAS,
     LocalLocation,

@@ -7,10 +7,10 @@ from collections.abc import Iterable, Iterator, Mapping
 from itertools import islice
 from typing import Final, TypeVar
 
+from anvil.s3.client import ObjectPath, S3Client
 from anvil.s3.errors import CommandFailed, FatalError, S3ResponseError
 from anvil_cli.names import escape_unprintable
 from anvil_cli.output import CommandOutput
-from anvil_cli.s3.client import ObjectPath, S3Client
 from anvil_cli.s3.locations import RemoteLocation
 from anvil_cli.session import CommandSession
 from anvil_cli.transfers.local_files import file_version

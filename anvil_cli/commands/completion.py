@@ -82,8 +82,8 @@ def completion_script(shell: str, others: Completions) -> str:
 
 def places(word: str, environment: Mapping[str, str]) -> Iterator[str]:
     """Yield the buckets, folders and objects that start with `word`."""
+    from anvil.s3.client import ListedPrefix  # noqa: PLC0415
     from anvil_cli.output import CommandOutput  # noqa: PLC0415 - the scripts need none of it
-    from anvil_cli.s3.client import ListedPrefix  # noqa: PLC0415
     from anvil_cli.session import CommandSession  # noqa: PLC0415
 
     with closing(CommandSession(environment, CommandOutput(as_json=False), 1)) as session:

@@ -7,13 +7,13 @@ from dataclasses import replace
 from pathlib import Path
 from urllib.parse import unquote
 
+from anvil.s3.client import object_from_headers
 from anvil.s3.connection import BufferedResponse
 from anvil.s3.errors import FatalError, S3ResponseError
+from anvil.s3.part_plan import PartRange, plan_parts
 from anvil.s3.protocol import LINK_HEADER
 from anvil_cli.s3 import checksums
-from anvil_cli.s3.client import object_from_headers
 from anvil_cli.s3.locations import LocalLocation, Location
-from anvil_cli.s3.part_plan import PartRange, plan_parts
 from anvil_cli.session import CommandSession
 from anvil_cli.transfers.download import full_object_checksum, is_md5
 from anvil_cli.transfers.fingerprints import read_blocks

@@ -13,13 +13,13 @@ from functools import lru_cache, partial
 from pathlib import Path
 from typing import Final
 
+from anvil.s3.client import StoredObject, as_path
 from anvil.s3.connection import BufferedResponse
 from anvil.s3.errors import CommandFailed, FatalError, NotFoundError, S3ResponseError, UsageError
 from anvil.s3.protocol import LINK_HEADER
 from anvil_cli.commands.batch_delete import remove_object
-from anvil_cli.names import as_path, escape_unprintable, validate_key
+from anvil_cli.names import escape_unprintable, validate_key
 from anvil_cli.overlap import refuse_overlap, refuse_same_object, version_headers
-from anvil_cli.s3.client import StoredObject
 from anvil_cli.s3.locations import LocalLocation, Location, RemoteLocation
 from anvil_cli.session import CommandSession
 from anvil_cli.transfers.local_files import DownloadFolder, sync_to_disk

@@ -9,13 +9,13 @@ from collections.abc import Iterator
 from datetime import datetime
 from itertools import chain
 
+from anvil.s3.client import ListedPrefix, StoredObject
 from anvil.s3.errors import CommandFailed, UsageError
 from anvil.s3.protocol import Version
 from anvil_cli.commands.content_compare import ComparisonSide, resolve_link, same_content
 from anvil_cli.names import escape_unprintable
 from anvil_cli.output import iso_time, readable_size
 from anvil_cli.patterns import NameFilter, matches_file_name
-from anvil_cli.s3.client import ListedPrefix, StoredObject
 from anvil_cli.s3.locations import RemoteLocation
 from anvil_cli.s3.past import folder_at, require_history, versions_at
 from anvil_cli.session import CommandSession

@@ -13,6 +13,7 @@ from functools import partial
 from itertools import chain
 from typing import IO, Any, Final
 
+from anvil.s3.client import BucketConnection
 from anvil.s3.errors import CommandFailed, FatalError, S3ResponseError, UsageError
 from anvil.s3.protocol import Version
 from anvil.s3.table_folders import TableFolders
@@ -30,7 +31,6 @@ from anvil_cli.commands.pattern_checks import refuse_misplaced_patterns
 from anvil_cli.names import escape_unprintable
 from anvil_cli.output import counted, readable_size
 from anvil_cli.patterns import NameFilter
-from anvil_cli.s3.client import BucketConnection
 from anvil_cli.session import CommandSession
 
 _SHOWN_CHANGES: Final = 20

@@ -6,6 +6,7 @@ from argparse import Namespace
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
 
+from anvil.s3.client import BucketConnection
 from anvil.s3.errors import FatalError, S3ResponseError
 from anvil.s3.folder_usage import (
     START,
@@ -21,7 +22,6 @@ from anvil.s3.protocol import USAGE_FIELDS
 from anvil_cli.names import escape_unprintable
 from anvil_cli.output import counted, readable_size
 from anvil_cli.patterns import NameFilter
-from anvil_cli.s3.client import BucketConnection
 from anvil_cli.s3.locations import RemoteLocation
 from anvil_cli.session import CommandSession
 

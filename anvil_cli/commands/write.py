@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from functools import partial
 from itertools import chain
 
+from anvil.s3.client import DELETE_BATCH_SIZE
 from anvil.s3.errors import CommandFailed, UsageError
 from anvil_cli.commands.batch_delete import batches, remove_objects
 from anvil_cli.commands.copier import Copier, TransferTask
@@ -15,7 +16,6 @@ from anvil_cli.commands.pattern_checks import refuse_misplaced_patterns
 from anvil_cli.commands.sync import FolderSync
 from anvil_cli.names import escape_unprintable, unicode_variants
 from anvil_cli.patterns import NameFilter
-from anvil_cli.s3.client import DELETE_BATCH_SIZE
 from anvil_cli.s3.locations import STREAM, RemoteLocation
 from anvil_cli.session import CommandSession
 

@@ -6,6 +6,7 @@ from collections import Counter
 from dataclasses import replace
 from typing import Final
 
+from anvil.s3.client import ObjectPath
 from anvil.s3.errors import UsageError
 from anvil_cli.minio_import.identity_sync import IdentitySync
 from anvil_cli.minio_import.journal import MigrationJournal, open_migration_journal
@@ -14,7 +15,6 @@ from anvil_cli.minio_import.target import IdentityTarget
 from anvil_cli.minio_volume.source import MinioVolume
 from anvil_cli.names import escape_unprintable
 from anvil_cli.output import CommandOutput
-from anvil_cli.s3.client import ObjectPath
 from anvil_cli.s3_import.buckets import SKIPPABLE_SETTINGS, import_bucket, report_deleted_buckets
 from anvil_cli.s3_import.context import ImportOptions
 from anvil_cli.s3_import.journal import journal_folder

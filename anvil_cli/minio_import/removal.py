@@ -10,6 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
+from anvil.s3.client import ObjectPath
 from anvil.s3.errors import CommandFailed, FatalError
 from anvil_cli.minio_import.journal import MigrationJournal, open_migration_journal
 from anvil_cli.minio_import.source import VolumeIdentities
@@ -18,7 +19,6 @@ from anvil_cli.minio_volume.drives import VolumeDrives
 from anvil_cli.minio_volume.layout import bucket_directories
 from anvil_cli.minio_volume.source import MinioVolume
 from anvil_cli.output import CommandOutput, counted
-from anvil_cli.s3.client import ObjectPath
 from anvil_cli.s3_import.journal import ImportJournal, journal_folder, journal_paths, open_journal
 from anvil_cli.s3_import.listing import ImportListingEntry, list_versions, source_versions
 from anvil_cli.s3_import.minio_admin import MinioAdminClient

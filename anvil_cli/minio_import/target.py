@@ -8,6 +8,7 @@ from dataclasses import replace
 from functools import cached_property
 from typing import Any, Final
 
+from anvil.s3.client import S3Client
 from anvil.s3.connection import S3Connection
 from anvil.s3.errors import FatalError, NotFoundError, S3ResponseError
 from anvil.s3.request_signing import Credential
@@ -27,7 +28,6 @@ from anvil_cli.minio_import.entities import (
     linked,
     status_field,
 )
-from anvil_cli.s3.client import S3Client
 from anvil_cli.s3_import.minio_admin import MinioAdminClient
 
 _NO_EXPIRATION: Final = "1970-01-01T00:00:00Z"

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import jwt
 
+from anvil.s3.client import ObjectPath
 from anvil_cli.minio_volume.activity import SYSTEM_DIRECTORY
 from anvil_cli.minio_volume.content import VolumeObject
 from anvil_cli.minio_volume.errors import UnreadableData, parsing, require
@@ -16,7 +17,6 @@ from anvil_cli.minio_volume.files import MAX_DOCUMENT_BYTES
 from anvil_cli.minio_volume.keys import MinioSecrets
 from anvil_cli.minio_volume.layout import Finding, Layout
 from anvil_cli.minio_volume.metadata import unpack
-from anvil_cli.s3.client import ObjectPath
 from dataplane.access.minio_admin import BUILT_IN_POLICIES
 
 _SETTINGS: Final = {

@@ -10,13 +10,13 @@ from email.utils import format_datetime
 from typing import Final
 from urllib.parse import parse_qsl
 
+from anvil.s3.client import ObjectPath
 from anvil_cli.minio_volume import encryption, s2
 from anvil_cli.minio_volume.errors import MOUNT_DRIVES, USE_MINIO, UnreadableData, parsing, require
 from anvil_cli.minio_volume.keys import MinioSecrets
 from anvil_cli.minio_volume.layout import ReadableVersion
 from anvil_cli.minio_volume.metadata import StoredPart
 from anvil_cli.minio_volume.streams import skip_bytes, split_varint
-from anvil_cli.s3.client import ObjectPath
 from anvil_cli.s3_import.attributes import VersionAttributes, unexpired_retention
 from anvil_cli.s3_import.encryption import KMS_KEY, SSE
 from anvil_cli.s3_import.object_headers import SourceChecksum

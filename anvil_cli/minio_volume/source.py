@@ -11,8 +11,10 @@ from http.client import HTTPMessage
 from itertools import accumulate
 from pathlib import Path
 
+from anvil.s3.client import ObjectPath
 from anvil.s3.connection import BufferedResponse
 from anvil.s3.errors import FatalError, NotFoundError
+from anvil.s3.part_plan import PartRange
 from anvil_cli.minio_volume.activity import last_activity
 from anvil_cli.minio_volume.configuration import VolumeConfiguration
 from anvil_cli.minio_volume.content import VolumeObject
@@ -22,8 +24,6 @@ from anvil_cli.minio_volume.errors import UnreadableData, parsing
 from anvil_cli.minio_volume.keys import MinioSecrets
 from anvil_cli.minio_volume.layout import Finding, FoundObject, Layout, ReadableVersion
 from anvil_cli.minio_volume.plain_layout import PlainLayout
-from anvil_cli.s3.client import ObjectPath
-from anvil_cli.s3.part_plan import PartRange
 from anvil_cli.s3_import.attributes import VersionAttributes
 from anvil_cli.s3_import.listing import ImportListingEntry
 from anvil_cli.s3_import.report import ImportOutcome, ImportReport

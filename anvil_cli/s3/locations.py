@@ -6,8 +6,8 @@ from collections.abc import Container
 from dataclasses import dataclass
 from typing import Final
 
+from anvil.s3.client import ObjectPath
 from anvil.s3.errors import UsageError
-from anvil_cli.s3.client import ObjectPath
 
 STREAM: Final = "-"
 ENVIRONMENT_ALIAS: Final = "s3"

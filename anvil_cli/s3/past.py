@@ -6,10 +6,10 @@ from collections.abc import Iterable, Iterator
 from datetime import datetime
 from itertools import groupby
 
+from anvil.s3.client import ListedPrefix, ObjectPath, S3Client
 from anvil.s3.errors import CommandFailed, S3ResponseError
 from anvil.s3.protocol import Version
 from anvil.s3.undo import histories, version_at
-from anvil_cli.s3.client import ListedPrefix, ObjectPath, S3Client
 
 
 def require_history(store: S3Client, bucket: str) -> None:

@@ -6,9 +6,9 @@ from dataclasses import replace
 from itertools import islice
 from typing import Final
 
+from anvil.s3.client import ObjectPath
 from anvil.s3.connection import S3Connection
 from anvil.s3.errors import CommandFailed, S3ResponseError
-from anvil_cli.s3.client import ObjectPath
 from anvil_cli.s3_import.context import ImportContext
 from anvil_cli.s3_import.documents import element, equivalent, read_xml, xml_text
 from anvil_cli.s3_import.journal import SettingRecord

@@ -8,8 +8,8 @@ from datetime import UTC, datetime
 from typing import Final
 from urllib.parse import quote, urlencode
 
+from anvil.s3.client import S3Client
 from anvil.s3.protocol import legal_hold_body, retention_body, tagging_body
-from anvil_cli.s3.client import S3Client
 from anvil_cli.s3_import.documents import DocumentSource, read_xml, write
 from anvil_cli.s3_import.listing import ImportListingEntry
 

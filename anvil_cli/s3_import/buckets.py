@@ -6,11 +6,11 @@ from datetime import UTC, datetime
 from functools import partial
 from typing import Final
 
+from anvil.s3.client import ObjectPath
 from anvil.s3.errors import CommandFailed, FatalError, S3ResponseError
 from anvil.s3.protocol import read_buckets
 from anvil_cli.names import escape_unprintable
 from anvil_cli.output import CommandOutput
-from anvil_cli.s3.client import ObjectPath
 from anvil_cli.s3_import import omissions
 from anvil_cli.s3_import.access import AccessSync
 from anvil_cli.s3_import.context import ImportContext, ImportOptions

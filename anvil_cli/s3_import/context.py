@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
-from anvil_cli.s3.client import ObjectPath
+from anvil.s3.client import ObjectPath
 from anvil_cli.s3_import.journal import ImportJournal
 from anvil_cli.s3_import.report import FindingRecorder, ImportReport
 from anvil_cli.s3_import.stores import ImportSource, S3Store

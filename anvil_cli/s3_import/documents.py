@@ -7,9 +7,9 @@ from collections.abc import Hashable, Mapping
 from typing import Final, Protocol
 from xml.etree.ElementTree import Element, SubElement, tostring
 
+from anvil.s3.client import S3Client
 from anvil.s3.errors import CommandFailed, MalformedResponse, S3ResponseError
 from anvil.s3.protocol import content_md5, read_document
-from anvil_cli.s3.client import S3Client
 
 _NO_OBJECT: Final = ("NoSuchBucket", "NoSuchKey", "NoSuchVersion")
 _NO_DOCUMENT: Final = ("NoSuchObjectLockConfiguration", "NotImplemented", "UnsupportedOperation")

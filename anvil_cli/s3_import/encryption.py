@@ -6,9 +6,9 @@ import threading
 from typing import Final
 from xml.etree.ElementTree import Element
 
+from anvil.s3.client import ObjectPath
 from anvil.s3.connection import BufferedResponse
 from anvil.s3.errors import S3ResponseError
-from anvil_cli.s3.client import ObjectPath
 from anvil_cli.s3_import.context import ImportContext
 from anvil_cli.s3_import.documents import element, read_xml, xml_text
 from anvil_cli.s3_import.report import ImportOutcome

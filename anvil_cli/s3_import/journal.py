@@ -19,8 +19,8 @@ from pathlib import Path
 from typing import Any, Final
 from urllib.parse import quote, unquote
 
+from anvil.s3.client import ObjectPath
 from anvil.s3.errors import FatalError
-from anvil_cli.s3.client import ObjectPath
 from anvil_cli.s3_import.attributes import VersionAttributes
 from anvil_cli.s3_import.listing import TICK, ImportListingEntry, SourceVersion
 from anvil_cli.s3_import.stores import ImportSource

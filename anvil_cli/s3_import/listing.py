@@ -9,7 +9,7 @@ from itertools import groupby
 from typing import Final
 
 from anvil.s3 import protocol
-from anvil_cli.s3.client import ObjectPath, S3Client
+from anvil.s3.client import ObjectPath, S3Client
 from dataplane.contracts.guards import ObservedVersion
 from dataplane.metadata.records.version_ids import can_preserve_id, derived_id, id_timestamp
 

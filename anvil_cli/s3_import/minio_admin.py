@@ -7,9 +7,9 @@ import json
 from collections.abc import Mapping
 from typing import Any, Final
 
+from anvil.s3.client import S3Client
 from anvil.s3.errors import CommandFailed, NotFoundError, UsageError
 from anvil.s3.request_signing import Credential
-from anvil_cli.s3.client import S3Client
 from dataplane.crypto.sealed_body import SealAlgorithm, open_body, seal_body
 
 _ALGORITHM: Final = SealAlgorithm.PBKDF2_AES_GCM

@@ -8,8 +8,8 @@ from datetime import datetime
 from typing import Final, TypeVar
 from xml.etree.ElementTree import Element
 
+from anvil.s3.client import ObjectPath
 from anvil.s3.errors import S3ResponseError
-from anvil_cli.s3.client import ObjectPath
 from anvil_cli.s3_import.context import ImportContext
 from anvil_cli.s3_import.documents import canonical, element, equivalent, parse, read_xml, write, xml_text
 from anvil_cli.s3_import.encryption import default_encryption_xml

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Protocol
 
+from anvil.s3.client import ObjectPath, S3Client
 from anvil.s3.connection import S3Connection
 from anvil.s3.errors import S3ResponseError
-from anvil_cli.s3.client import ObjectPath, S3Client
 from anvil_cli.s3_import.attributes import VersionAttributes, read_attributes
 from anvil_cli.s3_import.documents import read_text
 from anvil_cli.s3_import.listing import ImportListingEntry, list_versions

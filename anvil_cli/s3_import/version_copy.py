@@ -11,11 +11,11 @@ from functools import partial
 from itertools import takewhile
 from typing import Final
 
+from anvil.s3.client import UploadHandle, object_from_headers
 from anvil.s3.connection import Body, BufferedResponse
 from anvil.s3.errors import CommandFailed, FatalError, NotFoundError, S3ResponseError
+from anvil.s3.part_plan import plan_parts
 from anvil.s3.protocol import LINK_HEADER, StoredPart, content_md5
-from anvil_cli.s3.client import UploadHandle, object_from_headers
-from anvil_cli.s3.part_plan import plan_parts
 from anvil_cli.s3_import.attributes import VersionAttributes
 from anvil_cli.s3_import.context import ImportContext
 from anvil_cli.s3_import.encryption import SSE, EncryptionMapper, uses_kms

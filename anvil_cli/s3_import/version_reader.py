@@ -10,10 +10,10 @@ from dataclasses import dataclass
 from http.client import HTTPResponse
 from typing import Final, NamedTuple, Protocol
 
+from anvil.s3.client import S3Client
 from anvil.s3.connection import BufferedResponse
 from anvil.s3.errors import CommandFailed, FatalError, S3ResponseError
-from anvil_cli.s3.client import S3Client
-from anvil_cli.s3.part_plan import MAX_PARTS, PartRange
+from anvil.s3.part_plan import MAX_PARTS, PartRange
 from anvil_cli.s3_import.listing import ImportListingEntry
 from anvil_cli.s3_import.object_headers import SourceChecksum, checksum_of
 from anvil_cli.transfers.workers import TransferPool

@@ -15,11 +15,11 @@ from functools import partial
 from pathlib import Path
 from typing import BinaryIO, Final
 
+from anvil.s3.client import ObjectPath, S3Client, StoredObject
 from anvil.s3.connection import BufferedResponse
 from anvil.s3.errors import CommandFailed
+from anvil.s3.part_plan import SMALL_BYTES, PartRange, plan_parts
 from anvil_cli.s3 import checksums
-from anvil_cli.s3.client import ObjectPath, S3Client, StoredObject
-from anvil_cli.s3.part_plan import SMALL_BYTES, PartRange, plan_parts
 from anvil_cli.transfers.bodies import write_at, write_body
 from anvil_cli.transfers.fingerprints import read_blocks
 from anvil_cli.transfers.local_files import PARTIAL_PREFIX

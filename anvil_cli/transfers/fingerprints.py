@@ -8,9 +8,9 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from anvil.s3.errors import CommandFailed
+from anvil.s3.part_plan import PartRange
 from anvil.s3.routes import BLOCK_BYTES
 from anvil_cli.s3 import checksums
-from anvil_cli.s3.part_plan import PartRange
 
 _TIMESTAMP_GRANULARITY_SECONDS: Final = 2.0
 """Two writes this close together can leave the same timestamps; FAT's are the coarsest."""

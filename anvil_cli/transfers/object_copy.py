@@ -8,11 +8,11 @@ from dataclasses import dataclass
 from typing import Final
 from urllib.parse import quote, urlencode
 
+from anvil.s3.client import ObjectPath, S3Client, StoredObject, UploadHandle, decode_header
 from anvil.s3.connection import BufferedResponse
 from anvil.s3.errors import CommandFailed, FatalError, S3ResponseError
+from anvil.s3.part_plan import SMALL_BYTES, PartRange, plan_parts
 from anvil.s3.protocol import CONTENT_HEADERS, LINK_HEADER, MAX_COPY_BYTES, StoredPart
-from anvil_cli.s3.client import ObjectPath, S3Client, StoredObject, UploadHandle, decode_header
-from anvil_cli.s3.part_plan import SMALL_BYTES, PartRange, plan_parts
 from anvil_cli.transfers.download import Downloader, read_span
 from anvil_cli.transfers.upload import MULTIPART_HEADERS, ProgressCallback, Uploader, UploadResult
 

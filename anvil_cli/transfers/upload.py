@@ -15,11 +15,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import BinaryIO, Final, NamedTuple
 
+from anvil.s3.client import ObjectPath, S3Client, UploadHandle
 from anvil.s3.errors import CommandFailed, NotFoundError
+from anvil.s3.part_plan import MAX_OBJECT_BYTES, MAX_PARTS, SMALL_BYTES, PartRange, plan_parts
 from anvil.s3.protocol import StoredPart
 from anvil_cli.s3 import checksums
-from anvil_cli.s3.client import ObjectPath, S3Client, UploadHandle
-from anvil_cli.s3.part_plan import MAX_OBJECT_BYTES, MAX_PARTS, SMALL_BYTES, PartRange, plan_parts
 from anvil_cli.transfers.fingerprints import FileFingerprint, read_blocks
 from anvil_cli.transfers.locks import locked_file
 from anvil_cli.transfers.workers import TransferPool

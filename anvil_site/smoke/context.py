@@ -10,11 +10,11 @@ from typing import Any, Final
 
 from django.db.models.functions import Now
 
+from anvil.s3.client import DELETE_BATCH_SIZE, ObjectPath, S3Client
 from anvil.s3.connection import S3Connection
 from anvil.s3.endpoints import Endpoint
 from anvil.s3.errors import S3ResponseError
 from anvil.s3.request_signing import Credential
-from anvil_cli.s3.client import DELETE_BATCH_SIZE, ObjectPath, S3Client
 from anvil_site.smoke.runner import SmokeCheckFailed
 from anvil_site.smoke.signed_requests import call_vectors_api
 from control.deployment import get_deployment

@@ -9,8 +9,8 @@ from importlib.util import find_spec
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+from anvil.s3.client import ObjectPath
 from anvil.s3.errors import NotFoundError, S3ResponseError
-from anvil_cli.s3.client import ObjectPath
 from anvil_site.smoke.context import GROUP, SmokeContext
 from anvil_site.smoke.runner import NotConfigured, SmokeCheckFailed
 from anvil_site.smoke.signed_requests import put_in_signed_chunks

@@ -12,8 +12,8 @@ from typing import Any, Final
 
 from django.db.models.functions import Now
 
+from anvil.s3.client import ObjectPath, S3Client
 from anvil.s3.errors import NotFoundError, S3ResponseError
-from anvil_cli.s3.client import ObjectPath, S3Client
 from anvil_cli.s3.watch import WatchEvent, WatchRefused, follow_events
 from anvil_durability.backup.rows.snapshot import consistent_snapshot
 from anvil_durability.backup.rows.tables import tables_of

@@ -13,7 +13,7 @@ from http.client import HTTPResponse, IncompleteRead
 from statistics import median
 from typing import Final
 
-from anvil_cli.s3.client import ObjectPath, S3Client
+from anvil.s3.client import ObjectPath, S3Client
 from anvil_site.speedtest.results import Measurement
 
 MAX_OBJECTS: Final = 20_000

@@ -20,8 +20,8 @@ from typing import Any
 
 import pytest
 
-from anvil_cli.s3.client import S3Client
-from anvil_cli.s3.part_plan import SMALL_BYTES
+from anvil.s3.client import S3Client
+from anvil.s3.part_plan import SMALL_BYTES
 from anvil_cli.transfers import object_copy
 from tests.support.doubles.aws_s3 import aws_s3
 from tests.support.programs.other_stores import OtherStore, garage, minio, seaweedfs

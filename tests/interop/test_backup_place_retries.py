@@ -11,10 +11,10 @@ from contextlib import ExitStack
 import pytest
 
 from anvil.s3 import retries
+from anvil.s3.client import ObjectPath, S3Client
 from anvil.s3.connection import S3Connection
 from anvil.s3.endpoints import Endpoint
 from anvil.s3.request_signing import Credential
-from anvil_cli.s3.client import ObjectPath, S3Client
 from anvil_durability.backup.targets import s3 as s3_target
 from anvil_durability.backup.targets.base import BackupFailed, DamagedFile, read_file, write_file
 from anvil_durability.backup.targets.s3 import S3Target

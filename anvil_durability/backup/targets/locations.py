@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from pathlib import Path
 
+from anvil.s3.client import ObjectPath, S3Client
 from anvil.s3.connection import S3Connection
 from anvil.s3.endpoints import Endpoint, endpoint_from_environment, read_aliases
 from anvil.s3.errors import UsageError
 from anvil.s3.request_signing import Credential
-from anvil_cli.s3.client import ObjectPath, S3Client
 from anvil_cli.s3.locations import ENVIRONMENT_ALIAS, LocalLocation, parse_location
 from anvil_durability.backup.targets.base import BackupTarget, FolderTarget
 from anvil_durability.backup.targets.s3 import S3Target

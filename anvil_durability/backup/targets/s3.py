@@ -8,9 +8,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import Final
 
+from anvil.s3.client import ObjectPath, S3Client, UploadHandle
 from anvil.s3.errors import CommandFailed, NotFoundError, S3ResponseError
 from anvil.s3.protocol import StoredPart, content_md5, is_error_document, read_content_range
-from anvil_cli.s3.client import ObjectPath, S3Client, UploadHandle
 from anvil_durability.backup.targets.base import BackupFailed, DamagedFile, TargetEntry, TargetWriter
 
 PART_BYTES: Final = 16 << 20

@@ -7,8 +7,8 @@ from typing import Any
 
 from django.core.management.base import CommandError
 
+from anvil.s3.client import ObjectPath
 from anvil.s3.errors import EXIT_FAILURE, UsageError
-from anvil_cli.s3.client import ObjectPath
 from anvil_cli.s3_import.buckets import SKIPPABLE_SETTINGS, import_bucket, report_deleted_buckets
 from anvil_cli.s3_import.context import ImportOptions
 from anvil_cli.s3_import.stores import S3Store

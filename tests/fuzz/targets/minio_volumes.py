@@ -10,6 +10,7 @@ from contextlib import suppress
 
 import xxhash
 
+from anvil.s3.client import ObjectPath
 from anvil_cli.minio_volume import s2
 from anvil_cli.minio_volume.configuration import VolumeConfiguration
 from anvil_cli.minio_volume.content import VolumeObject
@@ -26,7 +27,6 @@ from anvil_cli.minio_volume.metadata import (
     parse_xl_json,
     parse_xl_meta,
 )
-from anvil_cli.s3.client import ObjectPath
 from tests.fuzz.target import Target
 
 _SECRETS = MinioSecrets.parse("", "", f"my-key:{base64.b64encode(bytes(range(32))).decode()}")

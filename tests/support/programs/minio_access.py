@@ -8,11 +8,11 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import Any, NamedTuple
 
+from anvil.s3.client import S3Client
 from anvil.s3.connection import S3Connection
 from anvil.s3.endpoints import Endpoint
 from anvil.s3.protocol import content_md5
 from anvil.s3.request_signing import Credential
-from anvil_cli.s3.client import S3Client
 from anvil_cli.s3_import.minio_admin import MinioAdminClient
 from tests.support.s3_node import App
 

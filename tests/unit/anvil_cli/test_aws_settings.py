@@ -21,11 +21,11 @@ import pytest
 from botocore.credentials import Credentials, InstanceMetadataProvider
 
 from anvil.s3 import connection
+from anvil.s3.client import ObjectPath, S3Client
 from anvil.s3.endpoints import Endpoint, endpoint_from_environment
 from anvil.s3.errors import UsageError
 from anvil.s3.request_signing import Credential
 from anvil.s3.routes import BucketRouter
-from anvil_cli.s3.client import ObjectPath, S3Client
 from tests.support.doubles.aws_s3 import DOMAIN, SECRET, AwsS3, Request, Response, aws_s3, error, listening
 from tests.support.node_process import ROOT
 from tests.support.programs.certificates import make_certificate
@@ -70,7 +70,7 @@ def test_a_command_with_keys_in_the_environment_starts_fast(anvil: Anvil, aws: A
         configure(anvil, config)
     command = [sys.executable, "-X", "importtime", str(ROOT / "manage.py"), "ls", "s3://b"]
     imports = subprocess.run(command, capture_output=True, text=True, check=True).stderr
-    assert "anvil_cli.s3.client" in imports
+    assert "anvil.s3.client" in imports
     assert module not in imports
 
 

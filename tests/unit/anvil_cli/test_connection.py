@@ -12,11 +12,11 @@ from pathlib import Path
 
 import pytest
 
+from anvil.s3.client import ObjectPath, S3Client, StoredObject
 from anvil.s3.connection import S3Connection
 from anvil.s3.endpoints import Endpoint
 from anvil.s3.errors import CommandFailed, FatalError, NotFoundError, S3ResponseError
 from anvil.s3.request_signing import Credential
-from anvil_cli.s3.client import ObjectPath, S3Client, StoredObject
 from anvil_cli.transfers.download import Downloader
 from anvil_cli.transfers.workers import TransferPool
 

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from anvil_cli.s3 import part_plan
-from anvil_cli.s3.part_plan import SMALL_BYTES
+from anvil.s3 import part_plan
+from anvil.s3.part_plan import SMALL_BYTES
 from tests.support.doubles.aws_s3 import AwsS3, Object, Request, Response, aws_s3, error
 from tests.support.programs.user_commands import Anvil, anvil, aws, read_files, write_files
 

@@ -6,11 +6,11 @@ from itertools import pairwise
 
 import pytest
 
+from anvil.s3.client import ObjectPath
 from anvil.s3.errors import UsageError
+from anvil.s3.part_plan import MAX_OBJECT_BYTES, MAX_PARTS, SMALL_BYTES, plan_parts
 from anvil_cli.patterns import FilterRule, NameFilter
-from anvil_cli.s3.client import ObjectPath
 from anvil_cli.s3.locations import LocalLocation, RemoteLocation, parse_location, parse_remote
-from anvil_cli.s3.part_plan import MAX_OBJECT_BYTES, MAX_PARTS, SMALL_BYTES, plan_parts
 from anvil_cli.tree_diff import TreeEntry, is_newer, pair_entries
 
 NAMES = ["a.jpg", "b.txt", "node_modules/x.js", "sub/c.jpg"]

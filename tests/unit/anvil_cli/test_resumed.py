@@ -12,11 +12,11 @@ from typing import Any, cast
 
 import pytest
 
+from anvil.s3.client import ObjectPath, S3Client, StoredObject, UploadHandle
 from anvil.s3.connection import BufferedResponse
 from anvil.s3.errors import CommandFailed
+from anvil.s3.part_plan import SMALL_BYTES
 from anvil.s3.protocol import StoredPart
-from anvil_cli.s3.client import ObjectPath, S3Client, StoredObject, UploadHandle
-from anvil_cli.s3.part_plan import SMALL_BYTES
 from anvil_cli.transfers.download import Downloader
 from anvil_cli.transfers.upload import Uploader
 from anvil_cli.transfers.workers import TransferPool

@@ -1,8 +1,9 @@
-"""Wraps the S3 operations that the client commands use."""
+"""Wraps the S3 operations that the commands and backups use."""
 
 from __future__ import annotations
 
 import http.client
+import posixpath
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, suppress
@@ -17,9 +18,8 @@ from anvil.s3.bucket_requests import BucketResponse
 from anvil.s3.connection import Body, BufferedResponse, S3Connection
 from anvil.s3.endpoints import DEFAULT_REGION
 from anvil.s3.errors import CommandFailed, NotFoundError, S3ResponseError
+from anvil.s3.part_plan import PartRange
 from anvil.s3.protocol import DeleteTarget, StoredPart, Version
-from anvil_cli.names import as_path
-from anvil_cli.s3.part_plan import PartRange
 
 DELETE_BATCH_SIZE: Final = 1000
 _NOT_IN_XML: Final = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ufffe\uffff]")
@@ -335,6 +335,15 @@ def object_from_headers(key: str, reply: BufferedResponse) -> StoredObject:
     size = reply.header("content-range").rpartition("/")[2] or reply.header("content-length") or "0"
     seconds = parsedate_to_datetime(modified).timestamp() if modified else 0.0
     return StoredObject(key, int(size), seconds, reply.header("etag").strip('"'))
+
+
+def as_path(key: str) -> str:
+    """Return the key under which a store that treats keys as paths would keep the object."""
+    if "\\" not in key and "//" not in f"/{key}" and "/." not in f"/{key}":
+        return key
+    slashed = key.replace("\\", "/")
+    path = posixpath.normpath(f"/{slashed}").lstrip("/")
+    return f"{path}/" if path and slashed.endswith("/") else path
 
 
 def _irregularities(key: str) -> tuple[bool, ...]:
