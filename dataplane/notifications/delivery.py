@@ -23,6 +23,7 @@ from dataplane.notifications.brokers.connections import BrokerConnections
 from dataplane.notifications.brokers.publisher import BrokerError, BrokerMessage
 from dataplane.notifications.messages import SIGNATURE_HEADER, message_body, signature
 from dataplane.runtime.backoff import Backoff
+from dataplane.runtime.circuit_breaker import CircuitBreaker
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.tasks.registry import FailedWithPriority, TaskDefinition, TaskPayload
 from dataplane.tasks.rules import RetryPolicy
@@ -81,7 +82,7 @@ class WebhookSender:
         self._clock = clock
         # Keep spare threads, because a DNS lookup can outlast the timeout and must not block other deliveries.
         self._calls = CallPool(4 * CONCURRENCY, "webhook")
-        self._cooldowns: dict[int, float] = {}
+        self._breaker = CircuitBreaker()
         self.brokers = BrokerConnections()
 
     def close(self) -> None:
@@ -117,17 +118,16 @@ class WebhookSender:
     def _attempt(self, webhook_id: int, events: int) -> Iterator[None]:
         """Enforce the webhook's cooldown, and record the outcome of a delivery."""
         began = self._clock.monotonic()
-        if began < self._cooldowns.get(webhook_id, began):
+        if self._breaker.is_open(webhook_id, began):
             raise DeliveryError("not attempted: the webhook failed a moment ago")
         try:
             yield
         except DeliveryError:
             ended = self._clock.monotonic()
-            self._cooldowns = {key: until for key, until in self._cooldowns.items() if until > ended}
-            self._cooldowns[webhook_id] = ended + COOLDOWN_FACTOR * min(ended - began, TIMEOUT_SECONDS)
+            self._breaker.open_for(webhook_id, ended, COOLDOWN_FACTOR * min(ended - began, TIMEOUT_SECONDS))
             metrics.NOTIFICATIONS.labels("failed").inc(events)
             raise
-        self._cooldowns.pop(webhook_id, None)
+        self._breaker.record_success(webhook_id)
         metrics.NOTIFICATIONS.labels("delivered").inc(events)
 
     async def _send_to_broker(self, webhook: WebhookEndpoint, messages: Sequence[Mapping[str, Any]]) -> None:

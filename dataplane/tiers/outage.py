@@ -1,4 +1,8 @@
-"""A circuit breaker, which keeps requests for an unreachable tier from occupying a node."""
+"""Keeps requests for an unreachable tier from occupying a node.
+
+`CircuitBreaker` lets the next request find out whether a resource is back. Here a client would wait for that request's
+timeout, so a probe does it instead.
+"""
 
 from __future__ import annotations
 

@@ -18,6 +18,7 @@ from uuid import UUID
 from dataplane.contracts.storage import Peer, StoreCondition, StoreRecord, StoreState
 from dataplane.placement.domains import node_count
 from dataplane.placement.policy import StripePolicy
+from dataplane.runtime.circuit_breaker import CircuitBreaker
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.transport.base import (
     Buffer,
@@ -31,7 +32,6 @@ from dataplane.transport.base import (
     WriteGroup,
     usable_bytes,
 )
-from dataplane.transport.cooldowns import Cooldowns
 from dataplane.transport.local import LocalTransport
 from dataplane.transport.peers.client import (
     PeerReadGroup,
@@ -81,7 +81,7 @@ class RegionTransport:
         self.spans_nodes = False
         self._links: dict[str, PeerLink] = {}
         self._membership_known = asyncio.Event()
-        self._cooldowns = Cooldowns()
+        self._breaker = CircuitBreaker()
         self._writable_remote: list[StoreCondition] = []
         """The stores of other live nodes that accept new shards."""
 
@@ -108,7 +108,7 @@ class RegionTransport:
             if node_id in self._links:
                 self._links[node_id].peer = peer
             else:
-                self._cooldowns.record_success(node_id)
+                self._breaker.record_success(node_id)
                 self._links[node_id] = PeerLink(self._session, peer, partial(self._record_health, node_id))
         self._membership_known.set()
         self._update_writable_remote()
@@ -139,12 +139,12 @@ class RegionTransport:
         """Record a success or failure of a store, or of the peer itself if `store` is None."""
         name: Hashable = node_id if store is None else store
         if worked:
-            self._cooldowns.record_success(name)
+            self._breaker.record_success(name)
         else:
-            self._cooldowns.fail(name, self._clock.monotonic())
+            self._breaker.record_failure(name, self._clock.monotonic())
 
     def _is_cooling(self, name: Hashable) -> bool:
-        return self._cooldowns.is_cooling(name, self._clock.monotonic())
+        return self._breaker.is_open(name, self._clock.monotonic())
 
     def _is_suspect(self, node_id: str) -> bool:
         link = self._links.get(node_id)

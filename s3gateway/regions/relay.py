@@ -16,7 +16,7 @@ from yarl import URL
 
 from dataplane.net.resolver import CachingResolver
 from dataplane.net.sessions import create_session
-from dataplane.transport.cooldowns import Cooldowns
+from dataplane.runtime.circuit_breaker import CircuitBreaker
 from s3gateway.authorization.bucket_lookup import RemoteRegionError
 from s3gateway.authorization.context import RequestContext
 from s3gateway.http.client_address import origin_of
@@ -64,7 +64,7 @@ class RegionRelay:
         self._settings = settings
         self._keys = keys
         self._resolver = CachingResolver()
-        self._cooldowns = Cooldowns()
+        self._breaker = CircuitBreaker()
         self._session = create_session(
             aiohttp.TCPConnector(limit=MAX_CONNECTIONS, resolver=self._resolver),
             connect_seconds=CONNECT_SECONDS,  # The request has its own timeouts.
@@ -114,13 +114,13 @@ class RegionRelay:
                     allow_redirects=False,
                 )
             except (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError) as error:
-                self._cooldowns.fail(endpoint, asyncio.get_running_loop().time())
+                self._breaker.record_failure(endpoint, asyncio.get_running_loop().time())
                 logger.warning("Node of another region unreachable", extra={"region": region, "why": str(error)})
                 continue  # None of the body has been consumed.
             except (aiohttp.ClientError, UnicodeEncodeError, ValueError) as error:
                 logger.warning("Forwarding to another region failed", extra={"region": region, "why": str(error)})
                 break
-            self._cooldowns.record_success(endpoint)
+            self._breaker.record_success(endpoint)
             return response
         raise S3Error(
             "ServiceUnavailable", f"The region {region!r}, where the bucket is, is unreachable. Please try again."
@@ -130,7 +130,7 @@ class RegionRelay:
         """Return a region's endpoints with recently unreachable ones last, since each connect timeout costs seconds."""
         now = asyncio.get_running_loop().time()
         endpoints = self._settings.region_endpoints.get(region, ())
-        return sorted(endpoints, key=lambda endpoint: self._cooldowns.is_cooling(endpoint, now))
+        return sorted(endpoints, key=lambda endpoint: self._breaker.is_open(endpoint, now))
 
 
 async def _pieces(body: RequestStream) -> AsyncGenerator[bytes, None]:

@@ -15,11 +15,11 @@ from dataplane.contracts.buckets import BucketRecord
 from dataplane.replication.attempt import DestinationDownError
 from dataplane.replication.remote_requests import RemoteBucketClient
 from dataplane.replication.rules import ReplicationRule
+from dataplane.runtime.circuit_breaker import CircuitBreaker
 from dataplane.transport.remote_s3 import RemoteEndpoint, RemoteS3Client
 
 COOLDOWN_SECONDS: Final = 3.0
 """The time for which an unresponsive endpoint is skipped, so that each key does not wait for its own timeout."""
-_MAX_COOLDOWNS: Final = 1000
 
 
 class RemoteDestinations:
@@ -30,7 +30,7 @@ class RemoteDestinations:
 
     def __init__(self) -> None:
         self._stores: RemoteS3Client | None = None
-        self._cooldowns: dict[str, float] = {}
+        self._breaker = CircuitBreaker()
 
     async def close(self) -> None:
         if self._stores is not None:
@@ -46,7 +46,7 @@ class RemoteDestinations:
                 f"The remote {name!r} that the rule was put for has been deleted. Create it with `anvil admin remotes "
                 "create`, then put the replication configuration again."
             )
-        if asyncio.get_running_loop().time() < self._cooldowns.get(name, 0.0):
+        if self._breaker.is_open(name, asyncio.get_running_loop().time()):
             raise DestinationDownError(f"The remote {name!r} did not answer a moment ago.")
         url, region, access_key, secret_key = found
         self._stores = self._stores or RemoteS3Client()
@@ -54,7 +54,4 @@ class RemoteDestinations:
         return RemoteS3Bucket(RemoteBucketClient(self._stores, endpoint, rule, partial(self._start_cooldown, name)))
 
     def _start_cooldown(self, name: str) -> None:
-        now = asyncio.get_running_loop().time()
-        self._cooldowns = {each: until for each, until in self._cooldowns.items() if until > now}
-        if len(self._cooldowns) < _MAX_COOLDOWNS:
-            self._cooldowns[name] = now + COOLDOWN_SECONDS
+        self._breaker.open_for(name, asyncio.get_running_loop().time(), COOLDOWN_SECONDS)
