@@ -44,6 +44,7 @@ from anvil_site.node.features.access.server_keys import server_key_jobs
 from anvil_site.node.features.buckets.access_logs import access_log_job
 from anvil_site.node.features.buckets.lifecycle import lifecycle_job
 from anvil_site.node.features.buckets.notifications import open_notification_jobs
+from anvil_site.node.features.buckets.replication import remote_destinations, replication_jobs
 from anvil_site.node.features.monitoring.log_delivery import NodeLogShipper
 from anvil_site.node.features.monitoring.statistics import StatisticsJob
 from anvil_site.node.features.monitoring.usage_report import UsageReport
@@ -51,8 +52,6 @@ from anvil_site.node.features.queries.embeddings import open_embedding_jobs
 from anvil_site.node.features.queries.personaldb import projections_job
 from anvil_site.node.features.queries.search_backend import open_search_backend
 from anvil_site.node.features.queries.tenant_vectors import tenant_vectors_job
-from anvil_site.node.features.replication.jobs import replication_jobs
-from anvil_site.node.features.replication.remote_copies import RemoteDestinations
 from anvil_site.node.features.storage.backups import backup_source
 from anvil_site.node.features.storage.packing import packing_jobs
 from anvil_site.node.features.storage.past_states import recoverable_period, recovery_window
@@ -183,7 +182,7 @@ def _event_jobs(
     """Return the jobs and task kinds that react to object changes, such as notifications, replication and indexing."""
     pool = engine.metadata.pool
     notifications, deliveries = open_notification_jobs(options, pool, keeper, stack)
-    remote = RemoteDestinations()
+    remote = remote_destinations()
     stack.push_async_callback(remote.close)
     replicating, replicate = replication_jobs(options, engine, delegates, keeper, remote)
     embedding_jobs, embedding_tasks = stack.enter_context(open_embedding_jobs(options, pool))

@@ -3,23 +3,24 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final
 
-from anvil.s3.request_signing import Credential
-from anvil_durability.databases.in_thread import in_thread
-from anvil_site.node.features.replication.remote_bucket import RemoteS3Bucket
-from control.deployment import get_deployment
-from control.directory.subscriptions import load_remote
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.replication.attempt import DestinationDownError
+from dataplane.replication.remote_bucket import RemoteS3Bucket
 from dataplane.replication.remote_requests import RemoteBucketClient
+from dataplane.replication.remote_uploads import ReplicaMetadata
 from dataplane.replication.rules import ReplicationRule
 from dataplane.runtime.circuit_breaker import CircuitBreaker
 from dataplane.transport.remote_s3 import RemoteEndpoint, RemoteS3Client
 
 COOLDOWN_SECONDS: Final = 3.0
 """The time for which an unresponsive endpoint is skipped, so that each key does not wait for its own timeout."""
+
+EndpointLookup = Callable[[BucketRecord, ReplicationRule], Awaitable[RemoteEndpoint | None]]
+"""Returns the endpoint of a rule's remote, or None if it has been deleted. Raises `TaskPostponed` if it is paused."""
 
 
 class RemoteDestinations:
@@ -28,7 +29,9 @@ class RemoteDestinations:
     Implements `dataplane.replication.key_task.RemoteResolver`.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, find_endpoint: EndpointLookup, metadata_of: ReplicaMetadata) -> None:
+        self._find_endpoint = find_endpoint
+        self._metadata_of = metadata_of
         self._stores: RemoteS3Client | None = None
         self._breaker = CircuitBreaker()
 
@@ -38,20 +41,16 @@ class RemoteDestinations:
 
     async def open(self, bucket: BucketRecord, rule: ReplicationRule) -> RemoteS3Bucket:
         name = f"{bucket.tenant_name}/{rule.remote}"
-        found = await in_thread(
-            load_remote, bucket.tenant_id, rule.remote, get_deployment().key_ring, rule.destination_id
-        )
-        if found is None:
+        if (endpoint := await self._find_endpoint(bucket, rule)) is None:
             raise DestinationDownError(
                 f"The remote {name!r} that the rule was put for has been deleted. Create it with `anvil admin remotes "
                 "create`, then put the replication configuration again."
             )
         if self._breaker.is_open(name, asyncio.get_running_loop().time()):
             raise DestinationDownError(f"The remote {name!r} did not answer a moment ago.")
-        url, region, access_key, secret_key = found
         self._stores = self._stores or RemoteS3Client()
-        endpoint = RemoteEndpoint(url, region, Credential(access_key, secret_key))
-        return RemoteS3Bucket(RemoteBucketClient(self._stores, endpoint, rule, partial(self._start_cooldown, name)))
+        requests = RemoteBucketClient(self._stores, endpoint, rule, partial(self._start_cooldown, name))
+        return RemoteS3Bucket(requests, self._metadata_of)
 
     def _start_cooldown(self, name: str) -> None:
         self._breaker.open_for(name, asyncio.get_running_loop().time(), COOLDOWN_SECONDS)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import re
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from dataclasses import asdict
 from datetime import UTC, datetime
@@ -14,15 +14,16 @@ from typing import Final
 from urllib.parse import quote, urlencode
 
 from anvil.s3.protocol import complete_upload_body, read_write_result
+from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm
 from dataplane.contracts.objects import ObjectVersion
 from dataplane.objects.checksums import multipart_checksum, supports_type
+from dataplane.objects.delegation import IsReplicated
 from dataplane.replication.attempt import ReplicationAttempt, ReplicationError
 from dataplane.replication.remote_requests import VERSION_ID, RemoteBucketClient, ReplicaRejectedError
 from dataplane.replication.remote_target import UNVERSIONED, ReplicaWriteResult
 from dataplane.replication.rules import REPLICA_CHECKSUM, REPLICA_OF
 from dataplane.transport.remote_s3 import RemoteResponse
-from s3gateway.delegation.inert_metadata import inert_metadata
 
 LARGE_BYTES: Final = 1 << 20
 """The minimum size at which it is worth checking whether a remote Anvil already has the version."""
@@ -37,14 +38,21 @@ _HEADERS: Final = {
     "website_redirect": "x-amz-website-redirect-location",
 }
 
+ReplicaMetadata = Callable[[BucketRecord, ObjectVersion, IsReplicated], Awaitable[tuple[dict[str, str], list[str]]]]
+"""Returns the user metadata that is safe to give a version's replica, and a note for each entry that differs."""
+
 
 async def put_object(
-    requests: RemoteBucketClient, attempt: ReplicationAttempt, source: ObjectVersion, storage_class: str
+    requests: RemoteBucketClient,
+    attempt: ReplicationAttempt,
+    source: ObjectVersion,
+    storage_class: str,
+    metadata_of: ReplicaMetadata,
 ) -> ReplicaWriteResult:
     key, replica_id = attempt.key, attempt.replica_id
     if source.size >= LARGE_BYTES and (await _head(requests, key, replica_id)).get(VERSION_ID) == replica_id:
         return ReplicaWriteResult(None)
-    metadata, omitted = await inert_metadata(attempt.bucket, source, attempt.is_replicated, remote=True)
+    metadata, omitted = await metadata_of(attempt.bucket, source, attempt.is_replicated)
     headers = _headers(source, storage_class, metadata)
     if not source.parts:
         headers |= {REPLICA_OF: replica_id, **_integrity_headers(source.etag, _checksum_to_send(source.checksum))}

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from functools import partial
 
+from anvil.s3.request_signing import Credential
 from anvil_durability.databases.in_thread import in_thread
 from anvil_site.configuration.options import Options
 from anvil_site.node.engine import Engine
-from anvil_site.node.features.replication.remote_copies import RemoteDestinations
+from control.deployment import get_deployment
 from control.directory.lookups import bucket_records_with, load_bucket
-from control.directory.subscriptions import bucket_ids_with
+from control.directory.subscriptions import bucket_ids_with, load_remote
 from dataplane.contracts.buckets import BucketRecord, DocumentKind
 from dataplane.metadata.journal.event_rows import EventRows
 from dataplane.metadata.tasks.task_rows import TaskRows
@@ -17,9 +19,13 @@ from dataplane.objects.delegation import DelegateFactory
 from dataplane.replication.backfill import ReplicationBackfill
 from dataplane.replication.job import NAME, Replicator
 from dataplane.replication.key_task import ReplicationDependencies
+from dataplane.replication.remote_destinations import RemoteDestinations
 from dataplane.replication.rows import ReplicationRows
+from dataplane.replication.rules import ReplicationRule
 from dataplane.tasks.leased import LeaseManager
 from dataplane.tasks.registry import PeriodicJob, TaskDefinition
+from dataplane.transport.remote_s3 import RemoteEndpoint
+from s3gateway.delegation.inert_metadata import inert_metadata
 
 
 class RegionBuckets:
@@ -37,6 +43,18 @@ class RegionBuckets:
     async def named(self, name: str) -> BucketRecord | None:
         found = await in_thread(load_bucket, name)
         return found if found is not None and found.region == self._region else None
+
+
+def remote_destinations() -> RemoteDestinations:
+    return RemoteDestinations(_find_endpoint, partial(inert_metadata, remote=True))
+
+
+async def _find_endpoint(bucket: BucketRecord, rule: ReplicationRule) -> RemoteEndpoint | None:
+    found = await in_thread(load_remote, bucket.tenant_id, rule.remote, get_deployment().key_ring, rule.destination_id)
+    if found is None:
+        return None
+    url, region, access_key, secret_key = found
+    return RemoteEndpoint(url, region, Credential(access_key, secret_key))
 
 
 def replication_jobs(

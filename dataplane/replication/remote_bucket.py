@@ -7,7 +7,6 @@ from datetime import UTC, datetime
 from typing import Final
 
 from anvil.s3 import protocol
-from anvil_site.node.features.replication.remote_uploads import put_object
 from dataplane.contracts.buckets import LockMode, Retention
 from dataplane.contracts.objects import LINK_METADATA
 from dataplane.metadata.records.version_ids import id_timestamp
@@ -15,6 +14,7 @@ from dataplane.metadata.tasks.kinds import ReplicationStatus
 from dataplane.replication.attempt import ReplicationAttempt
 from dataplane.replication.remote_requests import VERSION_ID, RemoteBucketClient, ReplicaRejectedError
 from dataplane.replication.remote_target import UNVERSIONED, ListedVersion, RemoteVersion, ReplicaWriteResult
+from dataplane.replication.remote_uploads import ReplicaMetadata, put_object
 from dataplane.replication.replica_state import ReplicaAttributes
 from dataplane.replication.rules import REPLICA_OF
 
@@ -26,8 +26,9 @@ _NO_ACLS: Final = ("AccessControlListNotSupported", "NotImplemented")
 class RemoteS3Bucket:
     """A replication destination in a remote S3 store. Implements `dataplane.replication.remote_target.RemoteBucket`."""
 
-    def __init__(self, requests: RemoteBucketClient) -> None:
+    def __init__(self, requests: RemoteBucketClient, metadata_of: ReplicaMetadata) -> None:
         self._requests = requests
+        self._metadata_of = metadata_of
 
     async def find(self, key: str, version_id: str) -> RemoteVersion | None:
         try:
@@ -82,7 +83,7 @@ class RemoteS3Bucket:
     async def put(self, attempt: ReplicationAttempt, storage_class: str) -> ReplicaWriteResult:
         try:
             if attempt.source is not None:
-                return await put_object(self._requests, attempt, attempt.source, storage_class)
+                return await put_object(self._requests, attempt, attempt.source, storage_class, self._metadata_of)
             headers = {REPLICA_OF: attempt.replica_id}
             response = await self._requests.send("DeleteObject", "DELETE", attempt.key, headers=headers)
         except ReplicaRejectedError as refusal:

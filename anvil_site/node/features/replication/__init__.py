@@ -1,1 +1,0 @@
-"""Connects bucket replication to destinations in this cluster and on external S3 endpoints."""
