@@ -6,7 +6,7 @@ import base64
 import binascii
 from collections.abc import Iterable
 from functools import lru_cache
-from urllib.parse import quote, unquote_to_bytes
+from urllib.parse import quote
 
 from anvil_http.http2.receive_buffer import should_retain
 from dataplane.native import client_metadata as client
@@ -148,11 +148,6 @@ def status_trailers(code: int, details: str) -> Headers:
     if details:
         headers.append((b"grpc-message", quote(details, safe=_MESSAGE_SAFE).encode("ascii")))
     return headers
-
-
-def decode_status_message(value: bytes) -> str:
-    """Decode a `grpc-message` value as encoded by `status_trailers`. Tests and clients use this."""
-    return unquote_to_bytes(value).decode("utf-8", "replace")
 
 
 def message_prefix(size: int) -> bytes:

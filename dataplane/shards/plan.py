@@ -89,10 +89,6 @@ class ReadPlan:
         """The number of shards that have not failed."""
         return sum(i not in self._failed for i in self._order)
 
-    @property
-    def is_unrecoverable(self) -> bool:
-        return self.left < self.profile.k
-
     def fail(self, index: int) -> None:
         """Exclude shard `index` from the rest of this read, because it is missing or entirely unusable."""
         self._failed.add(index)

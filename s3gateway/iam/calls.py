@@ -14,7 +14,6 @@ from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request, parse_query
 
 FORM: Final = b"application/x-www-form-urlencoded"
-SERVICES: Final = ("iam", "sts")
 MAX_PARAMETERS: Final = 2_000
 
 _SERVICE: Final = re.compile(rb"/(iam|sts)/aws4_request\b")

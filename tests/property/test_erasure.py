@@ -104,7 +104,7 @@ def test_a_read_ends_with_k_good_shards_or_hopeless(
     order = list(range(profile.shards))
     chance.shuffle(order)
     plan, good, asked = ReadPlan(profile, order), set[int](), 0
-    while len(good) < profile.k and not plan.is_unrecoverable:
+    while len(good) < profile.k and plan.left >= profile.k:
         for index in plan.wanted(good):
             asked += 1
             if index in bad:
@@ -113,5 +113,5 @@ def test_a_read_ends_with_k_good_shards_or_hopeless(
                 good.add(index)
     lost = len(bad & set(order))
     assert (len(good) == profile.k) == (lost <= profile.m)
-    assert plan.is_unrecoverable == (lost > profile.m)
+    assert (plan.left < profile.k) == (lost > profile.m)
     assert asked <= profile.shards

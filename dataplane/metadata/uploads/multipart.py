@@ -106,14 +106,6 @@ LOCK_UPLOAD = statement(
     """
 )
 
-FINISHED_UPLOAD = statement(
-    f"""
-    SELECT completed, result_version_id, result_etag FROM {UPLOAD}
-    WHERE upload_id = %(upload_id)s::text AND bucket_id = %(bucket_id)s::bigint AND key = %(key)s::text
-        AND completed IS NOT NULL
-    """
-)
-
 # The upload's row is locked, so its parts cannot change and `old` is the row that the upsert replaces.
 PUT_PART = statement(
     f"""

@@ -6,7 +6,7 @@ import enum
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, Final
+from typing import Any
 
 from dataplane.metadata.listings.key_ranges import ALL_KEYS, KeyRanges
 from dataplane.search.model.filters import MATCH_ALL, SearchFilter
@@ -86,9 +86,6 @@ class VectorFields:
 
     embedding: bool = False
     metadata: bool = False
-
-
-KEY_ONLY: Final = VectorFields()
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,6 +7,7 @@ import struct
 import threading
 from collections.abc import Iterator
 from itertools import product
+from urllib.parse import unquote
 
 import grpc
 import pytest
@@ -14,7 +15,7 @@ from grpc_health.v1 import health_pb2, health_pb2_grpc
 from grpc_reflection.v1alpha import reflection_pb2, reflection_pb2_grpc
 
 from anvil_http.grpc.calls import DirectCall
-from anvil_http.http2.grpc_wire import decode_status_message, frame_message
+from anvil_http.http2.grpc_wire import frame_message
 from anvil_http.limits import ListenerLimits
 from tests.support.listener import Running, listening, pattern
 from tests.support.requests.grpc_service import NAME, EchoService
@@ -324,7 +325,7 @@ def test_messages_that_are_wrong(server: Running, encoding: str, body: bytes, st
         reply = client.reply(call)
         trailers = reply.heads[-1]
         assert trailers["grpc-status"] == status
-        assert decode_status_message(trailers["grpc-message"].encode())
+        assert unquote(trailers["grpc-message"])
         if status == "12":
             assert trailers["grpc-accept-encoding"] == "identity"
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+from urllib.parse import unquote
 
 import pytest
 from hypothesis import given
@@ -118,7 +119,7 @@ def test_details_survive(details: str) -> None:
     assert status == b"5"
     assert message.isascii()
     assert not set(message) & set(range(0x20))
-    assert grpc_wire.decode_status_message(message) == details
+    assert unquote(message) == details
 
 
 @pytest.mark.parametrize("size", [0, 1, grpc_wire.LARGE_MESSAGE_BYTES - 1, grpc_wire.LARGE_MESSAGE_BYTES])

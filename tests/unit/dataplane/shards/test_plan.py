@@ -70,9 +70,9 @@ def test_a_failed_shard_is_replaced() -> None:
     assert plan.wanted() == [0, 2, 3, 4]
     plan.fail(4)
     assert plan.wanted([0, 2, 3]) == [5]
-    assert not plan.is_unrecoverable
+    assert plan.left == plan.profile.k
     plan.fail(5)
-    assert plan.is_unrecoverable
+    assert plan.left < plan.profile.k
     assert plan.wanted([0, 2, 3]) == []
 
 
@@ -82,7 +82,7 @@ def test_enough_good_shards_need_no_more() -> None:
 
 def test_shards_that_nobody_holds_are_not_wanted() -> None:
     plan = ReadPlan(ErasureProfile(2, 1), [1])
-    assert plan.is_unrecoverable
+    assert plan.left < plan.profile.k
     assert plan.wanted() == [1]
 
 
