@@ -56,7 +56,7 @@ class RewrapProgress:
 
     @property
     def is_verified(self) -> bool:
-        """Whether a later pass than the first has ended without finding anything that it could rewrap."""
+        """Whether a verification pass, which is any pass after the first, has ended and found nothing to rewrap."""
         return self.table is None and self.pass_number > 1 and not self.found
 
 

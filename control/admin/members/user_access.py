@@ -28,7 +28,9 @@ MAX_LINKS: Final = 100
 MAX_SESSIONS: Final = 20
 
 
-class Item(NamedTuple):
+class AccessEntry(NamedTuple):
+    """One way in which a user has access, such as a session, a token or a key."""
+
     kind: str
     detail: str
     url: str = ""
@@ -50,7 +52,7 @@ def user_access_page(admin: ModelAdmin[Any], request: HttpRequest, pk: int) -> H
         "held": _held(person),
         "created_keys": [_key_item(key) for key in user_access.created_keys(person)],
         "created_accounts": [
-            Item("Account", user.username, reverse("admin:control_adminuser_change", args=[user.pk]))
+            AccessEntry("Account", user.username, reverse("admin:control_adminuser_change", args=[user.pk]))
             for user in user_access.created_accounts(person)
         ],
     }
@@ -76,40 +78,48 @@ def _end_access(request: HttpRequest, person: AdminUser) -> HttpResponse:
     return HttpResponseRedirect(request.path)
 
 
-def _held(person: AdminUser) -> list[Item]:
-    items = [Item("Console session", f"until {_time(expires)}") for expires in user_access.console_sessions(person)]
-    items += [Item("REST token", f"created {_time(token.created)}") for token in Token.objects.filter(user=person)]
+def _held(person: AdminUser) -> list[AccessEntry]:
+    items = [
+        AccessEntry("Console session", f"until {_time(expires)}") for expires in user_access.console_sessions(person)
+    ]
+    items += [
+        AccessEntry("REST token", f"created {_time(token.created)}") for token in Token.objects.filter(user=person)
+    ]
     items += map(_key_item, user_access.own_keys(person))
     identity = external_identities.find(person.issuer, person.subject)
     if identity is not None and identity.ldap_role and (person.is_active or person.suspended):
-        items.append(Item("Role through LDAP", identity.ldap_role))
+        items.append(AccessEntry("Role through LDAP", identity.ldap_role))
     for bucket in user_access.replicated_buckets(person):
         detail = bucket if person.can_sign_in else f"{bucket} (stopped)"
-        items.append(Item("Replication rules", detail, reverse("admin:control_bucket_replication", args=[bucket])))
+        items.append(
+            AccessEntry("Replication rules", detail, reverse("admin:control_bucket_replication", args=[bucket]))
+        )
     items += _session_items(person)
     issued = user_access.issued_credentials(person)
     for entry, expires in issued[:MAX_LINKS]:
         key = (entry.after or {}).get("access_key")
         kind = "Temporary credentials" if key else "Share link"
-        items.append(Item(kind, f"{key or entry.target}, until {_time(expires)} at the latest"))
+        items.append(AccessEntry(kind, f"{key or entry.target}, until {_time(expires)} at the latest"))
     if len(issued) > MAX_LINKS:
-        items.append(Item("Older links and temporary credentials", f"{len(issued) - MAX_LINKS:,} more"))
+        items.append(AccessEntry("Older links and temporary credentials", f"{len(issued) - MAX_LINKS:,} more"))
     return items
 
 
-def _session_items(person: AdminUser) -> list[Item]:
+def _session_items(person: AdminUser) -> list[AccessEntry]:
     sessions, items = user_access.sts_sessions(person), []
     for target, expires in sessions.values_list("target", "after__expires_at")[:MAX_SESSIONS]:
-        items.append(Item("STS session", f"{target}, until {_time(datetime.fromisoformat(expires))} at the latest"))
+        items.append(
+            AccessEntry("STS session", f"{target}, until {_time(datetime.fromisoformat(expires))} at the latest")
+        )
     if len(items) == MAX_SESSIONS and (older := sessions.count() - MAX_SESSIONS) > 0:
-        items.append(Item("Older STS sessions", f"{older:,} more"))
+        items.append(AccessEntry("Older STS sessions", f"{older:,} more"))
     return items
 
 
-def _key_item(key: Credential) -> Item:
+def _key_item(key: Credential) -> AccessEntry:
     detail = f"{key.access_key} of {key.app}{'' if key.is_usable and key.app.enabled else ' (disabled)'}"
     url = reverse("admin:control_credential_change", args=[key.pk])
-    return Item("Service account" if key.service_account else "Access key", detail, url)
+    return AccessEntry("Service account" if key.service_account else "Access key", detail, url)
 
 
 def _provider_status(person: AdminUser) -> str:

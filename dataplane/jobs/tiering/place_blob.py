@@ -12,7 +12,7 @@ from dataplane.jobs.tiering.transfers import RETRY_FOREVER, WAITING_PRIORITY, Ti
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.tasks.kinds import TaskKind
 from dataplane.metadata.tiers.awaited_moves import RECHECK_SECONDS, AwaitedMoves
-from dataplane.metadata.tiers.blob_classes import BlobClassRows, BlobUse
+from dataplane.metadata.tiers.blob_classes import BlobClassRows, BlobReferences
 from dataplane.metadata.tiers.copy_rows import TierCopyRows
 from dataplane.metadata.tiers.lookups import tier_ids
 from dataplane.placement.balance import RebalancePlanner
@@ -63,7 +63,7 @@ class PlaceBlobHandler:
                 return
         raise FailedWithPriority(f"blob {blob_id} keeps changing while it is moved", priority=WAITING_PRIORITY)
 
-    async def _step(self, use: BlobUse) -> bool:
+    async def _step(self, use: BlobReferences) -> bool:
         """Make one change, and return whether another may be needed."""
         blob, tiers = use.blob, await tier_ids(self._pool)
         storage_class = min(use.classes, key=lambda name: (name in tiers, _coldness(name), name))

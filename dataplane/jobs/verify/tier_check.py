@@ -25,7 +25,10 @@ def tier_verdict(error: TierUnavailable) -> VerifyResult:
 
 
 class TierCheck:
-    """Downloads often cost money, so only the depth READ fetches the content. The others check that it is there."""
+    """Verifies the copies of blobs on tiers.
+
+    Only the depth READ downloads a copy, because downloads often cost money. The other depths check that it exists.
+    """
 
     def __init__(
         self,

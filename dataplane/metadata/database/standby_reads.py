@@ -30,7 +30,10 @@ _CONNECTIONS = 2
 
 
 class StandbyFallback:
-    """Chooses between two ways of doing a read. After a standby has answered, it is asked first until it refuses."""
+    """Sends a read to a standby if the primary is slow to answer it.
+
+    Once a standby has answered, later reads go there first, until it refuses one.
+    """
 
     def __init__(self) -> None:
         self._prefers_standby = False

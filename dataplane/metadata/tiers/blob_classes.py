@@ -70,7 +70,9 @@ TRACK_VERSION = statement("SELECT class_track_row(%(row_id)s::bigint)")
 
 
 @dataclass(frozen=True, slots=True)
-class BlobUse:
+class BlobReferences:
+    """A blob, with the storage classes and restores of the versions that refer to it."""
+
     blob: BlobRecord
     is_referenced: bool
     classes: list[str]
@@ -85,9 +87,9 @@ class BlobClassRows:
     def __init__(self, pool: MetadataPool) -> None:
         self._pool = pool
 
-    async def use_of(self, blob_id: UUID) -> BlobUse | None:
+    async def use_of(self, blob_id: UUID) -> BlobReferences | None:
         rows = await self._pool.read(BLOB_USE, {"blob_id": blob_id})
-        return BlobUse(read_blob(rows[0][5:]), *rows[0][:5]) if rows else None
+        return BlobReferences(read_blob(rows[0][5:]), *rows[0][:5]) if rows else None
 
     async def set_class(self, blob_id: UUID, storage_class: str, wanted: ErasureProfile | None) -> None:
         profile = None if wanted is None else str(wanted)
@@ -96,7 +98,7 @@ class BlobClassRows:
     async def forget_users(self, blob_id: UUID) -> None:
         await self._pool.execute(FORGET_USERS, {"blob_id": blob_id})
 
-    async def place_at_expiry(self, use: BlobUse) -> None:
+    async def place_at_expiry(self, use: BlobReferences) -> None:
         """Queue a task for the end of the blob's restore. Its key differs, or the running task would absorb it."""
         blob_id = str(use.blob.id)
         key = f"{blob_id}/{use.restored_until:%Y-%m-%dT%H:%M:%S}"

@@ -22,7 +22,10 @@ After this time, blocks are stored verbatim until the segment is full.
 
 
 class CompressingWriter:
-    """A stand-in for a `BlobWriter` whose segments are blocks. One is compressed while the next is received."""
+    """Wraps a `BlobWriter`, and compresses the body before passing it on.
+
+    Each call to `write` takes one block, which is compressed while the caller receives the next.
+    """
 
     segment_bytes = BLOCK_BYTES
 

@@ -76,7 +76,11 @@ class _RelayEnd(asyncio.Protocol):
 async def relay(
     client: Stream, server: Stream, requests: Barrier | None = None, responses: Barrier | None = None
 ) -> None:
-    """Copy data in both directions until one side closes or a barrier refuses. Neither may have unread data."""
+    """Copy data between two streams in both directions, and close both when either one closes.
+
+    A direction with a barrier holds its data until the barrier confirms it, and aborts both streams if it does not.
+    The streams' readers must have no buffered data, because it would not be copied.
+    """
     closed = asyncio.Event()
     with contextlib.closing(client[1]), contextlib.closing(server[1]):
         if any(reader.at_eof() or writer.is_closing() for reader, writer in (client, server)):

@@ -46,7 +46,10 @@ class TlsContexts:
         self.reload()
 
     def reload(self) -> None:
-        """Follow the certificate, the authorities and the removed members. Call this every second. Raises OSError."""
+        """Reload the certificate, authorities and revocations, and disconnect peers that are no longer admitted.
+
+        Call this every second. Raises OSError.
+        """
         try:
             self._load()
         finally:
