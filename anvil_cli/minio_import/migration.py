@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Collection
 from dataclasses import replace
 from typing import Final
 
@@ -37,7 +38,7 @@ def import_minio(session: CommandSession, alias: str, to: str, options: ImportOp
     origin = session.remote(alias)
     if origin.place.bucket:
         raise UsageError(f"{alias!r} names a bucket; give only the alias, as `minio:`, or use `anvil import s3`")
-    target = open_target(session, to, source_alias=origin.alias)
+    target = open_target(session, to, source_aliases=[origin.alias])
     source = S3Store(session.store(origin).connection)
     _migrate(session, source, target, options, ServerIdentities(MinioAdminClient(source)))
 
@@ -50,9 +51,11 @@ def import_volume(session: CommandSession, volume: MinioVolume, target: S3Store,
     volume.require_unchanged()
 
 
-def open_target(session: CommandSession, to: str, *, source_alias: str | None = None, identity: str = "") -> S3Store:
+def open_target(
+    session: CommandSession, to: str, *, source_aliases: Collection[str] = (), identity: str = ""
+) -> S3Store:
     destination = session.remote(to)
-    if destination.place.bucket or destination.alias == source_alias:
+    if destination.place.bucket or destination.alias in source_aliases:
         raise UsageError(f"--to {to!r} must be an alias of another store, as `new:`: buckets keep their names")
     return S3Store(session.store(destination).connection, identity)
 

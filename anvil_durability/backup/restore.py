@@ -42,7 +42,7 @@ from anvil_durability.backup.rows.tables import (
 from anvil_durability.backup.server_keys import require_keys
 from anvil_durability.backup.targets.base import BackupFailed, BackupTarget, DamagedFile
 from anvil_durability.backup.targets.lock import commit_under_lease, run_exclusively
-from anvil_durability.backup.targets.packed_files import lines, read_unpacked
+from anvil_durability.backup.targets.packed_files import lines, read_table_dump, read_unpacked
 from anvil_durability.backup.verify import find_damage
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
@@ -392,7 +392,7 @@ class _Restore:
     def _table_dumps(self, database: str) -> Iterator[tuple[str, Sequence[str], Iterator[bytes]]]:
         tables = [table for table in self._manifest.tables if table["database"] == database and table["table"] != BLOB]
         for table in tables:
-            yield table["table"], table["columns"], read_unpacked(self._target, table, self._envelope)
+            yield read_table_dump(self._target, table, self._envelope)
             self._progress.rows += table["rows"]
 
     def _rows(self, blobs: ManifestFile) -> Iterator[_Row]:

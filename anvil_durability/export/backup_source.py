@@ -16,9 +16,8 @@ from anvil_durability.export.source import ExportFailed, ExportSource
 from dataplane.contracts.objects import ObjectVersion
 from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope
-from dataplane.erasure.stripes import StripeLayout
-from dataplane.runtime.piece_buffer import in_blocks
 from dataplane.shards.reading.reader import ShardReader, read_copy
+from dataplane.tiers.store import read_segments
 from dataplane.transport.local import LocalTransport
 
 _READ_BYTES = 4 << 20
@@ -53,9 +52,7 @@ class _BackupContent:
             yield await asyncio.to_thread(self._read, blob, position, min(stop, position + _READ_BYTES))
 
     def segments(self, blob: BlobRecord, first: int, stop: int) -> AsyncGenerator[bytes, None]:
-        stripes = StripeLayout.of(blob)
-        size = stripes.coded_bytes(0)
-        return in_blocks(self.read(blob, first * size, min(stripes.content_bytes, stop * size)), size)
+        return read_segments(self.read, blob, first, stop)
 
     def verify(self, version: ObjectVersion) -> None:
         """Check the files of unencrypted blobs. Encryption authenticates the others, and rows check packed bodies."""

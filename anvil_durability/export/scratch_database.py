@@ -16,7 +16,7 @@ from anvil_durability.backup.rows.replace_rows import replace_rows
 from anvil_durability.backup.rows.snapshot import open_connection
 from anvil_durability.backup.rows.tables import DATABASES
 from anvil_durability.backup.targets.base import FileSource
-from anvil_durability.backup.targets.packed_files import read_unpacked
+from anvil_durability.backup.targets.packed_files import read_table_dump
 from anvil_durability.databases.database_urls import configure_django_databases
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_durability.databases.migrate import migrate
@@ -64,9 +64,7 @@ def load_tables(urls: Mapping[str, str], files: FileSource, manifest: Manifest, 
         tables = [each for each in manifest.tables if each["database"] == database and each["table"] in _NEEDED_TABLES]
         with open_connection(urls[alias]) as connection:
             connection.execute("SET session_replication_role = replica")  # Rows may refer to tables that stay empty.
-            replace_rows(
-                connection, ((each["table"], each["columns"], read_unpacked(files, each, envelope)) for each in tables)
-            )
+            replace_rows(connection, (read_table_dump(files, each, envelope) for each in tables))
             for each in tables:
                 connection.execute(sql.SQL("ANALYZE {}").format(sql.Identifier(each["table"])))
             connection.commit()

@@ -27,7 +27,7 @@ _DEFAULT_TARGET = "s3://"
 _STORE_JOBS = 8
 
 
-def add_target_arguments(parser: ArgumentParser) -> None:
+def add_target_arguments(parser: ArgumentParser, *, imports_volumes: bool = True) -> None:
     add = parser.add_argument
     add("--to", metavar="ALIAS:", default=_DEFAULT_TARGET, help="default: the endpoint of the environment")
     add(
@@ -41,7 +41,7 @@ def add_target_arguments(parser: ArgumentParser) -> None:
         type=int,
         choices=range(1, 65),
         metavar="N",
-        help=f"default: {_STORE_JOBS}, or {VOLUME_JOBS} for a volume",
+        help=f"default: {_STORE_JOBS}" + (f", or {VOLUME_JOBS} for a volume" if imports_volumes else ""),
     )
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 from typing import TYPE_CHECKING, Final
 
@@ -29,6 +29,15 @@ CACHE_SECONDS: Final = 5.0
 def layout_of(blob: BlobRecord) -> CopyLayout:
     assert blob.tier_copy is not None
     return CopyLayout(blob.tier_copy.id, blob.id, StripeLayout.of(blob).content_bytes)
+
+
+def read_segments(
+    read: Callable[[BlobRecord, int, int], AsyncGenerator[bytes, None]], blob: BlobRecord, first: int, stop: int | None
+) -> AsyncGenerator[bytes, None]:
+    """Yield the segments [first, stop) of a blob, given a function that reads a byte range of its content."""
+    stripes = StripeLayout.of(blob)
+    size, total = stripes.coded_bytes(0), stripes.content_bytes
+    return in_blocks(read(blob, first * size, total if stop is None else min(total, stop * size)), size)
 
 
 class TierStore:
@@ -80,6 +89,4 @@ class TierStore:
 
     def segments(self, blob: BlobRecord, first: int = 0, stop: int | None = None) -> AsyncGenerator[bytes, None]:
         """Yield the blob's segments [first, stop) as `read` does, still under the blob's own encryption."""
-        stripes = StripeLayout.of(blob)
-        size, total = stripes.coded_bytes(0), stripes.content_bytes
-        return in_blocks(self.read(blob, first * size, total if stop is None else min(total, stop * size)), size)
+        return read_segments(self.read, blob, first, stop)

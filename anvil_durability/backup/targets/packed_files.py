@@ -84,6 +84,13 @@ def read_verified(target: FileSource, description: dict[str, Any]) -> Iterator[b
         raise DamagedFile(f"{description['file']} has changed: its SHA-256 is not that of the manifest")
 
 
+def read_table_dump(
+    source: FileSource, table: dict[str, Any], envelope: Envelope
+) -> tuple[str, list[str], Iterator[bytes]]:
+    """Return the name, the columns and the COPY text of a table in a manifest."""
+    return table["table"], table["columns"], read_unpacked(source, table, envelope)
+
+
 def read_unpacked(target: FileSource, description: dict[str, Any], envelope: Envelope | None) -> Iterator[bytes]:
     """Yield a file's decrypted and decompressed content in chunks of arbitrary size.
 

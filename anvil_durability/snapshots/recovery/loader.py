@@ -15,7 +15,7 @@ from psycopg.types.json import Jsonb
 from anvil_durability.backup.rows.replace_rows import TableDumps, load_regional, replace_rows
 from anvil_durability.backup.rows.snapshot import Connection
 from anvil_durability.backup.rows.tables import advance_sequences
-from anvil_durability.backup.targets.packed_files import read_unpacked
+from anvil_durability.backup.targets.packed_files import read_table_dump
 from anvil_durability.snapshots.catalog import LEASE_NAME, SnapshotCatalog
 from anvil_durability.snapshots.descriptor import SnapshotContents
 from anvil_durability.snapshots.reader import ShardFiles, SnapshotSource
@@ -82,7 +82,7 @@ def _table_dumps(files: ShardFiles, contents: SnapshotContents, database: str, e
     source = SnapshotSource(files, contents)
     for table in contents.manifest.tables:
         if table["database"] == database:
-            yield table["table"], table["columns"], read_unpacked(source, table, envelope)
+            yield read_table_dump(source, table, envelope)
 
 
 def _skip_sequence_values(connection: Connection, contents: SnapshotContents, database: str) -> None:

@@ -25,7 +25,7 @@ class Command(AnvilCommand):
         add("--dry-run", action="store_true", help="only compare")
         add("--accept-changes", action="store_true", help="accept versions that were changed or deleted at Anvil")
         add("--accept-data-loss", action="store_true", help="accept all differences, also what Anvil never received")
-        add_target_arguments(parser)
+        add_target_arguments(parser, imports_volumes=False)
         add("--json", action="store_true", help="one JSON object for each summary")
 
     def handle(self, *_: Any, **given: Any) -> None:

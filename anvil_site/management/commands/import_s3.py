@@ -8,7 +8,8 @@ from typing import Any
 from django.core.management.base import CommandError
 
 from anvil.s3.client import ObjectPath
-from anvil.s3.errors import EXIT_FAILURE, UsageError
+from anvil.s3.errors import EXIT_FAILURE
+from anvil_cli.minio_import.migration import open_target
 from anvil_cli.s3_import.buckets import SKIPPABLE_SETTINGS, import_bucket, report_deleted_buckets
 from anvil_cli.s3_import.context import ImportOptions
 from anvil_cli.s3_import.stores import S3Store
@@ -74,11 +75,8 @@ class Command(AnvilCommand):
 
 
 def _import(session: CommandSession, sources: list[str], to: str, options: ImportOptions) -> None:
-    destination = session.remote(to)
     remotes = [session.remote(text) for text in sources]
-    if destination.place.bucket or any(remote.alias == destination.alias for remote in remotes):
-        raise UsageError(f"--to {to!r} must be an alias of another store, as `new:`: buckets keep their names")
-    target = S3Store(session.store(destination).connection)
+    target = open_target(session, to, source_aliases=[remote.alias for remote in remotes])
     for remote in remotes:
         source = S3Store(session.store(remote).connection)
         places = [remote.place] if remote.place.bucket else list(map(ObjectPath, source.bucket_names()))
