@@ -141,8 +141,9 @@ def _statement(item: Any, bucket: str) -> tuple[PolicyStatement, list[frozenset[
     actions = tuple(_action(name.lower()) for name in action_names)
     resources = tuple(_resource(name) for name in resource_names)
     matched = [_matching_actions(name.lower()) for name in action_names]
-    if not all(matched):
-        raise MalformedPolicy("Policy has invalid action")
+    for name, matches in zip(action_names, matched, strict=True):
+        if not matches:
+            raise MalformedPolicy(f"Policy has invalid action: {name[:100]}")
     if not_actions:
         matched = [frozenset(ACTIONS).difference(*matched)]
     targets = _targets(resources, bucket, negated=not_resources)
