@@ -23,11 +23,11 @@ from anvil_durability.databases.in_thread import in_thread_to_end
 from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.errors import TierCopyDamaged, TierUnavailable
+from dataplane.jobs.shard_replacement import replace_shards
 from dataplane.metadata.database.tables import OBJECT_VERSION, VERSION_PART
 from dataplane.metadata.listings.inventory import Inventory
 from dataplane.metadata.packs.entries import PackEntries, PackListing
 from dataplane.metadata.redundancy.recode_rows import RecodeRows
-from dataplane.shards.maintenance.coded_content import verify_or_delete
 from dataplane.shards.writing.store_selection import WriteSettings
 from dataplane.tasks.lease_state import HeldLease
 
@@ -113,8 +113,8 @@ class ContentRepair:
                 written = await self.write_from_backup(blob)
             except DamagedFile as damage:
                 return failure._replace(reason=f"{failure.reason}, and {damage}")
-            await verify_or_delete(self.stores.transport, written)
-            if await RecodeRows(self.stores.pool).change_shards(self.lease, blob, written):
+            rows = RecodeRows(self.stores.pool)
+            if await replace_shards(self.stores.transport, rows, blob, written, lease=self.lease):
                 self.report.repaired += 1
                 return None
         return NO_ROW

@@ -24,13 +24,14 @@ from dataplane.errors import (
     TierUnavailable,
     Unavailable,
 )
+from dataplane.jobs.shard_replacement import verify_or_delete
 from dataplane.metadata.packs.entries import entry_length
 from dataplane.metadata.packs.moves import MOVE_ROWS, LoadedVersion, PackEntry, PackMoves
 from dataplane.metadata.records.rows import storage_class_or_none
 from dataplane.runtime.failpoints import hit
 from dataplane.runtime.piece_buffer import in_blocks
 from dataplane.shards.blob_ids import new_blob_id
-from dataplane.shards.maintenance.coded_content import verify_or_delete, write_content
+from dataplane.shards.maintenance.coded_content import write_content
 from dataplane.shards.reading.packed import entry_checksum, read_packed, read_together
 from dataplane.shards.reading.reader import ShardReader
 from dataplane.shards.writing.store_selection import WriteSettings, choose_stores

@@ -1,10 +1,7 @@
 """Re-encodes a blob with a better erasure profile after stores have been added or have returned.
 
-The new shards are written under a new ID and fully verified. One transaction, fenced by the pass's lease, then points
-the blob's row to them. A DeleteObject task removes the old shards after a grace period for reads in progress.
-
-After a crash at any point, the blob has a complete set of either old or new shards. The orphan sweep removes
-unreferenced files.
+The new shards are written under a new ID. `replace_shards` then verifies them and points the blob's row to them, in a
+transaction that is fenced by the pass's lease.
 """
 
 from __future__ import annotations
@@ -20,11 +17,11 @@ from dataplane.crypto.keys import DecryptionError
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.errors import EncryptionKeyMissing, OperationAborted
 from dataplane.jobs.redundancy.repair_throttle import RepairThrottle
+from dataplane.jobs.shard_replacement import ShardRows, replace_shards
 from dataplane.objects.digests import ContentHash
 from dataplane.placement.stripe import Stripe, Topology
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.blob_ids import recoded_id
-from dataplane.shards.maintenance.inspect import ShardState, inspect_shard
 from dataplane.shards.maintenance.rebuild import TooFewFragmentsError
 from dataplane.shards.maintenance.recoding import SegmentVerifier, recode_shards
 from dataplane.tasks.lease_state import HeldLease
@@ -40,17 +37,10 @@ A blob is stored twice until its old shards are deleted, and requests need space
 """
 
 
-class RecodeTable(Protocol):
+class RecodeTable(ShardRows, Protocol):
     """The storage for re-encoding results, implemented by `dataplane.metadata.redundancy.recode_rows`."""
 
     async def is_referenced(self, blob: BlobRecord) -> bool: ...
-
-    async def change_shards(self, lease: HeldLease | None, old: BlobRecord, new: BlobRecord) -> bool:
-        """Point a blob's row to its new shards.
-
-        Return False if the row no longer matches `old`. Raises `LeaseLostError` or `OperationAborted`.
-        """
-        ...
 
 
 class BlobRecoder:
@@ -92,9 +82,7 @@ class BlobRecoder:
             return False
         metrics.RECODE_WRITTEN_BYTES.inc(written.bytes_written)
         hit("jobs.recode_published")
-        if not await self._verify_shards(new) or not await self._change(lease, blob, new):
-            assert new.coded_as is not None
-            await self._transport.delete(new.coded_as, dict(enumerate(new.stores)))
+        if not await self._switch(lease, blob, new):
             return False
         hit("jobs.recode_row_changed")
         metrics.RECODED_BLOBS.inc()
@@ -139,18 +127,12 @@ class BlobRecoder:
 
         return hash_segment
 
-    async def _verify_shards(self, new: BlobRecord) -> bool:
-        """Read back all new shards and return whether they are intact."""
-        for index in range(new.profile.shards):
-            finding = await inspect_shard(self._transport, new, index, full=True, pace=self._throttle.pace)
-            if finding.state is not ShardState.GOOD:
-                self._log_failure("Verification of a re-encoded shard failed", new, finding.detail)
-                return False
-        return True
-
-    async def _change(self, lease: HeldLease | None, old: BlobRecord, new: BlobRecord) -> bool:
+    async def _switch(self, lease: HeldLease | None, old: BlobRecord, new: BlobRecord) -> bool:
         try:
-            return await self._rows.change_shards(lease, old, new)
+            return await replace_shards(self._transport, self._rows, old, new, lease=lease, pace=self._throttle.pace)
+        except ShardFailure as failure:
+            self._log_failure("Verification of a re-encoded shard failed", new, str(failure))
+            return False
         except OperationAborted:
             return False
 

@@ -15,13 +15,14 @@ from uuid import UUID
 from dataplane.contracts.storage import BlobRecord
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.errors import TierCopyDamaged, TierUnavailable
+from dataplane.jobs.shard_replacement import replace_shards
 from dataplane.metadata.redundancy.recode_rows import RecodeRows
 from dataplane.metadata.tasks.kinds import TaskKind
 from dataplane.metadata.tiers.copy_rows import TierCopyRows
 from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.blob_ids import new_blob_id, recoded_id
-from dataplane.shards.maintenance.coded_content import verify_or_delete, write_content
+from dataplane.shards.maintenance.coded_content import write_content
 from dataplane.shards.maintenance.recoding import SegmentVerifier
 from dataplane.shards.reading.coded_segments import read_content
 from dataplane.shards.writing.writer import ShardWriter
@@ -98,9 +99,8 @@ class TierTransfers:
         new = replace(blob, coded_as=recoded_id(blob.id))
         async with self._using(blob.tier_copy.tier_id, changes=False), aclosing(self._tiers.segments(blob)) as segments:
             new = await write_content(self._transport, new, segments, self._writer.settings, is_new=True)
-        await verify_or_delete(self._transport, new)
         hit("tiers.recalled")
-        await self._blobs.change_shards(None, blob, new)  # If the row has changed, the sweep removes the new shards.
+        await replace_shards(self._transport, self._blobs, blob, new)
 
     async def delete(self, payload: TaskPayload) -> None:
         copy = await self._copies.find(UUID(payload["copy_id"]))

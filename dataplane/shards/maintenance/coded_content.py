@@ -5,17 +5,15 @@ This content is independent of the profile and the stores, and never changes. No
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import AsyncIterable
 from dataclasses import replace
 
 from dataplane.contracts.storage import BlobRecord
 from dataplane.erasure.codec import codec_for
 from dataplane.errors import ObjectDamaged
-from dataplane.shards.maintenance.inspect import ShardState, inspect_shard
 from dataplane.shards.maintenance.rebuild import ShardSetWriter
 from dataplane.shards.writing.store_selection import WriteSettings, choose_stores
-from dataplane.transport.base import ShardFailure, ShardTransport
+from dataplane.transport.base import ShardTransport
 
 
 async def write_content(
@@ -54,12 +52,3 @@ async def write_content(
         await writer.discard()
         raise
     return new
-
-
-async def verify_or_delete(transport: ShardTransport, blob: BlobRecord) -> None:
-    """Read back shards that no row refers to yet. Unless all are intact, delete them and raise `ShardFailure`."""
-    checks = (inspect_shard(transport, blob, index, full=True) for index in range(blob.profile.shards))
-    for store, finding in zip(blob.stores, await asyncio.gather(*checks), strict=True):
-        if finding.state is not ShardState.GOOD:
-            await transport.delete(blob.shards_id, dict(enumerate(blob.stores)))
-            raise ShardFailure(f"a new shard could not be read back from store {store}: {finding.detail}")
