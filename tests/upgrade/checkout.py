@@ -123,6 +123,19 @@ def released_paths_or_skip(version: str) -> set[str]:
         raise
 
 
+def released_modules_or_skip(version: str, pattern: str) -> list[tuple[str, str]]:
+    """Return the path and the text of each of the product's modules that matches an extended regular expression."""
+    try:
+        commit = commit_of(version)
+    except NotInHistory as missing:
+        _skip_or_fail(missing)
+        raise
+    listed = _git("grep", "-lE", pattern, commit, "--", "*.py", ":!tests", ":!benchmarks", ":!deploy", ":!docs")
+    paths = [line.partition(":")[2] for line in listed.decode().splitlines()]
+    with tarfile.open(fileobj=io.BytesIO(_git("archive", commit, *paths))) as archive:
+        return [(path, file.read().decode()) for path in paths if (file := archive.extractfile(path))]
+
+
 def _skip_or_fail(missing: NotInHistory) -> None:
     if _is_partial():
         pytest.skip(str(missing))

@@ -30,6 +30,9 @@ CORRECTIONS: dict[str, str] = {
     r"^option REPAIR_BYTES_PER_SECOND: default was `64MiB`, is not set$": (
         "a value that is set means the same; without one, repairs yield to clients and may use at least the old rate"
     ),
+    r"^logger \S+ of (cf1e570b|5d7618d7|bc251e18) ": (
+        "loggers were named after modules, which moved before 0.2.0; the release notes say so, and 0.2.0's names stay"
+    ),
 }
 
 

@@ -6,6 +6,7 @@ import pytest
 
 from tests.upgrade import reference_pages
 from tests.upgrade.differences import differences
+from tests.upgrade.logger_names import loggers
 from tests.upgrade.native_schema import compiled, native
 from tests.upgrade.rest_schema import rest
 
@@ -99,3 +100,13 @@ def test_answers() -> None:
         "/c: was None, is not there any more",
     ]
     assert len(list(differences([1, 2], [1]))) == 1
+
+
+def test_loggers() -> None:
+    old = [("a/b.py", 'logger = logging.getLogger(__name__)\nlogger.info("Started")')]
+    kept, moved = 'logger = logging.getLogger("a.b")\n', 'logger = logging.getLogger("c")\nlogger.info("Started")'
+    assert list(loggers("r", old, [("c.py", kept + 'logger.info("Started")')])) == []
+    assert list(loggers("r", old, [("c.py", moved)])) == ["logger a.b of r is gone"]
+    assert list(loggers("r", old, [("a/b.py", kept), ("c.py", moved)])) == [
+        'logger a.b of r does not write "Started" any more'
+    ]

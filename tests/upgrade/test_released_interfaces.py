@@ -8,8 +8,9 @@ import pytest
 import yaml
 
 from tests.support.node_process import ROOT
-from tests.upgrade import reference_pages
-from tests.upgrade.checkout import released_file_or_skip, releases
+from tests.tidy import repository
+from tests.upgrade import logger_names, reference_pages
+from tests.upgrade.checkout import released_file_or_skip, released_modules_or_skip, releases
 from tests.upgrade.corrections import unexplained
 from tests.upgrade.native_schema import compiled, native
 from tests.upgrade.rest_schema import rest
@@ -48,3 +49,9 @@ def test_rest_api(release: str) -> None:
 def test_native_api(release: str) -> None:
     old, new = released_file_or_skip(release, PROTO), (ROOT / PROTO).read_text()
     assert unexplained(native(compiled({PROTO: old}), compiled({PROTO: new}))) == []
+
+
+def test_logger_names(release: str) -> None:
+    old = released_modules_or_skip(release, logger_names.DEFINITION)
+    new = [(str(path), repository.text(path)) for path in repository.package_files()]
+    assert unexplained(logger_names.loggers(release, old, new)) == []
