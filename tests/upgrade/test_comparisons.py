@@ -9,6 +9,7 @@ from tests.upgrade.differences import differences
 from tests.upgrade.logger_names import loggers
 from tests.upgrade.native_schema import compiled, native
 from tests.upgrade.rest_schema import rest
+from tests.upgrade.text_output import outline
 
 OPTIONS = """
 | variable | flag | kind | default | also accepted |
@@ -110,3 +111,24 @@ def test_loggers() -> None:
     assert list(loggers("r", old, [("a/b.py", kept), ("c.py", moved)])) == [
         'logger a.b of r does not write "Started" any more'
     ]
+
+
+TEXT = "NAME  CREATED AT\nlogs  2026-01-31\n\nFIELD  VALUE\nlost   0\n\n3 objects in s3://logs\n"
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "breaks"),
+    [
+        ("2026-01-31", "2027-12-01", False),
+        ("AT\nlogs  2026-01-31", "AT  SIZE\nlogs  2026-01-31  5", False),
+        ("lost   0", "short  1\nlost   0", False),
+        ("NAME  CREATED AT\nlogs", "NAME  ID  CREATED AT\nlogs  17", True),
+        ("CREATED AT", "CREATED", True),
+        ("2026-01-31", "31.01.2026", True),
+        ("lost ", "gone ", True),
+        ("in s3://logs", "in s3://logs and 2 old versions", True),
+    ],
+)
+def test_text_output(old: str, new: str, breaks: bool) -> None:
+    before, after = (outline(text, has_stable_values=True) for text in (TEXT, TEXT.replace(old, new)))
+    assert bool(list(differences(before, after))) == breaks
