@@ -15,6 +15,8 @@ class IoCounters(NamedTuple):
     reads: int
     read_seconds: float
     busy_seconds: float
+    writes: int = 0
+    in_flight: int = 0
 
 
 def io_counters(device: int, sysfs: Path = Path("/sys")) -> IoCounters | None:
@@ -23,7 +25,7 @@ def io_counters(device: int, sysfs: Path = Path("/sys")) -> IoCounters | None:
         fields = (_device_link(device, sysfs) / "stat").read_bytes().split()
     except OSError:
         return None
-    return IoCounters(int(fields[0]), int(fields[3]) / 1000, int(fields[9]) / 1000)
+    return IoCounters(int(fields[0]), int(fields[3]) / 1000, int(fields[9]) / 1000, int(fields[4]), int(fields[8]))
 
 
 def disk_of(device: int, sysfs: Path = Path("/sys")) -> str:

@@ -7,8 +7,10 @@ import errno
 import logging
 import threading
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
+from anvil_durability.databases.wal_activity import WalActivity
 from anvil_durability.drive_calls import (
     START_TIMEOUT_SECONDS,
     DriveCall,
@@ -22,6 +24,7 @@ from anvil_durability.node_state.node_files import read_all_files, refresh_files
 from anvil_durability.node_state.replicas import NodeStateReplicas, SplitBrainError
 from anvil_durability.storage_layout import StorageLayout
 from dataplane.runtime.periodic_thread import PeriodicThread, RunOutcome
+from dataplane.shards.store.store_health import probe_without_writing
 
 logger = logging.getLogger("anvil_durability.node_state.monitor")
 
@@ -52,6 +55,7 @@ class NodeStateMonitor:
         self.has_database = has_database
         self._on_failure = on_failure
         self._files = read_all_files(self._layout)
+        self._log = WalActivity(self._layout.postgres)
         self._files_lock = threading.Lock()
         self._probe: DriveCall[None] | None = None
         self._failed_rounds = 0
@@ -103,7 +107,9 @@ class NodeStateMonitor:
             self._replicas.synchronize()
             call_on_drive(self._layout.root, self._require_files)
             if self._probe is None and (probe or self._failed_rounds):
-                self._probe = DriveCall(self._layout.root, probe_writes)
+                self._probe = DriveCall(
+                    self._layout.root, partial(self._probe_primary, has_failed=self._failed_rounds > 0)
+                )
             if self._probe is not None:
                 # A slow probe stays in flight for later rounds, and does not block other calls to the drive.
                 if not self._probe.is_done(1.0):
@@ -116,6 +122,13 @@ class NodeStateMonitor:
         with contextlib.suppress(OSError):
             self.share_changed_files()
         return None
+
+    def _probe_primary(self, path: Path, *, has_failed: bool) -> None:
+        """Probe the primary store, but write to it only if the database has done so, because that costs flushes."""
+        if self._log.is_untouched() and not has_failed:
+            probe_without_writing(path)
+        else:
+            probe_writes(path)
 
     def _require_files(self, _: Path) -> None:
         layout = self._layout

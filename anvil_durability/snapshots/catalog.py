@@ -107,6 +107,9 @@ class SnapshotCatalog:
     def is_check_due(self, now: float, schedule: SnapshotSchedule) -> bool:
         return bool(self.kept or self.discarded) and now >= self.checked_at + schedule.check_seconds
 
+    def is_scrub_due(self, now: float, schedule: SnapshotSchedule) -> bool:
+        return now >= self.scrubbed_at + schedule.scrub_interval_seconds
+
     def record_key_ids(self, key_ids: list[str]) -> None:
         """Record the server keys of the newest snapshot, and forget those of discarded snapshots."""
         known = {**self.key_ids, self.kept[-1].prefix: key_ids}

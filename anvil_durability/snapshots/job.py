@@ -14,7 +14,7 @@ from anvil_durability.databases.in_thread import in_thread
 from anvil_durability.options import DurabilityOptions
 from anvil_durability.snapshots.catalog import LEASE_NAME, SnapshotCatalog, SnapshotSchedule
 from anvil_durability.snapshots.contents import DatabaseState, read_state
-from anvil_durability.snapshots.maintenance import SnapshotMaintenance
+from anvil_durability.snapshots.maintenance import SnapshotMaintenance, find_problem
 from dataplane.errors import Unavailable
 from dataplane.jobs.scans.passes import PassRows
 from dataplane.tasks.lease_state import HeldLease
@@ -64,7 +64,19 @@ class SnapshotJob:
         catalog, state = await self._read_state()
         if catalog.pending_since is None and catalog.fingerprint != state.fingerprint:
             return True  # Record the time of the change for the other nodes.
-        return catalog.is_snapshot_due(state.now, self._schedule) or catalog.is_check_due(state.now, self._schedule)
+        if catalog.is_snapshot_due(state.now, self._schedule):
+            return True
+        return catalog.is_check_due(state.now, self._schedule) and not await self._check_passes(catalog, state.now)
+
+    async def _check_passes(self, catalog: SnapshotCatalog, now: float) -> bool:
+        """Return whether a routine check finds nothing to do, and therefore needs neither the lease nor a commit.
+
+        In a cluster, the lease is what keeps every node from checking.
+        """
+        is_routine = not (catalog.discarded or catalog.damaged or catalog.is_scrub_due(now, self._schedule))
+        if self._transport.spans_nodes or not is_routine:
+            return False
+        return await find_problem(self._transport, catalog, full=False) is None
 
     async def work(self, lease: HeldLease) -> None:
         catalog, state = await self._read_state()

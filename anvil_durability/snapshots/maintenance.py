@@ -28,6 +28,14 @@ _MAX_ATTEMPTS: Final = 3
 """The maximum number of snapshot attempts in one run. Each attempt avoids the stores that failed before."""
 
 
+async def find_problem(transport: ShardTransport, catalog: SnapshotCatalog, *, full: bool) -> str | None:
+    """Return why the newest snapshot must be replaced, or None. See `storage.find_damage` for `full`."""
+    if (problem := await storage.find_damage(transport, catalog.kept[-1], full=full)) is not None:
+        return problem
+    added = sorted({store.number for store in await transport.writable(0)} - set(catalog.offered))
+    return f"it does not cover the stores {added}" if added else None
+
+
 class SnapshotMaintenance:
     """One round of snapshot maintenance by the lease holder. Catalog updates are fenced by the lease's token."""
 
@@ -84,12 +92,10 @@ class SnapshotMaintenance:
     async def _check(self) -> None:
         catalog = self._catalog
         if catalog.kept and not catalog.damaged:
-            full = self._now() >= catalog.scrubbed_at + self._schedule.scrub_interval_seconds
-            problem = await storage.find_damage(self._transport, catalog.kept[-1], full=full)
+            full = catalog.is_scrub_due(self._now(), self._schedule)
+            problem = await find_problem(self._transport, catalog, full=full)
             if full:
                 catalog.scrubbed_at = self._now()
-            if problem is None and (added := sorted(set(await self._writable()) - set(catalog.offered))):
-                problem = f"it does not cover the stores {added}"
             if problem is not None:
                 extra = {"snapshot": catalog.kept[-1].name, "reason": problem}
                 logger.warning("The metadata snapshot will be replaced", extra=extra)

@@ -64,9 +64,12 @@ class DriveMeter:
         """Whether a drive may have become slow or recovered since the last `record`."""
         return self._suspects() != self._recorded_suspects
 
-    def record(self) -> None:
-        """Write the measurements to the database, from which all nodes learn of slow drives. This blocks."""
-        errors, suspects = self._error_counts(), self._suspects()
+    def record(self, errors: Counter[int] | None = None) -> None:
+        """Write the measurements to the database, from which all nodes learn of slow drives. This blocks.
+
+        A caller with an open transaction passes `error_counts()`, because that reads from a drive.
+        """
+        errors, suspects = self.error_counts() if errors is None else errors, self._suspects()
         measured = {
             number: DrivePerformance(_latency(window), _utilization(window), errors[number])
             for number, window in self._windows.items()
@@ -84,7 +87,7 @@ class DriveMeter:
     def _suspects(self) -> set[int]:
         return {number for number, window in self._windows.items() if window and _latency(window) >= SLOW_SECONDS}
 
-    def _error_counts(self) -> Counter[int]:
+    def error_counts(self) -> Counter[int]:
         """Return the errors that all processes of the node have counted, by store number."""
         files = [str(path) for path in self._metrics_directory.glob("counter_*.db")]
         counts: Counter[int] = Counter()

@@ -14,6 +14,8 @@ from typing import Protocol
 
 from anvil_durability.node_state.drive_replacement import adopt_empty_drive, record_mounts
 from anvil_durability.storage_layout import StorageLayout
+from anvil_site.node.drives.drive_rest import DriveRest
+from control.services.topology.drive_performance import SLOW_SECONDS
 from dataplane.contracts.storage import StoreRecord
 from dataplane.shards.store.durable_directory import sync_directory
 from dataplane.shards.store.identity import NotAStore, read_identity
@@ -59,7 +61,9 @@ class DriveMonitor:
         events: DriveEvents,
         *,
         hanging_seconds: float = HANGING_SECONDS,
+        rest: DriveRest | None = None,
     ) -> None:
+        self._rest = rest or DriveRest()
         self._stores = {store.number: store for store in stores}
         self._layout = layout
         self._events = events
@@ -75,6 +79,7 @@ class DriveMonitor:
 
     async def run(self) -> None:
         faults = await self._prober.faults()
+        self._rest.update()
         self._record_faults(faults)
         if faults != self._reported:
             self._reported = None  # A failed call may have been partly applied.
@@ -106,9 +111,15 @@ class DriveMonitor:
                 logger.info("Store is back", extra=log_fields)
         self._faults = faults
 
+    def _on_read(self, store: StoreRecord, seconds: float) -> None:
+        if seconds < SLOW_SECONDS:  # A slow drive does not rest, or nothing would show its recovery.
+            self._rest.note_probe_read(store)
+        self._events.observe_read(store, seconds)
+
     def _probe(self, store: StoreRecord) -> StoreFault | None:
         """Probe the store, and make it usable again if that needs no operator. This runs in the store's thread."""
-        fault, path = probe_store(store, on_read=partial(self._events.observe_read, store)), Path(store.path)
+        rests = self._rest.rests(store) and store.number not in self._faults
+        fault, path = probe_store(store, on_read=None if rests else partial(self._on_read, store)), Path(store.path)
         if fault is None:
             return None
         try:

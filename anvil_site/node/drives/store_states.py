@@ -7,11 +7,13 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections import Counter
 from collections.abc import Mapping
 from dataclasses import replace
+from functools import partial
 from typing import Protocol
 
-from django.db import Error
+from django.db import Error, transaction
 
 from anvil_durability.block_devices import disk_of, drive_type_of
 from anvil_durability.databases.in_thread import in_thread
@@ -26,7 +28,7 @@ from dataplane.tasks.changes import CommitWatcher
 from dataplane.tasks.periodic import wait_for_change
 from dataplane.tasks.registry import IDLE_INTERVAL_SECONDS, PeriodicJob
 from dataplane.tasks.waiting import pause
-from dataplane.transport.base import known_spaces
+from dataplane.transport.base import StoreSpace, known_spaces
 from dataplane.transport.local import LocalTransport
 
 logger = logging.getLogger("anvil_site.node.drives.store_states")
@@ -120,26 +122,45 @@ class StoreStateCache:
 
 
 class StoreHeartbeat:
-    """Periodically reports this node's working stores to the control plane."""
+    """Periodically reports this node's working stores to the control plane, with one commit."""
 
     def __init__(
-        self, region: str, transport: LocalTransport, *, grace_seconds: float, meter: DriveMeter | None = None
+        self,
+        region: str,
+        transport: LocalTransport,
+        *,
+        grace_seconds: float,
+        meter: DriveMeter | None = None,
+        is_alone: bool = False,
     ) -> None:
+        """Create the heartbeat. A node that `is_alone` omits every other report while it has nothing new."""
         self._meter = meter
         self._region = region
         self._transport = transport
         self._interval_seconds = max(1.0, min(HEARTBEAT_INTERVAL_SECONDS, grace_seconds / 4))
         self._machine = boot_id()
+        self._is_alone = is_alone
+        self._reported: object = None
+        """The figures of the previous period, if they were reported then."""
 
     def periodic_job(self) -> PeriodicJob:
-        return PeriodicJob("see-stores", self.run, self._interval_seconds, is_aligned=True)
+        return PeriodicJob(
+            "see-stores", partial(self.run, may_omit=self._is_alone), self._interval_seconds, is_aligned=True
+        )
 
-    async def run(self) -> None:
+    async def run(self, *, may_omit: bool = False) -> None:
         spaces = known_spaces(await self._transport.spaces())
-        await in_thread(
-            lambda: stores.record_heartbeat(
+        errors = await asyncio.to_thread(self._meter.error_counts) if self._meter is not None else None
+        figures = {number: space.free_bytes >> 20 for number, space in spaces.items()}, errors
+        previous, self._reported = self._reported, None
+        if not may_omit or figures != previous:
+            await in_thread(self._record, spaces, errors)
+            self._reported = figures if may_omit else None
+
+    def _record(self, spaces: Mapping[int, StoreSpace], errors: Counter[int] | None) -> None:
+        with transaction.atomic():
+            stores.record_heartbeat(
                 spaces, region=self._region, machine=self._machine, disk_of=disk_of, type_of=drive_type_of
             )
-        )
-        if self._meter is not None:
-            await in_thread(self._meter.record)
+            if self._meter is not None:
+                self._meter.record(errors)

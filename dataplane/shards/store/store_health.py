@@ -55,23 +55,30 @@ Probe = Callable[[StoreRecord], StoreFault | None]
 
 
 def probe_store(
-    store: StoreRecord, *, detect_frozen: bool = True, on_read: Callable[[float], None] = lambda _: None
+    store: StoreRecord, *, detect_frozen: bool = True, on_read: Callable[[float], None] | None = lambda _: None
 ) -> StoreFault | None:
     """Return the store's fault, or None if it works. This blocks for as long as the drive hangs.
 
     `detect_frozen` also blocks on a file system that serves reads but holds back writes. Commands switch it off,
     because a process cannot exit while one of its threads waits there. `on_read` receives the duration of the probe's
-    read from the device, in seconds.
+    read from the device, in seconds. If it is None, that read is omitted, so that a sleeping drive is not woken.
     """
     path = Path(store.path)
     try:
         fault = _identity_fault(path, store.id) or _layout_fault(path)
         if fault is None:
-            on_read(_read_from_device(path / IDENTITY_FILE))
+            if on_read is not None:
+                on_read(_read_from_device(path / IDENTITY_FILE))
             _require_writable(path, detect_frozen=detect_frozen)
     except OSError as error:
         return _fault_of(error)
     return fault
+
+
+def probe_without_writing(path: Path) -> None:
+    """Raise OSError unless the store's device serves reads and its file system accepts writes. This may block."""
+    _read_from_device(path / IDENTITY_FILE)
+    _require_writable(path, detect_frozen=True)
 
 
 def _identity_fault(path: Path, store_id: str) -> StoreFault | None:

@@ -120,7 +120,11 @@ def _drive_jobs(
     layout = find_layout(options.storage_paths)
     meter = DriveMeter(options.region, node.stores, layout.metrics)
     heartbeat = StoreHeartbeat(
-        options.region, engine.own_stores, grace_seconds=options.repair_grace_seconds, meter=meter
+        options.region,
+        engine.own_stores,
+        grace_seconds=options.repair_grace_seconds,
+        meter=meter,
+        is_alone=options.cluster_secret is None,
     )
     reports = DriveReporter(node, engine.stores, heartbeat, scans, leases, meter=meter)
     return [heartbeat.periodic_job(), DriveMonitor(node.stores, layout, reports).periodic_job(), reports.periodic_job()]

@@ -4,17 +4,22 @@ from __future__ import annotations
 
 import json
 import shutil
+import threading
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 import pytest
 
+from anvil_durability.block_devices import IoCounters
 from anvil_durability.node_state import drive_replacement
 from anvil_durability.storage_layout import StorageLayout
 from anvil_site.node.drives.drive_monitor import DriveMonitor
+from anvil_site.node.drives.drive_rest import QUIET_SECONDS, DriveRest
 from dataplane.contracts.storage import StoreRecord
+from dataplane.shards.store import store_health
 from dataplane.shards.store.identity import read_identity
 from dataplane.shards.store.store_health import StoreFault
+from tests.support.doubles.memory_tasks import ManualClock
 from tests.support.lost_drives import make_store
 
 
@@ -31,10 +36,15 @@ class Watched:
         self.to_scan: list[int] = []
         self.backs = 0
         self.database_is_down = False
-        self.watch = DriveMonitor(self.records, self.layout, self)
+        self.device_reads = self.device_writes = 0
+        self._lock = threading.Lock()
+        self.clock = ManualClock()
+        rest = DriveRest(lambda _: IoCounters(self.device_reads, 0, 0, self.device_writes), self.clock.monotonic)
+        self.watch = DriveMonitor(self.records, self.layout, self, rest=rest)
 
     def observe_read(self, store: StoreRecord, seconds: float) -> None:
-        pass
+        with self._lock:
+            self.device_reads += 1
 
     async def probed(self) -> None:
         pass
@@ -55,6 +65,27 @@ class Watched:
 @pytest.fixture
 def watched(tmp_path: Path) -> Watched:
     return Watched(tmp_path)
+
+
+async def test_an_unused_drive_is_left_to_sleep_but_still_watched(
+    watched: Watched, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(store_health, "_read_from_device", lambda _: 0.001)
+
+    async def reads_of_a_round() -> int:
+        before = watched.device_reads
+        await watched.watch.run()
+        return watched.device_reads - before
+
+    assert [await reads_of_a_round() for _ in range(2)] == [2, 2]
+    watched.clock.seconds += QUIET_SECONDS
+    assert [await reads_of_a_round() for _ in range(2)] == [0, 0]
+    watched.device_writes += 1
+    assert [await reads_of_a_round() for _ in range(2)] == [0, 2]
+    watched.clock.seconds += QUIET_SECONDS
+    shutil.rmtree(watched.paths[1])
+    assert await reads_of_a_round() == 0
+    assert watched.reports[-1] == {2: "missing"}
 
 
 async def test_a_report_that_failed_is_repeated(watched: Watched) -> None:
