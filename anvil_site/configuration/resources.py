@@ -18,6 +18,16 @@ _OTHER_PROCESSES_BYTES: Final = 200 * MIB
 """The memory of the supervisor, the steward and PostgreSQL's processes."""
 _IDLE_WORKER_BYTES: Final = 80 * MIB
 _BUSY_WORKER_BYTES: Final = 300 * MIB
+SMALL_BELOW_BYTES: Final = 512 * MIB
+"""The memory limit below which a node saves memory at the cost of speed."""
+_SMALL_NODE_BYTES: Final = 260 * MIB
+_SMALL_DATABASE_SETTINGS: Final = {
+    "shared_buffers": "8MB",
+    "wal_buffers": "512kB",
+    "maintenance_work_mem": "8MB",
+    "autovacuum_max_workers": "1",
+    "max_logical_replication_workers": "0",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,6 +40,10 @@ class Resources:
         return f"{self.cores},{self.memory_bytes}"
 
     @property
+    def is_small(self) -> bool:
+        return 0 < self.memory_bytes < SMALL_BELOW_BYTES
+
+    @property
     def workers(self) -> int:
         """The value of WORKERS=auto."""
         by_memory = max(1, self._for_workers // _BUSY_WORKER_BYTES) if self.memory_bytes else self.cores
@@ -40,6 +54,8 @@ class Resources:
         """The settings of the embedded PostgreSQL that differ from its defaults."""
         if not self.memory_bytes:
             return {}
+        if self.is_small:
+            return dict(_SMALL_DATABASE_SETTINGS)
         size = f"{self._shared_buffers // MIB}MB"
         return {"shared_buffers": size, "maintenance_work_mem": f"{min(64, self._shared_buffers // MIB)}MB"}
 
@@ -48,10 +64,12 @@ class Resources:
         if not self.memory_bytes:
             return default_bytes
         share = (self._for_workers // workers - _IDLE_WORKER_BYTES) // 2 // MIB * MIB
-        return min(default_bytes, max(share, least_bytes, 32 * MIB))
+        return min(default_bytes, max(share, least_bytes, (12 if self.is_small else 32) * MIB))
 
     def needed_bytes(self, workers: int) -> int:
         """Return an estimate of the memory of an idle node."""
+        if self.is_small:
+            return _SMALL_NODE_BYTES + (workers > 1) * workers * _IDLE_WORKER_BYTES
         return _OTHER_PROCESSES_BYTES + self._shared_buffers + workers * _IDLE_WORKER_BYTES
 
     @property

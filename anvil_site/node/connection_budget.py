@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from typing import NamedTuple
 
 from django.db import connections
@@ -9,10 +10,13 @@ from django.db import connections
 from anvil_durability.databases.database_urls import ORM_POOL_SIZE
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_site.configuration.options import Options
+from anvil_site.configuration.resources import usable_resources
 
 _BASE_CONNECTIONS = 40
 """The connections of the steward, the supervisor, the database agent, health checks and commands."""
 _LISTEN_CONNECTIONS = 1
+SMALL_IDLE_SECONDS = 5.0
+"""The time after which a small node closes a spare connection. Each one takes 2 to 3 MiB in PostgreSQL."""
 
 
 class WorkerPools(NamedTuple):
@@ -23,6 +27,8 @@ class WorkerPools(NamedTuple):
 
 def worker_pools(options: Options) -> WorkerPools:
     """Return the pool sizes of each worker. A single node has its database to itself and keeps the full sizes."""
+    if usable_resources(os.environ).is_small:
+        return WorkerPools(options.database_pool_size or 3, 4, 3)
     workers = 1 if options.cluster_secret is None else options.workers
 
     def share(total: int, least: int, most: int) -> int:
@@ -42,4 +48,6 @@ def limit_orm_pools(options: Options) -> None:
     pools = worker_pools(options)
     for alias, size in ((GLOBAL_ALIAS, pools.global_orm), (REGIONAL_ALIAS, pools.regional_orm)):
         if (pool := getattr(connections[alias], "pool", None)) is not None:
+            if usable_resources(os.environ).is_small:
+                pool.max_idle = SMALL_IDLE_SECONDS
             pool.resize(pool.min_size, size)

@@ -20,8 +20,10 @@ from anvil_durability.databases.postgres import REGIONAL_DATABASE
 from anvil_durability.node_state.primary_store import find_layout
 from anvil_site.cluster.option_defaults import CLUSTER_MIN_PROFILE, PENDING_MIN_PROFILE_VARIABLE
 from anvil_site.configuration.options import Options
+from anvil_site.configuration.resources import usable_resources
 from anvil_site.node.cluster.live_secrets import LiveSecrets, open_secrets
 from anvil_site.node.cluster.peers import PeersCallback, region_transport
+from anvil_site.node.connection_budget import SMALL_IDLE_SECONDS
 from anvil_site.node.drives.reserved_space import cluster_space_check, database_space_check, reserves_by_device
 from anvil_site.node.drives.store_states import StoreStateCache
 from anvil_site.node.processes.running_node import RunningNode
@@ -44,10 +46,10 @@ from dataplane.objects.reader import ObjectReader
 from dataplane.objects.settings import ObjectSettings
 from dataplane.objects.store import ObjectStore
 from dataplane.shards.reading.fragments import OnDamage
-from dataplane.shards.reading.reader import ShardReader
+from dataplane.shards.reading.reader import ReadSettings, ShardReader
 from dataplane.shards.store.files import StoreDirectory
 from dataplane.shards.writing.store_selection import WriteSettings
-from dataplane.shards.writing.writer import ShardWriter
+from dataplane.shards.writing.writer import COPIES_OF_A_SEGMENT, ShardWriter
 from dataplane.tiers.retries import FAIL_FAST, RetryLimits
 from dataplane.tiers.store import TierStore
 from dataplane.transport.base import BatchTransport
@@ -132,7 +134,14 @@ async def _open_engine(
     allow_native_coder(options.native_reads)
     own_files = own_stores if options.native_reads else None
     tiers = TierStore(metadata.reads, KeyRing(*options.secret_keys), tier_retries)
-    reader = ShardReader(transport, envelope, own_files=own_files, on_damage=_damage_reporter(repairs), tiers=tiers)
+    reader = ShardReader(
+        transport,
+        envelope,
+        _read_settings(options),
+        own_files=own_files,
+        on_damage=_damage_reporter(repairs),
+        tiers=tiers,
+    )
     objects = ObjectStore(
         metadata,
         writer,
@@ -185,6 +194,7 @@ def _metadata_store(options: Options, node: RunningNode, pool_size: int, *, is_w
         urls_by_alias(options)[REGIONAL_ALIAS],
         pool_size=pool_size,
         prepare=options.prepared_statements,
+        idle_seconds=SMALL_IDLE_SECONDS if usable_resources(os.environ).is_small else None,
         replica=options.regional_database_replica_url if is_worker else None,
         standby=member_standby_url(options, node, REGIONAL_DATABASE) if is_worker else None,
     )
@@ -196,11 +206,20 @@ def member_standby_url(options: Options, node: RunningNode, database: str) -> st
 
 
 def write_settings(options: Options) -> WriteSettings:
-    return WriteSettings(
+    settings = WriteSettings(
         segment_bytes=options.segment_bytes,
         encrypts_in_chunks=options.encrypt_in_chunks,
         floor_profile=options.min_profile,
     )
+    if not usable_resources(os.environ).is_small:
+        return settings
+    segment = options.segment_bytes
+    return replace(settings, max_bytes_in_flight=2 * COPIES_OF_A_SEGMENT * segment, max_batched_bytes=2 * segment)
+
+
+def _read_settings(options: Options) -> ReadSettings:
+    is_small = usable_resources(os.environ).is_small
+    return ReadSettings(max_bytes_in_flight=4 * options.segment_bytes) if is_small else ReadSettings()
 
 
 def tenant_buckets_lookup(region: str) -> BucketsOf:

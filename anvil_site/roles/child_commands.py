@@ -7,22 +7,38 @@ import sys
 from anvil_site.node.cluster.cluster_port import ClusterPort
 from anvil_site.node.drives.storage_lock import StorageLock
 from anvil_site.node.processes.child import ChildProcess
+from anvil_site.node.processes.load_table import create_load_table
+from dataplane.transport.peers.replay_cache import create_nonce_table
 
 # -P keeps the working directory off the import path.
 _ENTRY = (sys.executable, "-P", "-m", "anvil_site.node.processes.entry")
 
 
-def define_workers(count: int, lock: StorageLock, descriptors: dict[str, int]) -> list[ChildProcess]:
-    """Define the workers. Each entry of `descriptors` is inherited, and is announced by the flag `--NAME-fd`."""
+def create_shared_memory(workers: int, cluster: ClusterPort | None) -> dict[str, int]:
+    """Return the descriptors of the memory that the workers share, by name."""
+    return {"load": create_load_table(workers)} | ({} if cluster is None else {"nonces": create_nonce_table()})
+
+
+def define_children(
+    count: int, lock: StorageLock, descriptors: dict[str, int], cluster: ClusterPort | None, *, is_small: bool
+) -> tuple[list[ChildProcess], ChildProcess]:
+    """Define the workers and the steward. The workers inherit each entry of `descriptors`, with the flag `--NAME-fd`.
+
+    The only worker of a small node is also its steward, except in a cluster, where requests must not delay gossip.
+    """
+    is_combined = is_small and count == 1 and cluster is None
+    if cluster is not None:
+        descriptors = descriptors | {"cluster": cluster.shards.socket.fileno()}
     flags = [word for name, descriptor in descriptors.items() for word in (f"--{name}-fd", str(descriptor))]
-    inherited = [*descriptors.values(), *lock.descriptors]
-    return [
-        ChildProcess(f"worker-{slot + 1}", _ENTRY, ["worker", *flags, "--slot", str(slot)], inherited=inherited)
+    role, inherited = "combined" if is_combined else "worker", [*descriptors.values(), *lock.descriptors]
+    workers = [
+        ChildProcess(f"worker-{slot + 1}", _ENTRY, [role, *flags, "--slot", str(slot)], inherited=inherited)
         for slot in range(count)
     ]
+    return workers, workers[0] if is_combined else _define_steward(lock, cluster)
 
 
-def define_steward(lock: StorageLock, cluster: ClusterPort | None) -> ChildProcess:
+def _define_steward(lock: StorageLock, cluster: ClusterPort | None) -> ChildProcess:
     command, inherited = ["steward"], list(lock.descriptors)
     if cluster is not None:
         gossip = cluster.gossip.fileno()

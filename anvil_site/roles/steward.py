@@ -1,6 +1,7 @@
 """The steward, the process that runs a node's background jobs alongside the workers.
 
-`serve` assembles its components. The jobs are listed in `dataplane/jobs/steward_jobs.py`. The control plane's outbox
+On a small node, the only worker runs them instead. `open_steward` assembles the components.
+ The jobs are listed in `dataplane/jobs/steward_jobs.py`. The control plane's outbox
 job is added here because the engine does not depend on the control plane.
 """
 
@@ -83,6 +84,7 @@ from dataplane.search.indexer.index_documents import DocumentIndexer
 from dataplane.tables.purge import TablePurger
 from dataplane.tasks.changes import CommitWatcher
 from dataplane.tasks.leased import LeaseManager
+from dataplane.tasks.periodic import run_periodically
 from dataplane.tasks.registry import IDLE_INTERVAL_SECONDS, PeriodicJob, TaskDefinition, TaskRegistry
 from dataplane.tasks.worker import run_tasks
 
@@ -95,16 +97,32 @@ OUTBOX_INTERVAL_SECONDS = 5.0
 
 async def serve(options: Options, node: RunningNode, arguments: argparse.Namespace) -> None:
     install_deployment(options)
-    for warning in ignored_option_warnings(os.environ, options, embedded=node.embedded_database):
-        logger.warning(warning)
     reload_callbacks: list[Callable[[Options], None]] = []
     stop = _install_signal_handlers(reload_callbacks)
+    async with open_steward(options, node, stop, reload_callbacks, gossip_fd=arguments.cluster_fd) as run_jobs:
+        tune_gc()
+        notify_ready(arguments.ready_fd)
+        await asyncio.gather(run_jobs(), run_periodically(HeapTrimmer().periodic_job(), stop))
+
+
+@asynccontextmanager
+async def open_steward(
+    options: Options,
+    node: RunningNode,
+    stop: asyncio.Event,
+    reload_callbacks: list[Callable[[Options], None]],
+    *,
+    gossip_fd: int | None = None,
+) -> AsyncIterator[Callable[[], Awaitable[None]]]:
+    """Yield the function that runs all jobs until `stop` is set. Pass reloaded options to the added callbacks."""
+    for warning in ignored_option_warnings(os.environ, options, embedded=node.embedded_database):
+        logger.warning(warning)
     membership = Membership()
     async with AsyncExitStack() as stack:
         engine = await stack.enter_async_context(open_engine(options, node, pool_size=POOL_SIZE))
         membership.subscribe(engine.set_peers)
         membership_jobs = await stack.enter_async_context(
-            _membership(options, node, engine, membership, gossip_fd=arguments.cluster_fd, stop=stop)
+            _membership(options, node, engine, membership, gossip_fd=gossip_fd, stop=stop)
         )
         rows = await stack.enter_async_context(_leases(options))
         pool, holder = engine.metadata.pool, f"{node.node_id}/{os.getpid()}"
@@ -144,13 +162,10 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
             *map(stack.enter_context, (relation_writers_job(), tenant_vectors_job(pool))),
             *snapshot_jobs(options, engine.transport, rows, keeper, version=__version__),
             *_admin_jobs(options, node, pool, keeper, stack),
-            HeapTrimmer().periodic_job(),
         ]
-        tune_gc()
-        notify_ready(arguments.ready_fd)
         is_local = node.embedded_database and not node.is_member
         log = WalActivity(find_layout(options.storage_paths).postgres) if is_local else None
-        await _run_jobs(TaskRows(pool, holder), tasks, periodic, DatabaseChangeToken(pool, log).look, stop)
+        yield partial(_run_jobs, TaskRows(pool, holder), tasks, periodic, DatabaseChangeToken(pool, log).look, stop)
 
 
 def _event_jobs(

@@ -55,8 +55,8 @@ from anvil_site.node.connection_budget import node_connections
 from anvil_site.node.database_access import install_deployment, use_embedded
 from anvil_site.node.drives.storage_lock import StorageLock
 from anvil_site.node.processes.child import ChildProcess
-from anvil_site.node.processes.load_table import create_load_table
 from anvil_site.node.processes.prefork import prefork
+from anvil_site.node.processes.process_setup import trim_heap
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.processes.sockets import BindFailed, BoundSocket, bind, bind_console
 from anvil_site.node.start import provisioning
@@ -66,7 +66,7 @@ from anvil_site.node.start.server_keys import adopt_server_keys, refuse_wrong_ke
 from anvil_site.node.start.vault_keys import wait_for_server_keys, warn_of_unprotected_keys
 from anvil_site.node.state.node_storage import NodeStorage, StorageFailure
 from anvil_site.observability import logs, metrics_endpoint
-from anvil_site.roles.child_commands import define_steward, define_workers
+from anvil_site.roles.child_commands import create_shared_memory, define_children
 from anvil_site.tls.directory import TlsFileError
 from anvil_site.tls.reloading import SharedCertificate, open_certificate
 from control.services.origin import AuditOrigin
@@ -75,7 +75,6 @@ from dataplane.crypto.vault_rejections import REJECTION_FILE
 from dataplane.erasure.profile import choose_profile
 from dataplane.errors import DomainError
 from dataplane.runtime import failpoints
-from dataplane.transport.peers.replay_cache import create_nonce_table
 
 logger = logging.getLogger("anvil_site.roles.supervisor")
 
@@ -370,18 +369,15 @@ class Supervisor:
         return Path(self._short_socket_dir.name)
 
     def _define_children(self) -> tuple[list[ChildProcess], ChildProcess]:
-        """Return the workers and the steward, and create the memory that the workers share."""
+        """Return the workers and the steward, which may be the only worker, and create the memory that they share."""
         assert self._lock is not None
         descriptors = {"api": self._listening[0].socket.fileno(), "admin": self._listening[1].socket.fileno()}
-        shared = {"load": create_load_table(self._options.workers)}
         if self._certificate is not None:
             descriptors["tls"] = self._certificate.descriptor
-        if self._cluster is not None:
-            descriptors["cluster"] = self._cluster.shards.socket.fileno()
-            shared["nonces"] = create_nonce_table()
+        shared = create_shared_memory(self._options.workers, self._cluster)
         self._shared_memory_fds += shared.values()
-        workers = define_workers(self._options.workers, self._lock, descriptors | shared)
-        return workers, define_steward(self._lock, self._cluster)
+        count, is_small = self._options.workers, self._resources.is_small
+        return define_children(count, self._lock, descriptors | shared, self._cluster, is_small=is_small)
 
     def _wait_readable(self, descriptor: int) -> bool:
         """Wait until `descriptor` is readable. Return False if the storage fails first."""
@@ -407,9 +403,12 @@ class Supervisor:
         """Keep the children running until a stop signal arrives or `_failure` is set."""
         assert self._storage is not None
         workers, steward = self._define_children()
-        self._children = [*workers, steward]
-        preloader = prefork(self._children, python_environment(), export_server_keys(), self._wait_readable)
-        self._remove_gauges(preloader)
+        self._children = list(dict.fromkeys([*workers, steward]))
+        trim_heap()
+        if len(self._children) > 1:
+            self._remove_gauges(
+                prefork(self._children, python_environment(), export_server_keys(), self._wait_readable)
+            )
         for child in workers:
             self._start_child(child)
         serving = False

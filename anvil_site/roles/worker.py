@@ -111,6 +111,10 @@ from s3gateway.settings import GatewaySettings
 
 logger = logging.getLogger("anvil_site.roles.worker")
 
+ReloadCallbacks = list[Callable[[Options], None]]
+BackgroundWork = Callable[[asyncio.Event, ReloadCallbacks], Coroutine[Any, Any, None]]
+"""Work that starts once the worker serves, and runs until the event is set. It may add callbacks for new options."""
+
 
 def preload() -> None:
     """Import the modules that `serve` would otherwise import after the fork, so that the workers share them."""
@@ -118,7 +122,9 @@ def preload() -> None:
     import_optional_services()
 
 
-async def serve(options: Options, node: RunningNode, arguments: argparse.Namespace) -> None:
+async def serve(
+    options: Options, node: RunningNode, arguments: argparse.Namespace, beside: BackgroundWork | None = None
+) -> None:
     install_deployment(options)
     limit_orm_pools(options)
     async with AsyncExitStack() as stack:
@@ -177,7 +183,7 @@ async def serve(options: Options, node: RunningNode, arguments: argparse.Namespa
             peers.is_removed = lambda node_id: node_id in membership.removed
             peers.serve_calls(node_calls.serve)
             servers.add(peers, cluster_fd, protocol=peer_protocol(limits, cluster_fd, peers))
-        await _run(servers, readiness, grpc, watches, arguments.ready_fd, certificate=certificate)
+        await _run(servers, readiness, grpc, watches, arguments.ready_fd, certificate=certificate, beside=beside)
 
 
 def _requires_tls(options: Options, node: RunningNode) -> bool:
@@ -335,18 +341,22 @@ async def _run(
     ready_fd: int,
     *,
     certificate: CertificateReloader | None,
+    beside: BackgroundWork | None,
 ) -> None:
     """Serve until SIGTERM, then drain. HTTP and gRPC health checks report the drain while requests in flight finish."""
     stop = asyncio.Event()
     loop = asyncio.get_running_loop()
     loop.add_signal_handler(signal.SIGTERM, stop.set)
-    loop.add_signal_handler(signal.SIGHUP, _reload, servers, certificate)
+    callbacks: ReloadCallbacks = []
+    loop.add_signal_handler(signal.SIGHUP, _reload, servers, certificate, callbacks)
     async with asyncio.TaskGroup() as group:
         group.create_task(servers.serve())
         await servers.started()
         tune_gc()
         group.create_task(run_periodically(HeapTrimmer().periodic_job(), stop))
         notify_ready(ready_fd)
+        if beside is not None:
+            group.create_task(beside(stop, callbacks))
         await stop.wait()
         readiness.drain()
         watches.close()
@@ -355,7 +365,7 @@ async def _run(
         grpc.end_watches()
 
 
-def _reload(servers: HttpServers, certificate: CertificateReloader | None) -> None:
+def _reload(servers: HttpServers, certificate: CertificateReloader | None, callbacks: ReloadCallbacks) -> None:
     """Reload the configuration and apply the options that can change at run time."""
     if certificate is not None:
         certificate.request_check()
@@ -365,6 +375,8 @@ def _reload(servers: HttpServers, certificate: CertificateReloader | None) -> No
         return  # The supervisor logs the error.
     logs.set_level(fresh.log_level, access_log=fresh.access_log)
     servers.set_drain_seconds(fresh.drain_seconds, notice_seconds=fresh.drain_notice_seconds)
+    for callback in callbacks:
+        callback(fresh)
 
 
 @asynccontextmanager

@@ -20,6 +20,8 @@ from benchmarks.bench.target import Target, TargetRefused
 PROBE_BYTES = 4 << 20
 _MIN_CHUNK_BYTES = 64 << 10
 """A shared file that has grown by less holds no part of the probe."""
+_SYNC = r"(?:sync\(|SYNC, aio_fildes=)"
+"""Matches a blocking or an asynchronous sync in the output of strace, up to its descriptor."""
 EXPANSION_TOLERANCE = 0.05
 METADATA_PATH = re.compile(r"postgres|mirror|meta|filerldb|probe")
 """Matches the files of databases and health checks. Syncing them does not make object data durable."""
@@ -32,7 +34,7 @@ def _tracing_syncs(pids: set[int], log: Path) -> Iterator[bool]:
         yield False
         return
     processes = by_process(pids)
-    command = ["strace", "-f", "-y", "-e", "trace=fsync,fdatasync", "-o", str(log)]
+    command = ["strace", "-f", "-y", "-e", "trace=fsync,fdatasync,io_submit", "-o", str(log)]
     with subprocess.Popen([*command, *(f"-p{pid}" for pid in processes)], stderr=subprocess.PIPE, text=True) as tracer:
         try:
             assert tracer.stderr is not None
@@ -52,7 +54,7 @@ def observe(target: Target, storage: Storage) -> Guarantees:
     with tempfile.NamedTemporaryFile("r") as log:
         with _tracing_syncs(target.pids, Path(log.name)) as traced:
             status, headers, content = target.exchange("PUT", "guarantees", body=body)
-        synced = re.findall(rf"sync\(\d+<{re.escape(str(storage.folder.resolve()))}/([^>]+)>", log.read())
+        synced = re.findall(rf"{_SYNC}\d+<{re.escape(str(storage.folder.resolve()))}/([^>]+)>", log.read())
     if status != 200:
         raise TargetRefused(f"{target.name}: a PUT failed with status {status}: {content[:300]!r}")
     settle(target.pids, timeout=2, interval=0.3)  # A server may respond before it has written the last copy.

@@ -100,6 +100,7 @@ class MetadataStore:
         limits: BatchLimits = DEFAULT_LIMITS,
         replica: str | None = None,
         standby: str | None = None,
+        idle_seconds: float | None = None,
     ) -> None:
         self._pool = MetadataPool(
             dsn,
@@ -108,6 +109,7 @@ class MetadataStore:
             wait_seconds=wait_seconds,
             statement_seconds=statement_seconds,
             on_connect=RestoredJournal().take_over,
+            idle_seconds=idle_seconds,
         )
         self._replica = ReplicaReader(self._pool, replica, size=pool_size, prepare=prepare) if replica else None
         self._standby = StandbyReader(self._pool, standby) if standby else None

@@ -26,7 +26,8 @@ from anvil_site.node.processes.process_setup import lower_priority, name_process
 if TYPE_CHECKING:
     from anvil_site.configuration.options import Options
 
-ROLES = ("worker", "steward")
+SEPARATE_ROLES = ("worker", "steward")
+ROLES = (*SEPARATE_ROLES, "combined")
 
 
 def main() -> None:
@@ -34,7 +35,7 @@ def main() -> None:
     gc.disable()  # Imports create no garbage.
     is_preloader = sys.argv[1:] == [PREFORK_FLAG]
     options = _set_up_django()
-    _import_roles(ROLES if is_preloader else sys.argv[1:2])
+    _import_roles(SEPARATE_ROLES if is_preloader else sys.argv[1:2])
     gc.freeze()  # A collection would write to the pages that the children share.
     gc.enable()
     arguments = parse_arguments(fork_children() if is_preloader else sys.argv[1:], roles=ROLES)
@@ -105,7 +106,7 @@ def _serve(options: Options, arguments: argparse.Namespace) -> None:
     if options.vault is not None:
         options.vault.share_rejections(Path(node.socket_dir))
     role = importlib.import_module(f"anvil_site.roles.{arguments.role}")
-    traces = export_traces(os.environ, node.node_id, node.region) if arguments.role == "worker" else nullcontext()
+    traces = export_traces(os.environ, node.node_id, node.region) if arguments.role != "steward" else nullcontext()
     with traces, asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
         runner.run(role.serve(options, node, arguments))
 

@@ -100,6 +100,13 @@ def tune_gc() -> None:
     gc.set_threshold(20_000, 20, 50)
 
 
+def trim_heap() -> None:
+    """Return the memory that a start has left free to the kernel."""
+    gc.collect()
+    if (trim := getattr(ctypes.CDLL(None), "malloc_trim", None)) is not None:
+        trim(ctypes.c_size_t(0))
+
+
 def notify_ready(descriptor: int) -> None:
     os.write(descriptor, b"ready\n")
     os.close(descriptor)

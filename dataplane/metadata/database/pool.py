@@ -92,6 +92,7 @@ class MetadataPool:
 
     The pool detects a pooler such as PgBouncer, and then uses neither prepared statements nor session-level settings.
     `prepare=False` assumes a pooler. `on_connect` is called with each new connection before its first use.
+    With `idle_seconds`, spare connections are closed after that time, down to one.
     """
 
     def __init__(
@@ -105,6 +106,7 @@ class MetadataPool:
         lock_seconds: float = LOCK_SECONDS,
         on_connect: Callable[[Connection], Awaitable[None]] | None = None,
         is_measured: bool = True,
+        idle_seconds: float | None = None,
     ) -> None:
         self._prepare = prepare
         self._is_measured = is_measured
@@ -119,11 +121,11 @@ class MetadataPool:
         self._wait_policy = PoolWaitPolicy()
         self._pool: AsyncConnectionPool[Connection] = AsyncConnectionPool(
             dsn,
-            min_size=min(2, size),
+            min_size=1 if idle_seconds else min(2, size),
             max_size=size,
             max_waiting=MAX_WAITING,
             timeout=wait_seconds,
-            max_idle=MAX_IDLE_SECONDS,
+            max_idle=idle_seconds or MAX_IDLE_SECONDS,
             reconnect_timeout=RECONNECT_SECONDS,
             reconnect_failed=self._wait_policy.on_reconnect_failed,
             connection_class=Connection,

@@ -59,6 +59,7 @@ def test_limits_are_read(tmp_path: Path, groups: str, files: dict[str, str], exp
     [
         (16, 0, {}, (8, 256)),
         (8, 512, {}, (1, 100)),
+        (8, 320, {}, (1, 12)),
         (8, 1024, {}, (2, 150)),
         (2, 4096, {}, (2, 256)),
         (8, 512, {"WORKERS": "2"}, (2, 32)),
