@@ -28,7 +28,7 @@ from psycopg.conninfo import make_conninfo
 
 from anvil_durability.databases.postgres import socket_url
 from benchmarks.bench import production
-from benchmarks.bench.process_cost import TICKS_PER_SECOND
+from benchmarks.bench.process_cost import TICKS_PER_SECOND, let_pass
 from benchmarks.node_memory import memory_by_process
 from tests.support.node_process import PRESENT, RunningNode, running_node
 from tests.support.programs.local_cluster import local_cluster
@@ -43,13 +43,6 @@ MODULE_ROLES = {
     "anvil_site.local_cluster": "launcher",
 }
 BURST_CLIENTS = 16
-
-
-def let_pass(seconds: float) -> None:
-    """Sleep for a fixed measurement period."""
-    end = time.monotonic() + seconds
-    while (left := end - time.monotonic()) > 0:
-        time.sleep(left)
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,9 +20,10 @@ from pathlib import Path
 
 import uvloop
 
+from benchmarks.bench.process_cost import let_pass
 from benchmarks.bench.signing import Signer
 from benchmarks.bench.target import Target
-from benchmarks.idle_cost import let_pass, use_by_role
+from benchmarks.idle_cost import use_by_role
 from tests.support.node_process import RunningNode, running_node
 from tests.support.waiting import until
 

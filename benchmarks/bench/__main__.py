@@ -9,6 +9,7 @@ Examples:
     make bench ARGS="--operations none --listing 1000000"
     make bench PEERS=minio,minio-encrypted,garage,seaweedfs ARGS="--quick"
     make bench PEERS=minio-encrypted ARGS="--quick --no-node --production --before ../previous"
+    make bench PEERS=minio ARGS="--hard-drives"
 
 Standalone servers and each size of cluster run one after another, so that idle clusters do not slow the others.
 A turn writes at least one object per client, so 256 MiB with 16 clients needs 6.5 GB of disk with 4+2 and 13 GB with
@@ -28,14 +29,14 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from benchmarks.bench import comparison, guarantees, listing, production, report
+from benchmarks.bench import comparison, guarantees, hard_drives, listing, production, report
 from benchmarks.bench.cells import MIXED_OPERATIONS, OPERATIONS, Bench, Body, Cell, Limits, Turn
 from benchmarks.bench.loadgen import Driver, binary
 from benchmarks.bench.peers import HELP as PEERS_HELP
-from benchmarks.bench.peers import parse_peers
+from benchmarks.bench.peers import PeerMissing, parse_peers
 from benchmarks.bench.started import Group, NodeSpec, node_names, started
 from benchmarks.bench.target import HELP, Target, TargetRefused, parse_target
-from tests.support.node_process import ROOT, NodeFailed, Software
+from tests.support.node_process import PRESENT, ROOT, NodeFailed, Software
 
 BESIDE_PEERS = {"stores": "1,6", "sizes": "1k,64k,1m,16m,256m", "operations": "put,get", "seconds": 3.0}
 """The default options for a run with `--peers`."""
@@ -99,6 +100,10 @@ def arguments() -> argparse.ArgumentParser:
     clusters.add_argument(
         "--nodes", type=parse_counts, default=[], help="also clusters of Anvil and the peers, of these sizes: 3,6"
     )
+    clusters.add_argument(
+        "--hard-drives", action="store_true", help="instead, a fixed load on six throttled drives (needs root)"
+    )
+    parser.add_argument("--idle-seconds", type=float, default=120, help="with --hard-drives; 0 omits the idle row")
     parser.add_argument("--workers", type=int, default=2, help="worker processes of the started node (default 2)")
     parser.add_argument("--directory", type=Path, help="where its data lives (default: a temporary directory)")
     parser.add_argument(
@@ -230,6 +235,20 @@ def measure_groups(options: argparse.Namespace, wanted: NodeSpec) -> bool:
     return succeeded
 
 
+def measure_hard_drives(options: argparse.Namespace) -> bool:
+    versions = {"anvil": PRESENT} | ({"anvil before": options.before} if options.before else {})
+    with (
+        tempfile.TemporaryDirectory(prefix="anvil-bench-", dir=options.directory) as directory,
+        tempfile.TemporaryDirectory(dir=ram()) as scratch,
+    ):
+        Path(directory).chmod(0o755)
+        table = hard_drives.measure(versions, options.peers, Path(directory), Path(scratch), options.idle_seconds)
+    print("\n".join(table))
+    if options.output:
+        options.output.write_text("\n".join([f"    {shown_command(sys.argv[1:])}", "", *table, ""]))
+    return True
+
+
 def main() -> int:
     parser, options = parsed(sys.argv[1:])
     stores = [] if options.no_node else options.stores
@@ -247,11 +266,13 @@ def main() -> int:
             parser.error(f"--{name.replace('_', '-')} must be greater than 0, but is {value:g}")
     if options.output and not options.output.parent.is_dir():
         parser.error(f"--output: the directory {options.output.parent} does not exist; create it first")
+    if options.hard_drives and (refusal := hard_drives.refusal(options.peers)):
+        parser.error(refusal)
     wanted = NodeSpec(stores, options.workers, options.nodes, options.peers, options.before, options.production)
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # Stop the servers and delete their data, as for Ctrl-C.
     try:
-        return 0 if measure_groups(options, wanted) else 1
-    except (TargetRefused, NodeFailed) as problem:
+        return 0 if (measure_hard_drives(options) if options.hard_drives else measure_groups(options, wanted)) else 1
+    except (TargetRefused, NodeFailed, PeerMissing) as problem:
         print(f"bench: {problem}", file=sys.stderr)
         return 1
     except KeyboardInterrupt:

@@ -148,3 +148,10 @@ def _open_files(pid: str) -> set[str]:
             with contextlib.suppress(OSError):  # The descriptor has been closed.
                 found.add(os.readlink(f"/proc/{pid}/fd/{descriptor}"))
     return found
+
+
+def let_pass(seconds: float) -> None:
+    """Sleep for a fixed measurement period."""
+    end = time.monotonic() + seconds
+    while (left := end - time.monotonic()) > 0:
+        time.sleep(left)

@@ -43,6 +43,16 @@ def cached_read() -> CachedRead | None:
 
 
 @lru_cache(maxsize=1)
+def cached_open() -> Callable[[bytes, int, int], int] | None:
+    """Return the function that opens a path if an (offset, length) range is cached, and otherwise returns -1."""
+    try:
+        found: Callable[[bytes, int, int], int] = importlib.import_module("dataplane.shards._spans").open_cached
+    except (AttributeError, ImportError):
+        return None
+    return found
+
+
+@lru_cache(maxsize=1)
 def native_read() -> NativeRead | str:
     """Return the native read functions, or a message that explains why they are unavailable."""
     module = load_extension("dataplane.shards._spans")

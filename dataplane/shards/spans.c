@@ -1,5 +1,5 @@
 /* Decrypts segments from local shard files or from received fragments, without holding the GIL. It also reads raw
-   extents from the page cache. The extension is optional; see dataplane/shards/reading/spans.py.
+   extents from the page cache, and finds out whether they are there. The extension is optional; see dataplane/shards/reading/spans.py.
 
    Data passes through a staging buffer that fits in the CPU cache. The AES-GCM tags authenticate every byte that is
    returned, so frame checksums are not verified here. On any failure the result is None, and the Python path uses the
@@ -17,6 +17,8 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
 #include <unistd.h>
@@ -307,7 +309,37 @@ static PyObject *read_cached(PyObject *self, PyObject *arguments) {
     return result_or_none(found, good);
 }
 
+/* Return whether the page cache has valid data for all of a file's bytes [offset, offset + size). */
+static int is_resident(int file, off_t offset, size_t size) {
+    unsigned char pages[4096];
+    size_t page = (size_t)sysconf(_SC_PAGESIZE), skipped = (size_t)offset % page, count = (skipped + size + page - 1) / page;
+    void *mapping = count <= sizeof pages ? mmap(NULL, count * page, PROT_READ, MAP_SHARED, file, offset - (off_t)skipped) : MAP_FAILED;
+    if (mapping == MAP_FAILED) return 0;
+    int resident = mincore(mapping, count * page, pages) == 0;
+    munmap(mapping, count * page);
+    for (size_t i = 0; resident && i < count; i++) resident = pages[i] & 1;
+    return resident;
+}
+
+/* open_cached(path, offset, size): Return a descriptor of the file if that range is in the page cache, or else -1. */
+static PyObject *open_cached(PyObject *self, PyObject *arguments) {
+    const char *path;
+    long long offset;
+    Py_ssize_t size;
+    struct stat status;
+    (void)self;
+    if (!PyArg_ParseTuple(arguments, "yLn", &path, &offset, &size)) return NULL;
+    int file = offset < 0 || size < 1 || size > (1 << 30) ? -1 : open_shard(path, 1);
+    /* For a file of another account, the kernel may claim that every page is resident. */
+    if (file >= 0 && !(fstat(file, &status) == 0 && status.st_uid == geteuid() && is_resident(file, (off_t)offset, (size_t)size))) {
+        close(file);
+        file = -1;
+    }
+    return PyLong_FromLong(file);
+}
+
 static PyMethodDef functions[] = {
+    {"open_cached", open_cached, METH_VARARGS, "Open a file if a range of it is in the page cache, or return -1."},
     {"use", use, METH_VARARGS, "Resolve the cipher functions in a libcrypto."},
     {"span", read_span, METH_VARARGS, "Return a plaintext range of consecutive segments, or None on failure."},
     {"segment", open_segment, METH_VARARGS, "Return a plaintext range of a segment's data fragments, or None on failure."},

@@ -174,6 +174,10 @@ class StoreFiles(Protocol):
         """Return the joined extents of a shard if all are in the page cache, or None. This never blocks or raises."""
         ...
 
+    def open_cached(self, blob_id: UUID, index: int, extents: Sequence[Extent]) -> OpenShard | None:
+        """Open a shard if the extents are in the page cache, or return None. This never blocks or raises."""
+        ...
+
     def length(self, blob_id: UUID, index: int) -> int:
         """Return the size of a shard's file in bytes. `ShardMissing` is raised only if the store itself is present."""
         ...

@@ -53,6 +53,8 @@ FILES_PER_JOB = 32
 """The files of a batch that one job handles. `publish.c` takes no more, and a long job looks like a hanging drive."""
 CACHED_BYTES = 2 << 20
 """The maximum number of bytes copied from the page cache on the event loop, which takes half a millisecond."""
+SENT_BYTES = 5 << 20
+"""The same for bytes that are sent without a copy. It covers a batch of a shard."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -235,11 +237,20 @@ class LocalTransport:
             found[index] = data
         return found
 
-    async def with_shard(self, name: ShardName, use: Callable[[OpenShard], Result]) -> Result:
-        """Open a shard and call `use` with it in a read thread of its drive. Raises `ShardFailure`."""
+    async def with_shard(
+        self, name: ShardName, extents: Sequence[Extent], use: Callable[[OpenShard], Result]
+    ) -> Result:
+        """Open a shard and call `use`, which may read only `extents`. Raises `ShardFailure`.
+
+        That happens in a read thread of the drive, unless they are in the page cache.
+        """
         blob_id, index, number = name
         if number not in self._files:
             raise StoreFailed(f"store {number} is not known to this node")
+        may_be_cached = sum(length for _, length in extents) <= SENT_BYTES and not self._executors[number].is_avoided
+        if may_be_cached and (cached := self._files[number].open_cached(blob_id, index, extents)) is not None:
+            with closing(cached):
+                return use(cached)
 
         def job() -> Result:
             with closing(self._files[number].open(blob_id, index)) as shard:

@@ -32,7 +32,7 @@ async def read_extents(
     *,
     signed: bool = True,
 ) -> list[bytes | memoryview] | None:
-    """Return the unverified data of each extent, or None if a store fails or takes longer than `patience_seconds`."""
+    """Return the unverified data of each extent, or None if a store fails or is slower than `patience_seconds`."""
     found = [_read_cached(shards.own_files, blob, extent) for extent in extents]
     if missing := [place for place, data in enumerate(found) if not data]:
         seconds = patience_seconds()

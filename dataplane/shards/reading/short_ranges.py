@@ -19,6 +19,9 @@ from dataplane.shards.reading.extents import ShardAccess, read_extents
 from dataplane.shards.reading.fragments import FragmentTimeouts
 from dataplane.telemetry import metrics
 
+MIN_PATIENCE_SECONDS = 0.25
+"""The least wait for a shard. Giving up occupies k drives, which only lengthens the queues of busy hard drives."""
+
 
 def short_range_extents(blob: BlobRecord, ranges: Sequence[SegmentRange]) -> list[list[ShardExtent]] | None:
     """Return the extents for each segment's part of a range, or None if it is better read in whole segments."""
@@ -48,7 +51,7 @@ async def read_short_range(
 ) -> list[memoryview] | None:
     """Return the plaintext of each part, or None if a shard is slow, unavailable or damaged."""
     extents = [extent for _, of_part in parts for extent in of_part]
-    patience = partial(_hedge_delay, shards, blob, timeouts)
+    patience = partial(_patience, shards, blob, timeouts)
     if (found := await read_extents(shards, blob, extents, patience, signed=cipher is None)) is None:
         return None
     pieces, plain = iter(found), []
@@ -63,11 +66,11 @@ async def read_short_range(
     return plain
 
 
-def _hedge_delay(shards: ShardAccess, blob: BlobRecord, timeouts: FragmentTimeouts) -> float:
+def _patience(shards: ShardAccess, blob: BlobRecord, timeouts: FragmentTimeouts) -> float:
     groups = shards.transport.read_groups(blob.shards_id, dict(enumerate(blob.stores)))
     for group in groups:
         group.close()
-    return timeouts.hedge_delay(group.latency_seconds for group in groups)
+    return max(MIN_PATIENCE_SECONDS, timeouts.hedge_delay(group.latency_seconds for group in groups))
 
 
 def _decrypt(

@@ -24,7 +24,7 @@ from dataplane.erasure.stripes import SHARD_HEADER_BYTES
 from dataplane.runtime.failpoints import any_armed, hit
 from dataplane.runtime.tracebacks import drop_tracebacks
 from dataplane.shards.native_publish import MAX_BUFFERS, PublishStep, WholeShard, native_directory_sync, native_publish
-from dataplane.shards.native_read import cached_read
+from dataplane.shards.native_read import cached_open, cached_read
 from dataplane.shards.store.directory_sync import DirectoryChange, DirectorySync
 from dataplane.shards.store.identity import NotAStore, read_identity
 from dataplane.shards.store.layout import TEMPORARY_DIRECTORY, shard_path, temporary_path
@@ -60,6 +60,8 @@ _PUBLISH_FAILPOINTS = frozenset(
     {"shards.opened", "shards.appended", "shards.synced", "shards.renamed", "shards.published"}
 )
 """The failpoints that the native code would bypass. It is disabled while any of them is armed."""
+
+_READ_FAILPOINTS = frozenset({"shards.read"})
 
 _UNREADABLE = frozenset({errno.EIO, errno.EUCLEAN, errno.EBADMSG, errno.EISDIR, errno.ENOTDIR, errno.ELOOP})
 """The read errors that indicate one damaged file: a bad sector, a file system checksum or a wrong file type."""
@@ -182,6 +184,18 @@ class StoreDirectory:
         except OSError:
             return None
         return read(os.fsencode(self.path_of(blob_id, index)), extents)
+
+    def open_cached(self, blob_id: UUID, index: int, extents: Sequence[Extent]) -> ShardFile | None:
+        """Open a shard if the extents are in the page cache, or return None. This never blocks or raises."""
+        opener, path = cached_open(), os.fsencode(self.path_of(blob_id, index))
+        if opener is None or not self._native or any_armed(_READ_FAILPOINTS):
+            return None
+        descriptors = [opener(path, offset, length) for offset, length in extents]
+        kept = descriptors.pop() if descriptors and min(descriptors) >= 0 else -1
+        for descriptor in descriptors:
+            if descriptor >= 0:
+                os.close(descriptor)
+        return ShardFile(self, blob_id, index, kept) if kept >= 0 else None
 
     def length(self, blob_id: UUID, index: int) -> int:
         """Return the size of a shard's file. Raises the same errors as `open`."""
@@ -471,10 +485,13 @@ def _unlink_if_possible(path: str) -> None:
 class ShardFile:
     """A published shard that is open for reading. It is thread-safe until it is closed."""
 
-    def __init__(self, store: StoreDirectory, blob_id: UUID, index: int) -> None:
+    def __init__(self, store: StoreDirectory, blob_id: UUID, index: int, descriptor: int = -1) -> None:
+        """Open the shard, unless its `descriptor` is given."""
         self._store = store
         self._name = f"{blob_id}.{index}"
-        self._descriptor = os.open(shard_path(str(store.path), blob_id, index), os.O_RDONLY | os.O_CLOEXEC)
+        self._descriptor = (
+            descriptor if descriptor >= 0 else os.open(store.path_of(blob_id, index), os.O_RDONLY | os.O_CLOEXEC)
+        )
 
     def read(self, extents: Sequence[Extent]) -> list[bytes]:
         try:

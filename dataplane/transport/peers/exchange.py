@@ -16,7 +16,7 @@ Result = TypeVar("Result")
 
 
 class ShardAccess(Protocol):
-    """A function that calls its argument with an open shard, in a thread of the shard's drive."""
+    """A function that calls its argument with an open shard, in a thread if the shard's drive may be needed."""
 
     def __call__(self, use: Callable[[OpenShard], Result], /) -> Awaitable[Result]: ...
 

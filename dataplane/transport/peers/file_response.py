@@ -1,7 +1,7 @@
 """Sends extents of a shard file to a peer with `sendfile`, which does not copy them.
 
-`sendfile` can wait for the drive, so it runs in one of the drive's threads. The thread never waits for the peer.
-Whatever the socket does not accept is read into memory afterwards and sent by the event loop.
+`sendfile` can wait for the drive, so it runs in one of the drive's threads unless the data is in the page cache. It
+never waits for the peer: what the socket does not accept is read into memory afterwards and sent by the event loop.
 """
 
 from __future__ import annotations

@@ -232,7 +232,7 @@ class PeerServer:
         _, index, _ = name
         try:
             return await exchange.respond_from_file(
-                {"shards": [index], "failures": {}}, partial(self._stores.with_shard, name), extents
+                {"shards": [index], "failures": {}}, partial(self._stores.with_shard, name, extents), extents
             )
         except ShardFailure as failure:
             await exchange.respond({"shards": [], "failures": _encode_failures({index: failure})})

@@ -81,6 +81,16 @@ def test_a_discarded_shard_leaves_nothing(store: StoreDirectory, publish: bool) 
     assert published(store) == temporary(store) == []
 
 
+def test_a_shard_opens_without_blocking_only_for_cached_extents(store: StoreDirectory) -> None:
+    store.create(BLOB, 0, 100).publish(HEADER, [b"content"])
+    assert store.open_cached(BLOB, 1, [(0, 1)]) is None
+    assert store.open_cached(BLOB, 0, [(0, 1), (1 << 20, 1)]) is None
+    shard = store.open_cached(BLOB, 0, [(0, 1), (len(HEADER), 7)])
+    assert shard is not None
+    assert shard.read([(len(HEADER), 7)]) == [b"content"]
+    shard.close()
+
+
 def test_deleting_is_idempotent(store: StoreDirectory) -> None:
     pending = store.create(BLOB, 0, 100)
     pending.publish(HEADER)
