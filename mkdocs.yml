@@ -164,6 +164,7 @@ nav:
           - decisions/direct-statements.md
           - decisions/native-modules.md
           - decisions/large-transfers.md
+          - decisions/drives-and-memory.md
           - decisions/wide-stripes.md
           - decisions/compression.md
           - decisions/packs.md

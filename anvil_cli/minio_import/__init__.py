@@ -1,4 +1,4 @@
 """Implements `anvil import minio`, which adds identities, quotas and a final report to the import of buckets.
 
-`migration.py` is the entry point. docs/start/from-minio.md describes the guarantees.
+`migration.py` is the entry point. docs/reference/minio-import.md describes the guarantees.
 """

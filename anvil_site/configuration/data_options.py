@@ -53,7 +53,8 @@ class DataOptions:
         kinds.BOOLEAN,
         "true",
         "Once all nodes run version 0.3 or later, encrypt new objects in chunks of 64 KiB, so that a range reads only "
-        "its own bytes. Earlier versions cannot start after that: set false on all nodes to keep a rollback possible.",
+        "its own bytes. Versions before 0.3 cannot start after that: set false on all nodes to keep a rollback "
+        "possible.",
     )
     archives_need_restore: bool = _option(
         "ARCHIVES_NEED_RESTORE",

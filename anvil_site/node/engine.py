@@ -125,23 +125,11 @@ async def _open_engine(
     watch = _store_states(options, transport)
     repairs = RepairQueue(RepairRows(metadata.pool))
     envelope = Envelope(KeyRing(*options.secret_keys))
-    writer = ShardWriter(
-        transport,
-        envelope if options.encrypt_at_rest else None,
-        write_settings(options),
-        exclude_old_nodes=partial(_exclude_old_nodes, options.region, FORMATS_OF_0_3),
-    )
+    writer = _shard_writer(options, transport, envelope)
     allow_native_coder(options.native_reads)
-    own_files = own_stores if options.native_reads else None
     tiers = TierStore(metadata.reads, KeyRing(*options.secret_keys), tier_retries)
-    reader = ShardReader(
-        transport,
-        envelope,
-        _read_settings(options),
-        own_files=own_files,
-        on_damage=_damage_reporter(repairs),
-        tiers=tiers,
-    )
+    own_files, settings = own_stores if options.native_reads else None, _read_settings(options)
+    reader = ShardReader(transport, envelope, settings, own_files=own_files, on_damage=_on_damage(repairs), tiers=tiers)
     objects = ObjectStore(
         metadata,
         writer,
@@ -205,6 +193,15 @@ def member_standby_url(options: Options, node: RunningNode, database: str) -> st
     return standby_url(DatabaseFiles(find_layout(options.storage_paths)).sockets, database) if node.is_member else None
 
 
+def _shard_writer(options: Options, transport: BatchTransport, envelope: Envelope) -> ShardWriter:
+    return ShardWriter(
+        transport,
+        envelope if options.encrypt_at_rest else None,
+        write_settings(options),
+        exclude_old_nodes=partial(_exclude_old_nodes, options.region, FORMATS_OF_0_3),
+    )
+
+
 def write_settings(options: Options) -> WriteSettings:
     settings = WriteSettings(
         segment_bytes=options.segment_bytes,
@@ -251,7 +248,7 @@ def _directories(options: Options, node: RunningNode) -> list[tuple[StoreRecord,
     ]
 
 
-def _damage_reporter(repairs: RepairQueue) -> OnDamage:
+def _on_damage(repairs: RepairQueue) -> OnDamage:
     def report(blob: BlobRecord, index: int, reason: RepairReason) -> None:
         repairs.report(blob.id, index, reason, parity=blob.profile.m)
 

@@ -135,8 +135,7 @@ async def serve(
             open_engine(options, node, pool_size=worker_pools(options).objects, buckets_of=directory.bucket_ids)
         )
         await stack.enter_async_context(_background_task(engine.stores.run(listener.changes), "watch-stores"))
-        await stack.enter_async_context(_background_task(_protect_active_reads(engine, options), "keep-what-is-read"))
-        await stack.enter_async_context(_background_task(_report_activity(engine), "report-activity"))
+        await stack.enter_async_context(_background_task(_run_worker_jobs(engine, options), "worker-jobs"))
         watches = open_watches(options, engine.metadata.pool)
         regions = RegionEndpoints(options.region)
         await regions.look()
@@ -174,7 +173,6 @@ async def serve(
                 leases=UserLeases(engine.metadata.pool),
             )
         )
-
         calls = TlsOnlyCalls(grpc.bridge) if _requires_tls(options, node) else grpc.bridge
         tls = None if certificate is None else TlsSettings(certificate.context, limits)
         servers = _client_servers(options, arguments, api, mux_protocol(limits, calls, gateway.refuse), tls)
@@ -391,19 +389,17 @@ async def _background_task(work: Coroutine[Any, Any, None], name: str) -> AsyncI
             await task
 
 
-async def _report_activity(engine: Engine) -> None:
-    """Periodically report the client load and the uses of the server key, until cancelled."""
-    reporter = ClientLoadReporter(ClientLoadRows(engine.metadata.pool), engine.is_transferring)
-    async with asyncio.TaskGroup() as group:
-        for job in (reporter.periodic_job(), KeyUseReporter().periodic_job()):
-            group.create_task(run_periodically(job, asyncio.Event()))
-
-
-async def _protect_active_reads(engine: Engine, options: Options) -> None:
-    """Periodically protect the data of reads in progress from deletion, until cancelled."""
+async def _run_worker_jobs(engine: Engine, options: Options) -> None:
+    """Until cancelled, report the client load and the uses of the server key, and protect the data of active reads."""
     every_seconds = max(0.1, options.delete_grace_seconds / CHECKS_PER_GRACE_PERIOD)
-    job = PeriodicJob("keep-what-is-read", engine.objects.protect_active_reads, every_seconds)
-    await run_periodically(job, asyncio.Event())
+    jobs = (
+        ClientLoadReporter(ClientLoadRows(engine.metadata.pool), engine.is_transferring).periodic_job(),
+        KeyUseReporter().periodic_job(),
+        PeriodicJob("keep-what-is-read", engine.objects.protect_active_reads, every_seconds),
+    )
+    async with asyncio.TaskGroup() as group:
+        for job in jobs:
+            group.create_task(run_periodically(job, asyncio.Event()))
 
 
 @asynccontextmanager

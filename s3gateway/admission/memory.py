@@ -53,7 +53,7 @@ def copy_memory(wanted: int, settings: GatewaySettings) -> int:
 def response_memory(version: ObjectVersion, wanted: int, settings: GatewaySettings) -> int:
     """Return the bytes to reserve for sending `wanted` bytes of a sharded object.
 
-    This covers the segment being sent and the next one. A segment is always decrypted whole, even for a small range.
+    This covers the segment being sent and the next one. Even a small range may have to read a whole segment.
     A compressed object needs a stored segment and two blocks.
     """
     if version.compressed_size is not None:

@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.timeout(1800), only_for_release(WITHOUT_MIRRORS)]
 @pytest.mark.long
 def test_released_data_is_mirrored_after_kills_and_after_a_rollback(tmp_path: Path) -> None:
     released = software_or_skip(WITHOUT_MIRRORS)
-    with drive_node(tmp_path, 6) as node:
+    with drive_node(tmp_path, 6, {"ENCRYPT_IN_CHUNKS": "false"}) as node:
         node.start(software=released)
         load = DriveLoad(node.app)
         load.write_some()

@@ -67,4 +67,4 @@ def test_new_formats_are_written_only_after_the_last_node_is_upgraded(tmp_path: 
         last.software = released
         last.start()
         assert last.node.process.wait(120) == 1
-        assert "Install Anvil 0.2.0 or later" in last.node.log_text()
+        assert "Install Anvil 0.3.0 or later" in last.node.log_text()

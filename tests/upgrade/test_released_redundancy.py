@@ -33,7 +33,7 @@ def test_a_mirror_of_the_release_replaces_the_lost_database(tmp_path: Path) -> N
 
 def test_mirrors_stay_current_through_an_upgrade_and_a_rollback(tmp_path: Path) -> None:
     released = release_with_or_skip("EMBEDDED_DATABASE_MIRRORS")
-    with drive_node(tmp_path, 6) as node:
+    with drive_node(tmp_path, 6, {"ENCRYPT_IN_CHUNKS": "false"}) as node:
         node.start(software=released)
         mirrors = node.wait_mirrored(2)
         load = DriveLoad(node.app)

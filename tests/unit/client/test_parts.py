@@ -91,7 +91,7 @@ def test_another_attempt_goes_on_behind_a_checkpoint(photos: Bucket, store: Fake
     assert not store.requests("AbortUpload")
     with checkpoint.open("a") as file:
         file.write('{"number": 8, "si')  # the process was killed here
-    changed = BODY[:-1] + b"!"
+    changed = BODY[:-1] + bytes([BODY[-1] ^ 1])
     photos.put("a", changed, checkpoint=checkpoint)
     assert store.data["a"] == changed
     assert [request.number for request in store.requests("UploadPart")][7:] == [7]
