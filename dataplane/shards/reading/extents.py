@@ -6,7 +6,7 @@ There is no hedging and no damage report here. If a shard is slow or unavailable
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import closing
 from typing import Protocol
 
@@ -28,15 +28,14 @@ async def read_extents(
     shards: ShardAccess,
     blob: BlobRecord,
     extents: Sequence[ShardExtent],
-    patience_seconds: Callable[[], float],
+    patience_seconds: float,
     *,
     signed: bool = True,
 ) -> list[bytes | memoryview] | None:
     """Return the unverified data of each extent, or None if a store fails or is slower than `patience_seconds`."""
     found = [_read_cached(shards.own_files, blob, extent) for extent in extents]
     if missing := [place for place, data in enumerate(found) if not data]:
-        seconds = patience_seconds()
-        reads = [_read_extent(shards.transport, blob, extents[place], seconds, signed) for place in missing]
+        reads = [_read_extent(shards.transport, blob, extents[place], patience_seconds, signed) for place in missing]
         results = [await reads[0]] if len(reads) == 1 else await asyncio.gather(*reads)
         for place, data in zip(missing, results, strict=True):
             found[place] = data

@@ -32,7 +32,7 @@ async def read_packed(reader: ShardReader, body: PackedBody) -> InlineBody:
     """Return a packed body, verified but not decrypted. Raises `ObjectDamaged`."""
     pack, start, stop = body.pack, body.offset, body.offset + body.length
     extents = [] if pack.is_remote else StripeLayout.of(pack).data_extents(start, stop)
-    data = b"".join(await read_extents(reader, pack, extents, lambda: reader.settings.patience.hedge_seconds) or ())
+    data = b"".join(await read_extents(reader, pack, extents, reader.settings.patience.hedge_seconds) or ())
     if entry_checksum(data) != body.checksum:
         async with aclosing(reader.read(pack, start, stop)) as pieces:
             data = b"".join([piece async for piece in pieces])

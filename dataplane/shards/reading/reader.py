@@ -126,8 +126,8 @@ class ShardReader:
             return
         cipher = _cipher_of(self.envelope, blob)
         if (extents := short_range_extents(blob, ranges)) is not None:
-            parts = list(zip(ranges, extents, strict=True))
-            if (found := await read_short_range(self, blob, cipher, parts, self.settings.patience)) is not None:
+            parts, patience_seconds = list(zip(ranges, extents, strict=True)), self.settings.patience.hedge_seconds
+            if (found := await read_short_range(self, blob, cipher, parts, patience_seconds)) is not None:
                 for part in found:
                     yield part
                 return

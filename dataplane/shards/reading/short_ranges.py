@@ -7,7 +7,6 @@ unencrypted one. An encrypted blob without chunks has to be read in segments.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
 from itertools import islice
 
 from dataplane.contracts.storage import BlobRecord
@@ -16,11 +15,7 @@ from dataplane.crypto.keys import DecryptionError
 from dataplane.erasure.frames import BadFrame, open_frame, shard_seed
 from dataplane.erasure.stripes import SegmentRange, ShardExtent, StripeLayout
 from dataplane.shards.reading.extents import ShardAccess, read_extents
-from dataplane.shards.reading.fragments import FragmentTimeouts
 from dataplane.telemetry import metrics
-
-MIN_PATIENCE_SECONDS = 0.25
-"""The least wait for a shard. Giving up occupies k drives, which only lengthens the queues of busy hard drives."""
 
 
 def short_range_extents(blob: BlobRecord, ranges: Sequence[SegmentRange]) -> list[list[ShardExtent]] | None:
@@ -47,12 +42,11 @@ async def read_short_range(
     blob: BlobRecord,
     cipher: SegmentCipher | None,
     parts: Sequence[tuple[SegmentRange, Sequence[ShardExtent]]],
-    timeouts: FragmentTimeouts,
+    patience_seconds: float,
 ) -> list[memoryview] | None:
     """Return the plaintext of each part, or None if a shard is slow, unavailable or damaged."""
     extents = [extent for _, of_part in parts for extent in of_part]
-    patience = partial(_patience, shards, blob, timeouts)
-    if (found := await read_extents(shards, blob, extents, patience, signed=cipher is None)) is None:
+    if (found := await read_extents(shards, blob, extents, patience_seconds, signed=cipher is None)) is None:
         return None
     pieces, plain = iter(found), []
     try:
@@ -64,13 +58,6 @@ async def read_short_range(
         return None
     metrics.SHARD_FRAMES_GOOD.inc(len(extents))
     return plain
-
-
-def _patience(shards: ShardAccess, blob: BlobRecord, timeouts: FragmentTimeouts) -> float:
-    groups = shards.transport.read_groups(blob.shards_id, dict(enumerate(blob.stores)))
-    for group in groups:
-        group.close()
-    return max(MIN_PATIENCE_SECONDS, timeouts.hedge_delay(group.latency_seconds for group in groups))
 
 
 def _decrypt(
