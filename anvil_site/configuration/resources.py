@@ -20,6 +20,8 @@ _IDLE_WORKER_BYTES: Final = 80 * MIB
 _BUSY_WORKER_BYTES: Final = 300 * MIB
 SMALL_BELOW_BYTES: Final = 512 * MIB
 """The memory limit below which a node saves memory at the cost of speed."""
+SMALLEST_BYTES: Final = 384 * MIB
+"""The memory that a small node needs under load."""
 _SMALL_NODE_BYTES: Final = 260 * MIB
 _SMALL_DATABASE_SETTINGS: Final = {
     "shared_buffers": "8MB",

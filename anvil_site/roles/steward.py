@@ -1,8 +1,8 @@
 """The steward, the process that runs a node's background jobs alongside the workers.
 
-On a small node, the only worker runs them instead. `open_steward` assembles the components.
- The jobs are listed in `dataplane/jobs/steward_jobs.py`. The control plane's outbox
-job is added here because the engine does not depend on the control plane.
+On a small node, the only worker runs them instead. `open_steward` assembles the components. The jobs are listed in
+`dataplane/jobs/steward_jobs.py`. The control plane's outbox job is added here because the engine does not depend on the
+control plane.
 """
 
 from __future__ import annotations

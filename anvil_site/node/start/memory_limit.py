@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from typing import Final
 
-from anvil_site.configuration.resources import MIB, Resources
+from anvil_site.configuration.resources import MIB, SMALLEST_BYTES, Resources
 from dataplane.runtime.control_group import ControlGroup
 
 logger = logging.getLogger("anvil_site.node.start.memory_limit")
@@ -25,7 +25,7 @@ class MemoryLimit:
         limit = self._resources.memory_bytes
         if 0 < limit < _HOPELESS_BYTES:
             return f"The node has too little memory. {self._advice()}"
-        if 0 < limit < self._resources.needed_bytes(self._workers):
+        if 0 < limit < max(SMALLEST_BYTES, self._resources.needed_bytes(self._workers)):
             logger.warning("The node may run out of memory", extra={"reason": self._advice()})
         return ""
 

@@ -18,7 +18,7 @@ from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.long
 
-OPTIONS = {RESOURCES_VARIABLE: f"4,{320 * MIB}", "WORKERS": "auto", "DELETE_GRACE_SECONDS": "0"}
+OPTIONS = {RESOURCES_VARIABLE: f"4,{384 * MIB}", "WORKERS": "auto", "DELETE_GRACE_SECONDS": "0"}
 
 
 def children(node: RunningNode) -> dict[str, int]:
