@@ -5,6 +5,7 @@ from __future__ import annotations
 import importlib
 from collections.abc import Callable, Sequence
 from functools import lru_cache
+from types import ModuleType
 from typing import NamedTuple
 
 from dataplane.runtime.libcrypto import load_extension
@@ -33,23 +34,22 @@ CachedRead = Callable[[bytes, Sequence[tuple[int, int]]], bytes | None]
 
 
 @lru_cache(maxsize=1)
-def cached_read() -> CachedRead | None:
-    """Return the native function for page cache reads, or None if the extension was not built."""
+def _cache_functions() -> ModuleType | None:
+    """Return the extension for the functions that need no libcrypto, or None if it was not built from this version."""
     try:
-        found: CachedRead = importlib.import_module("dataplane.shards._spans").cached
-    except (AttributeError, ImportError):
+        module = importlib.import_module("dataplane.shards._spans")
+    except ImportError:
         return None
-    return found
+    return module if hasattr(module, "open_cached") else None
 
 
-@lru_cache(maxsize=1)
+def cached_read() -> CachedRead | None:
+    return module.cached if (module := _cache_functions()) else None
+
+
 def cached_open() -> Callable[[bytes, int, int], int] | None:
     """Return the function that opens a path if an (offset, length) range is cached, and otherwise returns -1."""
-    try:
-        found: Callable[[bytes, int, int], int] = importlib.import_module("dataplane.shards._spans").open_cached
-    except (AttributeError, ImportError):
-        return None
-    return found
+    return module.open_cached if (module := _cache_functions()) else None
 
 
 @lru_cache(maxsize=1)

@@ -60,7 +60,10 @@ def _passes_self_test(native: ModuleType) -> bool:
     sample = hashlib.shake_128().digest(9001)
     encoder = FrameEncoder(UUID(int=1), ErasureProfile(4, 2), SegmentCipher(sample[:32], b"self-test", 4000))
     arguments = (7, [sample, sample[:5]], True)
-    passed = encoder._in_c(native, *arguments) == list(map(b"".join, encoder._in_python(*arguments).values()))
+    try:
+        passed = encoder._in_c(native, *arguments) == list(map(b"".join, encoder._in_python(*arguments).values()))
+    except TypeError:  # It was built from a version with other arguments.
+        passed = False
     if not passed:
         logger.warning("The native encoder failed its self-test, so uploads are encoded without it")
     return passed
