@@ -251,6 +251,7 @@ async def re_encode(stores: Sequence[Path]) -> None:
     header = unpack_header(files[0].read_bytes())
     stripes, numbers = header.stripes, tuple(stores.index(file.parents[3]) for file in files)
     old = BlobRecord(header.blob_id, stripes.size, stripes.profile, stripes.segment_bytes, numbers, Encryption("", b""))
+    old = replace(old, chunk_bytes=stripes.chunk_bytes)
     new = replace(old, profile=ErasureProfile(4, 2), stores=tuple(range(6)), coded_as=recoded_id(old.id))
     records = [StoreRecord(number, prepare_store(path).id, "node") for number, path in enumerate(stores)]
     transport = LocalTransport([(each, StoreDirectory(each.number, stores[each.number], each.id)) for each in records])

@@ -34,6 +34,8 @@ HARMLESS = {
     ("control.0036_redact_webhook_urls", "control_auditentry"): "updates the few entries of webhooks, found by index",
     ("control.0037_refuse_old_nodes", "control_node"): "adds a trigger, which reads no existing row",
     ("control.0037_refuse_old_nodes", "control_region"): "only the body of a function reads it",
+    ("control.0044_chunked_blobs", "control_node"): "adds a trigger, which reads no existing row",
+    ("control.0044_chunked_blobs", "control_region"): "only the body of a function reads it",
     ("metadata.0015_count_usage_again", "journal_cursor"): "inserts one row",
     ("metadata.0037_blob_by_store", "any"): "builds an index, concurrently unless the table is empty",
     ("metadata.0038_vector_usage", "vector_index"): "only the bodies of functions use it",
