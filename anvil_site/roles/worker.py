@@ -390,7 +390,10 @@ async def _background_task(work: Coroutine[Any, Any, None], name: str) -> AsyncI
 
 
 async def _run_worker_jobs(engine: Engine, options: Options) -> None:
-    """Until cancelled, report the client load and the uses of the server key, and protect the data of active reads."""
+    """Run the periodic jobs of a worker until the task is cancelled.
+
+    They report the client load and the use of the server key, and keep blobs that are being read from being deleted.
+    """
     every_seconds = max(0.1, options.delete_grace_seconds / CHECKS_PER_GRACE_PERIOD)
     jobs = (
         ClientLoadReporter(ClientLoadRows(engine.metadata.pool), engine.is_transferring).periodic_job(),
