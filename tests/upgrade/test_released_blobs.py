@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import secrets
 from pathlib import Path
 
 import pytest
@@ -47,6 +48,27 @@ def test_chunks_begin_when_they_are_allowed_and_prevent_a_rollback(tmp_path: Pat
         check(*BODIES)
         query = "SELECT key, chunk_bytes FROM object_version JOIN blob ON blob.id = blob_id"
         assert dict(rows(node.databases.regional_url, query)) == {"released": None, "postponed": None, "chunked": 65536}
+        node.stop()
+
+        refused = node.launch(software=released)
+        assert refused.process.wait(120) == 1
+        assert "Install Anvil 0.3.0 or later" in refused.log_text()
+
+
+def test_restoring_a_backup_without_chunks_does_not_readmit_the_release(tmp_path: Path) -> None:
+    released, place = software_or_skip(WITHOUT_CHUNKS), str(tmp_path / "backups")
+    with drive_node(tmp_path, 1, {"ANVIL_SECRET_ENCRYPTION_KEY": secrets.token_hex(32)}) as node:
+        node.start()
+        node.command("backup", "create", place)
+        s3 = node.app.s3()
+        s3.create_bucket(Bucket="trial")
+        s3.put_object(Bucket="trial", Key="chunked", Body=BODIES["chunked"])
+        s3.delete_object(Bucket="trial", Key="chunked")
+        s3.delete_bucket(Bucket="trial")
+
+        node.command("backup", "restore", place)
+        s3.create_bucket(Bucket="data")
+        s3.put_object(Bucket="data", Key="chunked", Body=BODIES["chunked"])
         node.stop()
 
         refused = node.launch(software=released)

@@ -21,8 +21,11 @@ TableDumps = Iterable[tuple[str, Sequence[str], Iterator[bytes]]]
 """The tables to load, each given as its name, its columns and its rows in COPY format."""
 
 _REGION: Final = "control_region"
-_HARDWARE_COLUMNS: Final = "next_store_number, tolerated_nodes, tolerated_drives"
-"""The columns of a region that describe this cluster's machines, and are therefore not restored."""
+_OWN_COLUMNS: Final = "next_store_number, tolerated_nodes, tolerated_drives, refuses_old_nodes, has_chunked_blobs"
+"""The columns of a region that describe this cluster's machines and formats, and are therefore not restored.
+
+The restore has already enabled the backup's formats, and running nodes keep writing any others that they have enabled.
+"""
 _RESET_DERIVED_STATE: Final = (
     # Indexes are not backed up, so they must be rebuilt before they can serve searches.
     f"UPDATE {TEXT_INDEX} SET building = greatest(generation, building) + 1, generation = 0, active = 0, reached = ''",
@@ -72,16 +75,15 @@ def load_global(connection: Connection, region: str, dumps: TableDumps) -> None:
 
     This cluster's own schedules are paused too. They, the nodes and the drives are moved to the region's new id.
     """
-    of_region = f"SELECT id, {_HARDWARE_COLUMNS} FROM {_REGION} WHERE name = %s"
+    of_region = f"SELECT id, {_OWN_COLUMNS} FROM {_REGION} WHERE name = %s"
     before: Any = connection.execute(of_region, [region]).fetchone()
     connection.execute(f"CREATE TEMPORARY TABLE own_schedule (LIKE {SCHEDULE}) ON COMMIT DROP")
     connection.execute(f"INSERT INTO own_schedule SELECT * FROM {SCHEDULE} WHERE region_id = %s", [before[0]])
     connection.execute(f"DELETE FROM {SCHEDULE}")  # Backups of older versions lack this table.
     replace_rows(connection, dumps)
     after: Any = connection.execute(of_region, [region]).fetchone()
-    connection.execute(
-        f"UPDATE {_REGION} SET ({_HARDWARE_COLUMNS}) = (%s, %s, %s) WHERE id = %s", [*before[1:], after[0]]
-    )
+    values = ", ".join("%s" for _ in before[1:])
+    connection.execute(f"UPDATE {_REGION} SET ({_OWN_COLUMNS}) = ({values}) WHERE id = %s", [*before[1:], after[0]])
     for table in (*TOPOLOGY_TABLES, "own_schedule"):
         connection.execute(f"UPDATE {table} SET region_id = %s WHERE region_id = %s", [after[0], before[0]])
     for change in _PAUSE:
