@@ -41,6 +41,8 @@ def _parse_arguments() -> argparse.Namespace:
     given.add_argument("--steps", type=_steps, help="run these steps, such as 'put:17 pack back_up restore'")
     parser.add_argument("--shrink-minutes", type=float, default=0, help="shrink a failure on one node for this long")
     arguments = parser.parse_args()
+    if arguments.on == "cluster" and arguments.shrink_minutes:
+        parser.error("A concurrent run cannot be shrunk. Omit --shrink-minutes or --on cluster.")
     excluded = Trait.ONE_NODE if arguments.on == "cluster" else Trait.THREE_MACHINES
     for step in arguments.steps or ():
         if excluded in KINDS[step.name].traits:
@@ -50,30 +52,38 @@ def _parse_arguments() -> argparse.Namespace:
     return arguments
 
 
-def _attempt(setup: str, steps: Sequence[Step]) -> tuple[list[Step], Exception | None]:
-    """Return the steps that have begun, and the failure if there was one. Its logs are kept."""
-    directory, done = Path(tempfile.mkdtemp(prefix="anvil-model-")), []
+def _attempt(setup: str, steps: Sequence[Step], *, keeps_logs: bool = True) -> tuple[list[Step], Exception | None]:
+    """Return the steps that have begun, and the failure if there was one."""
+    directory, done, failure = Path(tempfile.mkdtemp(prefix="anvil-model-")), [], None
     try:
         run(directory, setup, steps, done)
     except Exception as error:
-        error.add_note(f"The logs are in {directory}.")
-        return done, error
-    shutil.rmtree(directory)
-    return done, None
+        failure = error
+    finally:
+        if failure is not None and keeps_logs:
+            failure.add_note(f"The logs are in {directory}.")
+        else:
+            shutil.rmtree(directory)
+    return done, failure
 
 
 def _report(setup: str, steps: list[Step], error: Exception, shrink_minutes: float) -> None:
+    def show(sequence: Sequence[Step]) -> None:
+        words = " ".join(map(str, sequence))
+        print(f"To repeat: make proof NAME=model ARGS=\"--on {setup} --steps '{words}'\"", flush=True)
+
+    def place(failure: Exception) -> object:
+        return [(frame.filename, frame.lineno) for frame in traceback.extract_tb(failure.__traceback__)][-3:]
+
+    def fails(shorter: Sequence[Step]) -> bool:
+        print(f"Shrinking: trying {len(shorter)} of {len(steps)} steps.", flush=True)
+        _, failure = _attempt(setup, shorter, keeps_logs=False)
+        return failure is not None and place(failure) == place(error)
+
     traceback.print_exception(error)
-
-    def place(failure: Exception | None) -> object:
-        return (
-            failure and [(frame.filename, frame.lineno) for frame in traceback.extract_tb(failure.__traceback__)][-3:]
-        )
-
-    if setup != "cluster":
-        steps = shrink(steps, lambda shorter: place(_attempt(setup, shorter)[1]) == place(error), shrink_minutes * 60)
-    words = " ".join(map(str, steps))
-    print(f"To repeat: make proof NAME=model ARGS=\"--on {setup} --steps '{words}'\"")
+    show(steps)
+    if shrink_minutes:
+        show(shrink(steps, fails, shrink_minutes * 60))
 
 
 def main() -> int:
@@ -83,8 +93,8 @@ def main() -> int:
     with tempfile.TemporaryDirectory() as directory:
         if reason := why_not_volatile(Path(directory)):
             sys.exit(f"The model test cannot run here: {reason}.")
-    until = time.monotonic() + arguments.minutes * 60
-    while True:
+    began, passed = time.monotonic(), 0
+    while not passed or time.monotonic() - began < arguments.minutes * 60:
         seed = arguments.seed or secrets.token_hex(4)
         setup = arguments.on or FILE_SYSTEMS[0 if arguments.steps else sum(seed.encode()) % len(FILE_SYSTEMS)]
         steps = draw_steps(seed, is_concurrent=setup == "cluster") if arguments.steps is None else arguments.steps
@@ -94,8 +104,9 @@ def main() -> int:
             has_upgrade = [step for step in steps if step.name == "upgrade" and step not in done]
             _report(setup, done + has_upgrade, error, arguments.shrink_minutes)
             return 1
-        if time.monotonic() >= until:
-            return 0
+        passed += 1
+    print(f"Sequences passed: {passed}, in {(time.monotonic() - began) / 60:.0f} minutes.")
+    return 0
 
 
 if __name__ == "__main__":

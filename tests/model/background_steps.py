@@ -14,6 +14,9 @@ from tests.model.reference import LOCKED, PLAIN, REPLICATED, VERSIONED_BUCKETS, 
 from tests.model.single_node import SingleNode
 from tests.model.world import REMOTE, REPLICA_BUCKET, World
 
+_JOB_SECONDS = 120
+"""The time after which a job that needs a few seconds counts as stalled."""
+
 
 def pack(world: World, chance: random.Random) -> None:
     """Pack small objects, compact the packs, and release the previous locations that no snapshot needs."""
@@ -45,7 +48,9 @@ def replicate(world: World, chance: random.Random) -> None:
         headers = call(world.app, "HEAD", f"/{name.bucket}/{name.key}", f"versionId={version.id}").headers
         return headers.get("x-amz-replication-status") == "COMPLETED"
 
-    world.deployment.wait(lambda: all(is_replicated(*source) for source in sources), "all versions are replicated")
+    world.deployment.wait(
+        lambda: all(is_replicated(*source) for source in sources), "all versions are replicated", 1, _JOB_SECONDS
+    )
     world.reset_transfers()
     replicas = set()
     for page in world.remote.get_paginator("list_object_versions").paginate(Bucket=REPLICA_BUCKET):
@@ -118,7 +123,7 @@ def wait_for_snapshot(world: World, clock_offset: float = 0.0) -> None:
         taken = [datetime.strptime(name[:15], "%Y%m%dT%H%M%S").replace(tzinfo=UTC).timestamp() for name in names]
         return began <= max(taken, default=0) - clock_offset <= time.time()
 
-    world.deployment.wait(is_taken, "there is a new snapshot", 2)
+    world.deployment.wait(is_taken, "there is a new snapshot", 2, _JOB_SECONDS)
     world.has_snapshot, world.shards_lost_since_snapshot = True, 0
 
 

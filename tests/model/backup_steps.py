@@ -11,7 +11,6 @@ from datetime import datetime
 from tests.model.background_steps import pack, take_snapshot, wait_for_tasks
 from tests.model.clients import TIER, Client
 from tests.model.deployment import KEY, KEY_ID, Outcome
-from tests.model.observation import abort_uploads, observe
 from tests.model.reference import (
     LAKE,
     LOCKED,
@@ -33,7 +32,9 @@ _LACKING = re.compile(r"lacks the content of '(.+)' in (\w+)(?: \(version (\S+)\
 def back_up(world: World, chance: random.Random) -> None:
     """A backup lacks only lost content, says so, and never costs the last good copy of that."""
     keep = 1 if world.is_damaged else chance.choice((1, 2, 100))
-    flags = ["--keep", keep, *chance.choice(((), ("--verify",)))]
+    flags = ["--keep", keep]
+    if chance.random() < (0.1 if world.is_damaged else 0.5):  # After a failed verification, --keep removes nothing.
+        flags.append("--verify")
     flags += [] if world.owns_place else ["--adopt"]
     world.owns_place = True
     lost, began = lost_in(world.model.state), time.time()
@@ -81,8 +82,7 @@ def restore_on_new_drives(world: World, backup: Backup) -> None:
         world.remote.delete_object(Bucket=TIER_BUCKET, Key=key)
     outcome = world.deployment.command("backup", "restore", world.place, backup.id, status=None)
     require(outcome.output, f"The restore has failed. {outcome}")
-    world.model.go_back(observe(world.app), backup.began, backup.ended)
-    abort_uploads(world.app)
+    world.go_back(backup.began, backup.ended, is_intact=not backup.is_damaged)
     lost = lost_in(world.model.state)
     require(lost == _lacking(outcome), f"The restore does not name exactly {sorted(lost)}. {outcome}")
     require(backup.is_damaged or lost <= backup.missing, f"The backup has lost {sorted(lost - backup.missing)}.")
@@ -133,16 +133,16 @@ def recover(world: World, chance: random.Random) -> None:
     outcome = node.command("recover", status=None)
     require(outcome.status in (0, 4), f"The recovery has failed. {outcome}")
     instant = datetime.fromisoformat(outcome.json["instant"]).timestamp()
+    has_window = node.options.pop("RECOVERY_WINDOW_SECONDS", None)  # It would hide the faults of later recoveries.
+    is_intact = world.shards_lost_since_snapshot <= PARITY
     node.start()
-    world.model.go_back(observe(world.app), instant // 1, instant // 1 + 1)
-    abort_uploads(world.app)
+    world.go_back(instant // 1, instant // 1 + 1, is_intact=is_intact)
     versions, lost = by_version(world.model.state), lost_in(world.model.state)
     named = version_names(row for row in outcome.json["objects"] if not row["upload"])
     unnamed = {name for name in lost - named if versions[name].storage_class != TIER}  # Tiers are not checked.
     require(named <= lost and not unnamed, f"The recovery does not name exactly {sorted(lost)}. {outcome}")
     require(outcome.status or not named, f"The recovery has lost versions. {outcome}")
-    if world.shards_lost_since_snapshot <= PARITY:
-        has_window = "RECOVERY_WINDOW_SECONDS" in node.options
+    if is_intact:
         kept = {name for name in lost if has_window or name[0] == LAKE or (*name, versions[name].digest) in before}
         require(not kept, f"The recovery has lost versions that had to be kept: {sorted(kept)}. {outcome}")
     world.abandoned_on_tier |= world.tier_keys(since=instant // 1)

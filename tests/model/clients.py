@@ -25,6 +25,7 @@ from tests.model.reference import (
     Name,
     Piece,
     State,
+    Upload,
     Version,
     Versions,
     Violation,
@@ -44,6 +45,7 @@ _THRESHOLDS = (1, 1024, 64 << 10, 64 << 10, MIB, MIB, 2 * MIB)
 _TABLE_FILE_BYTES = (3000, 100_000, MIB + 1, MIB + 1)
 _MAX_VERSIONS = 3
 _MAX_SNAPSHOTS = 3
+_MAX_UPLOADS = 3
 _MIN_PART_BYTES = 5 * MIB
 
 
@@ -81,18 +83,22 @@ class Client:
             self._make_room(name)
             first, version = Piece(self._chance.getrandbits(48), _MIN_PART_BYTES, True), self.new_version(name)
             sources = self._pick_versions(lambda each: _is_readable(each) and 0 < each.size < _MIN_PART_BYTES)
-            upload = self._send("POST", name, "uploads", _headers(version)).xml.findtext("UploadId")
-            parts = [(key_headers(version), first.generate()), (key_headers(version), version.body)]
+            second = {}, version.body
             for source_name, source in sources if self._chance.random() < 0.5 else ():
-                parts[1] = key_headers(version) | _source_headers(source_name, source), b""
-                version = version.holding(*source.pieces)
-            listing = ""
-            for number, (headers, body) in enumerate(parts, 1):
-                etag = _etag(self._send("PUT", name, f"partNumber={number}&uploadId={upload}", headers, body=body))
-                listing += f"<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>"
-            body = f"<CompleteMultipartUpload>{listing}</CompleteMultipartUpload>".encode()
-            version = version.holding(first, *version.pieces)
-            self._add(name, version, "POST", f"uploadId={upload}", key_headers(version), body=body)
+                second, version = (_source_headers(source_name, source), b""), version.holding(*source.pieces)
+            self._complete(self._upload(name, version.holding(first, *version.pieces), ({}, first.generate()), second))
+
+    def begin_upload(self) -> None:
+        """Leave an upload open, so that its part has to survive the following steps."""
+        for name in self._pick() if len(self._open_uploads()) < _MAX_UPLOADS else ():
+            version = self.new_version(name)
+            upload = self._upload(name, version, ({}, version.body))
+            self._model.uploads[upload.id] = upload
+
+    def finish_upload(self) -> None:
+        for upload in self._open_uploads()[:1]:
+            self._make_room(upload.name)
+            self._complete(self._model.uploads.pop(upload.id))
 
     def copy(self) -> None:
         for name in self._pick():
@@ -204,6 +210,27 @@ class Client:
             self._send("DELETE", name, query, status=403)
         remaining = tuple(each for each in self._model[name] if each.id != version.id)
         self._change({name: remaining}, "DELETE", name, query, bypass if version.has_retention else {})
+
+    def _upload(self, name: Name, version: Version, *parts: tuple[dict[str, str], bytes]) -> Upload:
+        """Create a multipart upload and send its parts, each given as headers and a body."""
+        upload_id, etags = self._send("POST", name, "uploads", _headers(version)).xml.findtext("UploadId", ""), []
+        for number, (headers, body) in enumerate(parts, 1):
+            query = f"partNumber={number}&uploadId={upload_id}"
+            etags.append(_etag(self._send("PUT", name, query, key_headers(version) | headers, body=body)))
+        return Upload(upload_id, name, version, tuple(etags), time.time())
+
+    def _complete(self, upload: Upload) -> None:
+        parts = "".join(
+            f"<Part><PartNumber>{number}</PartNumber><ETag>{etag}</ETag></Part>"
+            for number, etag in enumerate(upload.etags, 1)
+        )
+        body = f"<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>".encode()
+        self._add(upload.name, upload.version, "POST", f"uploadId={upload.id}", key_headers(upload.version), body=body)
+
+    def _open_uploads(self) -> list[Upload]:
+        """Return this client's uploads, oldest first."""
+        names = self._names(_OBJECT_BUCKETS)
+        return [upload for upload in self._model.uploads.copy().values() if upload.name in names]
 
     def _set_hold(self, name: Name, version: Version, *, is_on: bool) -> None:
         body = f"<LegalHold><Status>{'ON' if is_on else 'OFF'}</Status></LegalHold>"
@@ -325,6 +352,8 @@ OPERATIONS: Mapping[Callable[[Client], None], int] = {
     Client.put: 12,
     Client.conditional_put: 2,
     Client.multipart: 1,
+    Client.begin_upload: 3,
+    Client.finish_upload: 2,
     Client.copy: 4,
     Client.rename: 2,
     Client.use_lost: 1,

@@ -9,6 +9,7 @@ import subprocess
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -23,7 +24,7 @@ KEY, KEY_ID, PREVIOUS_KEYS = (f"ANVIL_SECRET_ENCRYPTION_{name}" for name in ("KE
 COMMAND_SECONDS = 600
 WAIT_SECONDS = 300
 PACKING = {"PACK_AFTER_SECONDS": "1"}
-SNAPSHOTS = {"METADATA_SNAPSHOT_INTERVAL_SECONDS": "3", "METADATA_SNAPSHOT_TIME_PERCENT": "20"}
+SNAPSHOTS = {"METADATA_SNAPSHOT_INTERVAL_SECONDS": "3"}
 
 
 def common_options() -> dict[str, str]:
@@ -34,6 +35,7 @@ def common_options() -> dict[str, str]:
         "COMPRESS_OBJECTS": ".log",
         "DELETE_GRACE_SECONDS": "1",
         "LIFECYCLE_DAY_SECONDS": "10",
+        "METADATA_SNAPSHOT_TIME_PERCENT": "20",  # The pause after a snapshot outlasts a restart with another value.
     }
 
 
@@ -68,7 +70,7 @@ class Deployment(ABC):
     @property
     @abstractmethod
     def apps(self) -> list[App]:
-        """The first access key, once for each node."""
+        """The first access key, once for each running node."""
 
     @property
     @abstractmethod
@@ -146,25 +148,27 @@ class Deployment(ABC):
         require(reply.ok, f"{method} {path} failed with {reply.status_code}: {reply.text[:500]}")
         return reply.json() if reply.content else None
 
-    def wait(self, condition: Callable[[], Any], what: str, pause_seconds: float = 0.3) -> Any:
+    def wait(
+        self, condition: Callable[[], Any], what: str, pause_seconds: float = 0.3, timeout_seconds: float = WAIT_SECONDS
+    ) -> Any:
         def poll() -> Any:
             self.require_running()
             return condition()
 
         try:
-            return wait_until(poll, what, WAIT_SECONDS, pause_seconds)
+            return wait_until(poll, what, timeout_seconds, pause_seconds)
         except AssertionError as error:
             raise Violation(str(error)) from error
 
     def wait_for_job(self, job: str) -> None:
         """Wait for a run of a periodic job that begins after this call."""
-        runs = self._runs(job)
-        self.wait(lambda: self._runs(job) >= runs + 1 + len(self.apps), f"the job {job} has run")
+        runs = partial(self.metric, "anvil_job_runs_total", job=job, outcome="done")
+        wanted = runs() + 1 + len(self.apps)
+        self.wait(lambda: runs() >= wanted, f"the job {job} has run")
 
-    def _runs(self, job: str) -> float:
+    def metric(self, name: str, **labels: str) -> float:
+        """Return the sum of the samples with these labels on all nodes."""
         pages = (app.raw_signed("GET", "/metrics", {"Host": "node"}, b"").body.decode() for app in self.apps)
-        lines = "\n".join(
-            line for page in pages for line in page.splitlines() if line.startswith("anvil_job_runs_total")
-        )
+        lines = "\n".join(line for page in pages for line in page.splitlines() if line.startswith(name))
         samples = (sample for family in text_string_to_metric_families(lines) for sample in family.samples)
-        return sum(each.value for each in samples if (each.labels["job"], each.labels["outcome"]) == (job, "done"))
+        return sum(each.value for each in samples if labels.items() <= each.labels.items())

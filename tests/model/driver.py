@@ -65,9 +65,10 @@ def run(directory: Path, setup: str, steps: Sequence[Step], done: list[Step] | N
 
 
 def take(world: World, step: Step) -> None:
-    kind, chance, began = KINDS[step.name], random.Random(str(step)), time.monotonic()
+    kind, chance = KINDS[step.name], random.Random(str(step))
     if world.is_damaged and Trait.WITH_DAMAGE not in kind.traits:
         take(world, Step("repair_from_backups", step.seed))
+    began = time.monotonic()
     world.may_fail = Trait.DISRUPTS in kind.traits
     has_traffic = world.deployment.is_concurrent and Trait.EXCLUSIVE not in kind.traits
     with world.traffic(str(step)) if has_traffic else nullcontext():
@@ -81,6 +82,7 @@ def take(world: World, step: Step) -> None:
 def delete_everything(world: World) -> None:
     """Require that all space returns, on the drives and on the tier."""
     deployment, chance = world.deployment, random.Random(0)
+    world.model.uploads.clear()
     world.check()
     if world.is_damaged:
         repair_from_backups(world, chance)

@@ -35,6 +35,21 @@ def kill(world: World, chance: random.Random) -> None:
     world.heal()
 
 
+def kill_in_turn(world: World, chance: random.Random) -> None:
+    """A second machine fails as soon as the first is back. The other two must always suffice for reads and backups."""
+    deployment = world.deployment
+    assert isinstance(deployment, ThreeMachines)
+    for victim in chance.sample(deployment.cluster.machines, 2):
+        with world.traffic(str(chance.random())):
+            world.work(chance, 5)
+            deployment.kill_machine(victim)
+            world.work(chance)
+        world.check()
+        back_up(world, chance)
+        deployment.boot()
+    world.heal()
+
+
 def lose_power(world: World, chance: random.Random) -> None:
     world.work(chance, 5)
     world.deployment.cut_power(chance)
@@ -161,8 +176,9 @@ def lose_data(world: World, chance: random.Random) -> None:
     for key in sorted(world.tier_keys())[: chance.randint(0, 2)]:
         world.remote.delete_object(Bucket=TIER_BUCKET, Key=key)
     world.shards_lost_since_snapshot, world.is_damaged = math.inf, True
+    world.model.uploads.clear()
     findings = world.deployment.command("verify", status=None).json["findings"]
-    if any(row["state"] == "lost" for row in findings):  # No read has met the loss yet.
+    if any(row["state"] == "lost" and not row["upload"] for row in findings):  # No read has met the loss yet.
         world.deployment.command("cluster", "status", status=1)
     world.check(accept_losses=True)
     world.verify()

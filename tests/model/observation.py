@@ -80,11 +80,13 @@ def snapshot_ids(table: Any) -> str:
     return " ".join(str(each["snapshot-id"]) for each in snapshots)
 
 
-def abort_uploads(app: App) -> None:
-    """Abort the multipart uploads that faults have interrupted."""
-    for bucket in BUCKETS:
-        for upload in call(app, "GET", f"/{bucket}", "uploads").xml.iter("Upload"):
-            call(app, "DELETE", f"/{bucket}/{upload.findtext('Key')}", f"uploadId={upload.findtext('UploadId')}")
+def list_uploads(app: App) -> dict[str, Name]:
+    """Return the keys of the open multipart uploads by their IDs."""
+    return {
+        upload.findtext("UploadId", ""): Name(bucket, upload.findtext("Key", ""))
+        for bucket in BUCKETS
+        for upload in call(app, "GET", f"/{bucket}", "uploads").xml.iter("Upload")
+    }
 
 
 def _entries(app: App, bucket: str, query: Mapping[str, str], markers: Mapping[str, str]) -> Iterator[Element]:

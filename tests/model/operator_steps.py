@@ -30,6 +30,7 @@ def upgrade(world: World, chance: random.Random) -> None:
 
 
 def set_recovery_window(world: World, chance: random.Random) -> None:
+    """Keep all released data until the next recovery."""
     world.deployment.options["RECOVERY_WINDOW_SECONDS"] = "86400"
     world.deployment.restart()
     world.has_snapshot = False  # The promise covers only later snapshots.

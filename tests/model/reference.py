@@ -115,6 +115,17 @@ def lost_in(state: State) -> set[VersionName]:
 
 
 @dataclass(frozen=True)
+class Upload:
+    """An open multipart upload, whose parts have all been acknowledged."""
+
+    id: str
+    name: Name
+    version: Version
+    etags: tuple[str, ...]
+    uploaded_at: float
+
+
+@dataclass(frozen=True)
 class _Change:
     """A key got these versions at some time between `began` and `ended`."""
 
@@ -127,6 +138,7 @@ class Model:
     """Several threads may use it at once, if no two of them change the same key."""
 
     def __init__(self) -> None:
+        self.uploads: dict[str, Upload] = {}
         self._history: dict[Name, list[_Change]] = {}
         self._doubts: list[tuple[float, State]] = []
 

@@ -80,6 +80,7 @@ KINDS = {operation.__name__: _client_kind(operation) for operation in clients.OP
         Kind(operator.undo_changes, Trait.EXCLUSIVE),
         Kind(crash_steps.crash, Trait.DISRUPTS | Trait.ONE_NODE),
         Kind(faults.kill, Trait.DISRUPTS),
+        Kind(faults.kill_in_turn, Trait.DISRUPTS | Trait.EXCLUSIVE | Trait.THREE_MACHINES),
         Kind(faults.lose_power, Trait.DISRUPTS),
         Kind(faults.fail_flushes, Trait.DISRUPTS | Trait.ONE_NODE),
         Kind(faults.lose_drives, Trait.DISRUPTS),
@@ -89,43 +90,41 @@ KINDS = {operation.__name__: _client_kind(operation) for operation in clients.OP
         Kind(faults.cut_off_machine, Trait.DISRUPTS | Trait.THREE_MACHINES),
         Kind(faults.fail_remote_store, Trait.DISRUPTS),
         Kind(faults.jump_clock, Trait.ONE_NODE),
-        Kind(faults.lose_data, Trait.ONE_NODE),
+        Kind(faults.lose_data, Trait.WITH_DAMAGE | Trait.ONE_NODE),
         Kind(faults.damage_backups, Trait.ONE_NODE),
     )
 }
 
 _MOVES = "pack pack move_to_tier change_profile rotate_key apply_lifecycle"
-_FAULTS = (
-    "crash crash crash kill lose_power fail_flushes lose_drives corrupt_drives fill_drive freeze_machine "
-    "cut_off_machine replace_machine"
-)
+_FAULTS = "crash crash crash kill lose_power fail_flushes lose_drives corrupt_drives fill_drive"
 _STORIES = (
-    ("stop_packing", "back_up", "pack", "lose_data", "back_up", "restore repair_from_backups repair_from_backups"),
-    ("stop_packing set_recovery_window", "take_snapshot", "pack", f"move_to_tier {_MOVES}", "recover"),
-    (
-        "move_to_tier",
-        "fail_remote_store",
-        "back_up_without_the_key",
-        "damage_backups",
-        "restore back_up restore_bucket",
-    ),
+    ("stop_packing", "lose_data", "back_up", "pack", "lose_data", "back_up", "restore repair_from_backups"),
+    ("stop_packing", "take_snapshot", "pack", f"move_to_tier {_MOVES}", "recover"),
+    ("set_recovery_window", "take_snapshot", "pack", "recover"),
+    ("move_to_tier", "replicate", "fail_remote_store", "back_up_without_the_key"),
+    ("back_up", "damage_backups", "restore restore back_up"),
     (_MOVES, _FAULTS, _FAULTS, "replicate undo_changes restore_bucket", "export_backup export_drives"),
-    ("add_or_remove_drive jump_clock undo_changes replicate scrub restart", _FAULTS, f"back_up {_MOVES}"),
+    ("add_or_remove_drive jump_clock jump_clock undo_changes scrub restart", _FAULTS, f"back_up {_MOVES}"),
 )
 """Faults between features need several steps in order. A story takes one name from each of its strings."""
+_MACHINE_FAULTS = "kill freeze_machine cut_off_machine lose_power"
+_DRIVE_FAULTS = "lose_drives corrupt_drives replace_machine"
+_CLUSTER_STORIES = (
+    ("kill_in_turn", "fail_remote_store back_up_without_the_key", "restore"),
+    ("change_profile", _DRIVE_FAULTS, _MACHINE_FAULTS, "export_backup export_drives"),
+    ("rotate_key restart apply_lifecycle", _MACHINE_FAULTS, _DRIVE_FAULTS, "replicate undo_changes"),
+)
 _ON_THE_LAST_RELEASE = ("pack", "move_to_tier", "back_up", "take_snapshot")
 
 
 def draw_steps(seed: str, *, is_concurrent: bool) -> list[Step]:
     """Return every story once, in a random order, with client steps in between."""
-    chance, excluded = random.Random(seed), Trait.ONE_NODE if is_concurrent else Trait.THREE_MACHINES
+    chance, stories = random.Random(seed), _CLUSTER_STORIES if is_concurrent else _STORIES
     names: list[str] = []
     if not is_concurrent and chance.random() < 0.25:
         names += [*chance.sample(_ON_THE_LAST_RELEASE, 2), "upgrade"]
-    for story in chance.sample(_STORIES, len(_STORIES)):
-        for choices in story:
-            if possible := [name for name in choices.split() if excluded not in KINDS[name].traits]:
-                names.append(chance.choice(possible))
+    for story in chance.sample(stories, len(stories)):
+        names += [chance.choice(choices.split()) for choices in story]
     return with_clients(names, chance)
 
 

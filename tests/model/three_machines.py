@@ -15,7 +15,7 @@ from urllib.parse import urljoin
 import requests
 from requests.adapters import HTTPAdapter
 
-from tests.model.deployment import KEY, KEY_ID, SNAPSHOTS, Deployment
+from tests.model.deployment import KEY, KEY_ID, Deployment
 from tests.support.cluster import drive_losses
 from tests.support.cluster.production import ClusterMachine, production_cluster
 from tests.support.s3_node import App
@@ -27,7 +27,6 @@ class ThreeMachines(Deployment):
     def __init__(self, directory: Path, stack: ExitStack) -> None:
         super().__init__()
         self.options |= {
-            **SNAPSHOTS,
             "PACK_AFTER_SECONDS": "5",
             "METADATA_SNAPSHOT_INTERVAL_SECONDS": "15",
             "ORPHAN_GRACE_SECONDS": "60",
@@ -40,16 +39,19 @@ class ThreeMachines(Deployment):
     @property
     def apps(self) -> list[App]:
         """Their requests outwait every fault, so that none takes effect after the next check."""
-        return [self.cluster.app(machine, 180) for machine in self.cluster.machines]
+        return [self.cluster.app(machine, 180) for machine in self._running or self.cluster.machines]
+
+    @property
+    def _running(self) -> list[ClusterMachine]:
+        return [machine for machine in self.cluster.machines if machine not in self._down]
 
     @property
     def stores(self) -> list[Path]:
         return [store for machine in self.cluster.machines for store in machine.stores]
 
     def require_running(self) -> None:
-        for machine in self.cluster.machines:
-            if machine not in self._down:
-                machine.require_running()
+        for machine in self._running:
+            machine.require_running()
 
     def restart(self, jobs: Mapping[str, str] | None = None) -> None:
         for machine in self.cluster.machines:
@@ -89,8 +91,17 @@ class ThreeMachines(Deployment):
         return machine.anvil("admin stores list", check=False).returncode == 0 and self.cluster.is_ready(machine)
 
     def kill(self, chance: random.Random) -> None:
-        self._down = [chance.choice(self.cluster.machines)]
-        self._down[0].kill()
+        self.kill_machine(chance.choice(self.cluster.machines))
+
+    def kill_machine(self, victim: ClusterMachine) -> None:
+        """Kill a machine, and wait until the others serve without it."""
+        name, self._down = victim.member.name, [victim]
+        victim.kill()
+
+        def serves(machine: ClusterMachine) -> bool:
+            return machine.database_status.primary not in (None, name) and self.cluster.is_ready(machine)
+
+        self.wait(lambda: all(map(serves, self._running)), "the other nodes serve", 0.5)
 
     def kill_all(self, chance: random.Random) -> list[Path]:
         self._down = chance.sample(self.cluster.machines, len(self.cluster.machines))
@@ -120,11 +131,11 @@ class ThreeMachines(Deployment):
     def _execute(self, arguments: list[str], options: Mapping[str, str]) -> subprocess.CompletedProcess[str]:
         unset = "".join(f"unset {name}; " for name in (KEY, KEY_ID) if name not in options)
         command = f"{unset}STORAGE_PATH=/mnt/disk{{1...4}} anvil {shlex.join(arguments)}"
-        return self.cluster.machines[0].run(command, check=False)
+        return self._running[0].run(command, check=False)
 
     def _request(self, method: str, path: str, **arguments: Any) -> requests.Response:
         url = urljoin(self.credentials["ANVIL_ADMIN_URL"], f"/api/v1/{path}")
-        host, adapter = self.cluster.machines[0].host, HTTPAdapter()
+        host, adapter = self._running[0].host, HTTPAdapter()
         adapter.init_poolmanager(1, 1, assert_hostname=host.address)  # The admin port listens on loopback.
         with host.entered(), requests.Session() as session:
             session.mount("https://", adapter)

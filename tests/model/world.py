@@ -13,7 +13,7 @@ from typing import Any
 
 from tests.model.clients import TIER, Client, draw_operation
 from tests.model.deployment import WAIT_SECONDS, Deployment
-from tests.model.observation import abort_uploads, call, observe
+from tests.model.observation import call, list_uploads, observe
 from tests.model.reference import (
     BUCKETS,
     LAKE,
@@ -148,7 +148,26 @@ class World:
     def check(self, *, accept_losses: bool = False) -> None:
         """Require that all reads and listings equal the model."""
         self.model.compare(observe(self.app), accept_losses=accept_losses)
-        abort_uploads(self.app)
+        self._check_uploads()
+
+    def go_back(self, earliest: float, latest: float, *, is_intact: bool) -> None:
+        """Require that the deployment equals the model at one instant of that period, and continue from there.
+
+        If the state `is_intact`, the uploads that have been open since before the period must still work.
+        """
+        self.model.go_back(observe(self.app), earliest, latest)
+        uploads = self.model.uploads.values() if is_intact else ()
+        self.model.uploads = {upload.id: upload for upload in uploads if upload.uploaded_at < earliest}
+        self._check_uploads()
+
+    def _check_uploads(self) -> None:
+        """Require that the model's uploads are open, and abort the others, which faults have interrupted."""
+        listed = list_uploads(self.app)
+        missing = [upload for upload in self.model.uploads.values() if listed.get(upload.id) != upload.name]
+        require(not missing, f"These uploads are no longer listed: {missing}")
+        for upload_id, name in listed.items():
+            if upload_id not in self.model.uploads:
+                call(self.app, "DELETE", f"/{name.bucket}/{name.key}", f"uploadId={upload_id}")
 
     def verify(self) -> set[VersionName]:
         """Require that `anvil verify` names exactly the lost versions. Return them and the degraded ones."""
