@@ -20,7 +20,7 @@ from tests.support.node_process import ROOT, Software
 
 RELEASES = ROOT / "tests" / "upgrade" / "releases.txt"
 CACHE = ROOT / ".cache" / "releases"
-_REQUIREMENTS = ("build", "base", "embedded", "select", "personaldb", "cluster")
+_REQUIREMENTS = ("build", "base", "embedded", "select", "personaldb", "cluster", "iceberg")
 """The requirements files that a release needs for these tests."""
 LAST_OF_FIRST_VERSION = "bc251e18"
 
