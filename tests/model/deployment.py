@@ -49,6 +49,7 @@ class Outcome:
 
     @property
     def json(self) -> Any:
+        require(self.output, f"The command has printed no result. {self}")
         return json.loads(self.output)
 
     def __str__(self) -> str:

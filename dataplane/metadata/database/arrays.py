@@ -15,7 +15,7 @@ from uuid import UUID
 
 from psycopg.adapt import AdaptersMap, Buffer, Dumper
 from psycopg.pq import Format
-from psycopg.types.numeric import Int8BinaryDumper
+from psycopg.types.numeric import Int8BinaryDumper, Int8Dumper
 
 _HEADER = struct.Struct("!iiIii")
 _SINGLE_HEADER = struct.Struct("!iiIiii")
@@ -128,8 +128,10 @@ class _PgArrayDumper(Dumper):
 
 
 def register_types(adapters: AdaptersMap) -> None:
-    """Register dumpers for the `PgArray` classes, and one that sends every int as bigint."""
+    """Register dumpers for the `PgArray` classes, and ones that send every int as bigint, also in a list."""
     for kind in (Int8Array, TextArray, ByteaArray, BoolArray, TimeArray, UuidArray):
         dumper = type(f"{kind.__name__}Dumper", (_PgArrayDumper,), {"oid": kind.array_oid})
         adapters.register_dumper(kind, dumper)
+    # Lists use the text dumper. With the default one, a statement would keep the integer width of its first list.
+    adapters.register_dumper(int, Int8Dumper)
     adapters.register_dumper(int, Int8BinaryDumper)

@@ -33,6 +33,12 @@ async def test_values_come_back(pool: MetadataPool) -> None:
         assert await pool.fetch(ECHO, {"text": text, "number": number}) == [(text, number, text and text + "%")]
 
 
+async def test_a_list_may_have_larger_numbers_than_earlier_ones(pool: MetadataPool) -> None:
+    query = b"SELECT %(small)s::smallint[], %(ids)s::bigint[]"
+    for ids in ([1], [40_000], [], [2, 1 << 40]):
+        assert await pool.fetch(query, {"small": [7], "ids": ids}) == [([7], ids)]
+
+
 async def test_rows_equal_those_of_a_psycopg_cursor(pool: MetadataPool) -> None:
     query = b"""
         SELECT n, n > 1, %(text)s::text, %(data)s::bytea, %(numbers)s::bigint[], to_timestamp(n),
