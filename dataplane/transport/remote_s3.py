@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import hashlib
 from collections.abc import AsyncGenerator, Mapping
-from contextlib import aclosing
 from dataclasses import dataclass
 from typing import Final
 from urllib.request import getproxies_environment, proxy_bypass_environment  # type: ignore[attr-defined]
@@ -132,6 +131,9 @@ class RemoteS3Client:
                     drop_tracebacks(sent.failure)
                 raise sent.failure from error
             raise RemoteUnreachable(f"{endpoint.url} does not answer: {describe_failure(error)}") from error
+        finally:
+            if isinstance(sent, _RequestBody):
+                await sent.close()
         if reply.status >= 300 or is_error_document(response.body):
             raise _response_error(reply, response.body)
         return response
@@ -226,24 +228,40 @@ class _RequestBody:
         self._pieces = pieces
         self._length = length
         self._has_begun = False
+        self._is_reading = False
         self.failure: Exception | None = None
+
+    async def close(self) -> None:
+        """Release the source's buffers and files. aiohttp leaves an unfinished body to the garbage collector.
+
+        A read that is under way ends by itself, because aiohttp has cancelled it.
+        """
+        if not self._is_reading:
+            await self._pieces.aclose()
 
     async def __aiter__(self) -> AsyncGenerator[bytes, None]:
         if self._has_begun:  # aiohttp repeats a PUT whose connection was lost, but the stream has moved on.
             raise ConnectionResetError("the connection was lost")
         self._has_begun, count = True, 0
-        async with aclosing(self._pieces):
-            try:
-                async for piece in self._pieces:
-                    if (count := count + len(piece)) >= self._length:
-                        # The last bytes complete the request, so the source must have ended without an error first.
-                        count += sum([len(rest) async for rest in self._pieces])
-                    if count > self._length:
-                        break
-                    for start in range(0, len(piece), _PIECE_BYTES):
-                        yield bytes(piece[start : start + _PIECE_BYTES])
-                if count != self._length:
-                    raise BodyLengthError(f"The source delivered {count:,} bytes instead of {self._length:,}.")
-            except Exception as error:
-                self.failure = error
-                raise
+        try:
+            while (piece := await self._read()) is not None:
+                count += len(piece)
+                # The last bytes complete the request, so the source must have ended without an error first.
+                while count >= self._length and (rest := await self._read()) is not None:
+                    count += len(rest)
+                if count > self._length:
+                    break
+                for start in range(0, len(piece), _PIECE_BYTES):
+                    yield bytes(piece[start : start + _PIECE_BYTES])
+            if count != self._length:
+                raise BodyLengthError(f"The source delivered {count:,} bytes instead of {self._length:,}.")
+        except Exception as error:
+            self.failure = error
+            raise
+
+    async def _read(self) -> bytes | memoryview | None:
+        self._is_reading = True
+        try:
+            return await anext(self._pieces, None)
+        finally:
+            self._is_reading = False

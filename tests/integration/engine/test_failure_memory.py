@@ -17,7 +17,13 @@ from dataplane.errors import ObjectDamaged, QuorumNotReached
 from dataplane.runtime.failpoints import armed, failing, on_hit
 from dataplane.shards.reading.reader import ShardReader
 from dataplane.shards.writing.writer import ShardWriter
-from dataplane.transport.remote_s3 import RemoteEndpoint, RemoteS3Client
+from dataplane.transport.remote_s3 import (
+    BodyStream,
+    RemoteEndpoint,
+    RemoteResponseError,
+    RemoteS3Client,
+    RemoteUnreachable,
+)
 from tests.integration.engine.test_peer_batches import DATA, Stored, write
 from tests.integration.engine.test_peers import MIB
 from tests.support.crashes.damage import DAMAGE
@@ -91,6 +97,41 @@ async def test_replicating_a_damaged_object_frees_its_buffers(stored: Stored) ->
             await assert_no_buffers_in_cycles(replicate)
     finally:
         await client.close()
+
+
+@pytest.mark.parametrize("fault", ["reset", "refusal", "stall"])
+async def test_an_interrupted_upload_to_a_remote_closes_its_source(fault: str) -> None:
+    has_failed, has_served, is_closed = asyncio.Event(), asyncio.Event(), asyncio.Event()
+
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await reader.readexactly(MIB)
+        if fault == "refusal":
+            writer.write(b"HTTP/1.1 503 Slow Down\r\nContent-Length: 0\r\n\r\n")
+        if fault != "reset":
+            await has_failed.wait()
+        writer.transport.abort()
+        has_served.set()
+
+    async def source() -> BodyStream:
+        try:
+            while True:
+                yield bytes(MIB)
+        finally:
+            is_closed.set()
+
+    client, seconds = RemoteS3Client(), 5 if fault == "stall" else PATIENCE_SECONDS
+    try:
+        async with await asyncio.start_server(serve, "127.0.0.1", 0) as remote:
+            url = f"http://127.0.0.1:{remote.sockets[0].getsockname()[1]}"
+            endpoint = RemoteEndpoint(url, "us-east-1", Credential("key", "secret"))
+            with pytest.raises((RemoteUnreachable, RemoteResponseError)):
+                await client.request(endpoint, "PUT", "/b/key", body=source(), size=1 << 40, timeout_seconds=seconds)
+            was_closed = is_closed.is_set()
+            has_failed.set()
+            await asyncio.wait_for(has_served.wait(), PATIENCE_SECONDS)
+    finally:
+        await client.close()
+    assert was_closed
 
 
 async def upload(stored: Stored, halfway: Callable[[], Awaitable[None]] | None = None) -> None:
