@@ -45,7 +45,7 @@ def back_up(world: World, chance: random.Random) -> None:
     require(bool(outcome.status) == bool(missing), f"The backup's status is wrong. {outcome}")
     world.backups.append(Backup(outcome.json["backup"], began, time.time(), missing))
     world.backups = [backup for backup in world.backups if backup.id not in outcome.json["removed"]]
-    gone = [name for name in saved if not _backups_with(world, name)]
+    gone = [name for name in saved if not _backups_with(world, name, or_damaged=True)]
     require(not gone, f"--keep has removed the last good copy of {gone}. {outcome}")
 
 
@@ -166,13 +166,13 @@ def _restore_bucket(world: World, backup: Backup, bucket: str, *flags: str) -> N
     require(backup.missing or not is_complete or not outcome.status, f"The restore of {bucket} has failed. {outcome}")
 
 
-def _backups_with(world: World, name: VersionName) -> list[Backup]:
-    """Return the intact backups that have the content of a version."""
+def _backups_with(world: World, name: VersionName, *, or_damaged: bool = False) -> list[Backup]:
+    """Return the backups that have the content of a version. Whether a damaged one still has it is unknown."""
     digest = by_version(world.model.state)[name].digest
     return [
         backup
         for backup in world.backups
-        if not backup.is_damaged and name not in backup.missing
+        if (or_damaged or not backup.is_damaged) and name not in backup.missing
         if (saved := by_version(world.model.at(backup.ended)).get(name)) and saved.digest == digest
     ]
 
