@@ -36,7 +36,7 @@ from dataplane.shards.store.identity import NotAStore, read_identity
 from dataplane.shards.store.layout import SHARDS_DIRECTORY
 from dataplane.shards.store.store_health import HANGING_SECONDS
 from dataplane.tiers.store import TierStore
-from dataplane.transport.base import ShardTransport, StoreFailed
+from dataplane.transport.base import ShardTransport
 from dataplane.transport.local import LocalTransport
 from dataplane.transport.region import RegionTransport
 
@@ -118,17 +118,6 @@ def local_stores(options: Options) -> list[StoreRecord]:
             record = numbers[store_id]
             found.append(StoreRecord(record.number, store_id, record.node_id, str(path)))
     return found
-
-
-def unavailable_stores(stores: Sequence[StoreRecord]) -> dict[int, str]:
-    """Return the reason for each store whose drive is missing or belongs to another store, by store number."""
-    unavailable = {}
-    for store in stores:
-        try:
-            StoreDirectory(store.number, Path(store.path), store.id).verify_identity()
-        except StoreFailed as failure:
-            unavailable[store.number] = str(failure)
-    return unavailable
 
 
 def _store_id(path: Path) -> str:

@@ -185,6 +185,10 @@ def test_the_other_nodes_serve_and_take_over_the_leases_of_a_dead_node(cluster: 
             return all(after[name][0] > before[name][0] and after[name][1] != identity for name in FREQUENT_LEASES)
 
         wait_until(moved, "others have taken the leases", LEASES_MOVE_SECONDS)
+        repair = others[0].node.command("repair_run", "--wait", "--timeout=200", "--format=json", check=False)
+        assert "not waited for: its node is down" in repair.stderr
+        assert repair.returncode == 1
+        assert "large" in [row["key"] for row in json.loads(repair.stdout)["findings"]]
     finally:
         victim.start()
         victim.wait_ready()

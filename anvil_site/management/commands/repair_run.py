@@ -14,16 +14,21 @@ from anvil_durability.node_state.primary_store import find_layout
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
 from anvil_site.management import verification
+from anvil_site.management.lost_stores import probe_lost_stores
 from anvil_site.node.command_keys import require_server_keys
-from anvil_site.node.inspection import unavailable_stores
 from anvil_site.node.processes.running_node import read_running_node
 from control.management.arguments import add_limit
 from control.management.output import EXIT_FAILURE, ControlCommand
 from control.services.repair import repair, repair_pause, repair_wait
+from control.services.topology.lost_stores import LostStore
 from dataplane.contracts.storage import StoreRecord
 from dataplane.jobs.verify.verdicts import VerifyDepth
+from dataplane.shards.store.store_health import FaultReason
 
 POLL_SECONDS = 0.5
+PROBE_SECONDS = 5.0
+
+LostStores = dict[int, LostStore]
 
 
 class Command(ControlCommand):
@@ -63,9 +68,7 @@ class Command(ControlCommand):
         if given["wait"]:  # The verification at the end decrypts small objects.
             require_server_keys()
         stores = verification.stores_to_verify(options)
-        unavailable = unavailable_stores(stores)
-        for number, reason in unavailable.items():
-            self.stderr.write(f"Store {number} is unreachable and not waited for: {reason}")
+        lost = self._find_lost(options, stores, {})
         origin = self.origin(given)
         if pause := repair_pause.current(options.region):
             if given["wait"]:
@@ -82,12 +85,22 @@ class Command(ControlCommand):
             self.list(rows, columns=("pass", "state"))
             return
         try:
-            self._wait(options, stores, given)
+            self._wait(options, stores, lost, given)
         except KeyboardInterrupt:
             sys.exit(verification.INTERRUPTED)
         self._verify(options, stores, given)
 
-    def _wait(self, options: Options, stores: list[StoreRecord], given: dict[str, Any]) -> None:
+    def _find_lost(self, options: Options, local: list[StoreRecord], known: LostStores) -> LostStores:
+        """Return the lost stores of all nodes, and name those that are not `known` yet."""
+        # Each further probe of a drive that hangs would block another thread, so its node's report counts instead.
+        hanging = {number for number, store in known.items() if store.reason == FaultReason.HANGING}
+        lost = probe_lost_stores(options, [store for store in local if store.number not in hanging])
+        for store in lost:
+            if store.number not in known:
+                self.stderr.write(f"Store {store.number} is unreachable and not waited for: {store.detail}")
+        return {store.number: store for store in lost}
+
+    def _wait(self, options: Options, stores: list[StoreRecord], lost: LostStores, given: dict[str, Any]) -> None:
         progress = verification.progress_line()
         deadline = time.monotonic() + given["timeout"] if given["timeout"] else None
         waiter = repair_wait.RepairTracker(
@@ -96,7 +109,8 @@ class Command(ControlCommand):
             numbers=given["store"],
             remove_orphans=given["remove_orphans"],
         )
-        while not waiter.look(skipped=unavailable_stores(stores)):
+        probed_at = time.monotonic()
+        while not waiter.look(skipped=lost):
             if deadline is not None and time.monotonic() >= deadline:
                 progress("")
                 raise CommandError(
@@ -104,6 +118,9 @@ class Command(ControlCommand):
                     "anvil repair status shows the progress.",
                     returncode=EXIT_FAILURE,
                 )
+            if time.monotonic() - probed_at >= PROBE_SECONDS:
+                progress("")
+                lost, probed_at = self._find_lost(options, stores, lost), time.monotonic()
             progress(waiter.standing())
             time.sleep(POLL_SECONDS)
         progress("")

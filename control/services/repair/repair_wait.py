@@ -26,10 +26,12 @@ class RepairTracker:
         self, region: str, *, origin: AuditOrigin, numbers: Sequence[int] = (), remove_orphans: bool = False
     ) -> None:
         """Select the passes and write the audit entry. Raises `NoSuchResource` for an unknown store."""
+        self._region = region
         self._origin = origin
         self._remove_orphans = remove_orphans
         self._to_request = repair.pass_names(region, numbers)
         self._requested: list[str] = []
+        """The requested passes that have not finished. A later run of a finished one is not waited for."""
         self._progress_text = "asking for the passes"
         self._scans_finished = False
         self._last_counts = (0, 0)
@@ -37,15 +39,16 @@ class RepairTracker:
         repair.record_run(region, origin=origin, numbers=numbers, remove_orphans=remove_orphans)
 
     def look(self, *, skipped: Collection[int] = ()) -> bool:
-        """Poll once and return whether all work is done, ignoring passes over the stores in `skipped`."""
+        """Poll once and return whether all work is done, ignoring the stores that are `skipped` or were removed."""
         unwanted = {name(number) for number in skipped for name in (scrub_name, orphans_name)}
-        self._request([name for name in self._to_request if name not in unwanted])
-        open_passes = [
+        wanted = set(repair.pass_names(self._region)) - unwanted
+        self._request([name for name in self._to_request if name in wanted])
+        self._requested = [
             name
             for name, (state, _) in repair.pass_states(self._requested).items()
-            if name not in unwanted and (state.requested is not None or state.began is not None)
+            if state.requested is not None or state.began is not None
         ]
-        open_passes += [name for name in self._to_request if name not in unwanted]
+        open_passes = [name for name in (*self._requested, *self._to_request) if name in wanted]
         fresh, failed = repair.count_waiting()
         self._progress_text = self._describe(open_passes, fresh, failed)
         if open_passes:

@@ -273,6 +273,20 @@ def test_a_pass_under_way_is_asked_for_when_it_has_ended(stores: list[Store], le
     assert cursor_of(leases, "scrub/1")["requested"] == {}
 
 
+def test_neither_a_removed_store_nor_a_second_run_is_waited_for(
+    stores: list[Store], leases: psycopg.Connection[Any], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(repair_wait, "QUIET_SECONDS", 0.0)
+    waiting = repair_wait.RepairTracker("here", origin=ORIGIN, numbers=[2])
+    waiting.look()
+    play_steward(leases, "losses", requested=None)
+    assert not waiting.look()
+    play_steward(leases, "losses", began=1.0)
+    Store.objects.filter(number=2).update(state="removed")
+    waiting.look()
+    assert waiting.look()
+
+
 def test_stores_that_are_away_are_not_waited_for(
     stores: list[Store], leases: psycopg.Connection[Any], monkeypatch: pytest.MonkeyPatch
 ) -> None:
