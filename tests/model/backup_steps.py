@@ -140,14 +140,15 @@ def recover(world: World, chance: random.Random) -> None:
     versions, lost = by_version(world.model.state), lost_in(world.model.state)
     named = version_names(row for row in outcome.json["objects"] if not row["upload"])
     unnamed = {name for name in lost - named if versions[name].storage_class != TIER}  # Tiers are not checked.
-    require(named <= lost and not unnamed, f"The recovery does not name exactly {sorted(lost)}. {outcome}")
+    damaged = world.verify()  # A recovery also names the readable objects of a partly lost pack.
+    require(named <= damaged and not unnamed, f"The recovery does not name exactly {sorted(lost)}. {outcome}")
     require(outcome.status or not named, f"The recovery has lost versions. {outcome}")
     if is_intact:
         kept = {name for name in lost if has_window or name[0] == LAKE or (*name, versions[name].digest) in before}
         require(not kept, f"The recovery has lost versions that had to be kept: {sorted(kept)}. {outcome}")
     world.abandoned_on_tier |= world.tier_keys(since=instant // 1)
     world.reset_transfers()
-    world.is_damaged = bool(world.verify())
+    world.is_damaged = bool(damaged)
     world.has_snapshot = False
 
 
