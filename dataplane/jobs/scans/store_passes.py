@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Protocol
 
@@ -24,10 +25,13 @@ from dataplane.shards.store.walk import StoreWalk
 from dataplane.tasks.leased import LeaseManager
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.transport.background_executor import BackgroundExecutor
-from dataplane.transport.base import ShardFailure, ShardTransport
+from dataplane.transport.base import ShardFailure, ShardTransport, StoreFailed
 
 MARKER_TIMEOUT_SECONDS = 2.0
-"""The timeout for reading a store's marker."""
+"""The timeout for reading a store's marker, which includes the wait for the store's other scans."""
+
+UNAVAILABLE_AFTER_SECONDS = 60.0
+"""The time after which a store that keeps missing that timeout counts as unavailable."""
 
 _UNAVAILABLE = "away"
 
@@ -85,6 +89,7 @@ class StorePasses:
         self._reports = reports
         self._settings = settings
         self._passes = PassRunner(leases, keeper, settle=reports.flush, clock=clock)
+        self._busy_since: dict[int, float] = {}
         self.stores = [
             ScanTarget(
                 StoreDirectory(store.number, Path(store.path), store.id),
@@ -143,16 +148,28 @@ class StorePasses:
         ]
 
     async def marks(self) -> dict[int, str]:
-        """Return a marker for each store number that changes when the store is recreated or becomes unavailable."""
-        return {store.directory.number: await _read_marker(store) for store in self.stores}
+        """Return a marker for each store number that changes when the store is recreated or becomes unavailable.
+
+        A store that is only busy has none, because each change starts a sweep of the whole region.
+        """
+        marks = {}
+        for store in self.stores:
+            number, now = store.directory.number, self._passes.monotonic()
+            try:
+                marks[number] = await store.lane.run(
+                    partial(_read_marker, store.directory), timeout_seconds=MARKER_TIMEOUT_SECONDS
+                )
+            except StoreFailed:
+                if now - self._busy_since.setdefault(number, now) >= UNAVAILABLE_AFTER_SECONDS:
+                    marks[number] = _UNAVAILABLE
+            else:
+                self._busy_since.pop(number, None)
+        return marks
 
 
-async def _read_marker(store: ScanTarget) -> str:
-    def read() -> str:
-        store.directory.verify_identity()
-        return StoreWalk(store.directory.path).mark()
-
+def _read_marker(directory: StoreDirectory) -> str:
     try:
-        return await store.lane.run(read, timeout_seconds=MARKER_TIMEOUT_SECONDS)
+        directory.verify_identity()
+        return StoreWalk(directory.path).mark()
     except (ShardFailure, OSError):
         return _UNAVAILABLE

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import shutil
+import threading
 from collections.abc import AsyncIterator
 from pathlib import Path
 
@@ -14,7 +16,7 @@ from prometheus_client import REGISTRY
 from dataplane.contracts.objects import DeleteItem
 from dataplane.contracts.storage import RepairReason
 from dataplane.jobs.scans import losses as losses_module
-from dataplane.jobs.scans import risk_order
+from dataplane.jobs.scans import risk_order, store_passes
 from dataplane.jobs.scans.pass_names import LOSSES
 from dataplane.jobs.scans.passes import request_pass
 from dataplane.shards.store.identity import IDENTITY_FILE
@@ -122,6 +124,25 @@ async def test_shards_on_an_unreachable_store_are_not_reported_as_missing(bench:
     await sweep.run()
     assert bench.reports.seen == [(blob.id, index, RepairReason.MISSING) for index in indexes_on(blob, 1)]
     assert lost(1, "unreachable") == 0
+
+
+@pytest.mark.parametrize("is_outage", [False, True], ids=["busy", "outage"])
+async def test_a_drive_that_answers_late_starts_a_sweep_only_after_an_outage(
+    bench: PassBench, monkeypatch: pytest.MonkeyPatch, is_outage: bool
+) -> None:
+    blob, sweep, answers = await bench.put("key"), bench.loss_sweep(), threading.Event()
+    await sweep.run()
+    if is_outage:
+        monkeypatch.setattr(store_passes, "UNAVAILABLE_AFTER_SECONDS", 0)
+    scan = asyncio.create_task(bench.passes.stores[-1].lane.run(answers.wait))
+    try:
+        await sweep.run()
+    finally:
+        answers.set()
+        await scan
+    shard_file(bench.engine.stores, blob, 0).unlink()
+    await sweep.run()
+    assert bench.reports.seen == ([(blob.id, 0, RepairReason.MISSING)] if is_outage else [])
 
 
 async def test_blobs_deleted_during_the_sweep_are_not_reported(
