@@ -9,9 +9,11 @@ from contextlib import ExitStack, suppress
 import psycopg
 import pytest
 
+from anvil_durability.cluster.database.routing import forwarders
 from anvil_durability.cluster.membership import ClusterFiles
 from anvil_durability.cluster.revocations import RemovedMember, Revocations
 from anvil_durability.storage_layout import StorageLayout
+from dataplane.runtime.backoff import Backoff
 from tests.support.cluster.tunnel import TunnelEnd, forwarded_tunnel
 from tests.support.waiting import wait_until
 
@@ -53,6 +55,18 @@ def test_a_killed_forwarder_ends_only_its_sessions_and_is_replaced(ends: Ends) -
                 with suppress(psycopg.OperationalError):
                     answers += connection.execute("SELECT 1")
     assert (len(answers), len(node.processes())) == (2, 2)
+
+
+def test_earlier_exits_do_not_delay_the_replacement_of_a_healthy_forwarder(
+    ends: Ends, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(forwarders, "_BACKOFF", Backoff(first_seconds=0.1, factor=10_000))
+    monkeypatch.setattr(forwarders, "_HEALTHY_AFTER_SECONDS", 0)
+    for _ in range(2):
+        victim = max(ends[1].processes(), key=lambda process: process.create_time())
+        victim.kill()
+        wait_until(lambda gone=victim: not gone.is_running(), "the forwarder is gone")
+        assert len(ends[1].processes()) == 2
 
 
 @pytest.mark.parametrize("node", [0, 1], ids=["on the primary", "on another node"])

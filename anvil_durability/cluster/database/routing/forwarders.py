@@ -10,6 +10,7 @@ import logging
 import socket
 import subprocess
 import sys
+import time
 from collections import deque
 from collections.abc import Callable
 
@@ -21,6 +22,7 @@ from dataplane.runtime.backoff import Backoff
 logger = logging.getLogger("anvil_durability.cluster.database.routing.forwarders")
 
 _BACKOFF = Backoff(first_seconds=0.5, factor=2.0, max_seconds=60.0)
+_HEALTHY_AFTER_SECONDS = 30.0
 _RESEND_SECONDS = 0.05
 
 
@@ -68,10 +70,13 @@ class Forwarders:
     async def _keep_running(self, on_failure: Callable[[], None]) -> None:
         delay_seconds = 0.0
         while True:
+            started_at = time.monotonic()
             try:
                 await self._run(on_failure)
             except OSError as error:
                 logger.error("A database forwarder failed", extra={"reason": str(error)})
+            if time.monotonic() - started_at >= _HEALTHY_AFTER_SECONDS:
+                delay_seconds = 0.0
             await asyncio.sleep(delay_seconds := _BACKOFF.next_seconds(delay_seconds))
 
     async def _run(self, on_failure: Callable[[], None]) -> None:
