@@ -55,7 +55,7 @@ from control.services import audit
 from control.services.buckets import bucket_phases
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
-from control.services.topology.node_versions import FORMATS_OF_0_2, FORMATS_OF_0_3, StoredFormats, exclude_old_nodes
+from control.services.topology.node_versions import ALL_FORMATS, FORMATS_OF_0_2, StoredFormats, exclude_old_nodes
 from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
@@ -286,7 +286,7 @@ class _Restore:
         has_packs = any(table["rows"] for table in self._manifest.tables if table["table"] == PACK)
         return [
             formats
-            for formats in (FORMATS_OF_0_3, FORMATS_OF_0_2)
+            for formats in ALL_FORMATS
             if "t" in [row.get(formats.region_field) for row in regions] or (has_packs and formats is FORMATS_OF_0_2)
         ]
 

@@ -14,6 +14,7 @@ from psycopg import sql
 
 from anvil_durability.backup.rows.snapshot import Connection
 from anvil_durability.backup.rows.tables import SCHEDULE, TOPOLOGY_TABLES, load
+from control.services.topology.node_versions import ALL_FORMATS
 from dataplane.metadata.database.tables import JOURNAL, PACK_STATE, TASK, TEXT_INDEX, TIER, VECTOR_INDEX
 from dataplane.metadata.journal.restored_journal import REQUEST_RECOUNT
 
@@ -21,7 +22,9 @@ TableDumps = Iterable[tuple[str, Sequence[str], Iterator[bytes]]]
 """The tables to load, each given as its name, its columns and its rows in COPY format."""
 
 _REGION: Final = "control_region"
-_OWN_COLUMNS: Final = "next_store_number, tolerated_nodes, tolerated_drives, refuses_old_nodes, has_chunked_blobs"
+_OWN_COLUMNS: Final = ", ".join(
+    ["next_store_number", "tolerated_nodes", "tolerated_drives", *(formats.region_field for formats in ALL_FORMATS)]
+)
 """The columns of a region that describe this cluster's machines and formats, and are therefore not restored.
 
 The restore has already enabled the backup's formats, and running nodes keep writing any others that they have enabled.

@@ -23,6 +23,8 @@ FORMATS_OF_0_2: Final = StoredFormats("0.2", ("0.1.",), "refuses_old_nodes")
 """Packs, compression, tiers and one-time keys."""
 FORMATS_OF_0_3: Final = StoredFormats("0.3", ("0.1.", "0.2."), "has_chunked_blobs")
 """Blobs that are encrypted in chunks."""
+ALL_FORMATS: Final = (FORMATS_OF_0_3, FORMATS_OF_0_2)
+"""The newest come first."""
 
 
 def is_old_version(version: str) -> bool:
