@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from functools import partial
 
@@ -34,3 +34,9 @@ def probe_lost_stores(options: Options, local: Sequence[StoreRecord]) -> list[Lo
         if lost is not None:
             found.append(lost)
     return found
+
+
+def without_hanging(stores: Sequence[StoreRecord], lost: Iterable[LostStore]) -> list[StoreRecord]:
+    """Return the stores whose drives respond. Each access to another would block a thread and wait for a timeout."""
+    hanging = {store.number for store in lost if store.reason == FaultReason.HANGING}
+    return [store for store in stores if store.number not in hanging]

@@ -13,7 +13,7 @@ from django.core.management.base import CommandError
 from django.db import close_old_connections
 
 from anvil_site.configuration.options import Options
-from anvil_site.management.lost_stores import probe_lost_stores
+from anvil_site.management.lost_stores import probe_lost_stores, without_hanging
 from anvil_site.node.inspection import StoreNotReadable, local_stores, open_inspection
 from control.management.output import EXIT_FAILURE, ControlCommand, printable
 from control.management.store_rows import lost_store_row
@@ -32,7 +32,6 @@ from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.runtime.sizes import format_size
 from dataplane.runtime.token_bucket import TokenBucket
 from dataplane.shards.maintenance.inspect import ShardState, ThrottleCallback
-from dataplane.shards.store.store_health import FaultReason
 
 INTERRUPTED = 130
 """The conventional exit status after SIGINT."""
@@ -129,9 +128,7 @@ def verify_and_exit(options: Options, stores: Sequence[StoreRecord], wanted: Ver
     """Verify, and exit with a failure if an object is degraded, a store is lost, or the user interrupts."""
     try:
         report.lost_stores = probe_lost_stores(options, stores)
-        # Every read of a drive that hangs would wait for its timeout; its shards count as unreachable instead.
-        hanging = {lost.number for lost in report.lost_stores if lost.reason == FaultReason.HANGING}
-        verify(options, [store for store in stores if store.number not in hanging], wanted, report)
+        verify(options, without_hanging(stores, report.lost_stores), wanted, report)
         report.lost_stores = probe_lost_stores(options, stores)
     except KeyboardInterrupt:
         report.end(complete=False)

@@ -14,7 +14,7 @@ from anvil_durability.node_state.primary_store import find_layout
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
 from anvil_site.management import verification
-from anvil_site.management.lost_stores import probe_lost_stores
+from anvil_site.management.lost_stores import probe_lost_stores, without_hanging
 from anvil_site.node.command_keys import require_server_keys
 from anvil_site.node.processes.running_node import read_running_node
 from control.management.arguments import add_limit
@@ -23,7 +23,6 @@ from control.services.repair import repair, repair_pause, repair_wait
 from control.services.topology.lost_stores import LostStore
 from dataplane.contracts.storage import StoreRecord
 from dataplane.jobs.verify.verdicts import VerifyDepth
-from dataplane.shards.store.store_health import FaultReason
 
 POLL_SECONDS = 0.5
 PROBE_SECONDS = 5.0
@@ -92,12 +91,11 @@ class Command(ControlCommand):
 
     def _find_lost(self, options: Options, local: list[StoreRecord], known: LostStores) -> LostStores:
         """Return the lost stores of all nodes, and name those that are not `known` yet."""
-        # Each further probe of a drive that hangs would block another thread, so its node's report counts instead.
-        hanging = {number for number, store in known.items() if store.reason == FaultReason.HANGING}
-        lost = probe_lost_stores(options, [store for store in local if store.number not in hanging])
+        lost = probe_lost_stores(options, without_hanging(local, known.values()))
         for store in lost:
             if store.number not in known:
-                self.stderr.write(f"Store {store.number} is unreachable and not waited for: {store.detail}")
+                state = "read-only" if store.is_readable else "unreachable"
+                self.stderr.write(f"Store {store.number} is {state} and not waited for: {store.detail}")
         return {store.number: store for store in lost}
 
     def _wait(self, options: Options, stores: list[StoreRecord], lost: LostStores, given: dict[str, Any]) -> None:
