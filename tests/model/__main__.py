@@ -57,13 +57,14 @@ def _attempt(setup: str, steps: Sequence[Step], *, keeps_logs: bool = True) -> t
     directory, done, failure = Path(tempfile.mkdtemp(prefix="anvil-model-")), [], None
     try:
         run(directory, setup, steps, done)
+    except KeyboardInterrupt:
+        sys.exit(f"The run was interrupted. The logs are in {directory}.")
     except Exception as error:
         failure = error
-    finally:
-        if failure is not None and keeps_logs:
-            failure.add_note(f"The logs are in {directory}.")
-        else:
-            shutil.rmtree(directory)
+    if failure is not None and keeps_logs:
+        failure.add_note(f"The logs are in {directory}.")
+    else:
+        shutil.rmtree(directory)
     return done, failure
 
 

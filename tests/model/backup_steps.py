@@ -45,7 +45,7 @@ def back_up(world: World, chance: random.Random) -> None:
     require(bool(outcome.status) == bool(missing), f"The backup's status is wrong. {outcome}")
     world.backups.append(Backup(outcome.json["backup"], began, time.time(), missing))
     world.backups = [backup for backup in world.backups if backup.id not in outcome.json["removed"]]
-    gone = [name for name in saved if not _backups_with(world, name, or_damaged=True)]
+    gone = [name for name in saved if not _has_good_copy(world, name)]
     require(not gone, f"--keep has removed the last good copy of {gone}. {outcome}")
 
 
@@ -140,8 +140,10 @@ def recover(world: World, chance: random.Random) -> None:
     versions, lost = by_version(world.model.state), lost_in(world.model.state)
     named = version_names(row for row in outcome.json["objects"] if not row["upload"])
     unnamed = {name for name in lost - named if versions[name].storage_class != TIER}  # Tiers are not checked.
-    damaged = world.verify()  # A recovery also names the readable objects of a partly lost pack.
-    require(named <= damaged and not unnamed, f"The recovery does not name exactly {sorted(lost)}. {outcome}")
+    damaged = world.verify()
+    # A recovery judges a pack as a whole.
+    misnamed = {name for name in named - lost if "its pack is partly lost" not in damaged.get(name, "")}
+    require(not misnamed and not unnamed, f"The recovery does not name exactly {sorted(lost)}. {outcome}")
     require(outcome.status or not named, f"The recovery has lost versions. {outcome}")
     if is_intact:
         kept = {name for name in lost if has_window or name[0] == LAKE or (*name, versions[name].digest) in before}
@@ -176,6 +178,13 @@ def _backups_with(world: World, name: VersionName, *, or_damaged: bool = False) 
         if (or_damaged or not backup.is_damaged) and name not in backup.missing
         if (saved := by_version(world.model.at(backup.ended)).get(name)) and saved.digest == digest
     ]
+
+
+def _has_good_copy(world: World, name: VersionName) -> bool:
+    def has_survived_in(backup: Backup) -> bool:
+        return name not in _lacking(world.deployment.command("backup", "verify", world.place, backup.id, status=None))
+
+    return bool(_backups_with(world, name)) or any(map(has_survived_in, _backups_with(world, name, or_damaged=True)))
 
 
 def _lacking(outcome: Outcome) -> set[VersionName]:

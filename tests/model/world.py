@@ -169,8 +169,8 @@ class World:
             if upload_id not in self.model.uploads:
                 call(self.app, "DELETE", f"/{name.bucket}/{name.key}", f"uploadId={upload_id}")
 
-    def verify(self) -> set[VersionName]:
-        """Require that `anvil verify` names exactly the lost versions. Return them and the degraded ones."""
+    def verify(self) -> dict[VersionName, str]:
+        """Require that `anvil verify` names exactly the lost versions. Return its detail for each damaged version."""
         outcome = self.deployment.command("verify", "--read", status=None)
         findings = [row for row in outcome.json["findings"] if not row["upload"]]
         named, lost = version_names(row for row in findings if row["state"] == "lost"), lost_in(self.model.state)
@@ -178,7 +178,7 @@ class World:
         require(outcome.status or not findings, f"`anvil verify` has findings. {outcome}")
         if lost:
             self.deployment.command("cluster", "status", status=1)
-        return version_names(findings)
+        return {_version_name(row): row["detail"] or "" for row in findings}
 
     def heal(self) -> None:
         """Require that repairs restore full redundancy and a healthy status."""
@@ -199,7 +199,11 @@ class World:
 
 
 def version_names(rows: Any) -> set[VersionName]:
-    return {(row["bucket"], row["key"], row["version"] or NULL) for row in rows}
+    return set(map(_version_name, rows))
+
+
+def _version_name(row: Any) -> VersionName:
+    return row["bucket"], row["key"], row["version"] or NULL
 
 
 class _Traffic(ClientThreads):
