@@ -544,7 +544,7 @@ class Options(SignInOptions):
         "LOG_LEVEL",
         kinds.choice("debug", "info", "warning", "error"),
         "info",
-        "Minimum severity of log messages.",
+        "Minimum severity of log messages. The debug messages of libraries are omitted, because they can hold secrets.",
         reloadable=True,
     )
     log_format: str = _option(

@@ -34,6 +34,7 @@ else:
 ACCESS_LOGGER = "anvil.access"
 QUEUE_LIMIT_LINES = 10_000
 _FLUSH_SECONDS = 2.0
+_OWN_LOGGERS = ("anvil", "anvil_durability", "anvil_http", "anvil_site", "control", "dataplane", "gossip", "s3gateway")
 
 request_id: ContextVar[str] = ContextVar("request_id", default="")
 """The id of the current request, which the entry points set and every log line includes."""
@@ -147,7 +148,11 @@ def configure(
 
 
 def set_level(level: str, *, access_log: bool = False) -> None:
-    logging.getLogger().setLevel(level.upper())
+    """Set the minimum severity. Libraries never log at debug level, where they dump headers and template variables."""
+    is_debug = level.lower() == "debug"
+    logging.getLogger().setLevel(logging.INFO if is_debug else level.upper())
+    for name in _OWN_LOGGERS:
+        logging.getLogger(name).setLevel(logging.DEBUG if is_debug else logging.NOTSET)
     # The gateway checks this logger's level before it builds a line, so a disabled access log costs nothing.
     logging.getLogger(ACCESS_LOGGER).setLevel(logging.INFO if access_log else logging.WARNING)
 

@@ -218,7 +218,10 @@ class Stage:
         index = browser.open(f"{base}/admin/", timeout=60).read().decode()
         pages = {"/admin/", *re.findall(r'href="(/admin/[^"#?]*)"', index)} - {"/admin/logout/"}
         assert len(pages) > 5
-        for page in sorted(pages):
+        [setup_page] = [page for page in pages if "factor" in page]
+        setup = browser.open(base + setup_page, timeout=60).read().decode()
+        [self.ledger.secrets["second factor"]] = set(re.findall(r"(?:[A-Z2-7]{4} ){7}[A-Z2-7]{4}", setup))
+        for page in sorted(pages - {setup_page}):
             with contextlib.suppress(urllib.error.HTTPError):
                 self.ledger.receive_message(f"console {page}", browser.open(base + page, timeout=60).read().decode())
         with contextlib.suppress(urllib.error.HTTPError):
@@ -298,6 +301,7 @@ def stage(start_node: StartNode, postgres_cluster: Cluster) -> Iterator[Stage]:
         "JWT_SECRET": ledger.new("jwt-secret-that-is-long-enough"),
         "DJANGO_SECRET_KEY": ledger.new("console-key-of-more-than-fifty-characters-to-sign-with"),
         "CLUSTER_SECRET": ledger.new("cluster-secret-that-is-long-enough"),
+        "CLUSTER_LISTEN_ADDR": "/ip4/127.0.0.1/udp/0/quic-v1",
         "ANVIL_SECRET_ENCRYPTION_KEY": key,
         "LOG_LEVEL": "debug",
         "ACCESS_LOG": "true",
@@ -326,7 +330,6 @@ def test_a_node_keeps_its_secrets(stage: Stage) -> None:
     assert stage.node.stop() == 0
     log = stage.node.log.read_text()
     assert '"anvil.access"' in log
-    assert '"level": "debug"' in log
     stage.ledger.receive_message("the log", log)
     assert any("processes.entry" in line for line in processes.lines)
     stage.ledger.receive_message("a command line", "\n".join(processes.lines))

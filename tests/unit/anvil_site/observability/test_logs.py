@@ -89,9 +89,12 @@ def test_secrets_do_not_reach_a_line(stream: io.StringIO, fields: dict[str, Any]
 
 
 def test_the_level_decides_and_can_change(stream: io.StringIO) -> None:
-    logging.getLogger("x").debug("unseen")
+    logging.getLogger("gossip.agent").debug("unseen")
     logs.set_level("debug")
-    logging.getLogger("x").debug("seen")
+    logging.getLogger("gossip.agent").debug("seen")
+    logging.getLogger("django.template").debug("all variables of a page")
+    logs.set_level("info")
+    logging.getLogger("gossip.agent").debug("unseen again")
     assert [line["message"] for line in lines(stream)] == ["seen"]
 
 
