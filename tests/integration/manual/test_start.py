@@ -21,7 +21,8 @@ pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
 @pytest.fixture
 def checkout(machine: Machine) -> Machine:
     """A machine whose directory links to this checkout, including its installed `.venv`."""
-    for name in ("Makefile", "manage.py", "pyproject.toml", "setup.py", "requirements", "dataplane", "tests", ".venv"):
+    with_c_code = {source.parts[-3] for source in ROOT.glob("[a-z]*/*/*.c")}
+    for name in {"Makefile", "manage.py", "pyproject.toml", "setup.py", "requirements", "tests", ".venv"} | with_c_code:
         (machine.root / name).symlink_to(ROOT / name)
     # Stop if make would install into the environment that runs the tests.
     machine.run("make --question install")
