@@ -15,10 +15,10 @@ import boto3
 import pytest
 from selenium import webdriver
 from selenium.webdriver.chrome.service import Service
-from selenium.webdriver.common.by import By
 from selenium.webdriver.remote.webdriver import WebDriver
 
-from tests.browser.waiting import DEADLINE_SECONDS, page_wait
+from tests.browser.waiting import DEADLINE_SECONDS
+from tests.support.console_person import ConsolePerson
 from tests.support.node_process import RunningNode, running_node
 from tests.support.programs.cut_relay import CutRelay, cut_relay
 
@@ -122,13 +122,19 @@ def browser(request: pytest.FixtureRequest, chromium: Callable[[str], WebDriver]
     shared.execute_cdp_cmd("Browser.setDownloadBehavior", {"behavior": "default"})
 
 
+@pytest.fixture(scope="session")
+def admin(node: RunningNode) -> ConsolePerson:
+    """The administrator of the first start. Tests share the session, because a sign-in costs a second of CPU time."""
+    return ConsolePerson(node, node.credentials["ANVIL_ADMIN_USER"], node.credentials["ANVIL_ADMIN_PASSWORD"])
+
+
 @pytest.fixture
-def console(browser: WebDriver, node: RunningNode) -> WebDriver:
-    """Signed in with the credentials of the first start, on the first page."""
-    browser.get(node.credentials["ANVIL_ADMIN_URL"])
-    for name, variable in (("username", "ANVIL_ADMIN_USER"), ("password", "ANVIL_ADMIN_PASSWORD")):
-        field = browser.find_element(By.NAME, name)  # Typing would redraw the page for each character.
-        browser.execute_script("arguments[0].value = arguments[1]", field, node.credentials[variable])
-    browser.find_element(By.CSS_SELECTOR, "button[type=submit]").click()
-    page_wait(browser).until(lambda page: "Last changes" in page.page_source)
+def console(browser: WebDriver, node: RunningNode, admin: ConsolePerson) -> WebDriver:
+    """A browser on the first page, in the administrator's session. A test must not sign out of it."""
+    url = node.credentials["ANVIL_ADMIN_URL"]
+    for cookie in admin.cookies:
+        attributes = {"httpOnly": cookie.has_nonstandard_attr("HttpOnly"), "path": cookie.path, "url": url}
+        browser.execute_cdp_cmd("Network.setCookie", {"name": cookie.name, "value": cookie.value, **attributes})
+    browser.get(url)
+    assert "Last changes" in browser.page_source
     return browser

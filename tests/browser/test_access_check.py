@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.browser.test_members import admin, new_member, temporary_client
+from tests.browser.test_members import new_member, temporary_client
 from tests.support.console_person import ConsolePerson
 from tests.support.identities import allow, document
 from tests.support.node_process import RunningNode
@@ -17,7 +17,6 @@ from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.long
 
-__all__ = ["admin"]
 
 CHECK = "control/app/access-check/"
 

@@ -44,10 +44,10 @@ TYPED: dict[str, dict[str, str | list[str]]] = {
 
 
 @pytest.fixture(scope="module")
-def admin(node: RunningNode, s3: Any) -> ConsolePerson:
+def admin(admin: ConsolePerson, node: RunningNode, s3: Any) -> ConsolePerson:
     s3.create_bucket(Bucket=BUCKET)
     node.manage("webhooks_create", "--tenant-name", "default", "--webhook-name", "hook", "--url", "http://127.0.0.1:9/")
-    return ConsolePerson(node, node.credentials["ANVIL_ADMIN_USER"], node.credentials["ANVIL_ADMIN_PASSWORD"])
+    return admin
 
 
 def hidden(page: str) -> dict[str, str]:

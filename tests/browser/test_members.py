@@ -27,11 +27,6 @@ from tests.support.waiting import wait_until
 OBJECTS = "control/bucket/objects/"
 
 
-@pytest.fixture(scope="module")
-def admin(node: RunningNode) -> ConsolePerson:
-    return ConsolePerson(node, node.credentials["ANVIL_ADMIN_USER"], node.credentials["ANVIL_ADMIN_PASSWORD"])
-
-
 @pytest.fixture(autouse=True)
 def objects(s3: Any, bucket: str) -> None:
     for key in ("teams/blue/plan.txt", "teams/blue-payroll/plan.txt", "payroll.txt"):

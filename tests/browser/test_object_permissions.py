@@ -35,11 +35,6 @@ def bucket(node: RunningNode) -> str:
     return BUCKET
 
 
-@pytest.fixture(scope="module")
-def admin(node: RunningNode) -> ConsolePerson:
-    return ConsolePerson(node, node.credentials["ANVIL_ADMIN_USER"], node.credentials["ANVIL_ADMIN_PASSWORD"])
-
-
 def test_viewer_sees_names_and_no_contents(node: RunningNode, admin: ConsolePerson, bucket: str) -> None:
     password = "correct-horse-battery"
     fields = {"username": "vic", "password": password, "role": "ReadOnlyViewer"}

@@ -20,11 +20,6 @@ MIB = 1024 * 1024
 TREE = [{"folder": "tree/"}]
 
 
-@pytest.fixture(scope="module")
-def admin(node: RunningNode) -> ConsolePerson:
-    return ConsolePerson(node, node.credentials["ANVIL_ADMIN_USER"], node.credentials["ANVIL_ADMIN_PASSWORD"])
-
-
 @pytest.fixture
 def pages(bucket: str) -> str:
     return f"control/bucket/objects/{bucket}/"

@@ -76,13 +76,11 @@ def test_next_page_goes_on_where_the_last_ended(console: WebDriver, s3: Any, buc
     await_hits(console, [f"{number:02}" for number in range(25, 30)])
 
 
-def test_a_person_finds_what_the_chosen_app_may_read(node: RunningNode, s3: Any) -> None:
+def test_a_person_finds_what_the_chosen_app_may_read(node: RunningNode, s3: Any, admin: ConsolePerson) -> None:
     bucket = "search-permissions"
     s3.create_bucket(Bucket=bucket)
     for key in ("open/1.txt", "closed/2.txt"):
         s3.put_object(Bucket=bucket, Key=key, Body=b"late invoice")
-    credentials = node.credentials
-    admin = ConsolePerson(node, credentials["ANVIL_ADMIN_USER"], credentials["ANVIL_ADMIN_PASSWORD"])
     page = f"control/bucket/objects/{bucket}/search/?q=late"
     assert admin.post(page)[0] == 302
     wait_until(lambda: "closed/" in admin.get(page)[1], "the text index")

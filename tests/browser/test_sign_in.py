@@ -32,8 +32,7 @@ def submit(browser: WebDriver, **fields: str) -> None:
     field.send_keys(Keys.ENTER)
 
 
-def test_second_factor_from_setup_to_sign_in(browser: WebDriver, node: RunningNode) -> None:
-    admin = ConsolePerson(node, node.credentials["ANVIL_ADMIN_USER"], node.credentials["ANVIL_ADMIN_PASSWORD"])
+def test_second_factor_from_setup_to_sign_in(browser: WebDriver, node: RunningNode, admin: ConsolePerson) -> None:
     account = {"username": f"bea-{uuid4().hex[:6]}", "password": PASSWORD}
     admin.post("control/adminuser/add/", **account, role="Member", tenant="1")
     browser.get(node.credentials["ANVIL_ADMIN_URL"] + "second-factor/")

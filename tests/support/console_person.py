@@ -22,8 +22,8 @@ class ConsolePerson:
 
     def __init__(self, node: RunningNode, username: str, password: str) -> None:
         self._url = node.credentials["ANVIL_ADMIN_URL"]
-        self._cookies = CookieJar()
-        self._opener = urllib.request.build_opener(urllib.request.HTTPCookieProcessor(self._cookies), _Stay())
+        self.cookies = CookieJar()
+        self._opener = urllib.request.build_opener(urllib.request.HTTPCookieProcessor(self.cookies), _Stay())
         self.get("login/")
         status, _ = self.post("login/?next=/admin/", username=username, password=password, next="/admin/")
         assert status == 302, f"{username} could not sign in"
@@ -54,7 +54,7 @@ class ConsolePerson:
             return reply.status, reply.headers["Location"] or reply.read().decode()
 
     def _open(self, path: str, body: bytes | None, content_type: str) -> Any:
-        token = next((cookie.value or "" for cookie in self._cookies if cookie.name == "anvil_csrf"), "")
+        token = next((cookie.value or "" for cookie in self.cookies if cookie.name == "anvil_csrf"), "")
         headers = {"X-CSRFToken": token, "Content-Type": content_type} if body is not None else {}
         try:
             reply = self._opener.open(urllib.request.Request(urllib.parse.urljoin(self._url, path), body, headers))
