@@ -220,7 +220,9 @@ class Stage:
         assert len(pages) > 5
         [setup_page] = [page for page in pages if "factor" in page]
         setup = browser.open(base + setup_page, timeout=60).read().decode()
-        [self.ledger.secrets["second factor"]] = set(re.findall(r"(?:[A-Z2-7]{4} ){7}[A-Z2-7]{4}", setup))
+        [setup_key] = set(re.findall(r"(?:[A-Z2-7]{4} ){7}[A-Z2-7]{4}", setup))
+        self.ledger.secrets["second factor"] = setup_key
+        self.ledger.receive_message(f"console {setup_page}", setup.replace(setup_key, ""))
         for page in sorted(pages - {setup_page}):
             with contextlib.suppress(urllib.error.HTTPError):
                 self.ledger.receive_message(f"console {page}", browser.open(base + page, timeout=60).read().decode())
@@ -326,10 +328,12 @@ def test_a_node_keeps_its_secrets(stage: Stage) -> None:
         stage.use_rest()
         stage.lose_the_database(app)
         stage.look()
-        stage.ledger.receive_message("config", stage.node.command("config").stdout)
+        config = stage.node.command("config").stdout
+        stage.ledger.receive_message("config", config)
     assert stage.node.stop() == 0
     log = stage.node.log.read_text()
     assert '"anvil.access"' in log
+    assert re.search(r"LOG_LEVEL\W+debug", config)
     stage.ledger.receive_message("the log", log)
     assert any("processes.entry" in line for line in processes.lines)
     stage.ledger.receive_message("a command line", "\n".join(processes.lines))
