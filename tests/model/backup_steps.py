@@ -182,7 +182,8 @@ def _backups_with(world: World, name: VersionName, *, or_damaged: bool = False) 
 
 def _has_good_copy(world: World, name: VersionName) -> bool:
     def has_survived_in(backup: Backup) -> bool:
-        return name not in _lacking(world.deployment.command("backup", "verify", world.place, backup.id, status=None))
+        outcome = world.deployment.command("backup", "verify", world.place, backup.id, status=None)
+        return bool(outcome.output) and name not in _lacking(outcome)
 
     return bool(_backups_with(world, name)) or any(map(has_survived_in, _backups_with(world, name, or_damaged=True)))
 
