@@ -18,7 +18,7 @@ pytestmark = pytest.mark.timeout(3600)
 
 README = (ROOT / "README.md").read_text()
 LEAST_SHARE = 2 / 3
-"""The benchmarks state that a ratio can be off by a third."""
+"""The README states that a ratio can differ by a third."""
 
 
 def ratios_to(peer: str, arguments: str) -> dict[str, float]:
@@ -38,7 +38,7 @@ def ratios_to(peer: str, arguments: str) -> dict[str, float]:
 
 
 def test_one_node_reaches_the_ratios_of_the_readme() -> None:
-    rows = re.findall(r"^\| ((?:PUT|GET) \d+ \w+) \|.*\| ([\d.]+) \|$", README, re.MULTILINE)
+    rows = re.findall(r"^\| ((?:PUT|GET) \d+ \w+) \| ([\d.]+) \|$", README, re.MULTILINE)
     assert rows, "The README has no table of speeds."
     measured = ratios_to(
         "minio",
