@@ -353,9 +353,12 @@ container-tools: $(CONTAINER_TOOLS) ## Install Kubernetes, Helm and Compose for 
 	@dpkg --status $(CONTAINER_PACKAGES) >/dev/null 2>&1 \
 		|| { echo "Run: apt-get install --no-install-recommends $(CONTAINER_PACKAGES)" >&2; exit 1; }
 
+# A mistyped name must not install anything.
+KNOWN_PROOF := $(if $(NAME),$(filter $(NAME),$(shell $(PYTHON) -c 'from tests.proofs import PROOFS; print(*PROOFS)')))
+
 .PHONY: proof
-proof: $(DEV_STAMP) $(if $(filter-out containers arm64,$(NAME)),test-tools) $(if $(filter media,$(NAME)),$(WAGTAIL)) $(if $(filter containers arm64,$(NAME)),container-tools) ## Run a proof: make proof NAME=model; without NAME, list them
-	@UPGRADE_FROM=$(FROM) WAGTAIL=$(WAGTAIL) $(BIN)/python -m tests.proofs $(NAME) $(ARGS)
+proof: $(DEV_STAMP) $(if $(filter-out containers arm64,$(KNOWN_PROOF)),test-tools) $(if $(filter media,$(NAME)),$(WAGTAIL)) $(if $(filter containers arm64,$(NAME)),container-tools) ## Run a proof: make proof NAME=model; without NAME, list them
+	@UPGRADE_FROM=$(FROM) WAGTAIL=$(WAGTAIL) $(BIN)/python -m tests.proofs "$(NAME)" $(ARGS)
 
 .PHONY: soak
 soak: $(DEV_STAMP) ## Load a node for long and see that nothing grows: make soak MINUTES=30, ARGS="--help"

@@ -6,7 +6,6 @@ import argparse
 import os
 import secrets
 import shutil
-import signal
 import sys
 import tempfile
 import time
@@ -17,6 +16,7 @@ from pathlib import Path
 from tests.model.driver import run, shrink
 from tests.model.steps import KINDS, Step, Trait, draw_steps, parse_steps
 from tests.support.crashes.crashable_drive import FILE_SYSTEMS
+from tests.support.crashes.termination import termination_as_interrupt
 from tests.support.crashes.volatile_drive import why_not_volatile
 from tests.support.temporary_files import fastest_directory
 
@@ -28,19 +28,40 @@ def _steps(text: str) -> list[Step]:
         raise argparse.ArgumentTypeError(str(error)) from None
 
 
+def _seed(text: str) -> str:
+    if not text.isalnum():
+        raise argparse.ArgumentTypeError(f"{text!r} is not a seed, such as 058beb76. To name steps, use --steps.")
+    return text
+
+
+def _minutes(text: str) -> float:
+    if not text.replace(".", "", 1).isdecimal():
+        raise argparse.ArgumentTypeError(f"{text!r} is not a number of minutes, such as 30.")
+    return float(text)
+
+
 def _parse_arguments() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="make proof NAME=model ARGS=", description=__doc__)
+    parser = argparse.ArgumentParser(
+        prog="python -m tests.model", description=__doc__, epilog=f"The steps are {', '.join(KINDS)}."
+    )
     parser.add_argument(
         "--on",
         choices=(*FILE_SYSTEMS, "cluster"),
-        help="one node with this file system, or three machines; default: one node, and the seed chooses",
+        help="one node with this file system, or three machines; default: the seed chooses a file system, or ext4",
     )
     given = parser.add_mutually_exclusive_group()
-    given.add_argument("--minutes", type=float, default=0, help="begin new seeds for this long; default: one seed")
-    given.add_argument("--seed", help="repeat this seed")
+    given.add_argument(
+        "--minutes",
+        type=_minutes,
+        default=os.environ.get("MINUTES", "0"),
+        help="begin new seeds for this long; default: MINUTES, or one seed",
+    )
+    given.add_argument("--seed", type=_seed, help="repeat this seed")
     given.add_argument("--steps", type=_steps, help="run these steps, such as 'put:17 pack back_up restore'")
-    parser.add_argument("--shrink-minutes", type=float, default=0, help="shrink a failure on one node for this long")
+    parser.add_argument("--shrink-minutes", type=_minutes, default=0, help="shrink a failure on one node for this long")
     arguments = parser.parse_args()
+    if arguments.minutes and (arguments.seed or arguments.steps):
+        parser.error("MINUTES applies only to new seeds. Omit it to use --seed or --steps.")
     if arguments.on == "cluster" and arguments.shrink_minutes:
         parser.error("A concurrent run cannot be shrunk. Omit --shrink-minutes or --on cluster.")
     excluded = Trait.ONE_NODE if arguments.on == "cluster" else Trait.THREE_MACHINES
@@ -89,7 +110,6 @@ def _report(setup: str, steps: list[Step], error: Exception, shrink_minutes: flo
 
 def main() -> int:
     arguments = _parse_arguments()
-    signal.signal(signal.SIGTERM, signal.default_int_handler)  # The drives must be unmounted.
     tempfile.tempdir = os.environ["TMPDIR"] = str(fastest_directory())
     with tempfile.TemporaryDirectory() as directory:
         if reason := why_not_volatile(Path(directory)):
@@ -98,7 +118,7 @@ def main() -> int:
     while not passed or time.monotonic() - began < arguments.minutes * 60:
         seed = arguments.seed or secrets.token_hex(4)
         setup = arguments.on or FILE_SYSTEMS[0 if arguments.steps else sum(seed.encode()) % len(FILE_SYSTEMS)]
-        steps = draw_steps(seed, is_concurrent=setup == "cluster") if arguments.steps is None else arguments.steps
+        steps = arguments.steps or draw_steps(seed, is_concurrent=setup == "cluster")
         print(f"{'The given steps' if arguments.steps else f'Seed {seed}'} on {setup}:", flush=True)
         done, error = _attempt(setup, steps)
         if error is not None:
@@ -111,4 +131,5 @@ def main() -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    with termination_as_interrupt():
+        sys.exit(main())

@@ -98,6 +98,8 @@ def restore_bucket(world: World, chance: random.Random) -> None:
     intact = [backup for backup in world.backups if not (backup.missing or backup.is_damaged)]
     if intact:
         _restore_bucket(world, chance.choice(intact), chance.choice((PLAIN, VERSIONED, LOCKED)))
+    else:
+        print("    no bucket is restored, because there is no intact backup")
 
 
 def repair_from_backups(world: World, chance: random.Random) -> None:

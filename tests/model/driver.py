@@ -55,10 +55,14 @@ def new_world(directory: Path, setup: str, *, on_last_release: bool = False) -> 
 def run(directory: Path, setup: str, steps: Sequence[Step], done: list[Step] | None = None) -> None:
     """Run the steps, and then delete everything. `done` receives each step when it begins."""
     with new_world(directory, setup, on_last_release=any(step.name == "upgrade" for step in steps)) as world:
-        for step in steps:
+        for number, step in enumerate(steps, 1):
             if done is not None:
                 done.append(step)
-            take(world, step)
+            try:
+                take(world, step)
+            except Exception as error:
+                error.add_note(f"Step {number} of {len(steps)} has failed: {step}")
+                raise
         began = time.monotonic()
         delete_everything(world)
         print(f"  all space has returned ({time.monotonic() - began:.0f} s)", flush=True)

@@ -191,6 +191,8 @@ def damage_backups(world: World, chance: random.Random) -> None:
     files = [file for file in world.place.rglob("*") if _BLOB_FILE.fullmatch(file.name)]
     # The packs that hold the catalog's files are smaller.
     files = sorted((file for file in files if file.stat().st_size > MIB), key=lambda file: file.stat().st_size)
+    if not files:
+        print("    nothing is damaged, because no backup has a large file")
     for file in chance.sample(files, min(3, len(files))):
         flip_byte(file, int(chance.random() * file.stat().st_size))
     for backup in world.backups:

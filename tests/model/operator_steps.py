@@ -100,6 +100,7 @@ def replace_machine(world: World, chance: random.Random) -> None:
 def undo_changes(world: World, chance: random.Random) -> None:
     """Overwrite and delete some objects, and then run `anvil undelete` or `anvil rewind`."""
     if time.time() < world.clock_was_ahead_until:
+        print("    nothing is undone, because some versions are dated in the future")
         return
     names, client = [Name(VERSIONED, f"0/{key}") for key in KEYS], world.client(chance)
     then = {name: current(world.model[name]) for name in names}

@@ -142,8 +142,10 @@ def with_clients(names: Sequence[str], chance: random.Random) -> list[Step]:
 
 def parse_steps(text: str) -> list[Step]:
     """Parse steps such as `put:17 pack`. The seed defaults to 0."""
-    words = [word.partition(":") for word in text.split()]
-    for name, _, seed in words:
+    words = [word.partition(":") for word in text.split() or [""]]
+    for name, colon, seed in words:
         if name not in KINDS or not (seed or "0").isdecimal():
-            raise ValueError(f"{name}:{seed} is not a step. Write NAME or NAME:NUMBER, with one of: {', '.join(KINDS)}")
+            raise ValueError(
+                f"{name + colon + seed!r} is not a step. Write NAME or NAME:NUMBER, with one of: {', '.join(KINDS)}"
+            )
     return [Step(name, int(seed or 0)) for name, _, seed in words]

@@ -14,6 +14,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from tests.support.crashes.termination import TERMINATION_SIGNALS
+
 _GETATTR, _OPEN, _READ, _WRITE, _FSYNC, _INIT = 3, 14, 15, 16, 20, 26
 _HEADER_BYTES = _WRITE_HEADER_BYTES = 40
 _MAX_WRITE_BYTES = 1 << 17
@@ -55,7 +57,8 @@ def fuse_file(path: Path, open_medium: Callable[[], Medium]) -> Iterator[None]:
 
 
 def _serve(channel: int, open_medium: Callable[[], Medium]) -> None:
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # After Ctrl-C, the file system above still has to be unmounted.
+    for number in (signal.SIGINT, *TERMINATION_SIGNALS):  # The file system above has to be unmounted first.
+        signal.signal(number, signal.SIG_IGN)
     medium = open_medium()
     with suppress(OSError):  # The file was unmounted.
         while request := os.read(channel, 2 * _MAX_WRITE_BYTES):
