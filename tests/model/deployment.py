@@ -53,7 +53,7 @@ class Outcome:
         return json.loads(self.output)
 
     def __str__(self) -> str:
-        return f"Its status is {self.status}:\n{self.output[-1500:]}{self.messages[-2500:]}"
+        return f"Its status is {self.status}:\n{self.output}{self.messages[-5000:]}"
 
 
 class Deployment(ABC):
