@@ -37,6 +37,12 @@ def _use_objects(world: World, node: SingleNode, chance: random.Random) -> None:
         world.work(chance, 3)
 
 
+def _use_new_directory(world: World, node: SingleNode, chance: random.Random) -> None:
+    """Shards get a new directory only once a minute, but a new process knows none of them."""
+    node.restart()
+    _use_objects(world, node, chance)
+
+
 def _pack(world: World, node: SingleNode, chance: random.Random) -> None:
     node.enable(PACKING)
     for _ in range(_ROUNDS // 4):
@@ -101,6 +107,7 @@ def _start_anew(world: World, node: SingleNode, chance: random.Random) -> None:
 
 
 _ACTIVITIES: Mapping[str, Activity] = {
+    "shards.directory_made": _use_new_directory,
     "shards.": _use_objects,
     "objects.": _use_objects,
     "metadata.": _use_objects,
