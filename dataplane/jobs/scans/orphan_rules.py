@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from uuid import UUID
 
 from dataplane.jobs.scans.findings import KnownBlob
-from dataplane.shards.store.walk import FoundShard
+from dataplane.shards.store.walk import FileTimes, FoundShard
 
 LIMIT_FILES = 1000
 LIMIT_PERCENT = 10
@@ -50,24 +50,23 @@ class OrphanRules:
     def classify(
         self,
         unassigned: Iterable[tuple[FoundShard, KnownBlob | None]],
-        changed_at: Mapping[str, float | None],
+        times: Mapping[str, FileTimes | None],
         now: float,
     ) -> OrphanCandidates:
         """Classify `unassigned`, the shards that have no row or whose row does not assign them to this store.
 
-        `changed_at` maps names to their last change times. It has None for entries that are not files, and omits files
-        that have disappeared.
+        `times` has None for names that are not files, and omits files that have disappeared.
         """
         found = OrphanCandidates()
         for shard, row in unassigned:
-            if shard.name not in changed_at:
+            if shard.name not in times:
                 continue
-            changed = changed_at[shard.name]
-            if changed is None or (row is not None and row.refs > 0 and shard.index >= len(row.blob.stores)):
+            file = times[shard.name]
+            if file is None or (row is not None and row.refs > 0 and shard.index >= len(row.blob.stores)):
                 found.skipped["strange"] += 1
-            elif now - changed < self.grace_seconds:
+            elif now - file.changed_at < self.grace_seconds:
                 found.skipped["young"] += 1
-            elif row is None and self.is_foreign(shard.blob_id):
+            elif row is None and self.is_foreign(shard.blob_id, file.written_at):
                 found.skipped["foreign"] += 1
             elif row is None:
                 found.unknown.append(shard)
@@ -77,11 +76,13 @@ class OrphanRules:
                 found.misplaced.append((shard, row))
         return found
 
-    def is_foreign(self, blob_id: UUID) -> bool:
-        """Return whether a blob predates the store's registration, judging by the millisecond timestamp in its UUIDv7.
+    def is_foreign(self, blob_id: UUID, written_at: float) -> bool:
+        """Return whether both a blob and its file predate the store's registration.
 
-        Other UUID versions always count as foreign.
+        The blob's age alone says nothing, because repairs, rebalancing and restores write old blobs to new stores. That
+        age comes from the timestamp in its UUIDv7, and other UUID versions always count as foreign.
         """
         if blob_id.version != 7:
             return True
-        return (blob_id.int >> _UUID_TIME_SHIFT) / 1000 < self.known_since - CLOCK_SKEW_SECONDS
+        created_at = (blob_id.int >> _UUID_TIME_SHIFT) / 1000
+        return created_at < self.known_since - CLOCK_SKEW_SECONDS and written_at < self.known_since

@@ -12,7 +12,7 @@ shard. These safeguards prevent a needed file from being removed:
   copy of the database finds the shards that have moved since in this way.
 - Files older than the store's registration are counted but never removed. They indicate a store from another
   deployment, or a database restored to a time before the store existed. A store from another region cannot register at
-  all.
+  all. If such a store is copied without its file times, the next safeguard still applies.
 - A database restored to an earlier time lacks the rows of newer files. If it has no record of the last sweep noted on
   the store, or if more than 1,000 files and more than a tenth of the store appear orphaned, files without a row are
   retained until an operator approves their removal (`REMOVE_ORPHANS`).
@@ -41,7 +41,7 @@ from dataplane.shards.maintenance.inspect import ShardState, inspect_shard
 from dataplane.shards.snapshot_ids import is_snapshot_id
 from dataplane.shards.store.files import StoreDirectory
 from dataplane.shards.store.sweep_mark import advance_mark, read_mark, write_mark
-from dataplane.shards.store.walk import FoundShard, StoreWalk, batched, parse_shard
+from dataplane.shards.store.walk import FileTimes, FoundShard, StoreWalk, batched, parse_shard
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 from dataplane.transport.background_executor import BackgroundExecutor
@@ -225,8 +225,8 @@ class OrphanSweep:
             if (row := known.get(shard.blob_id)) is None or not row.names(self._store.number, shard.index)
         ]
         unassigned = [(shard, row) for shard, row in unassigned if not await self._adopt(shard, row)]
-        changed = await self._changed(leaf, [shard.name for shard, _ in unassigned])
-        candidates = self._rules.classify(unassigned, changed, self._passes.now())
+        times = await self._times(leaf, [shard.name for shard, _ in unassigned])
+        candidates = self._rules.classify(unassigned, times, self._passes.now())
         for kind, number in candidates.skipped.items():
             progress.count(kind, number)
         return candidates
@@ -282,8 +282,8 @@ class OrphanSweep:
         return now is not None and now.blob.places == row.blob.places
 
     async def _is_still_old(self, leaf: str, shard: FoundShard) -> bool:
-        changed_at = (await self._changed(leaf, [shard.name])).get(shard.name)
-        return changed_at is not None and self._passes.now() - changed_at >= self._rules.grace_seconds
+        times = (await self._times(leaf, [shard.name])).get(shard.name)
+        return times is not None and self._passes.now() - times.changed_at >= self._rules.grace_seconds
 
     async def _unlink(self, progress: PassProgress, leaf: str, names: Sequence[str]) -> None:
         if not names:
@@ -329,8 +329,8 @@ class OrphanSweep:
 
         return await self._in_store(names)
 
-    async def _changed(self, leaf: str, names: Sequence[str]) -> Mapping[str, float | None]:
-        return await self._in_store(lambda: self._walk.changed_at(leaf, names)) if names else {}
+    async def _times(self, leaf: str, names: Sequence[str]) -> Mapping[str, FileTimes | None]:
+        return await self._in_store(lambda: self._walk.times(leaf, names)) if names else {}
 
     async def _in_store(self, job: Callable[[], Result]) -> Result:
         def guarded() -> Result:

@@ -37,6 +37,15 @@ class FoundShard:
     index: int
 
 
+@dataclass(frozen=True, slots=True)
+class FileTimes:
+    """The times of a file, in Unix seconds."""
+
+    written_at: float
+    changed_at: float
+    """The ctime, which a rename or a new owner also updates."""
+
+
 class StoreWalk:
     """Lists, inspects and removes the files of one store directory."""
 
@@ -64,16 +73,13 @@ class StoreWalk:
         except FileNotFoundError:
             return []
 
-    def changed_at(self, leaf: str, names: Sequence[str]) -> dict[str, float | None]:
-        """Return each file's ctime in Unix seconds, which a rename also updates.
-
-        Entries that are not regular files map to None, and missing ones are omitted.
-        """
+    def times(self, leaf: str, names: Sequence[str]) -> dict[str, FileTimes | None]:
+        """Return each file's times. Entries that are not regular files map to None, and missing ones are omitted."""
         found = {}
         for name in names:
             with contextlib.suppress(FileNotFoundError):
                 status = os.lstat(self._file(leaf, name))
-                found[name] = status.st_ctime if stat.S_ISREG(status.st_mode) else None
+                found[name] = FileTimes(status.st_mtime, status.st_ctime) if stat.S_ISREG(status.st_mode) else None
         return found
 
     def remove(self, leaf: str, name: str) -> int | None:

@@ -242,6 +242,24 @@ async def test_a_store_of_another_deployment_is_not_emptied(databases: Databases
         assert metric("anvil_orphan_files", store="1", kind="foreign") == 1
 
 
+@pytest.mark.parametrize("is_copied_store", [False, True])
+async def test_an_old_shard_that_was_moved_to_a_new_store_is_an_ordinary_orphan(
+    databases: Databases, tmp_path: Path, is_copied_store: bool
+) -> None:
+    """Its object was deleted during the move. A copy of another deployment's store differs only by its sweep mark."""
+    registered_at = time.time() + 3600
+    async with pass_bench(databases, tmp_path, known_since=registered_at) as bench:
+        blob = await bench.orphan()
+        file = shard_file(bench.engine.stores, blob, blob.stores.index(1))
+        os.utime(file, (registered_at + 10, registered_at + 10))
+        if is_copied_store:
+            advance_mark(bench.paths[0], time.time())
+        bench.clock.ahead_seconds = 100 * GRACE
+        await bench.sweep_orphans()
+        assert file.exists() == is_copied_store
+        assert "foreign" not in await bench.counts("orphans/1")
+
+
 async def test_too_many_orphans_are_kept_until_an_operator_confirms(
     bench: PassBench, caplog: pytest.LogCaptureFixture
 ) -> None:

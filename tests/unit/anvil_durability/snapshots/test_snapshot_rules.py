@@ -39,7 +39,7 @@ def test_ids_carry_time_and_piece_and_are_never_orphans() -> None:
     assert snapshot_ids.snapshot_seconds(prefix) == 1_800_000_000
     assert snapshot_ids.is_snapshot_id(blob_id)
     assert not snapshot_ids.is_snapshot_id(new_blob_id())
-    assert OrphanRules(grace_seconds=0, known_since=0).is_foreign(blob_id), "earlier releases rely on this rule"
+    assert OrphanRules(grace_seconds=0, known_since=0).is_foreign(blob_id, 1), "earlier releases rely on this rule"
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ import pytest
 
 from dataplane.contracts.storage import BlobRecord, ErasureProfile
 from dataplane.jobs.scans.orphan_rules import CLOCK_SKEW_SECONDS, OrphanRules
-from dataplane.shards.store.walk import FoundShard
+from dataplane.shards.store.walk import FileTimes, FoundShard
 
 NOW = 1_000_000_000.0
 RULES = OrphanRules(grace_seconds=100.0, known_since=NOW - 10_000)
@@ -39,7 +39,7 @@ def row(found: FoundShard, refs: int) -> Row:
 
 
 def left_alone(found: FoundShard, row: Row | None, changed: float | None) -> dict[str, int]:
-    suspects = RULES.classify([(found, row)], {found.name: changed}, NOW)
+    suspects = RULES.classify([(found, row)], {found.name: None if changed is None else FileTimes(0, changed)}, NOW)
     assert not (suspects.unknown or suspects.released or suspects.misplaced)
     return dict(suspects.skipped)
 
@@ -47,7 +47,7 @@ def left_alone(found: FoundShard, row: Row | None, changed: float | None) -> dic
 def test_old_files_are_classified_by_their_blob_rows() -> None:
     unknown, released, misplaced = shard(NOW - 5000), shard(NOW - 5001), shard(NOW - 5002, index=1)
     rows = [(unknown, None), (released, row(released, 0)), (misplaced, row(misplaced, 2))]
-    suspects = RULES.classify(rows, {each.name: NOW - 101 for each, _ in rows}, NOW)
+    suspects = RULES.classify(rows, {each.name: FileTimes(0, NOW - 101) for each, _ in rows}, NOW)
     assert suspects.unknown == [unknown]
     assert suspects.released == [released]
     assert suspects.misplaced == [(misplaced, row(misplaced, 2))]
@@ -65,10 +65,10 @@ def test_recent_files_are_skipped_regardless_of_their_rows(refs: int | None) -> 
 def test_files_from_before_the_store_are_foreign() -> None:
     edge = RULES.known_since - CLOCK_SKEW_SECONDS
     assert left_alone(shard(edge - 1), None, NOW - 500) == {"foreign": 1}
-    assert not RULES.is_foreign(blob_id(edge + 1))
-    assert RULES.is_foreign(uuid.uuid4()), "never an id of ours"
+    assert not RULES.is_foreign(blob_id(edge + 1), 0)
+    assert RULES.is_foreign(uuid.uuid4(), NOW), "never an id of ours"
     old = shard(edge - 1)
-    suspects = RULES.classify([(old, row(old, 0))], {old.name: NOW - 500}, NOW)
+    suspects = RULES.classify([(old, row(old, 0))], {old.name: FileTimes(0, NOW - 500)}, NOW)
     assert suspects.released == [old], "a row says that it is ours"
 
 

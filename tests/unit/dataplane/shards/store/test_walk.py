@@ -80,10 +80,10 @@ def test_file_age_uses_the_change_time_not_the_modification_time(store: Path) ->
     file = put(store, UUID(BLOB), 0)
     os.utime(file, (0, 0))
     (store / "shards/0a/5d" / f"{BLOB}.1").mkdir()
-    found = StoreWalk(store).changed_at("0a/5d", [f"{BLOB}.0", f"{BLOB}.1", f"{BLOB}.2"])
+    found = StoreWalk(store).times("0a/5d", [f"{BLOB}.0", f"{BLOB}.1", f"{BLOB}.2"])
     assert found.keys() == {f"{BLOB}.0", f"{BLOB}.1"}, "a missing file is left out"
     assert found[f"{BLOB}.1"] is None, "a directory has no age"
-    assert abs((found[f"{BLOB}.0"] or 0) - time.time()) < 60, "an old file that has just come is young"
+    assert abs(found[f"{BLOB}.0"].changed_at - time.time()) < 60, "an old file that has just come is young"
 
 
 def test_remove_returns_the_size_or_none_for_a_missing_file(store: Path) -> None:
