@@ -131,7 +131,8 @@ class ThreeMachines(Deployment):
     def _execute(self, arguments: list[str], options: Mapping[str, str]) -> subprocess.CompletedProcess[str]:
         unset = "".join(f"unset {name}; " for name in (KEY, KEY_ID) if name not in options)
         command = f"{unset}STORAGE_PATH=/mnt/disk{{1...4}} anvil {shlex.join(arguments)}"
-        return self._running[0].run(command, check=False)
+        machines = self._running or self.cluster.machines  # An export needs no running node.
+        return machines[0].run(command, check=False)
 
     def _request(self, method: str, path: str, **arguments: Any) -> requests.Response:
         url = urljoin(self.credentials["ANVIL_ADMIN_URL"], f"/api/v1/{path}")
