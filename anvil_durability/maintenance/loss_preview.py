@@ -35,7 +35,7 @@ _FIND_LOST_BLOBS = f"""
     FROM {BLOB} b CROSS JOIN unnest(b.stores) WITH ORDINALITY AS place (store, number)
         LEFT JOIN found_shard s
             ON s.id = coalesce(b.coded_as, b.id) AND s.index = place.number - 1 AND s.store = place.store
-    GROUP BY b.id HAVING count(s.id) < b.k
+    WHERE b.size > 0 GROUP BY b.id HAVING count(s.id) < b.k
     """  # noqa: S608
 
 

@@ -26,7 +26,7 @@ _SHARDS_OF_BLOB: Final = f"""
     """
 
 _BLOBS_OUT_OF_PLACE: Final = f"""
-    SELECT b.id, coalesce(b.coded_as, b.id), b.k, b.m, b.stores, seen.shards
+    SELECT b.id, coalesce(b.coded_as, b.id), b.size, b.k, b.m, b.stores, seen.shards
     FROM {BLOB} b, LATERAL (
         SELECT coalesce(json_agg(json_build_array(s.shards_id, s.k, s.m, s.index, n.number)), '[]') AS shards,
             count(*) FILTER (WHERE s.shards_id = coalesce(b.coded_as, b.id) AND b.stores[s.index + 1] = n.number)
@@ -123,14 +123,14 @@ def adopt_shards(
         blobs.execute(_BLOBS_OUT_OF_PLACE, stores)
         while page := blobs.fetchmany(_PAGE_SIZE):
             moves, losses = [], []
-            for blob_id, shards_id, k, m, numbers, shards in page:
+            for blob_id, shards_id, size, k, m, numbers, shards in page:
                 coding = ShardEncoding(shards_id, k, m)
                 placement = recover_placement(
                     coding, numbers, map(_reported_shard, shards), region=by_number, unchecked=unchecked
                 )
                 if (placement.coding, list(placement.stores)) != (coding, numbers):
                     moves.append((*placement.coding, list(placement.stores), blob_id))
-                if not placement.is_readable:
+                if size and not placement.is_readable:  # An empty part needs no shards.
                     losses.append((blob_id, placement.found + placement.unchecked >= placement.coding.k))
                 elif not placement.is_complete:
                     counts.degraded += 1

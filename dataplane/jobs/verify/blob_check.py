@@ -181,7 +181,8 @@ def _verdict(blob: BlobRecord, bad: Mapping[int, ShardFinding], detail: str) -> 
         BadShard(blob.shards_id, index, blob.stores[index], found.state, found.detail, blob)
         for index, found in sorted(bad.items())
     )
-    if detail or blob.profile.shards - len(bad) < blob.profile.k:
+    needed = blob.profile.k if blob.size else 0  # An empty part is read and rebuilt from its row alone.
+    if detail or blob.profile.shards - len(bad) < needed:
         return VerifyResult(Redundancy.LOST, shards, detail=detail)
     return VerifyResult(Redundancy.SHORT, shards) if shards else HEALTHY
 

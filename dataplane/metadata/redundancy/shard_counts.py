@@ -22,6 +22,7 @@ _CHUNKS = "ceil(b.size::float8 / coalesce(b.chunk_bytes, b.segment_bytes))"
 _SHARD_BYTES = f"""
     ({SHARD_HEADER_BYTES} + {FRAME_HEAD_BYTES} * {_SEGMENTS} + ceil((b.size + {SEAL_BYTES} * {_CHUNKS}) / b.k))
 """
+_NEEDED_SHARDS = "CASE WHEN b.size > 0 THEN b.k ELSE 0 END"
 
 # The subquery has one row per shard, and blobs are counted by their first shard. `spare` is the number of further
 # shards that a blob can lose.
@@ -33,7 +34,7 @@ COUNT_SHARDS = statement(
             unnest(b.stores) AS store, generate_subscripts(b.stores, 1) AS shard, b.m, {_SHARD_BYTES} AS shard_bytes,
             CASE WHEN b.stores && %(lost)s::bigint[]::smallint[] THEN (
                 SELECT count(*) FROM unnest(b.stores) AS one WHERE one <> ALL (%(lost)s::bigint[]::smallint[])
-            ) - b.k END AS spare
+            ) - {_NEEDED_SHARDS} END AS spare
         FROM {BLOB} b WHERE b.refs > 0
     ) AS shard
     GROUP BY store, m, spare
@@ -107,8 +108,8 @@ DEGRADED_BY_REPAIRS = statement(
         FROM (
             SELECT
                 b.id, b.stores && %(lost)s::bigint[]::smallint[] AS on_lost, count(*) AS named,
-                (SELECT count(*) FROM unnest(b.stores) AS one WHERE one <> ALL (%(lost)s::bigint[]::smallint[])) - b.k
-                    AS before
+                (SELECT count(*) FROM unnest(b.stores) AS one WHERE one <> ALL (%(lost)s::bigint[]::smallint[]))
+                    - {_NEEDED_SHARDS} AS before
             FROM {_NAMED_SHARDS} AND shard.reason <> '{RepairReason.MOVED}'
             GROUP BY b.id
         ) AS blob

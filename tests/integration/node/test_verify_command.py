@@ -77,6 +77,20 @@ def test_verify_reports_a_missing_shard_by_exit_status_and_in_every_format(node:
     assert totals_of(out)["objects"] == 1
 
 
+def test_an_empty_part_is_not_lost_with_its_shards(node: Node, tmp_path: Path) -> None:
+    s3, others = node.s3(), set(tmp_path.glob("?/shards/*/*/*"))
+    upload = {"Bucket": "photos", "Key": "empty"}
+    upload["UploadId"] = s3.create_multipart_upload(**upload)["UploadId"]
+    part = {"PartNumber": 1, "ETag": s3.upload_part(**upload, PartNumber=1, Body=b"")["ETag"]}
+    s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": [part]})
+    node.stop()
+    for file in set(tmp_path.glob("?/shards/*/*/*")) - others:
+        file.unlink()
+    code, out, _ = run(node, "verify", "--read", "photos/empty", "--format", "json")
+    totals = totals_of(out)
+    assert (code, totals["shards"]["missing"], totals["short"], totals["lost"]) == (1, 3, 1, 0)
+
+
 @pytest.mark.parametrize(
     ("typed", "code", "said"),
     [
