@@ -13,7 +13,6 @@ from urllib.parse import urlsplit
 
 from django.db import IntegrityError, transaction
 from django.db.models import Count, Exists, OuterRef, Q, Sum
-from django.db.models.functions import Now
 
 from control.deployment import get_deployment
 from control.models import BucketDocument, Node
@@ -35,8 +34,9 @@ from dataplane.errors import (
     TierUnavailable,
 )
 from dataplane.lifecycle.document import read_configuration
-from dataplane.metadata.models import BlobRow, TaskRow, TierCopyRow, TierRow
+from dataplane.metadata.models import BlobRow, TierCopyRow, TierRow
 from dataplane.metadata.tasks.kinds import TaskKind
+from dataplane.metadata.tasks.task_admin import wake_tasks
 from dataplane.tiers.layout import CopyLayout
 from dataplane.tiers.retries import CHECK
 from dataplane.tiers.secrets import TierSecrets
@@ -295,8 +295,8 @@ def _buckets_with_rules(name: str) -> list[str]:
 
 
 def _retry_waiting_tasks() -> None:
-    tasks = TaskRow.objects.filter(kind__in=(TaskKind.PLACE_BLOB, TaskKind.DELETE_TIER_COPY), dead=False, holder=None)
-    tasks.filter(last_error__isnull=False, due__gt=Now()).update(due=Now())
+    kinds = (TaskKind.PLACE_BLOB, TaskKind.DELETE_TIER_COPY)
+    wake_tasks(Q(kind__in=kinds, last_error__isnull=False), running_kinds=kinds)
 
 
 @contextmanager

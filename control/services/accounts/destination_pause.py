@@ -5,10 +5,11 @@ from __future__ import annotations
 from typing import Final
 
 from django.db import transaction
-from django.db.models.functions import Now
+from django.db.models import Q
 
 from control.models import Remote, Webhook
-from dataplane.metadata.models import TaskRow
+from dataplane.metadata.tasks.kinds import TaskKind
+from dataplane.metadata.tasks.task_admin import wake_tasks
 from dataplane.tasks.registry import TaskPostponed
 
 RECHECK_SECONDS: Final = 300.0
@@ -28,8 +29,10 @@ def postpone_if_paused(destination: Remote | Webhook) -> None:
 
 def wake_on_commit(destination: Remote | Webhook) -> None:
     """Make the tasks that wait for the destination due once the current transaction has committed."""
-    waiting = TaskRow.objects.filter(dead=False, holder=None, last_error=_reason(destination))
-    transaction.on_commit(lambda: waiting.update(due=Now()), robust=True)
+    waiting = Q(last_error=_reason(destination))
+    # Repeating a webhook's running task could deliver a message twice, so it waits for its next check instead.
+    kinds = [TaskKind.REPLICATE_OBJECT] if isinstance(destination, Remote) else []
+    transaction.on_commit(lambda: wake_tasks(waiting, running_kinds=kinds), robust=True)
 
 
 def _reason(destination: Remote | Webhook) -> str:

@@ -7,13 +7,16 @@ are rejected.
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any
 
 from django.db import IntegrityError, OperationalError, connections, transaction
+from django.db.models import F, Q
+from django.db.models.functions import Now
 
 from dataplane.errors import MetadataUnavailable
 from dataplane.metadata.database.tables import TASK, Statement, statement
+from dataplane.metadata.models import TaskRow
 from dataplane.metadata.tasks.task_enqueue import insert_tasks
 
 # A task that is already due keeps its due time. Any other becomes due now.
@@ -84,3 +87,15 @@ class RegionalTasks:
         except OperationalError as error:
             raise MetadataUnavailable(str(error)) from error
         return None if row is None else int(row[0])
+
+
+def wake_tasks(waiting: Q, *, running_kinds: Collection[str]) -> None:
+    """Make the `waiting` tasks due. Call this after committing the change that ends their wait.
+
+    Running tasks may be about to postpone themselves because of the previous state, so those of the `running_kinds` run
+    once more. They are marked first, so that a task which postpones itself meanwhile is not missed.
+    """
+    live = TaskRow.objects.filter(dead=False)
+    for task_id in live.filter(kind__in=running_kinds, holder__isnull=False).values_list("pk", flat=True):
+        live.filter(pk=task_id).update(changed=F("changed") + 1)  # Locking several could deadlock with their workers.
+    live.filter(waiting, holder=None, due__gt=Now()).update(due=Now())

@@ -119,9 +119,11 @@ RENEW = statement(
     """
 )
 
+# A task that changed while it ran does not wait, because its reason to wait may have ended.
 RELEASE = statement(
     f"""
-    UPDATE {TASK} SET holder = NULL, due = now() + make_interval(secs => %(seconds)s::float8), forgiven = forgiven + 1,
+    UPDATE {TASK} SET holder = NULL, forgiven = forgiven + 1,
+        due = now() + make_interval(secs => CASE changed WHEN %(changed)s::bigint THEN %(seconds)s::float8 ELSE 0 END),
         last_error = coalesce(%(reason)s::text, last_error), priority = coalesce(%(priority)s::smallint, priority)
     WHERE {_HELD}
     """
@@ -143,12 +145,13 @@ COMPLETE_MANY = statement(
 
 RELEASE_MANY = statement(
     f"""
-    UPDATE {TASK} t SET holder = NULL, due = now() + item.milliseconds * interval '1 ms', forgiven = forgiven + 1,
+    UPDATE {TASK} t SET holder = NULL, forgiven = forgiven + 1,
+        due = now() + CASE t.changed WHEN item.changed THEN item.milliseconds ELSE 0 END * interval '1 ms',
         last_error = item.reason, priority = coalesce(item.priority, t.priority)
     FROM unnest(
         %(ids)s::bigint[], %(attempts)s::bigint[], %(reasons)s::text[], %(milliseconds)s::bigint[],
-        %(priorities)s::bigint[]
-    ) AS item (id, attempts, reason, milliseconds, priority)
+        %(priorities)s::bigint[], %(changed)s::bigint[]
+    ) AS item (id, attempts, reason, milliseconds, priority, changed)
     WHERE t.id = ANY (ARRAY(SELECT id FROM {TASK} WHERE id = ANY (%(ids)s::bigint[]) FOR UPDATE SKIP LOCKED))
         AND t.id = item.id AND t.attempts = item.attempts AND NOT t.dead
     RETURNING t.id
@@ -288,7 +291,7 @@ class TaskRows:
         """Make the task due in `seconds`, as if it had not been claimed. Return False if it was lost."""
         escaped = reason and reason.replace("\0", "\\0")
         parameters = {"id": task.id, "attempts": task.attempts, "reason": escaped, "seconds": seconds}
-        return await self._pool.execute(RELEASE, parameters | {"priority": priority}) > 0
+        return await self._pool.execute(RELEASE, parameters | {"priority": priority, "changed": task.changed}) > 0
 
     async def complete_many(self, tasks: Sequence[ClaimedTask]) -> set[int]:
         """Delete finished tasks and return their ids. Those that are locked, lost or enqueued again are skipped."""
@@ -310,6 +313,7 @@ class TaskRows:
             "reasons": TextArray([reason.replace("\0", "\\0") for reason in reasons]),
             "milliseconds": Int8Array([math.ceil(1000 * each) for each in seconds]),
             "priorities": Int8Array(priorities),
+            "changed": Int8Array([task.changed for task in tasks]),
         }
         return {row[0] for row in await self._pool.fetch(RELEASE_MANY, parameters)}
 

@@ -69,7 +69,9 @@ def test_a_paused_remote_holds_its_tasks_until_it_is_resumed(key_ring: KeyRing, 
     later = timezone.now() + timedelta(hours=1)
     for reason in (str(postponed.value), "another reason"):
         TaskRow.objects.create(kind="ReplicateObject", payload={}, due=later, last_error=reason)
+    running = TaskRow.objects.create(kind="ReplicateObject", payload={}, holder="a worker that has seen the pause")
 
     assert run("resume", *named)["paused"] is False
     assert load_remote(tenant.pk, "offsite", key_ring) is not None
     assert [task.last_error for task in TaskRow.objects.filter(due=later)] == ["another reason"]
+    assert list(TaskRow.objects.filter(changed=1)) == [running]

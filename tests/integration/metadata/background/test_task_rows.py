@@ -319,3 +319,13 @@ async def test_a_batch_changes_only_the_tasks_that_it_still_holds(queue: TaskRow
     assert await queue.release_many([(delayed, "later", 7200.0, 2), (stolen, "later", 7200.0, None)]) == {delayed.id}
     query = "SELECT id, last_error, priority, holder, forgiven FROM task WHERE due > now() + interval '1 hour'"
     assert rows(regional_url, query) == [(delayed.id, "later", 2, None, 1)]
+
+
+async def test_a_task_that_is_woken_while_it_runs_is_not_postponed(queue: TaskRows, regional_url: str) -> None:
+    enqueue(regional_url, "A", 3)
+    single, batched, unchanged = await queue.claim("A", 3, 60)
+    rows(regional_url, "UPDATE task SET changed = changed + 1 WHERE id <> %s RETURNING id", [unchanged.id])
+    for task in (single, unchanged):
+        await queue.release(task, "the tier is paused", 3600.0)
+    await queue.release_many([(batched, "the tier is paused", 3600.0, None)])
+    assert {task.id for task in await queue.claim("A", 3, 60)} == {single.id, batched.id}
