@@ -115,8 +115,8 @@ class RebalanceJob:
         self._settle_seconds = settle_seconds
         self._seen: dict[str, str] = {}
         self._seen_since = 0.0
-        self._last_outage_at = 0.0
-        """The last time, in Unix seconds, that a store expected to be writable was not."""
+        self._last_outage_at = passes.now()
+        """The last time, in Unix seconds, that a store expected to be writable was not. A start counts as such."""
 
     def periodic_job(self) -> PeriodicJob:
         return PeriodicJob(REBALANCE, self.run, POLL_SECONDS, REST_SECONDS)

@@ -298,8 +298,9 @@ async def test_a_leftover_old_shard_is_removed_as_an_orphan(databases: Databases
         assert await ground.read("one segment") == data_of("one segment")
 
 
+@pytest.mark.parametrize("is_restarted", [False, True])
 async def test_blobs_written_during_a_store_outage_are_re_encoded_later(
-    databases: Databases, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    databases: Databases, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_restarted: bool
 ) -> None:
     async with grown(databases, tmp_path, "one segment") as ground:
         rebalance = ground.rebalance()
@@ -315,6 +316,8 @@ async def test_blobs_written_during_a_store_outage_are_re_encoded_later(
             await rebalance.run()
             await ground.bench.engine.objects.put(ground.bucket, "meanwhile", MemoryBody(data_of("meanwhile")), PLAIN)
         assert (await ground.blob("meanwhile")).profile == ErasureProfile(2, 2)
+        if is_restarted:
+            rebalance = ground.rebalance()
         await rebalance.run()
         assert (await ground.blob("meanwhile")).profile == ErasureProfile(2, 2), (
             "a store that comes and goes starts few"
