@@ -42,6 +42,8 @@ class OrphanRules:
     """The store's registration time, in Unix seconds on the database clock."""
     limit_files: int = LIMIT_FILES
     limit_percent: float = LIMIT_PERCENT
+    was_used_before: bool = False
+    """Whether the store is known to have been in use before its registration."""
 
     def too_many(self, orphans: int, files: int) -> bool:
         """Return whether there are more orphans than crashes could explain, which suggests lost database rows."""
@@ -80,9 +82,11 @@ class OrphanRules:
         """Return whether both a blob and its file predate the store's registration.
 
         The blob's age alone says nothing, because repairs, rebalancing and restores write old blobs to new stores. That
-        age comes from the timestamp in its UUIDv7, and other UUID versions always count as foreign.
+        age comes from the timestamp in its UUIDv7, and other UUID versions always count as foreign. The file's age is
+        ignored on a store that was used before, because copying the store may have reset it.
         """
         if blob_id.version != 7:
             return True
         created_at = (blob_id.int >> _UUID_TIME_SHIFT) / 1000
-        return created_at < self.known_since - CLOCK_SKEW_SECONDS and written_at < self.known_since
+        is_old_blob = created_at < self.known_since - CLOCK_SKEW_SECONDS
+        return is_old_blob and (self.was_used_before or written_at < self.known_since)

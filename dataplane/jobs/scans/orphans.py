@@ -12,7 +12,7 @@ shard. These safeguards prevent a needed file from being removed:
   copy of the database finds the shards that have moved since in this way.
 - Files older than the store's registration are counted but never removed. They indicate a store from another
   deployment, or a database restored to a time before the store existed. A store from another region cannot register at
-  all. If such a store is copied without its file times, the next safeguard still applies.
+  all. If such a store is copied without its file times, the time of the last sweep noted on it identifies it.
 - A database restored to an earlier time lacks the rows of newer files. If it has no record of the last sweep noted on
   the store, or if more than 1,000 files and more than a tenth of the store appear orphaned, files without a row are
   retained until an operator approves their removal (`REMOVE_ORPHANS`).
@@ -64,6 +64,7 @@ SKIP_REASONS = ("young", "held", "foreign", "misplaced", "stuck", "strange")
 _REMOVING = "remove"
 _HOLDING = "holding"
 _ROLLED_BACK = "rolled_back"
+_USED_BEFORE = "used_before"
 
 
 class OrphanRows(BlobRows, Protocol):
@@ -164,11 +165,14 @@ class OrphanSweep:
     async def _detect_rollback(self, state: PassState) -> None:
         """Flag a database rollback in `state` if the store records a later sweep than the database does.
 
-        The flag persists across passes, and `REMOVE_ORPHANS` clears it.
+        The flag persists across passes, and `REMOVE_ORPHANS` clears it. A sweep from before the store's registration
+        sets a second flag, which lasts until the store has no foreign files.
         """
         mark = await self._in_store(lambda: read_mark(self._store.path))
         if mark is not None and (state.last is None or state.last.ended < mark):
             state.about[_ROLLED_BACK] = "yes"
+        if mark is not None and state.last is None and mark < self._rules.known_since:
+            state.about[_USED_BEFORE] = "yes"
         if state.options.get(REMOVE_ORPHANS):
             state.about.pop(_ROLLED_BACK, None)
         self._has_compared_mark = True
@@ -189,6 +193,8 @@ class OrphanSweep:
             unknown = 0
         elif not unknown and not counts.get("young"):
             state.about.pop(_ROLLED_BACK, None)
+        if not counts.get("foreign") and not counts.get("young"):
+            state.about.pop(_USED_BEFORE, None)
         return bool(unknown or counts.get("released") or counts.get("misplaced"))
 
     def _next_delay(self, progress: PassProgress) -> float | None:
@@ -226,7 +232,8 @@ class OrphanSweep:
         ]
         unassigned = [(shard, row) for shard, row in unassigned if not await self._adopt(shard, row)]
         times = await self._times(leaf, [shard.name for shard, _ in unassigned])
-        candidates = self._rules.classify(unassigned, times, self._passes.now())
+        rules = replace(self._rules, was_used_before=_USED_BEFORE in progress.state.about)
+        candidates = rules.classify(unassigned, times, self._passes.now())
         for kind, number in candidates.skipped.items():
             progress.count(kind, number)
         return candidates

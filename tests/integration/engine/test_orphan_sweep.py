@@ -255,9 +255,10 @@ async def test_an_old_shard_that_was_moved_to_a_new_store_is_an_ordinary_orphan(
         if is_copied_store:
             advance_mark(bench.paths[0], time.time())
         bench.clock.ahead_seconds = 100 * GRACE
-        await bench.sweep_orphans()
-        assert file.exists() == is_copied_store
-        assert "foreign" not in await bench.counts("orphans/1")
+        for _ in range(2):
+            assert await request_pass(bench.leases, "orphans/1", "a command", {REMOVE_ORPHANS: True})
+            await bench.sweep_orphans()
+            assert file.exists() == ("foreign" in await bench.counts("orphans/1")) == is_copied_store
 
 
 async def test_too_many_orphans_are_kept_until_an_operator_confirms(
