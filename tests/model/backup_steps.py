@@ -114,6 +114,10 @@ def repair_from_backups(world: World, chance: random.Random) -> None:
             client.erase(Name(bucket, key), version)
     world.is_damaged = False
     pack(world, chance)  # A lost pack counts until it is compacted.
+    if world.deployment.command("cluster", "status", status=None).json["redundancy"]["unreadable"]:
+        # The lost previous shards of packed objects count until both snapshots that are kept have been replaced.
+        for step in (take_snapshot, take_snapshot, pack):
+            step(world, chance)
     world.heal()
 
 

@@ -37,9 +37,14 @@ class ThreeMachines(Deployment):
         self._down: list[ClusterMachine] = []
 
     @property
+    def _usable(self) -> list[ClusterMachine]:
+        """The running machines, or all if none runs, because an export needs no running node."""
+        return self._running or self.cluster.machines
+
+    @property
     def apps(self) -> list[App]:
         """Their requests outwait every fault, so that none takes effect after the next check."""
-        return [self.cluster.app(machine, 180) for machine in self._running or self.cluster.machines]
+        return [self.cluster.app(machine, 180) for machine in self._usable]
 
     @property
     def _running(self) -> list[ClusterMachine]:
@@ -131,8 +136,7 @@ class ThreeMachines(Deployment):
     def _execute(self, arguments: list[str], options: Mapping[str, str]) -> subprocess.CompletedProcess[str]:
         unset = "".join(f"unset {name}; " for name in (KEY, KEY_ID) if name not in options)
         command = f"{unset}STORAGE_PATH=/mnt/disk{{1...4}} anvil {shlex.join(arguments)}"
-        machines = self._running or self.cluster.machines  # An export needs no running node.
-        return machines[0].run(command, check=False)
+        return self._usable[0].run(command, check=False)
 
     def _request(self, method: str, path: str, **arguments: Any) -> requests.Response:
         url = urljoin(self.credentials["ANVIL_ADMIN_URL"], f"/api/v1/{path}")
