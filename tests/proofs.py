@@ -25,7 +25,7 @@ def _pytest(*names: str, stop_early: bool = False) -> str:
 
 
 PROOFS = {
-    "model": Proof("Run random steps of all kinds against a reference model", "-m tests.model"),
+    "model": Proof("Run random steps of all kinds against a reference model", "-m tests.model", {"MINUTES": "0"}),
     "power-loss": Proof(
         "Cut a node's power at each fail point, on ext4 and XFS",
         _pytest("model/power_loss", "model/database_conversions", stop_early=True),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import random
 import time
 from dataclasses import replace
@@ -141,8 +142,12 @@ def scrub(world: World, chance: random.Random) -> None:
 
 
 def wait_for_tasks(world: World, kind: str) -> None:
+    """Wait for the tasks that are due. Concurrent clients may keep the queue busy, so their new tasks do not count."""
+    latest = time.time() if world.deployment.is_concurrent else math.inf
+
     def is_idle() -> bool:
         tasks = world.deployment.rest("GET", f"tasks/?kind={kind}")["results"]
-        return not any(task["state"] in ("pending", "running") for task in tasks)
+        earlier = (task for task in tasks if datetime.fromisoformat(task["created"]).timestamp() <= latest)
+        return not any(task["state"] in ("pending", "running") for task in earlier)
 
     world.deployment.wait(is_idle, f"no task of the kind {kind} is due")
