@@ -39,7 +39,9 @@ class MemoryLimit:
         fewer = ", or lower WORKERS" if self._workers > 1 else ""
         if not limit:
             return f"Give the machine more memory{fewer}."
+        under_load = f"at least {SMALLEST_BYTES // MIB} MiB" if needed < SMALLEST_BYTES // MIB else "more"
         return (
-            f"Its memory limit is {limit} MiB. With WORKERS={self._workers}, it needs about {needed} MiB when idle, "
-            f"and more under load. Raise the limit{fewer}: docs/deploy/sizing.md has the figures."
+            f"The node's memory limit is {limit} MiB. With WORKERS={self._workers}, it needs about {needed} MiB when "
+            f"idle, and {under_load} under load. Commands in its container need additional memory. "
+            f"Raise the limit{fewer}: docs/deploy/sizing.md has the figures."
         )
