@@ -86,4 +86,4 @@ class RepairTracker:
             parts.append(f"passes under way: {', '.join(sorted(open_passes))}")
         if fresh or failed:
             parts.append(f"{fresh:,} repairs pending, {failed:,} failed and being retried")
-        return "; ".join(parts) or "done"
+        return "; ".join(parts) or "checking that no further repairs are queued"
