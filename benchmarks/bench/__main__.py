@@ -11,7 +11,8 @@ Examples:
     make bench PEERS=minio-encrypted ARGS="--quick --no-node --production --before ../previous"
     make bench PEERS=minio ARGS="--hard-drives"
 
-Standalone servers and each size of cluster run one after another, so that idle clusters do not slow the others.
+Standalone servers take turns. Clusters of different products or sizes run one after another, so that the background
+work of one does not slow the others.
 A turn writes at least one object per client, so 256 MiB with 16 clients needs 6.5 GB of disk with 4+2 and 13 GB with
 three copies. Distributed MinIO needs root for its network namespace, and the check of fsync needs root and strace.
 """
@@ -21,7 +22,6 @@ from __future__ import annotations
 import argparse
 import math
 import shlex
-import signal
 import sys
 import tempfile
 import time
@@ -34,8 +34,9 @@ from benchmarks.bench.cells import MIXED_OPERATIONS, OPERATIONS, Bench, Body, Ce
 from benchmarks.bench.loadgen import Driver, binary
 from benchmarks.bench.peers import HELP as PEERS_HELP
 from benchmarks.bench.peers import PeerMissing, parse_peers
-from benchmarks.bench.started import Group, NodeSpec, node_names, started
+from benchmarks.bench.started import NodeSpec, node_names, started
 from benchmarks.bench.target import HELP, Target, TargetRefused, parse_target
+from tests.support.crashes.termination import termination_as_interrupt
 from tests.support.node_process import PRESENT, ROOT, NodeFailed, Software
 
 BESIDE_PEERS = {"stores": "1,6", "sizes": "1k,64k,1m,16m,256m", "operations": "put,get", "seconds": 3.0}
@@ -137,8 +138,7 @@ def parsed(given: list[str]) -> tuple[argparse.ArgumentParser, argparse.Namespac
     return parser, parser.parse_args(given)
 
 
-def show(cell: Cell, collected: list[Cell]) -> None:
-    collected.append(cell)
+def show(cell: Cell) -> None:
     for row in report.rows(cell):
         print(report.table_line(row), flush=True)
     for line in report.failures(cell)[:3]:
@@ -184,7 +184,16 @@ class Results:
     output: Path | None
     notes: list[str] = field(default_factory=list)
     comparisons: list[str] = field(default_factory=list)
-    cells: list[Cell] = field(default_factory=list)
+    groups: list[dict[tuple[str, int, int], Cell]] = field(default_factory=list)
+
+    def add(self, cell: Cell) -> None:
+        """Add a cell to the last group, beside the samples of the servers that ran earlier."""
+        self.groups[-1].setdefault((cell.operation, cell.size, cell.clients), cell).samples |= cell.samples
+        self.save(complete=False)
+
+    @property
+    def cells(self) -> list[Cell]:
+        return [cell for group in self.groups for cell in group.values()]
 
     def save(self, *, complete: bool) -> None:
         if self.output:
@@ -194,45 +203,53 @@ class Results:
             )
 
 
-def measure(options: argparse.Namespace, group: Group, scratch: Path, results: Results) -> bool:
-    """Measure one group and report each cell as it finishes. Return whether all checks and requests succeeded."""
-    others = [*group.others, *map(replace, options.target)]  # A listing changes its target's bucket.
-    targets = [*group.own, *others]
-    for line in group.missing:
-        print(f"bench: {line}", file=sys.stderr)
-    if not targets:
-        return False
+def measure(options: argparse.Namespace, targets: list[Target], results: Results) -> bool:
+    """Measure the targets in turns and report each cell as it finishes. Return whether they keep their guarantees."""
     for target in targets:
         target.make_bucket()
     observed, problems = guarantees.verify(targets)
     print("\n".join([*observed, "", *problems]), flush=True)
-    results.notes += ["", *group.missing, *problems, "", *observed]
-    first = len(results.cells)
-    for cell in run(options, targets, scratch):
-        show(cell, results.cells)
-        results.save(complete=False)
-    cells = results.cells[first:]
-    if group.others:
-        table = comparison.table(cells, [target.name for target in group.own], [target.name for target in others])
+    results.notes += ["", *problems, "", *observed]
+    with tempfile.TemporaryDirectory(dir=ram()) as scratch:
+        for cell in run(options, targets, Path(scratch)):
+            show(cell)
+            results.add(cell)
+    return not problems
+
+
+def measure_group(options: argparse.Namespace, wanted: NodeSpec, nodes: int, results: Results) -> bool:
+    """Measure and compare the servers with this node count. Return whether any ran, and all kept their guarantees."""
+    own, others, outcomes = list[str](), list[str](), list[bool]()
+    results.groups.append({})
+    for part in wanted.parts(nodes):
+        with (
+            tempfile.TemporaryDirectory(prefix="anvil-bench-") as made,
+            started(
+                part, nodes, (options.directory or Path(made)).resolve(), disposable=not options.directory
+            ) as group,
+        ):
+            for line in group.missing:
+                print(f"bench: {line}", file=sys.stderr)
+                results.notes += ["", line]
+            own += [target.name for target in group.own]
+            others += [target.name for target in group.others]
+            external = map(replace, options.target if part.has_anvil else ())  # A listing changes its target's bucket.
+            if targets := [*group.own, *group.others, *external]:
+                outcomes.append(measure(options, targets, results))
+    if others:
+        others += [target.name for target in options.target]
+        table = comparison.table(list(results.groups[-1].values()), own, others)
         results.comparisons += ["", *table]
         print("\n".join(["", *table, ""]), flush=True)
-    return not problems and not any(report.failures(cell) for cell in cells)
+    return bool(outcomes) and all(outcomes)
 
 
 def measure_groups(options: argparse.Namespace, wanted: NodeSpec) -> bool:
     """Start, measure and stop each group of servers in turn. Return whether everything succeeded."""
-    results, succeeded = Results(options.output), True
-    for nodes in wanted.node_counts:
-        with (
-            tempfile.TemporaryDirectory(prefix="anvil-bench-") as made,
-            tempfile.TemporaryDirectory(dir=ram()) as scratch,
-            started(
-                wanted, nodes, (options.directory or Path(made)).resolve(), disposable=not options.directory
-            ) as group,
-        ):
-            succeeded &= measure(options, group, Path(scratch), results)
+    results = Results(options.output)
+    outcomes = [measure_group(options, wanted, nodes, results) for nodes in wanted.node_counts]
     results.save(complete=True)
-    return succeeded
+    return all(outcomes) and not any(map(report.failures, results.cells))
 
 
 def measure_hard_drives(options: argparse.Namespace) -> bool:
@@ -269,9 +286,10 @@ def main() -> int:
     if options.hard_drives and (refusal := hard_drives.refusal(options.peers)):
         parser.error(refusal)
     wanted = NodeSpec(stores, options.workers, options.nodes, options.peers, options.before, options.production)
-    signal.signal(signal.SIGTERM, signal.default_int_handler)  # Stop the servers and delete their data, as for Ctrl-C.
     try:
-        return 0 if (measure_hard_drives(options) if options.hard_drives else measure_groups(options, wanted)) else 1
+        with termination_as_interrupt():
+            succeeded = measure_hard_drives(options) if options.hard_drives else measure_groups(options, wanted)
+        return 0 if succeeded else 1
     except (TargetRefused, NodeFailed, PeerMissing) as problem:
         print(f"bench: {problem}", file=sys.stderr)
         return 1

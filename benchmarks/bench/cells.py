@@ -193,7 +193,7 @@ class Bench:
     def _timed(self, turn: Turn, requests: list[Request], *, repeat_up_to: int = 0) -> Sample:
         target = turn.target
         others = {pid for other in self._targets for pid in other.pids} - target.pids
-        if others:
+        if others or target.more_ports:
             os.sync()  # Earlier writes and deletions must not compete for the disk.
         before, others_before, read_before = target.cost(), measure(others), disk_read_bytes(target.pids)
         with self._watch():

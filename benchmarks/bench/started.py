@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import itertools
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from benchmarks.bench import production
@@ -35,11 +35,27 @@ class NodeSpec:
     """Another version of Anvil, which is started in the same configurations."""
     production: bool = False
     """Whether the cluster is the one of `benchmarks.bench.production`."""
+    has_anvil: bool = True
 
     @property
     def node_counts(self) -> list[int]:
         """The node count of each group of servers. 0 stands for the standalone ones."""
         return [0, *self.clusters] if self.stores or not self.clusters else self.clusters
+
+    @property
+    def versions(self) -> dict[str, Software]:
+        """The versions of Anvil, by the suffix of their names."""
+        return {"": PRESENT} | ({" before": self.before} if self.before else {}) if self.has_anvil else {}
+
+    def parts(self, nodes: int) -> list[NodeSpec]:
+        """Split a group into the servers that may run at the same time.
+
+        A cluster's background work would slow the other products, and pausing its processes would cause a failover.
+        """
+        if not nodes:
+            return [self]
+        peers = [replace(self, peers={peer: program}, has_anvil=False) for peer, program in self.peers.items()]
+        return [replace(self, peers={}), *peers]
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,10 +108,9 @@ def started(wanted: NodeSpec, nodes: int, directory: Path, *, disposable: bool) 
     """Run the group for one of `wanted.node_counts`. Set `disposable` if `directory` will be deleted afterwards."""
     group = Group()
     layouts = {f"{nodes} nodes": nodes} if nodes else dict(zip(node_names(wanted.stores), wanted.stores, strict=True))
-    versions = {"": PRESENT} | ({" before": wanted.before} if wanted.before else {})
     directory.mkdir(parents=True, exist_ok=True)
     with contextlib.ExitStack() as running:
-        for (name, stores), (suffix, software) in itertools.product(layouts.items(), versions.items()):
+        for (name, stores), (suffix, software) in itertools.product(layouts.items(), wanted.versions.items()):
             folder = directory / ((f"cluster-{nodes}" if nodes else name) + suffix).replace(" ", "-")
             if nodes and wanted.production:
                 target = running.enter_context(production.running_cluster(folder, software))

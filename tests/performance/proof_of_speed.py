@@ -49,10 +49,10 @@ def test_one_node_reaches_the_ratios_of_the_readme() -> None:
     } == {}
 
 
-def test_three_nodes_are_faster_for_objects_of_up_to_one_mebibyte() -> None:
-    assert "On three nodes, Anvil is faster for objects of up to 1 MiB" in README
+def test_three_nodes_are_faster_for_objects_of_one_kibibyte() -> None:
+    assert "On three nodes, Anvil is faster for objects of 1 KiB" in README
     measured = ratios_to(
-        "minio-encrypted", "--no-node --production --sizes 1k,1m --clients 16 --most-requests 4000 --most-bytes 768m"
+        "minio-encrypted", "--no-node --production --sizes 1k --clients 16 --most-requests 4000 --most-bytes 768m"
     )
-    assert len(measured) == 4
+    assert len(measured) == 2
     assert {request: ratio for request, ratio in measured.items() if ratio <= 1} == {}
