@@ -86,7 +86,7 @@ def release(steps: Sequence[str]) -> None:
         shutil.copytree(output, DIST, dirs_exist_ok=True)
     print(f"\nAnvil {source.version} (commit {source.commit}) is in {DIST}:\n{(DIST / 'SHA256SUMS').read_text()}")
     for step, result in results.items():
-        print(f"{step:<8}{result}")
+        print(f"{step:<12}{result}")
 
 
 def main() -> None:
