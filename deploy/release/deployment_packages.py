@@ -56,7 +56,10 @@ def _release_target(source: Source, work: Path, artifact: Path, target: str) -> 
     run("docker", "save", "--output", saved, image)
     with saved.open("rb") as plain, gzip.open(artifact, "wb", compresslevel=6) as compressed:
         shutil.copyfileobj(plain, compressed)
-    run("docker", "load", "--input", artifact)
+    with gzip.open(artifact) as compressed, saved.open("wb") as unpacked:  # Podman 4.3 cannot load a compressed file.
+        shutil.copyfileobj(compressed, unpacked)
+    run("docker", "load", "--input", saved)
+    saved.unlink()  # Podman does not overwrite an archive.
     container = run("docker", "run", "--detach", "--network=none", "--env=WORKERS=1", image).strip()
     try:
         _use_container(source, container)
