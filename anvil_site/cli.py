@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, NoReturn
 
 from anvil_cli import COMMANDS
 from anvil_site import __version__
-from anvil_site.container_image import IMAGE_DROPS_ROOT
+from anvil_site.container_image import IMAGE_DROPS_ROOT, emulate_default_sigterm
 from anvil_site.server_registry import parse_paths, server_variables
 from control.management import commands
 from control.management.command_names import cli_name, expand_positional_name
@@ -104,6 +104,7 @@ The node is found by STORAGE_PATH. Django's own commands work too: anvil help --
 
 
 def main(argv: Sequence[str] | None = None) -> None:
+    emulate_default_sigterm()
     try:
         _run(_command_first(sys.argv[1:] if argv is None else argv))
     except KeyboardInterrupt:  # It may also arrive while a command waits for its database.

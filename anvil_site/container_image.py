@@ -1,8 +1,9 @@
-"""The variables that the Dockerfile sets, and the behavior that depends on them."""
+"""The variables that the Dockerfile sets, and the behavior that differs in a container."""
 
 from __future__ import annotations
 
 import os
+import signal
 from collections.abc import Mapping
 from typing import Final
 
@@ -12,6 +13,12 @@ IMAGE_LISTEN_ADDR: Final = "ANVIL_IMAGE_LISTEN_ADDR"
 """The variable that holds the image's default for API_LISTEN_ADDR."""
 IMAGE_DROPS_ROOT: Final = "ANVIL_IMAGE_DROPS_ROOT"
 """The variable that identifies the build target `minio`, which starts as root and then switches accounts."""
+
+
+def emulate_default_sigterm() -> None:
+    """Let SIGTERM end the first process of a container like any other. Without a handler, the kernel discards it."""
+    if os.getpid() == 1:
+        signal.signal(signal.SIGTERM, lambda number, _: os._exit(128 + number))
 
 
 def without_image_address(environ: Mapping[str, str]) -> dict[str, str]:

@@ -64,7 +64,7 @@ class VolumeImport:
         self._volumes = volumes
         self._key = Credential(options.root_user, options.root_password)
         self._output = CommandOutput(as_json=False)
-        signal.signal(signal.SIGTERM, self._stop)  # As the first process of a container, it would ignore the signal.
+        self._previous_handler = signal.signal(signal.SIGTERM, self._stop)
         signal.signal(signal.SIGINT, self._stop)
         self._node: subprocess.Popen[bytes] | None = None
         try:
@@ -100,7 +100,7 @@ class VolumeImport:
                 "named above and start again, or set IMPORT_MINIO=partial to serve the rest."
             )
         record_import(self._options.storage_paths, self._volume.opened_at_activity)
-        signal.signal(signal.SIGTERM, signal.SIG_DFL)
+        signal.signal(signal.SIGTERM, self._previous_handler)
         signal.signal(signal.SIGINT, signal.default_int_handler)
 
     @contextlib.contextmanager
