@@ -61,6 +61,17 @@ def inspect_volumes(paths: Sequence[Path], *, may_import: bool) -> VolumeState:
     return VolumeState(stores, needs_import=True)
 
 
+def import_problem(stores: Sequence[Path]) -> str | None:
+    """Return why stores on a volume of MinIO may lack some of MinIO's data, or None. This only reads files."""
+    volumes = [store.parent for store in map(Path.absolute, stores) if store.name == NESTED_STORE]
+    if not inspect_volumes(volumes, may_import=True).needs_import:
+        return None
+    return (
+        f"The import of MinIO's data in {volumes[0]} is unfinished, or MinIO has run since. Start `anvil server` with "
+        "IMPORT_MINIO=true to complete it."
+    )
+
+
 def find_journal(paths: Sequence[Path]) -> Path | None:
     """Return the journal of an import that `anvil server` has begun on these directories."""
     return next(filter(os.path.isdir, (path / NESTED_STORE / _JOURNAL_DIRECTORY for path in paths)), None)
