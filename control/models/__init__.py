@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from control.models.admin_user import AdminUser, Role
+from control.models.applied_file import AppliedDeactivation, AppliedFile
 from control.models.audit import AuditEntry
 from control.models.backup_schedule import BackupSchedule
 from control.models.bucket import Bucket, BucketPhase
@@ -27,6 +28,7 @@ from control.models.outbox import OutboxEntry, OutboxKind
 from control.models.region import Region
 from control.models.relation import Relation, RelationChange, RelationSchema
 from control.models.remote import Remote
+from control.models.revoked_secret import RevokedSecret
 from control.models.secret_rotation import SecretRotation
 from control.models.store import Store
 from control.models.task import Task
@@ -37,6 +39,8 @@ __all__ = [
     "AccessLevel",
     "AdminUser",
     "App",
+    "AppliedDeactivation",
+    "AppliedFile",
     "AuditEntry",
     "BackupSchedule",
     "Bucket",
@@ -69,6 +73,7 @@ __all__ = [
     "RelationChange",
     "RelationSchema",
     "Remote",
+    "RevokedSecret",
     "Role",
     "SecretRotation",
     "Store",

@@ -1,0 +1,29 @@
+"""What `anvil apply` remembers between runs. There are no foreign keys, so older nodes can still delete any row."""
+
+from __future__ import annotations
+
+from django.db import models
+
+
+class AppliedFile(models.Model):
+    region = models.TextField()
+    name = models.TextField()
+    """The `name` in the file, or else its absolute path."""
+    access = models.JSONField(default=dict)
+    """The identifiers of the access that the file has given, in a list for each tenant ID."""
+
+    class Meta:
+        constraints = [models.UniqueConstraint(fields=["region", "name"], name="applied_file_name_unique")]
+
+    def __str__(self) -> str:
+        return self.name
+
+
+class AppliedDeactivation(models.Model):
+    """Records that a file has disabled a tenant, app or key, and that a file may therefore enable it again."""
+
+    audit_entry_id = models.BigIntegerField(primary_key=True)
+    pruned = models.BooleanField(default=False)
+
+    def __str__(self) -> str:
+        return f"the deactivation in audit entry {self.audit_entry_id}"

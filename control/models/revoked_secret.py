@@ -1,0 +1,25 @@
+"""The fingerprint of a secret that was deleted or replaced, which keeps `anvil apply` from setting it again."""
+
+from __future__ import annotations
+
+from django.db import models
+
+
+class RevokedSecret(models.Model):
+    subject = models.TextField()
+    """What had the secret: `key:ACCESS KEY` or `webhook:TENANT/NAME`."""
+    owner = models.TextField()
+    """The key's app or the webhook, as `TENANT/NAME`."""
+    audit_entry_id = models.BigIntegerField()
+    """The audit entry of the revocation. Versions up to 0.3.0 write only that entry."""
+    fingerprint = models.TextField(blank=True)
+    """`VERSION$SALT$DIGEST`, or an empty string if the secret is unknown and a file has since had another one."""
+
+    class Meta:
+        indexes = [
+            models.Index(fields=["fingerprint"], name="revoked_secret_digest_index"),
+            models.Index(fields=["audit_entry_id"], name="revoked_secret_entry_index"),
+        ]
+
+    def __str__(self) -> str:
+        return f"a revoked secret of {self.subject}"
