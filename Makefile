@@ -316,9 +316,9 @@ simulation: $(DEV_STAMP) ## Play clusters that lose datagrams and members: make 
 # A commit, tag or branch; by default `upgrade` takes all of tests/upgrade/releases.txt, and the others the latest.
 FROM ?=
 .PHONY: upgrade
-upgrade: $(DEV_STAMP) other-postgres ## Fill a node of each released version, upgrade it, compare everything; of one: FROM=cf1e570
+upgrade: $(DEV_STAMP) other-postgres other-stores system-packages ## Fill a node of each released version, upgrade it, compare everything; of one: FROM=cf1e570
 	for release in $(or $(FROM),$$(awk '/^[0-9a-f]/ {print $$1}' tests/upgrade/releases.txt)); do \
-		UPGRADE_FROM=$$release UPGRADE_STORES=6,1 $(BIN)/pytest -q tests/upgrade $(ARGS); done
+		STRICT_SKIPS=1 UPGRADE_FROM=$$release UPGRADE_STORES=6,1 $(BIN)/pytest -q tests/upgrade $(ARGS); done
 
 .PHONY: rolling-upgrade
 rolling-upgrade: $(DEV_STAMP) system-packages ## Upgrade three nodes of a released version under load, one after the other

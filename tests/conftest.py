@@ -14,7 +14,12 @@ from pytest_django import DjangoDbBlocker
 from tests.support.node_process import compile_once
 from tests.support.postgres import Cluster, Databases, django_connected_to, test_cluster
 
-pytest_plugins = ["tests.support.module_directories", "tests.support.seeds", "tests.support.tiers"]
+pytest_plugins = [
+    "tests.support.module_directories",
+    "tests.support.seeds",
+    "tests.support.skips",
+    "tests.support.tiers",
+]
 
 compile_once(os.environ)
 # After a fork, gRPC would restart its thread pool from the forking thread, which may be in a test's network namespace.

@@ -31,6 +31,9 @@ PROOFS = {
         _pytest("model/power_loss", "model/database_conversions", stop_early=True),
     ),
     "speed": Proof("Require the README's ratios to MinIO, on a quiet machine", _pytest("performance/speed")),
+    "small-node": Proof(
+        "Use a node that the kernel limits to 384 MiB", "-m pytest -q tests/integration/node/test_small_node.py"
+    ),
     "sanitizers": Proof("Test and fuzz the C code under AddressSanitizer and UBSan", "-m tests.sanitizers"),
     "containers": Proof(
         "Build the images, and run them, the Compose files and the chart",
@@ -121,7 +124,7 @@ def main(name: str = "", *arguments: str) -> int:
         )
         return 2 if name else 0
     proof = PROOFS[name]
-    environment = {**proof.defaults, **os.environ}
+    environment = {**proof.defaults, **os.environ, "STRICT_SKIPS": "1"}
     words = [Template(word).substitute(environment) for word in proof.command.split()]
     return os.execve(sys.executable, [sys.executable, *words, *arguments], environment)
 

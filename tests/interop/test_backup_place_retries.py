@@ -69,8 +69,11 @@ def test_every_request_is_retried(open_place: PlaceOpener, proxy: FaultyProxy, f
 def test_an_outage_is_waited_for_beyond_the_usual_attempts(
     open_place: PlaceOpener, proxy: FaultyProxy, fault: Fault
 ) -> None:
+    place = open_place(proxy.url)
     proxy.fail(fault, times=30)
-    write_file(open_place(proxy.url), "file", b"content")
+    write_file(place, "file", b"content")
+    assert len(proxy.requests) == 31
+    assert read_file(place, "file") == b"content"
 
 
 def test_a_response_that_stays_short_is_not_a_damaged_file_and_costs_one_wait(

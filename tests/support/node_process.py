@@ -17,7 +17,7 @@ import tempfile
 import time
 import urllib.error
 import urllib.request
-from collections.abc import Iterator, Mapping, MutableMapping
+from collections.abc import Iterator, Mapping, MutableMapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -180,11 +180,12 @@ def running_node(
     workers: int = 2,
     options: Mapping[str, str] | None = None,
     software: Software = PRESENT,
+    launcher: Sequence[str] = (),
 ) -> Iterator[RunningNode]:
     """Starts a node with its stores under `directory`, yields it when it is ready, stops it with SIGTERM.
 
     `options` are environment variables. What an earlier node left in `directory` is used again; a new one is given its
-    database.
+    database. `launcher` is a command that executes its further arguments.
     """
     port, admin_port, cluster_port = free_ports(3)
     storage = tuple(directory / f"d{number}" for number in range(1, stores + 1))
@@ -201,7 +202,7 @@ def running_node(
     log = directory / "node.log"
     with log.open("ab") as output:
         process = subprocess.Popen(
-            software.command("anvil_serve"),
+            [*launcher, *software.command("anvil_serve")],
             cwd=software.root,
             env=environment,
             stdin=subprocess.DEVNULL,

@@ -5,6 +5,9 @@ What a row must say is tested next to the table, in tests/unit/s3gateway.
 
 from __future__ import annotations
 
+import ast
+import re
+
 import botocore.loaders
 import pytest
 from botocore.model import ServiceModel
@@ -25,10 +28,10 @@ def test_every_operation_of_s3_has_a_row() -> None:
     assert len(names) == KNOWN_OPERATIONS, "S3 grew or shrank: look at the table, then change this number"
 
 
-def conformance_files() -> set[str]:
-    return {path.name for path in repository.files() if path.parts[:2] == ("tests", "conformance")}
-
-
 @pytest.mark.parametrize("row", SERVED, ids=lambda row: row.name)
 def test_served_operations_have_their_conformance_test(row: Operation) -> None:
-    assert f"test_{row.function}.py" in conformance_files()
+    module = ast.parse((repository.ROOT / "tests" / "conformance" / f"test_{row.function}.py").read_text())
+    tests = [ast.unparse(node) for node in module.body if getattr(node, "name", "").startswith("test_")]
+    assert any(re.search(r"^ +(assert|with pytest.raises)", test, re.MULTILINE) for test in tests), (
+        "No test asserts anything."
+    )

@@ -63,8 +63,11 @@ async def test_requests_for_one_blob_become_one_task(repairs: RepairRows, region
 
 
 async def test_tasks_of_an_older_form_do_not_disturb_the_count(repairs: RepairRows, regional_url: str) -> None:
+    await repairs.request_repairs([RepairRequest(make_blob().id, {0: RepairReason.MISSING}, 1)])
+    before = await repairs.waiting_shards()
+    assert before[RepairReason.MISSING]
     rows(
         regional_url,
         """INSERT INTO task (kind, payload) VALUES ('RepairBlob', '{"blob_id": "x", "shards": [1]}') RETURNING id""",
     )
-    await repairs.waiting_shards()
+    assert await repairs.waiting_shards() == before

@@ -13,6 +13,7 @@ from anvil_durability.cluster.database.etcd import skip_san_flag
 FLAG = "peer-skip-client-san-verification"
 
 
+@pytest.mark.slow  # It needs etcd, which `make test-slow` installs.
 @pytest.mark.skipif(shutil.which("etcd") is None, reason="etcd is not installed")
 def test_the_installed_etcd_accepts_the_flag() -> None:
     program = shutil.which("etcd")
