@@ -24,7 +24,7 @@ from anvil_cli.s3_import.report import ImportOutcome, ImportReport
 from anvil_cli.s3_import.stores import ImportSource, S3Store
 from anvil_cli.session import CommandSession
 
-SKIPPABLE_PARTS: Final = ("buckets", "identities", "root-key", "providers", *SKIPPABLE_SETTINGS)
+SKIPPABLE_PARTS: Final = ("buckets", "identities", "root-key", "providers", "settings", *SKIPPABLE_SETTINGS)
 _REPORT_ORDER: Final = (
     *(ImportOutcome.TARGET_ONLY, ImportOutcome.KEPT, ImportOutcome.LEFTOVER, ImportOutcome.CHANGED),
     *(ImportOutcome.GONE, ImportOutcome.LEFT_OUT, ImportOutcome.CONFLICT, ImportOutcome.FAILED),
@@ -74,6 +74,8 @@ def _migrate(
             with report.attempt("identities"):
                 _import_identities(identities, IdentityTarget(target), journal, options, report)
             report.summarize(label="part")
+        if "settings" not in options.skip:
+            identities.report_settings(ImportReport(output, "settings", options.record_finding))
         buckets = source.bucket_names()
         if "buckets" not in options.skip:
             for number, name in enumerate(buckets, start=1):

@@ -24,9 +24,12 @@ from anvil_cli.minio_import.entities import (
     account_fields,
     document_field,
     link_fields,
+    linked,
     status_field,
 )
-from anvil_cli.minio_volume.errors import parsing
+from anvil_cli.minio_volume.activity import SYSTEM_DIRECTORY
+from anvil_cli.minio_volume.errors import UnreadableData, parsing
+from anvil_cli.minio_volume.identities import StoredIdentities, read_identities
 from anvil_cli.minio_volume.source import MinioVolume
 from anvil_cli.s3_import.minio_admin import MinioAdminClient
 from anvil_cli.s3_import.report import ImportOutcome, ImportReport
@@ -36,6 +39,19 @@ from dataplane.errors import MalformedPolicy
 _FILES: Final = ("policies", "users", "groups", "svcaccts", "user_mappings", "group_mappings", "stsuser_mappings")
 _MAX_EXPORT_BYTES: Final = 256 << 20
 _PROVIDER_CLAIMS: Final = frozenset(("ldapUser", "ldapUsername", "sub", "iss", "roleArn"))
+_SITE_REPLICATOR: Final = "site-replicator-0"
+"""The service account with which other sites administer a MinIO. It must not have that power at the target."""
+_DISABLED_KEY: Final = {"status": "off", "secretKey": "", "parent": ""}
+_PLACEHOLDERS: Final[dict[str, tuple[EntityKind, dict[str, str]]]] = {
+    "policies": (EntityKind.POLICY, {}),
+    "users": (EntityKind.USER, _DISABLED_KEY),
+    "groups": (EntityKind.GROUP, {"status": "disabled"}),
+    "svcaccts": (EntityKind.SERVICE_ACCOUNT, _DISABLED_KEY),
+    "user_mappings": (EntityKind.USER, {}),
+    "group_mappings": (EntityKind.GROUP, {}),
+    "stsuser_mappings": (EntityKind.USER, {}),
+}
+"""For each file, the kind of entity, and a substitute that keeps an unreadable record from looking like a deletion."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,6 +72,9 @@ class IdentitySource(Protocol):
 
     def has_provider(self, kind: str) -> bool: ...
 
+    def report_settings(self, report: ImportReport) -> None:
+        """Report the stored settings and files that the import does not apply."""
+
 
 @dataclass(frozen=True, slots=True)
 class ServerIdentities:
@@ -74,15 +93,27 @@ class ServerIdentities:
     def has_provider(self, kind: str) -> bool:
         return any(each.get("enabled") for each in self.admin.get(f"idp-config/{kind}", sealed=True) or ())
 
+    def report_settings(self, report: ImportReport) -> None:
+        """Report nothing, because only a volume gives access to the stored files."""
+
 
 @dataclass(frozen=True, slots=True)
 class VolumeIdentities:
     volume: MinioVolume
 
     def read(self, target_key: Credential) -> SourceIdentities:
-        files = self.volume.configuration.identity_files()
+        stored = read_identities(self.volume.configuration, self.volume.secrets)
+        root = self.volume.secrets.root_user or target_key.access_key
+        for account in stored.files["svcaccts"].values():
+            if account["parent"] == root and not self.volume.server_settings.allows_root:
+                account["rejection"] = "root_access is off"
+        _find_malformed(stored)
+        for file, name in stored.unreadable:
+            stored.files[file][name] = _PLACEHOLDERS[file][1]
         with parsing("an identity"):
-            return parse_export(files, self.volume.secrets.root_user or target_key.access_key, target_key.secret_key)
+            identities = parse_export(stored.files, root, target_key.secret_key)
+        _refuse_unreadable(identities.entities, stored.unreadable)
+        return identities
 
     def root_key(self, identities: SourceIdentities, report: ImportReport) -> Credential | None:
         if (secrets := self.volume.secrets).root_user and secrets.root_password:
@@ -92,7 +123,45 @@ class VolumeIdentities:
         return None
 
     def has_provider(self, kind: str) -> bool:
-        return kind in self.volume.configuration.providers()
+        return self.volume.server_settings.has_provider(kind)
+
+    def report_settings(self, report: ImportReport) -> None:
+        advice = "check whether you need it, and then use --skip settings"
+        with report.attempt("settings"):
+            for name, detail, may_protect in self.volume.server_settings.omitted():
+                report.add(ImportOutcome.LEFT_OUT if may_protect else ImportOutcome.CHANGED, f"setting {name}", detail)
+        with report.attempt(SYSTEM_DIRECTORY):
+            for path in self.volume.unknown_files():
+                report.add(ImportOutcome.LEFT_OUT, SYSTEM_DIRECTORY, f"it has the unknown file {path}; {advice}")
+        for bucket in self.volume.bucket_names():
+            with report.attempt(f"{bucket}?settings"):
+                for name in self.volume.configuration.unknown_bucket_fields(bucket):
+                    report.add(ImportOutcome.LEFT_OUT, f"{bucket}?{name}", f"it is an unknown field; {advice}")
+
+
+def _find_malformed(stored: StoredIdentities) -> None:
+    """Convert each record with nested values on its own, so that a malformed one cannot fail the others."""
+    for file in ("policies", "svcaccts"):
+        for name, record in stored.files[file].items():
+            try:
+                with parsing("its record"):
+                    parse_export({each: {} for each in _FILES} | {file: {name: record}}, "", "")
+            except UnreadableData as error:
+                stored.unreadable[file, name] = str(error)
+
+
+def _refuse_unreadable(entities: dict[EntityName, SourceEntity], unreadable: dict[tuple[str, str], str]) -> None:
+    """Refuse the entities whose records cannot be read, and the users whom such a record may restrict."""
+    for (file, name), reason in unreadable.items():
+        if entity := entities.get(EntityName(_PLACEHOLDERS[file][0], name)):
+            entity.refusal = reason
+    for name in (name for file, name in unreadable if file == "groups"):
+        group = EntityName(EntityKind.GROUP, name)
+        policies = [entities[each] for each in linked(entities[group].fields)]
+        may_deny = any(each.refusal or '"Deny"' in each.fields[DOCUMENT] for each in policies)
+        if may_deny or ("group_mappings", name) in unreadable:
+            for user in (entity for each, entity in entities.items() if each.kind is EntityKind.USER):
+                user.refusal = user.refusal or f"the {group} cannot be read, and may restrict it; correct that first"
 
 
 def _read_export(admin: MinioAdminClient, fingerprint_key: str) -> SourceIdentities:
@@ -141,7 +210,8 @@ def parse_export(files: dict[str, Any], caller: str, fingerprint_key: str) -> So
         for member in users.keys() & (group.get("members") or ()):
             entities[EntityName(EntityKind.USER, member)].fields |= link_fields(EntityKind.GROUP, [name])
     for name, account in accounts.items():
-        entities[EntityName(EntityKind.SERVICE_ACCOUNT, name)] = _service_account(account, users, root)
+        if name != _SITE_REPLICATOR:
+            entities[EntityName(EntityKind.SERVICE_ACCOUNT, name)] = _service_account(account, users, root)
     for each, entity in entities.items():
         _check_document(entity)
         if each.has_key:
@@ -158,9 +228,15 @@ def _service_account(account: dict[str, Any], users: dict[str, Any], root: str) 
     parent, claims, policy = account["parent"], account.get("claims") or {}, account.get("sessionPolicy") or {}
     belongs_to_root = bool(root) and parent == root
     fields = status_field(account["status"]) | account_fields(account) | {PARENT: "" if belongs_to_root else parent}
-    if policy.get("Statement") or claims.get("sa-policy") == "embedded-policy":
+    # MinIO stores the policies `null` and `{}` with all fields empty, and such a key has its parent's rights.
+    if policy.get("Version") or policy.get("ID") or policy.get("Statement") is not None:
         fields |= document_field(policy, empty_denies=True)
     entity = SourceEntity(fields, account["secretKey"])
+    if rejection := account.get("rejection"):
+        entity.fields |= status_field("off")
+        entity.differences.append(f"it is disabled, because MinIO rejects it: {rejection}")
+    if policy.get("Statement") == [] and not policy.get("Version"):
+        entity.differences.append("its empty policy allows nothing, although older releases of MinIO ignored it")
     entity.is_expired = bool(fields[EXPIRATION]) and datetime.fromisoformat(fields[EXPIRATION]) <= datetime.now(UTC)
     if _PROVIDER_CLAIMS & claims.keys():
         entity.refusal = f"its parent {parent} belongs to an identity provider; create the key again at the target"

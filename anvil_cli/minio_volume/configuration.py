@@ -1,13 +1,9 @@
-"""Reads the bucket settings and identities that MinIO keeps in `.minio.sys`."""
+"""Reads the files that MinIO keeps in `.minio.sys`, and decodes those of buckets and pools."""
 
 from __future__ import annotations
 
-import base64
-import json
 from collections.abc import Iterator
-from typing import Any, Final
-
-import jwt
+from typing import Final
 
 from anvil.s3.client import ObjectPath
 from anvil_cli.minio_volume.activity import SYSTEM_DIRECTORY
@@ -17,8 +13,8 @@ from anvil_cli.minio_volume.files import MAX_DOCUMENT_BYTES
 from anvil_cli.minio_volume.keys import MinioSecrets
 from anvil_cli.minio_volume.layout import Finding, Layout
 from anvil_cli.minio_volume.metadata import unpack
-from dataplane.access.minio_admin import BUILT_IN_POLICIES
 
+SERVER_SETTINGS: Final = "config/config.json"
 _SETTINGS: Final = {
     "policy": ("PolicyConfigJSON", "policy.json"),
     "notification": ("NotificationConfigXML", "notification.xml"),
@@ -29,25 +25,19 @@ _SETTINGS: Final = {
     "tagging": ("TaggingConfigXML", "tagging.xml"),
     "replication": ("ReplicationConfigXML", "replication.xml"),
     "quota": ("QuotaConfigJSON", "quota.json"),
+    "cors": ("CorsConfigXML", "cors.xml"),  # Only the fork silo stores this.
 }
 """For each setting, its field in `.metadata.bin`, and the file that held it before 2020."""
+LEGACY_BUCKET_FILES: Final = tuple(file for _, file in _SETTINGS.values())
+_KNOWN_FIELDS: Final = (
+    *("Name", "Created", "LockEnabled", "BucketTargetsConfigJSON", "BucketTargetsConfigMetaJSON"),
+    *(field for field, _ in _SETTINGS.values()),
+)
 _IMPLIED_BY_LOCK: Final = {
     "object-lock": "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled></ObjectLockConfiguration>",
     "versioning": "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>",
 }
 _BINARY_HEADER_BYTES: Final = 4
-_IDENTITY_FOLDERS: Final = {
-    "policies": ("policies/", "/policy.json"),
-    "users": ("users/", "/identity.json"),
-    "groups": ("groups/", "/members.json"),
-    "svcaccts": ("service-accounts/", "/identity.json"),
-    "user_mappings": ("policydb/users/", ".json"),
-    "group_mappings": ("policydb/groups/", ".json"),
-    "stsuser_mappings": ("policydb/sts-users/", ".json"),
-}
-"""For each file of `mc admin cluster iam export`, the text around a name in the keys below `config/iam/`."""
-_MAX_IDENTITY_BYTES: Final = 256 << 20
-_PROVIDER_ADDRESSES: Final = {"ldap": "server_addr", "openid": "config_url"}
 
 
 class VolumeConfiguration:
@@ -68,60 +58,38 @@ class VolumeConfiguration:
             settings = {name: fields[field].decode() for name, (field, _) in _SETTINGS.items() if fields.get(field)}
             return (_IMPLIED_BY_LOCK if fields.get("LockEnabled") else {}) | settings
 
-    def pools(self) -> list[str]:
-        """Return the arguments of `minio server` for the pools that hold data."""
+    def unknown_bucket_fields(self, bucket: str) -> list[str]:
+        """Return the names of the bucket's settings that a fork has added and that are in use."""
+        data = self._read(f"buckets/{bucket}/.metadata.bin")
+        with parsing(f"{SYSTEM_DIRECTORY}/buckets/{bucket}"):
+            used = [name for name, value in unpack(data[_BINARY_HEADER_BYTES:]).items() if value] if data else []
+            return [name for name in used if name not in _KNOWN_FIELDS and not name.endswith("UpdatedAt")]
+
+    def pools(self) -> dict[str, bool]:
+        """Return each pool's argument of `minio server`, and whether it is active, that is, not decommissioned."""
         if (data := self._read("pool.bin")) is None:
-            return []
+            return {}
         with parsing(f"{SYSTEM_DIRECTORY}/pool.bin"):
             pools = unpack(data[_BINARY_HEADER_BYTES:])["pls"] or ()
-            return [str(pool["cl"]) for pool in pools if not (pool.get("dec") or {}).get("cmp")]
+            return {str(pool["cl"]): not (pool.get("dec") or {}).get("cmp") for pool in pools}
 
-    def identity_files(self) -> dict[str, Any]:
-        """Return the identities in the form of MinIO's export."""
-        self._require_current_identities()
-        files: dict[str, Any] = {}
-        size = 0
-        for file, (folder, suffix) in _IDENTITY_FOLDERS.items():
-            files[file] = {}
-            for key in self._keys(f"config/iam/{folder}", suffix):
-                size += len(text := self._read_json_text(key) or b"")
-                with parsing(f"{SYSTEM_DIRECTORY}/{key}"):
-                    require(size <= _MAX_IDENTITY_BYTES)
-                    name = key.removeprefix(f"config/iam/{folder}").removesuffix(suffix)
-                    files[file][name] = _as_exported(file, json.loads(text))
-        files["policies"] = {name: json.loads(text) for name, text in BUILT_IN_POLICIES.items()} | files["policies"]
-        return files
-
-    def providers(self) -> list[str]:
-        """Return the kinds of identity provider in the stored configuration."""
-        found = []
-        with parsing(f"{SYSTEM_DIRECTORY}/config/config.json"):
-            stored = json.loads(self._read_json_text("config/config.json") or b"{}")
-            for kind, address in _PROVIDER_ADDRESSES.items():
-                for pairs in (stored.get(f"identity_{kind}") or {}).values():
-                    values = {pair["key"]: pair["value"] for pair in pairs or ()}
-                    found += [kind] if values.get(address) and values.get("enable") != "off" else []
-        return list(dict.fromkeys(found))
-
-    def _require_current_identities(self) -> None:
-        if self._layout.versions(SYSTEM_DIRECTORY, "config/iam/format.json"):
-            return
-        if next(self._keys("config/iam/users/", "/policy.json"), None):
-            raise UnreadableData("they have a format from before August 2019; create them again at the target")
-
-    def _keys(self, folder: str, suffix: str) -> Iterator[str]:
+    def keys(self, folder: str) -> Iterator[str]:
+        """Yield the files below a folder, including damaged ones. Fail if a directory cannot be listed."""
         for found in self._layout.walk(SYSTEM_DIRECTORY, folder):
             if not isinstance(found, Finding):
-                yield from [found.key] if found.key.endswith(suffix) else []
-            elif found.is_loss:
+                yield found.key
+            elif found.is_loss and found.key.endswith("/"):
                 raise UnreadableData(f"{SYSTEM_DIRECTORY}/{found.key}: {found.detail}")
+            elif found.is_loss:
+                yield found.key
 
-    def _read_json_text(self, key: str) -> bytes | None:
+    def read_json_text(self, key: str) -> bytes | None:
+        """Return the decrypted content of a file, or None if it does not exist."""
         data = self._read(key)
         try:
             return data and self._secrets.open_configuration(data, {SYSTEM_DIRECTORY: f"{SYSTEM_DIRECTORY}/{key}"})
         except UnreadableData as error:
-            raise UnreadableData(f"{SYSTEM_DIRECTORY}/{key}: {error}") from None
+            raise type(error)(f"{SYSTEM_DIRECTORY}/{key}: {error}") from None
 
     def _read(self, key: str) -> bytes | None:
         try:
@@ -133,21 +101,3 @@ class VolumeConfiguration:
         except UnreadableData as error:
             raise UnreadableData(f"{SYSTEM_DIRECTORY}/{key}: {error}") from None
         return None
-
-
-def _as_exported(file: str, stored: Any) -> Any:
-    if file == "policies":
-        return stored.get("Policy", stored)  # Older releases store the bare document.
-    if file not in ("users", "svcaccts"):
-        return stored
-    key = stored["credentials"]
-    exported = {"secretKey": key["secretKey"], "status": "off" if key.get("status") in ("off", "disabled") else "on"}
-    if file == "users":
-        return exported
-    try:
-        claims = jwt.decode(key["sessionToken"], options={"verify_signature": False})
-    except jwt.PyJWTError as error:
-        raise ValueError("The token is invalid.") from error
-    policy = json.loads(base64.b64decode(claims.get("sessionPolicy", "")) or b"{}")
-    details = {name: key.get(name) for name in ("name", "description", "expiration")}
-    return exported | details | {"parent": key["parentUser"], "claims": claims, "sessionPolicy": policy}

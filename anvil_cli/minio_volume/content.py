@@ -90,8 +90,13 @@ class VolumeObject:
 
     def checksums(self) -> tuple[SourceChecksum | None, list[SourceChecksum]]:
         """Return the checksum that the client sent, if any, and those of the parts if they make it up."""
-        if not (data := self.stored.internal.get("crc")):
-            return None, []
+        if data := self.stored.internal.get("crc"):
+            # A copy keeps this field from its source, although it may have another key. MinIO then ignores it too.
+            with suppress(UnreadableData):
+                return self._decode_checksums(data)
+        return None, []
+
+    def _decode_checksums(self, data: bytes) -> tuple[SourceChecksum | None, list[SourceChecksum]]:
         with parsing("its checksum"):
             flags, data = split_varint(self._open(b"object-checksum", data) if self._encryption else data)
             if (known := next((found for flag, found in _ALGORITHMS.items() if flags & flag), None)) is None:
@@ -144,7 +149,7 @@ class VolumeObject:
     def _require_supported(self) -> None:
         internal = self.stored.internal
         is_restored = 'ongoing-request="false"' in self.stored.headers.get("x-amz-restore", "")
-        if internal.get("transition-status") == b"complete" and not is_restored:
+        if self.stored.is_tiered and not is_restored:
             tier = internal.get("transition-tier", b"").decode(errors="replace")
             raise UnreadableData(f"its content is on MinIO's tier {tier!r}; {USE_MINIO}")
         if self._compression and self._compression not in _COMPRESSIONS:

@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import json
+import os
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from anvil.s3.errors import FatalError, UsageError
 from anvil_cli.minio_volume.activity import SYSTEM_DIRECTORY
-from anvil_cli.minio_volume.errors import USE_MINIO, UnreadableData, describe_failure, parsing, require
+from anvil_cli.minio_volume.errors import USE_MINIO, USE_RUSTFS, UnreadableData, describe_failure, parsing, require
 from anvil_cli.minio_volume.files import is_absence, read_document
+from anvil_cli.minio_volume.metadata import unpack
+
+_RUSTFS_DIRECTORY: Final = ".rustfs.sys"
 
 
 class ErasureSet(NamedTuple):
@@ -33,18 +37,22 @@ class _Format(NamedTuple):
 class VolumeDrives:
     deployment: str
     present: Sequence[Path]
-    sets: Sequence[ErasureSet]
-    """The erasure sets of all pools, or none for the layout of plain files."""
-    pool_count: int
+    pools: Sequence[Sequence[ErasureSet]]
     warnings: Sequence[str]
     omitted: int
     """The number of MinIO's drives for which no directory was given, not even an unusable one."""
+
+    @property
+    def sets(self) -> list[ErasureSet]:
+        """The erasure sets of all pools, or none for the layout of plain files."""
+        return [each for pool in self.pools for each in pool]
 
 
 def find_drives(paths: Sequence[Path]) -> VolumeDrives:
     """Group the directories, in any order, into erasure sets. Raises `FatalError` or `UsageError`."""
     formats, problems = {}, []
     for path in dict.fromkeys(path.resolve() for path in paths):
+        _refuse_rustfs(path)
         try:
             formats[path] = _read_format(path)
         except UnreadableData as error:
@@ -61,12 +69,23 @@ def find_drives(paths: Sequence[Path]) -> VolumeDrives:
             raise UsageError(f"{first} and {path} belong to different MinIO servers; import one at a time")
         if by_id.setdefault(found.drive, path) != path:
             raise UsageError(f"{by_id[found.drive]} and {path} are copies of the same drive; give only the newer one")
-    pools = dict.fromkeys(found.pool for found in formats.values() if found.pool)
-    sets = [_erasure_set(ids, by_id, problems) for pool in pools for ids in pool]
+    pool_ids = dict.fromkeys(found.pool for found in formats.values() if found.pool)
+    pools = [[_erasure_set(ids, by_id, problems) for ids in pool] for pool in pool_ids]
+    sets = [each for pool in pools for each in pool]
     omitted = max(0, sum(each.size for each in sets) - len(formats) - len(problems))
     if missing := sum(each.size - len(each.drives) for each in sets):
         problems.append(f"missing drives of MinIO: {missing}; their shards are rebuilt from the others")
-    return VolumeDrives(first_format.deployment, list(formats), sets, len(pools), problems, omitted)
+    return VolumeDrives(first_format.deployment, list(formats), pools, problems, omitted)
+
+
+def _refuse_rustfs(drive: Path) -> None:
+    """RustFS copies MinIO's identities and bucket settings to its own directory, and changes only those copies."""
+    if os.path.lexists(drive / _RUSTFS_DIRECTORY):
+        raise FatalError(
+            f"RustFS has used {drive}, and Anvil cannot read the users, policies and settings in its "
+            f"{_RUSTFS_DIRECTORY}; {USE_RUSTFS}. If you have gone back to MinIO and want its settings, move "
+            f"{_RUSTFS_DIRECTORY} off each drive"
+        )
 
 
 def _read_format(path: Path) -> _Format:
@@ -84,11 +103,24 @@ def _read_format(path: Path) -> _Format:
 
 def _erasure_set(ids: Sequence[str], paths: dict[str, Path], problems: Sequence[str]) -> ErasureSet:
     drives = [str(paths[each]) for each in dict.fromkeys(ids) if each in paths]
-    healing = frozenset(each for each in drives if Path(each, SYSTEM_DIRECTORY, "buckets", ".healing.bin").exists())
+    healing = frozenset(filter(_is_healing, drives))
     if 2 * (len(drives) - len(healing)) < len(ids):
         raise FatalError(
             f"an erasure set of {len(ids)} drives has only {len(drives) - len(healing)} here, and needs at least half "
             f"of them. Give the directories of all drives, also those of other machines"
             + "".join(f"; {problem}" for problem in problems)
+            + "".join(f"; let MinIO finish healing {drive}" for drive in sorted(healing))
         )
     return ErasureSet(len(ids), drives, healing)
+
+
+def _is_healing(drive: str) -> bool:
+    """Return whether the drive may still lack objects. Since August 2024, MinIO keeps the tracker when it is done."""
+    try:
+        tracker = read_document(f"{drive}/{SYSTEM_DIRECTORY}/buckets/.healing.bin")
+        with parsing(".healing.bin"):
+            return bool(tracker) and not unpack(tracker).get("Finished")
+    except UnreadableData:
+        return True
+    except OSError as error:
+        return not is_absence(error)

@@ -1,15 +1,11 @@
-"""Reads erasure sets, in which each drive has an object's metadata and one of its shards. One drive is a set too.
-
-Drives may disagree, because MinIO writes and deletes without those that are offline. A version counts if as many
-drives describe it in the same way as it has data shards.
-"""
+"""Reads erasure sets, in which each drive has an object's metadata and one of its shards. One drive is a set too."""
 
 from __future__ import annotations
 
 import io
 import os
 import re
-from collections.abc import Hashable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Final
@@ -26,6 +22,7 @@ from anvil_cli.minio_volume.layout import (
     walk_folders,
 )
 from anvil_cli.minio_volume.metadata import DriveEntry, StoredVersion, parse_xl_json, parse_xl_meta
+from anvil_cli.minio_volume.quorum import DriveVote, agreeing_votes, common_description, read_quorum
 from anvil_cli.minio_volume.shards import ShardPlace, ShardSet
 
 _FOLDER_SUFFIX: Final = "__XLDIR__"
@@ -33,29 +30,6 @@ _FOLDER_SUFFIX: Final = "__XLDIR__"
 _METADATA_FILES: Final = ("xl.meta", "xl.json")
 _SMALL_FILE_BYTES: Final = 256 << 10
 _PART_FILE: Final = re.compile(r"part\.[0-9]+")
-
-
-@dataclass(slots=True)
-class _Candidate:
-    """The drives that have the same write of a version."""
-
-    places: list[ShardPlace] = field(default_factory=list)
-    descriptions: list[StoredVersion] = field(default_factory=list)
-    votes: list[int] = field(default_factory=list)
-    """The number of drives for each description. Descriptions differ if tags or locks were changed."""
-
-    def add(self, entry: DriveEntry, directory: str) -> None:
-        self.places.append(ShardPlace(entry.shard, directory, entry.inline))
-        for index, known in enumerate(self.descriptions):
-            if known.headers == entry.version.headers:
-                self.votes[index] += 1
-                return
-        self.descriptions.append(entry.version)
-        self.votes.append(1)
-
-    @property
-    def version(self) -> StoredVersion:
-        return self.descriptions[self.votes.index(max(self.votes))]
 
 
 @dataclass(slots=True)
@@ -67,6 +41,13 @@ class _Lookup:
     """The IDs of versions that most drives do not have, or whose deletion MinIO has yet to finish."""
     data_directories: set[str] = field(default_factory=set)
     problem: str = ""
+
+    def add(self, version: StoredVersion, places: Sequence[ShardPlace]) -> None:
+        """Add a version that has a quorum. If several pools have its ID, the latest write counts."""
+        if version.is_being_purged:
+            self.leftovers.append(version.id)
+        elif version.id not in self.versions or self.versions[version.id].stored.order < version.order:
+            self.versions[version.id] = ReadableVersion(version, ShardSet(version, places).read)
 
     def newest_first(self) -> list[ReadableVersion]:
         return sorted(self.versions.values(), key=lambda each: each.stored.order, reverse=True)
@@ -126,35 +107,39 @@ class ErasureLayout:
 
 
 def _look_up_in(erasure_set: ErasureSet, path: str, found: _Lookup) -> None:
-    candidates: dict[Hashable, _Candidate] = {}
-    problems, silent = [], erasure_set.size - len(erasure_set.drives)
+    votes: dict[str, list[DriveVote]] = {}
+    problems, answering = [], set()
     for drive in erasure_set.drives:
         try:
             entries = _read_entries(f"{drive}/{path}")
         except (OSError, UnreadableData) as error:
             problems.append(describe_failure(error) if isinstance(error, OSError) else str(error))
             continue
-        silent += not entries and drive in erasure_set.healing
-        for entry in entries:
-            stored = entry.version
-            identity = (stored.id, stored.order, stored.coding, stored.data_directory, stored.parts)
-            candidates.setdefault(identity, _Candidate()).add(entry, f"{drive}/{path}")
-    silent += len(problems)
-    if problems and not candidates and 2 * silent >= erasure_set.size:
+        if drive not in erasure_set.healing:
+            answering.add(f"{drive}/{path}")
+        for stored, shard, inline in entries:
+            found.data_directories.add(stored.data_directory)
+            if "free-version" not in stored.internal:  # That only reminds MinIO to delete data from a tier.
+                is_inline = stored.internal.get("inline-data") == b"true"
+                place = ShardPlace(shard, f"{drive}/{path}", stored.data_directory, inline, is_inline)
+                votes.setdefault(stored.id, []).append(DriveVote(stored, place))
+    size = erasure_set.size
+    if problems and not votes and 2 * len(answering) <= size:
         found.problem = problems[0]
-    for candidate in candidates.values():
-        version, votes = candidate.version, max(candidate.votes)
-        needed = version.coding.data_shards if version.coding else (erasure_set.size + 1) // 2
-        found.data_directories.add(version.data_directory)
-        if "free-version" in version.internal:  # This only reminds MinIO to delete data from a tier.
+    for version_id, cast in votes.items():
+        agreeing = agreeing_votes(cast, size)
+        version = common_description(agreeing)
+        needed = read_quorum(version, size)
+        if len(agreeing) >= needed:
+            found.add(version, [vote.place for vote in agreeing])
             continue
-        if version.internal.get("purgestatus") or len(candidate.places) + silent < needed:
-            found.leftovers.append(version.id)
-        elif votes < needed:
-            counts = f"needs the same metadata on {needed} drives and has it on {votes}"
-            found.problem = f"its version {version.id} {counts}; {problems[0] if problems else MOUNT_DRIVES}"
-        elif version.id not in found.versions or found.versions[version.id].stored.order < version.order:
-            found.versions[version.id] = ReadableVersion(version, ShardSet(version, candidate.places).read)
+        # MinIO acknowledges a write only if a majority has it, and at least as many drives as a read needs.
+        possible = size - len(answering - {vote.place.directory for vote in cast})
+        if possible < max(needed, size // 2 + 1) and len(cast) + len(problems) < needed:
+            found.leftovers.append(version_id)
+        else:
+            counts = f"needs the same metadata on {needed} drives and has it on {len(agreeing)}"
+            found.problem = f"its version {version_id} {counts}; {problems[0] if problems else MOUNT_DRIVES}"
 
 
 def _read_entries(directory: str) -> list[DriveEntry]:

@@ -12,10 +12,15 @@ from anvil.s3.errors import CommandFailed
 
 MOUNT_DRIVES: Final = "mount any missing drives, or restore it from a backup"
 USE_MINIO: Final = "start MinIO on the volume, and run `anvil import minio ALIAS:`"
+USE_RUSTFS: Final = "start RustFS on the volume, and copy its buckets with `anvil import s3`"
 
 
 class UnreadableData(CommandFailed):
     """Something on a volume is damaged, or cannot be read without help. The message gives the remedy."""
+
+
+class MissingKmsKey(UnreadableData):
+    """The KMS key that protects something was not given, or is wrong."""
 
 
 @contextmanager

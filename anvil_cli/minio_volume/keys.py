@@ -19,7 +19,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM, ChaCha20Poly1305
 from cryptography.hazmat.primitives.ciphers.algorithms import ChaCha20
 
 from anvil.s3.errors import UsageError
-from anvil_cli.minio_volume.errors import USE_MINIO, UnreadableData, parsing
+from anvil_cli.minio_volume.errors import USE_MINIO, MissingKmsKey, UnreadableData, parsing
 from dataplane.crypto.sealed_body import SealedBodyError, open_body, open_chunks
 
 KMS_VARIABLE: Final = "MINIO_KMS_SECRET_KEY"
@@ -54,7 +54,7 @@ class MinioSecrets:
     def open_data_key(self, name: str, sealed: bytes, context: Mapping[str, str]) -> bytes:
         """Return a key that MinIO's KMS has sealed with its key `name`. Raises `UnreadableData`."""
         if name.removeprefix("arn:aws:kms:") != self.kms_name or not self.kms_key:
-            raise UnreadableData(
+            raise MissingKmsKey(
                 f"it is encrypted with the key {name!r}; set {KMS_VARIABLE} as for MinIO. If the key is in KES or "
                 f"another service, {USE_MINIO}"
             )
@@ -73,7 +73,7 @@ class MinioSecrets:
                     return cipher.decrypt(nonce, data, text.translate(_JSON_ESCAPES).encode())
                 except InvalidTag:
                     continue
-        raise UnreadableData(f"{KMS_VARIABLE} does not decrypt it; set the value that MinIO had when it wrote this")
+        raise MissingKmsKey(f"{KMS_VARIABLE} does not decrypt it; set the value that MinIO had when it wrote this")
 
     def open_configuration(self, data: bytes, context: Mapping[str, str]) -> bytes:
         """Return the JSON of a configuration file, which may be encrypted. Raises `UnreadableData`."""

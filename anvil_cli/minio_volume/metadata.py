@@ -12,7 +12,7 @@ from uuid import UUID
 import msgpack
 import xxhash
 
-from anvil_cli.minio_volume.errors import USE_MINIO, UnreadableData, parsing, require
+from anvil_cli.minio_volume.errors import USE_MINIO, USE_RUSTFS, UnreadableData, parsing, require
 
 NULL_ID: Final = "null"
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
@@ -62,6 +62,19 @@ class StoredVersion:
 
     def __post_init__(self) -> None:
         require(type(self.order) is int and 0 <= self.order < 1 << 63)
+
+    @property
+    def is_empty(self) -> bool:
+        return not any(part.stored_size for part in self.parts)
+
+    @property
+    def is_tiered(self) -> bool:
+        return self.internal.get("transition-status") == b"complete"
+
+    @property
+    def is_being_purged(self) -> bool:
+        """Whether it was deleted, and MinIO keeps it only until the deletion has been replicated."""
+        return bool(self.internal.get("purgestatus"))
 
     @property
     def modified(self) -> datetime:
@@ -149,7 +162,10 @@ def _indexed_versions(metadata: bytes) -> Iterator[Any]:
 
 
 def _inline_places(values: msgpack.Unpacker) -> dict[str, tuple[int, int]]:
-    """Locate the inline shards by version ID. They have their own checksums, so damage here spares the metadata."""
+    """Locate the inline shards by version ID or, as in early 2021, by data directory.
+
+    They have their own checksums, so damage here spares the metadata.
+    """
     places = {}
     try:
         require(values.unpack() == 1)
@@ -163,6 +179,8 @@ def _inline_places(values: msgpack.Unpacker) -> dict[str, tuple[int, int]]:
 
 
 def _entry(record: Any, inline: Mapping[str, tuple[int, int]]) -> DriveEntry:
+    if isinstance(record, list) and record[0] in ("Object", "Delete", "DeleteMarker"):
+        raise UnreadableData(f"xl.meta has the encoding of an early RustFS; {USE_RUSTFS}")
     if record["Type"] == _LEGACY:
         return _legacy_entry(record["V1Obj"])
     fields = record["DelObj" if record["Type"] == _MARKER else "V2Obj"]
@@ -176,7 +194,7 @@ def _entry(record: Any, inline: Mapping[str, tuple[int, int]]) -> DriveEntry:
     coding = Coding(fields["EcM"], fields["EcN"], fields["EcBSize"], fields["CSumAlgo"] == 1)
     directory = str(UUID(bytes=fields["DDir"]))
     version = StoredVersion(version_id, modified, False, *metadata, _parts(listed, fields["Size"]), coding, directory)
-    return _coded_entry(version, fields["EcIndex"], inline.get(version_id))
+    return _coded_entry(version, fields["EcIndex"], inline.get(version_id) or inline.get(directory))
 
 
 def _legacy_entry(fields: Any) -> DriveEntry:

@@ -18,7 +18,9 @@ class ShardPlace(NamedTuple):
     number: int
     directory: str
     """The object's directory on one drive."""
+    data_directory: str
     inline: tuple[int, int] | None
+    has_inline_flag: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +37,7 @@ class ShardSet:
         places = sorted(self.places, key=lambda place: place.number)  # Data shards need no decoding.
         first, skipped = divmod(start, block_bytes)
         with ExitStack() as stack:
-            files = _ShardFiles(self.version, part, stack)
+            files = _ShardFiles(part, stack)
             for block in range(first, -(-part.stored_size // block_bytes)):
                 size = min(block_bytes, part.stored_size - block * block_bytes)
                 offset, shards = block * (DIGEST_BYTES + -(-block_bytes // needed)), dict[int, bytes]()
@@ -52,9 +54,8 @@ class ShardSet:
 class _ShardFiles:
     """The files of one part, which are opened when they are first needed."""
 
-    def __init__(self, version: StoredVersion, part: StoredPart, stack: ExitStack) -> None:
-        self._name = f"{version.data_directory}/part.{part.number}"
-        self._is_inline = version.internal.get("inline-data") == b"true"
+    def __init__(self, part: StoredPart, stack: ExitStack) -> None:
+        self._name = f"part.{part.number}"
         self._stack = stack
         self._opened: dict[str, OpenFile | None] = {}
         self.denial = ""
@@ -63,7 +64,8 @@ class _ShardFiles:
     def read(self, place: ShardPlace, offset: int, length: int) -> bytes | None:
         """Return a block of a shard if it is intact."""
         # Without the flag, an inline shard may be left from an overwritten version with the same ID.
-        file = None if self._is_inline and place.inline else self._open(f"{place.directory}/{self._name}")
+        is_inline = place.has_inline_flag and place.inline
+        file = None if is_inline else self._open(f"{place.directory}/{place.data_directory}/{self._name}")
         if file is None and place.inline is not None and offset + DIGEST_BYTES + length <= place.inline[1]:
             file, offset = self._open(f"{place.directory}/xl.meta"), offset + place.inline[0]
         if file is None:

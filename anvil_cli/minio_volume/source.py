@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import json
+import os
 import threading
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from http.client import HTTPMessage
 from itertools import accumulate
 from pathlib import Path
@@ -24,6 +25,9 @@ from anvil_cli.minio_volume.errors import UnreadableData, parsing
 from anvil_cli.minio_volume.keys import MinioSecrets
 from anvil_cli.minio_volume.layout import Finding, FoundObject, Layout, ReadableVersion
 from anvil_cli.minio_volume.plain_layout import PlainLayout
+from anvil_cli.minio_volume.pools import require_all_pools
+from anvil_cli.minio_volume.server_settings import ServerSettings
+from anvil_cli.minio_volume.unknown_files import find_unknown_files
 from anvil_cli.s3_import.attributes import VersionAttributes
 from anvil_cli.s3_import.listing import ImportListingEntry
 from anvil_cli.s3_import.report import ImportOutcome, ImportReport
@@ -45,7 +49,7 @@ class _LastKey(threading.local):
 class MinioVolume:
     """An `ImportSource`. It only reads its directories."""
 
-    def __init__(self, paths: Sequence[Path], secrets: MinioSecrets) -> None:
+    def __init__(self, paths: Sequence[Path], secrets: MinioSecrets, environ: Mapping[str, str] = os.environ) -> None:
         """Find the drives. Raises `CommandFailed` if so many are missing that objects could go unnoticed."""
         self.secrets = secrets
         self.drives = find_drives(paths)
@@ -57,11 +61,17 @@ class MinioVolume:
         self.configuration = VolumeConfiguration(self._layout, secrets)
         self._settings = lru_cache(maxsize=1)(self.configuration.bucket_settings)
         self._last = _LastKey()
-        if len(pools := self.configuration.pools()) > self.drives.pool_count > 0:
-            raise FatalError(
-                f"MinIO had {len(pools)} pools ({' '.join(pools)}), and these directories belong to "
-                f"{self.drives.pool_count}. Give the directories of all pools"
-            )
+        self._environ = environ
+        if self.drives.pools:
+            require_all_pools(self.drives.pools, self.configuration)
+
+    @cached_property
+    def server_settings(self) -> ServerSettings:
+        return ServerSettings(self.configuration, self._environ)
+
+    def unknown_files(self) -> Iterator[str]:
+        """Yield the paths below `.minio.sys` whose purpose is unknown. Raises `UnreadableData`."""
+        return find_unknown_files(self.drives, self.configuration, self.bucket_names())
 
     def require_unchanged(self) -> None:
         if last_activity(self.drives.present) != self.opened_at_activity:

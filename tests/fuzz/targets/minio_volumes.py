@@ -17,6 +17,7 @@ from anvil_cli.minio_volume.content import VolumeObject
 from anvil_cli.minio_volume.errors import UnreadableData
 from anvil_cli.minio_volume.extension import NATIVE
 from anvil_cli.minio_volume.highway_hash import python_digest, shard_digest
+from anvil_cli.minio_volume.identities import read_identities
 from anvil_cli.minio_volume.keys import MinioSecrets
 from anvil_cli.minio_volume.layout import FoundObject, ReadableVersion
 from anvil_cli.minio_volume.metadata import (
@@ -27,6 +28,7 @@ from anvil_cli.minio_volume.metadata import (
     parse_xl_json,
     parse_xl_meta,
 )
+from anvil_cli.minio_volume.server_settings import ServerSettings
 from tests.fuzz.target import Target
 
 _SECRETS = MinioSecrets.parse("", "", f"my-key:{base64.b64encode(bytes(range(32))).decode()}")
@@ -69,11 +71,17 @@ def run_codecs(data: bytes) -> None:
 
 def run_configuration(data: bytes) -> None:
     configuration = VolumeConfiguration(_SameEverywhere(data), _SECRETS)
-    for read in (configuration.pools, configuration.providers, configuration.identity_files):
-        with suppress(UnreadableData):
-            read()
     with suppress(UnreadableData):
-        configuration.bucket_settings("logs")
+        configuration.pools()
+    with suppress(UnreadableData):
+        read_identities(configuration, _SECRETS)
+    with suppress(UnreadableData):
+        settings = ServerSettings(configuration, {})
+        settings.has_provider("ldap")
+        list(settings.omitted())
+    for read in (configuration.bucket_settings, configuration.unknown_bucket_fields):
+        with suppress(UnreadableData):
+            read("logs")
 
 
 class _SameEverywhere:
