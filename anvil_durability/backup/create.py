@@ -23,6 +23,7 @@ from anvil_durability.backup.manifest import (
     Manifest,
     VaultDependency,
     backup_folder,
+    backup_time,
     complete_backups,
     completion_times,
     new_id,
@@ -42,6 +43,7 @@ from anvil_durability.backup.verify import verify_metadata
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_durability.databases.in_thread import in_thread
+from control.services import last_backup
 from dataplane.metadata.redundancy.backup_rows import LEASE_NAME
 from dataplane.metadata.tasks.lease_rows import LeaseRows
 from dataplane.tasks.lease_state import HeldLease
@@ -106,6 +108,8 @@ async def create(
         repaired = backup.replaced + repair.repaired
         lost = [*manifest.unreadable, *repair.lost_blobs]
         affected = await asyncio.to_thread(describe_affected_objects, source.options, target, manifest, lost)
+        if is_complete := not (lost or repair.problems):
+            await in_thread(last_backup.record, source.options.region, backup_time(manifest.id))
         return BackupResult(
             manifest,
             deployment.id,
@@ -115,7 +119,7 @@ async def create(
             holdings.foreign,
             problems,
             affected,
-            not (lost or repair.problems),
+            is_complete,
         )
 
     return await run_exclusively(source.options, LEASE_NAME, work)

@@ -8,10 +8,11 @@ from django import forms
 from django.contrib import admin, messages
 from django.core.exceptions import PermissionDenied
 from django.db import transaction
+from django.db.models import QuerySet
 from django.http import Http404, HttpRequest, HttpResponse
 from django.template.response import TemplateResponse
 from django.urls import URLPattern, path, reverse
-from django.utils.html import format_html
+from django.utils.html import format_html, format_html_join
 from unfold.widgets import UnfoldAdminPasswordWidget, UnfoldAdminSelectWidget, UnfoldAdminTextInputWidget
 
 from control.admin.base import ConsoleAdmin, ServiceForm, origin_of, related_rows_link
@@ -27,10 +28,12 @@ from control.admin.identity.fields import (
 )
 from control.admin.secrets import IssuedSecret, render_secret
 from control.deployment import get_deployment
-from control.models import AdminUser, App, Credential, Grant, Role
-from control.services.accounts import apps, credentials, grant_checks, grants
+from control.models import AdminUser, App, BucketAccess, Credential, Grant, Role
+from control.services.accounts import apps, bucket_access, credentials, grant_checks, grants
 from control.services.origin import AuditOrigin
 from dataplane.access.actions import ACTIONS, FAMILIES, WILDCARD
+
+_ENTRY_HTML = '<p class="anvil-paths">{}: <a class="anvil-link" href="{}"><bdi>{}</bdi></a>{}</p>'
 
 
 class CredentialIssueForm(ServiceForm):
@@ -73,7 +76,9 @@ class AppAddForm(ChosenKeyForm):
 
 
 class AppChangeForm(ServiceForm):
-    attached = multi_select_field("Policies", help_text="Of IAM. They and the grants say together what the app may do.")
+    attached = multi_select_field(
+        "Policies", help_text="IAM policies, grants and access entries together decide what the app may do."
+    )
     bounded = select_field("Permissions boundary", help_text="What this policy does not allow, nothing else allows.")
 
     class Meta:
@@ -123,12 +128,20 @@ class AppAdmin(OwnerAdmin, CredentialIssueAdmin):
     list_select_related = ("tenant",)
     search_fields = ("name", "tenant__name")
     readonly_fields = (
-        "tenant", "name", "enabled", "keys", "rights", "attached", "inline", "bounded", "groups", "created_at",
+        "tenant", "name", "enabled", "keys", "rights", "access_entries_list", "attached", "inline", "bounded",
+        "groups", "created_at",
     )  # fmt: skip
     add_form_class = AppAddForm
     change_form_class = AppChangeForm
     removable = True
     tenant_paths = ("tenant",)
+
+    def get_queryset(self, request: HttpRequest) -> QuerySet[App]:
+        return super().get_queryset(request).select_related("tenant")  # An app's label includes its tenant.
+
+    def get_search_results(self, request: HttpRequest, queryset: QuerySet[App], search_term: str) -> Any:
+        """Also find an app by its label, `tenant/name`."""
+        return super().get_search_results(request, queryset, search_term.replace("/", " "))
 
     def get_urls(self) -> list[URLPattern]:
         return [*access_check_urls(self), *super().get_urls()]
@@ -141,12 +154,23 @@ class AppAdmin(OwnerAdmin, CredentialIssueAdmin):
     def rights(self, app: App) -> str:
         return related_rows_link(app, "grant", app.grants.all(), "grant")
 
+    @admin.display(description="Access entries")
+    def access_entries_list(self, app: App) -> str:
+        entries = bucket_access.entries_of(app).select_related("bucket").order_by("bucket__name", "folder")
+        return format_html_join("", _ENTRY_HTML, map(_entry_values, entries)) or "none"
+
     @admin.display(description="Groups")
     def groups(self, app: App) -> str:
         return ", ".join(app.iam_groups.values_list("name", flat=True)) or "none"
 
     def remove(self, row: App, origin: AuditOrigin) -> None:
         apps.delete(row, origin=origin)
+
+
+def _entry_values(entry: BucketAccess) -> tuple[str, str, str, str]:
+    url = reverse("admin:control_give_access", args=[entry.bucket.name])
+    source = f", through the group {entry.provider_group}" if entry.provider_group else ""
+    return entry.get_level_display(), url, f"{entry.bucket.name}/{entry.folder}", source
 
 
 class CredentialAddForm(ChosenKeyForm):

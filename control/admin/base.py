@@ -13,6 +13,7 @@ from typing import Any, TypeVar, cast
 from django import forms
 from django.contrib import messages
 from django.contrib.admin import ModelAdmin as StockModelAdmin
+from django.contrib.admin.utils import get_fields_from_path
 from django.db import models
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
@@ -22,6 +23,7 @@ from django.utils.html import format_html
 from django.utils.text import capfirst
 from django.views.decorators.csrf import csrf_protect
 from unfold.admin import ModelAdmin
+from unfold.contrib.filters.admin import AutocompleteSelectFilter
 from unfold.decorators import display
 from unfold.widgets import UnfoldAdminPasswordWidget
 
@@ -30,13 +32,15 @@ from control.admin.confirmation import (
     confirmation_page,
 )
 from control.admin.tenancy import TenantScopedAdmin
-from control.models import AdminUser
+from control.models import AdminUser, App, Tenant
 from control.request_ids import request_id_of
 from control.services.origin import AuditOrigin
 from dataplane.errors import DomainError, InvalidArgument
 
 DisplayMethod = TypeVar("DisplayMethod", bound=Callable[..., str])
 
+MAX_LISTED_CHOICES = 100
+"""The number of tenants or apps above which forms and filters offer a search instead of listing them all."""
 _SECRET_COLUMN = re.compile(r"password|sealed|hash|digest|^url(__|$)")
 
 
@@ -228,6 +232,23 @@ class ConsoleAdmin(TenantScopedAdmin, ModelAdmin, _NonAtomicAdmin):  # type: ign
     def lookup_allowed(self, lookup: str, value: Any, request: HttpRequest) -> bool:
         """Refuse filters such as `?password__startswith=`, which would reveal a hidden column piece by piece."""
         return not _SECRET_COLUMN.search(lookup) and super().lookup_allowed(lookup, value, request)
+
+    def get_autocomplete_fields(self, request: HttpRequest) -> list[str]:
+        return [field.name for field in self.opts.fields if self._has_many_choices(request, field)]
+
+    def get_list_filter(self, request: HttpRequest) -> Any:
+        return [
+            (each, AutocompleteSelectFilter)
+            if isinstance(each, str) and self._has_many_choices(request, get_fields_from_path(self.model, each)[-1])
+            else each
+            for each in super().get_list_filter(request)
+        ]
+
+    def _has_many_choices(self, request: HttpRequest, field: Any) -> bool:
+        if field.related_model not in (App, Tenant):
+            return False
+        rows = self.admin_site.get_model_admin(field.related_model).get_queryset(request)
+        return bool(rows.order_by()[MAX_LISTED_CHOICES:].exists())
 
     def get_changelist_instance(self, request: HttpRequest) -> Any:
         listing = super().get_changelist_instance(request)

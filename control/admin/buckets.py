@@ -123,7 +123,7 @@ class BucketChangeForm(ServiceForm):
             ),
             "profile": (
                 "For example, 4+2 stores six shards, of which two can be lost. Leave empty to choose the profile by "
-                "the number of stores."
+                "the number of drives."
             ),
         }
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
 from typing import Any
 
 from django.contrib import admin
@@ -9,6 +10,7 @@ from django.db import DatabaseError, InterfaceError
 from django.db.models import QuerySet, Sum
 from django.http import HttpRequest
 from django.urls import reverse
+from django.utils import timezone
 
 from control.admin.base import count_label
 from control.admin.charts import charts_of, region_charts
@@ -17,6 +19,7 @@ from control.admin.operations.repair import repair_card
 from control.admin.tenancy import tenant_of
 from control.deployment import get_deployment
 from control.models import App, AuditEntry, Bucket, Credential, Store, Tenant
+from control.services import backup_schedules, last_backup
 from control.services.buckets.public_access import public_ids
 from control.services.topology.capacity import total_capacity
 from control.services.topology.drive_performance import slow_notices
@@ -27,6 +30,8 @@ from dataplane.metadata.models import BucketUsageRow
 from dataplane.telemetry.auth_events import ACTION_PREFIX
 
 LAST_CHANGES = 10
+MANUAL_BACKUP_WARNING_AGE = timedelta(days=7)
+"""The age from which the last backup is shown as a warning, if no schedule says when the next one is due."""
 
 
 def fill(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
@@ -44,6 +49,7 @@ def fill(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
     context["redundancy"] = repair_card()
     region = get_deployment().regional.region
     context["stripe"] = current_policy(region).target
+    context["backup"] = _backup_status(region)
     context["notices"] = slow_notices(region)
     context["database"] = get_deployment().database()
     context["cluster_database"] = get_deployment().cluster_database()
@@ -67,6 +73,12 @@ def _tenant_context(request: HttpRequest, tenant: Tenant) -> dict[str, Any]:
         "setup_is_open": usage is not None and usage["versions"] < SETUP_COLLAPSE_VERSIONS,
         **charts_of(request, tenant),
     }
+
+
+def _backup_status(region: str) -> dict[str, Any]:
+    instant, summary = last_backup.instant_of(region), backup_schedules.summarize(region)
+    is_current = instant is not None and (summary.schedules or timezone.now() - instant < MANUAL_BACKUP_WARNING_AGE)
+    return {"instant": instant, "summary": summary, "warns": bool(summary.failed or summary.late or not is_current)}
 
 
 def _card(title: str, value: object, note: str, model: str, query: str = "") -> dict[str, Any]:
@@ -95,10 +107,10 @@ def _free_space_card() -> dict[str, Any]:
     )
     capacity = total_capacity(stores)
     if not capacity.capacity_bytes:
-        return _card("Free space", "unknown", "stores are measured within a minute of their start", "store")
+        return _card("Free space", "unknown", "drives are measured within a minute of their start", "store")
     note = f"of {in_units(capacity.capacity_bytes)} on {count_label(capacity.drives, 'drive')}"
     if capacity.drives < len(stores):
-        note = f"{note} with {len(stores):,} stores"
+        note = f"{note} with {len(stores):,} data directories"
     card = _card("Free space", in_units(capacity.free_bytes), note, "store")
     return card | {"capacity": capacity}
 

@@ -94,14 +94,11 @@ class TenantScopedAdmin(ModelAdmin):  # type: ignore[type-arg]
 
     def get_field_queryset(self, db: str | None, db_field: Any, request: HttpRequest) -> QuerySet[Any] | None:
         """Limit the choices of a relation field to the rows that the user may see."""
-        if tenant_of(request) is None:
-            return super().get_field_queryset(db, db_field, request)
-        model_admin = self._admin_for(db_field.remote_field.model)
-        return (
-            db_field.remote_field.model._default_manager.none()
-            if model_admin is None
-            else model_admin.get_queryset(request)
-        )
+        model = db_field.remote_field.model
+        if (model_admin := self._admin_for(model)) is not None:
+            return model_admin.get_queryset(request)
+        rows: QuerySet[Any] = model._default_manager.all()
+        return rows if tenant_of(request) is None else rows.none()
 
     def formfield_for_foreignkey(self, db_field: ForeignKey[Any, Any], request: HttpRequest, **options: Any) -> Any:
         """Return the form field. For tenant administrators, a sole choice such as their tenant is preselected."""

@@ -49,6 +49,9 @@ class Bucket(models.Model):
     state = models.CharField(max_length=16, choices=BucketPhase.choices, default=BucketPhase.CREATING, editable=False)
     generation = models.BigIntegerField(default=1, editable=False)
     """A counter that is incremented by every change to the bucket's configuration."""
+    assessed_generation = models.BigIntegerField(default=0, db_default=0, editable=False)
+    assessed_public = models.BooleanField(default=False, db_default=False, editable=False)
+    """Whether the bucket was public at `assessed_generation`. It serves reports, and never access decisions."""
     created_at = models.DateTimeField(db_default=Now(), editable=False)
 
     class Meta:

@@ -157,3 +157,10 @@ def test_refused_name_is_explained_where_it_was_typed(console: WebDriver) -> Non
     fill(console, name="No Region")
     await_text(console, "No Region")
     assert console.find_element(By.NAME, "name").get_attribute("value") == "No Region"
+
+
+def test_screen_readers_do_not_announce_icons(console: WebDriver) -> None:
+    nodes = console.execute_cdp_cmd("Accessibility.getFullAXTree", {})["nodes"]
+    names = {node["name"]["value"].strip() for node in nodes if "name" in node}
+    assert "Overview" in names
+    assert not {"lan", "lan Cluster", "dock_to_right"} & names

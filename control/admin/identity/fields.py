@@ -104,10 +104,7 @@ def inline_links(owner: PolicyOwner) -> str:
 
 
 class OwnerAdmin(ConsoleAdmin):
-    """The base admin for apps, groups and roles, which displays their policies and loads the policy selectors."""
-
-    class Media:
-        js = ("control/choosers.js",)
+    """The base admin for apps, groups and roles, which displays their policies."""
 
     @admin.display(description="Policies")
     def attached(self, owner: PolicyOwner) -> str:

@@ -28,7 +28,7 @@ from control.statistics.number_format import format_duration
 from dataplane.errors import DomainError
 
 NAME = "control_repair"
-_SINGLE_STORE = "With only one store, a failed drive loses data."
+_SINGLE_STORE = "There is only one drive, so its failure loses data."
 _MORE_STORES = "Add drives to STORAGE_PATH, or nodes."
 
 
@@ -47,7 +47,7 @@ def headline(status: repair_status.RepairStatus, protection: Protection) -> dict
         return {
             "kind": "danger",
             "text": f"{format_blob_count(status.unreadable)} cannot be read: too few shards are left or reachable.",
-            "more": f"{waiting} in total. Nothing is deleted: the objects become readable when their stores return.",
+            "more": f"{waiting} in total. Nothing is deleted: the objects become readable when their drives return.",
         }
     if status.without_spare:
         has = _pluralize(status.without_spare, "has", "have")
@@ -66,7 +66,7 @@ def headline(status: repair_status.RepairStatus, protection: Protection) -> dict
         return {
             "kind": "warning",
             "text": "Some shards are unreachable.",
-            "more": ("A store is lost. Its objects are degraded until it returns or its shards are rebuilt elsewhere."),
+            "more": ("A drive is lost. Its objects are degraded until it returns or its shards are rebuilt elsewhere."),
         }
     if status.lost:
         return {
@@ -78,14 +78,14 @@ def headline(status: repair_status.RepairStatus, protection: Protection) -> dict
         return {
             "kind": "warning",
             "text": f"{_describe_stores(len(status.full), 'full')}.",
-            "more": "New shards go to the other stores while they have free space. Add a store, or delete objects.",
+            "more": "New shards go to the other drives while they have free space. Add a drive, or delete objects.",
         }
     if len(status.stores) == 1:
         return {"kind": "warning", "text": _SINGLE_STORE, "more": f"Objects have no redundancy. {_MORE_STORES}"}
     if status.losses.ended is None:
         return {
             "kind": "warning",
-            "text": "The stores have not been scanned yet.",
+            "text": "The drives have not been scanned yet.",
             "more": "The first scan starts automatically.",
         }
     if protection.shared_hardware and not protection.overall.drives:
@@ -192,7 +192,7 @@ class RepairView(View):
 
 
 def _describe_stores(count: int, state: str) -> str:
-    return f"{count} {_pluralize(count, 'store is', 'stores are')} {state}"
+    return f"{count} {_pluralize(count, 'drive is', 'drives are')} {state}"
 
 
 def _pluralize(count: int, one: str, more: str) -> str:

@@ -80,11 +80,11 @@ class StoreChangeForm(ServiceForm):
         widget=UnfoldAdminSelectWidget,
         choices=[
             ("", "No change"),
-            ("remove", "Remove the store and move its shards"),
-            ("force", "Remove the store even if too few stores remain"),
+            ("remove", "Remove the drive and move its shards"),
+            ("force", "Remove the drive even if too few drives remain"),
             ("keep", "Cancel the removal"),
         ],
-        help_text="Do not take out the drive until the store's state has changed from leaving to removed.",
+        help_text="Do not take out the drive until its state has changed from leaving to removed.",
     )
 
     class Meta:
@@ -92,17 +92,17 @@ class StoreChangeForm(ServiceForm):
         fields = ["read_only", "fixed_weight", "fixed_type"]
         labels = {"fixed_weight": "Weight", "fixed_type": "Drive type"}
         help_texts = {
-            "read_only": "The store accepts no new shards. Reads and deletes continue.",
-            "fixed_weight": "Stores receive shards in proportion to their weight. The default is the capacity in TiB.",
+            "read_only": "The drive accepts no new shards. Reads and deletes continue.",
+            "fixed_weight": "Drives receive shards in proportion to their weight. The default is the capacity in TiB.",
             "fixed_type": "Leave empty to use the detected type. STORAGE_CLASS_DRIVES ties storage classes to types.",
         }
 
     def change(self, row: Store, given: dict[str, Any], origin: AuditOrigin) -> Store:
         if given["removal"] in ("remove", "force"):
-            consequence = f"The shards in {row.path or 'this store'} move to the other stores."
+            consequence = f"The shards in {row.path or 'this drive'} move to the other drives."
             if given["removal"] == "force":
-                consequence += " If too few stores remain, objects may have less redundancy."
-            require_confirmation(self.request, Confirmation(f"Remove store {row.number}?", consequence, "Remove store"))
+                consequence += " If too few drives remain, objects may have less redundancy."
+            require_confirmation(self.request, Confirmation(f"Remove drive {row.number}?", consequence, "Remove drive"))
         row = stores.reweight(row, given["fixed_weight"], origin=origin)
         row = stores.set_drive_type(row, given["fixed_type"], origin=origin)
         row = stores.set_read_only(row, read_only=given["read_only"], origin=origin)

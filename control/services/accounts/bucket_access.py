@@ -143,11 +143,15 @@ def describe(entry: BucketAccess) -> dict[str, Any]:
     }
 
 
-def grants_of(app: App) -> Iterator[Grant]:
-    """Yield the grants that an app has through its own entries and through the provider groups of its member."""
+def entries_of(app: App) -> QuerySet[BucketAccess]:
+    """Return an app's own entries and those of the provider groups of its member."""
     groups = list(_group_names(app))
-    rows = BucketAccess.objects.filter(Q(app=app) | Q(provider_group__in=groups), bucket__tenant_id=app.tenant_id)
-    for bucket, folder, level in rows.values_list("bucket__name", "folder", "level"):
+    return BucketAccess.objects.filter(Q(app=app) | Q(provider_group__in=groups), bucket__tenant_id=app.tenant_id)
+
+
+def grants_of(app: App) -> Iterator[Grant]:
+    """Yield the grants that an app has through access entries."""
+    for bucket, folder, level in entries_of(app).values_list("bucket__name", "folder", "level"):
         objects = f"{bucket}/{folder}*"
         yield Grant(actions.OBJECT_LIST, objects) if folder else Grant(actions.BUCKET_LIST, bucket)
         yield Grant(actions.OBJECT_READ, objects)

@@ -9,7 +9,7 @@ from django.db.models.functions import Now
 
 from control.models import Bucket, BucketDocument
 from control.services import audit
-from control.services.buckets import bucket_phases
+from control.services.buckets import bucket_phases, public_access
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
 from dataplane.contracts.buckets import DocumentKind
@@ -54,6 +54,7 @@ def change(
             )
         row.generation += 1
         row.save(update_fields=["generation"])
+        public_access.assess(row)
         label = f"{kind}/{name}" if name else kind.value
         audit.record(
             origin,

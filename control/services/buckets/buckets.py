@@ -14,7 +14,7 @@ from control.naming import validate_bucket_name, validate_new_bucket_name
 from control.services import audit
 from control.services.accounts import limits
 from control.services.accounts.limits import LimitChanges
-from control.services.buckets import bucket_phases
+from control.services.buckets import bucket_phases, public_access
 from control.services.constraints import violated_constraint
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
@@ -147,6 +147,7 @@ def _set(bucket: Bucket, changes: Mapping[str, Any], *, action: str, origin: Aud
                 setattr(row, field, value)
             row.generation += 1
             row.save(update_fields=[*changes, "generation"])
+            public_access.assess(row)
             after = audit.snapshot(row, *changes)
             audit.record(origin, action, row.name, tenant=row.tenant.name, before=before, after=after)
             publish_invalidation(InvalidationKind.BUCKET, row.name)

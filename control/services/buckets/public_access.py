@@ -6,7 +6,8 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Final
 
-from django.db.models import Exists, OuterRef, Prefetch, Q, QuerySet
+from django.db import transaction
+from django.db.models import Exists, F, OuterRef, Prefetch, Q, QuerySet
 
 from control.models import Bucket, BucketDocument
 from dataplane.access.acl import Ownership, read_acl
@@ -45,15 +46,42 @@ def sources_of(bucket: Bucket, *, policy: str | None = None) -> tuple[PublicSour
 
 
 def public_ids(buckets: QuerySet[Bucket]) -> Iterator[int]:
-    """Yield the IDs of the public buckets among `buckets`."""
+    """Yield the IDs of the public buckets among `buckets`.
+
+    Documents are parsed only if the stored assessment is outdated, as after a change by a node of an earlier version.
+    """
     has_rules = Exists(
         BucketDocument.objects.filter(bucket=OuterRef("pk"), kind__in=(DocumentKind.POLICY, DocumentKind.ACL))
     )
-    candidates = buckets.prefetch_related(None).filter(Q(public_read=True) | Q(has_rules)).order_by("pk")
-    after = 0
-    while batch := list(with_access_documents(candidates.filter(pk__gt=after))[:BATCH_SIZE]):
-        yield from (bucket.pk for bucket in batch if sources_of(bucket))
-        after = batch[-1].pk
+    is_current = Q(assessed_generation=F("generation"))
+    candidates = buckets.filter(is_current & Q(assessed_public=True) | ~is_current & (Q(public_read=True) | has_rules))
+    outdated = []
+    for pk, generation, assessed in candidates.order_by().values_list("pk", "generation", "assessed_generation"):
+        if generation == assessed:
+            yield pk
+        else:
+            outdated.append(pk)
+    for start in range(0, len(outdated), BATCH_SIZE):
+        yield from _reassess(outdated[start : start + BATCH_SIZE])
+
+
+def assess(locked: Bucket) -> None:
+    """Store whether a bucket is public, in the transaction that has changed it."""
+    locked.assessed_generation, locked.assessed_public = locked.generation, bool(sources_of(locked))
+    locked.save(update_fields=["assessed_generation", "assessed_public"])
+
+
+def _reassess(ids: list[int]) -> list[int]:
+    """Return the public buckets among `ids`, and store the result for all that nobody is changing."""
+    results: dict[tuple[int, bool], list[int]] = {}
+    for bucket in with_access_documents(Bucket.objects.filter(pk__in=ids)):
+        results.setdefault((bucket.generation, bool(sources_of(bucket))), []).append(bucket.pk)
+    with transaction.atomic():
+        unlocked = Bucket.objects.select_for_update(no_key=True, skip_locked=True)
+        for (generation, is_public), group in results.items():
+            unchanged = Bucket.objects.filter(pk__in=unlocked.filter(pk__in=group, generation=generation))
+            unchanged.update(assessed_generation=generation, assessed_public=is_public)
+    return [pk for (_, is_public), group in results.items() if is_public for pk in group]
 
 
 def describe(sources: tuple[PublicSource, ...]) -> str:

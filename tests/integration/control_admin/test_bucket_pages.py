@@ -5,9 +5,11 @@ from __future__ import annotations
 import io
 import json
 import re
+from unittest.mock import patch
 
 import pytest
 from django.core.management import call_command
+from django.db.models import F
 from django.test import Client
 
 from control.models import Bucket, Region, Tenant
@@ -83,6 +85,19 @@ def test_a_tenant_administrator_counts_only_their_own_public_buckets(
     client.force_login(tenant_admin(tenant))
     assert "2 public" in client.get("/admin/").text
     assert (listed(client, "public"), listed(client, "private")) == (["one", "two"], ["closed"])
+
+
+def test_the_overview_parses_only_policies_that_an_earlier_version_changed(client: Client, tenant: Tenant) -> None:
+    bucket, policy = add_bucket(tenant), PUBLIC_POLICY[DocumentKind.POLICY]
+    bucket_documents.put(bucket, DocumentKind.POLICY, policy, origin=ORIGIN)
+    with patch.object(public_access, "parse_policy", wraps=public_access.parse_policy) as parse:
+        assert "1 public" in client.get("/admin/").text
+        for text, shown in ((policy.replace("Allow", "Deny"), "all private"), (policy, "1 public")):
+            bucket.documents.update(text=text)
+            Bucket.objects.update(generation=F("generation") + 1)
+            for _ in range(2):
+                assert shown in client.get("/admin/").text
+    assert parse.call_count == 2
 
 
 def test_turning_off_public_read_warns_of_a_public_policy(tenant: Tenant) -> None:

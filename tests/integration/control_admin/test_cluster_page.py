@@ -98,7 +98,7 @@ def test_degraded_objects_and_full_stores_are_shown(client: Client, url: str) ->
     shown = client.get(url).content.decode()
     assert "2 objects or parts are degraded; 2 of them have no redundancy left" in shown
     assert "Store 5 is full." in shown
-    assert "1 store is full. 1 store is lost." in client.get(reverse("admin:index")).content.decode()
+    assert "1 drive is full. 1 drive is lost." in client.get(reverse("admin:index")).content.decode()
 
 
 def test_only_a_drive_that_is_slower_than_the_others_is_named(client: Client, url: str) -> None:
@@ -121,7 +121,7 @@ def test_a_rebuild_is_announced(client: Client, url: str) -> None:
     assert "Time left" not in idle and "0 missing" not in idle
     blob = BlobRow.objects.create(id=uuid4(), size=1 << 20, segment_bytes=1 << 20, k=2, m=1, stores=[1, 4, 3])
     TaskRow.objects.create(kind="RepairBlob", payload={"blob_id": str(blob.pk), "shards": {"1": "missing"}})
-    assert "Anvil is rebuilding store 4." in client.get(url).content.decode()
+    assert "Anvil is rebuilding drive 4." in client.get(url).content.decode()
     assert "rebuilding" in client.get("/admin/control/store/").content.decode()
     shard_counts.refresh()
     intact, refilling = read_cluster().heal_status()["sets"][0]["disks"][2:4]

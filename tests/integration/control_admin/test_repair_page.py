@@ -84,7 +84,7 @@ def test_first_page_leads_to_it(client: Client, url: str) -> None:
     assert "1 object or part needs repair" in shown
     assert f'href="{url}"' in shown
     Store.objects.filter(number=4).update(last_seen_at=now() - timedelta(hours=1))
-    assert "1 store is lost" in text_of(client, reverse("admin:index"))
+    assert "1 drive is lost" in text_of(client, reverse("admin:index"))
 
 
 def test_a_single_store_is_not_shown_as_safe(client: Client, url: str, second_store: Store) -> None:
@@ -93,7 +93,7 @@ def test_a_single_store_is_not_shown_as_safe(client: Client, url: str, second_st
     for page, said in ((reverse("admin:index"), "redundancy"), (url, "headline")):
         response = client.get(page)
         assert response.context[said]["kind"] == "warning"
-        assert "only one store, a failed drive loses data" in response.content.decode()
+        assert "only one drive, so its failure loses data" in response.content.decode()
 
 
 @pytest.mark.usefixtures("second_store")

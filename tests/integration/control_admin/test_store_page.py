@@ -34,7 +34,7 @@ def test_a_store_is_changed_through_its_service(client: Client, store: Store) ->
     assert (store.read_only, store.state) == (True, "active")
     assert AuditEntry.objects.order_by("-pk")[0].action == "store.set_read_only"
 
-    assert "Remove store 1?" in client.post(page(store), {"removal": "force"}).content.decode()
+    assert "Remove drive 1?" in client.post(page(store), {"removal": "force"}).content.decode()
     store.refresh_from_db()
     assert (store.read_only, store.state) == (True, "active")
 

@@ -30,6 +30,7 @@ from anvil_durability.databases.postgres import (
 )
 from tests.integration.node.conftest import Node, StartNode
 from tests.support.backup_places import flip
+from tests.support.console_person import ConsolePerson
 from tests.support.first_app import app_of, first_app
 from tests.support.postgres import TEST_SETTINGS
 from tests.support.programs.webhook_receiver import webhook_receiver
@@ -191,6 +192,8 @@ def test_a_backup_under_load_is_consistent_and_restores_onto_other_drives(
         wait_until(lambda: load.done[-1].began > created_at, "clients write on")
     assert created["unreadable"] == []
     assert created["blobs_written"] == created["blobs"] > 0
+    admin = ConsolePerson(node, node.credentials["ANVIL_ADMIN_USER"], node.credentials["ANVIL_ADMIN_PASSWORD"])
+    assert "The last backup is" in admin.get("")[1]
 
     # Again: only new content is copied.
     again = json.loads(node.command("backup_create", place, "--format", "json").stdout)
