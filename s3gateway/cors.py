@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
-from functools import lru_cache
 from typing import Final
 
+from dataplane.runtime.parsed_documents import cached_parser
 from s3gateway.auth.presigned import is_presigned
 from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request
@@ -111,7 +111,7 @@ def cors_document(rules: Sequence[CorsRule]) -> bytes:
     return xml.document()
 
 
-@lru_cache(maxsize=256)
+@cached_parser
 def stored_rules(document: str) -> tuple[CorsRule, ...]:
     return parse_cors(parse(document.encode()))
 

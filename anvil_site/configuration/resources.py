@@ -68,6 +68,13 @@ class Resources:
         share = (self._for_workers // workers - _IDLE_WORKER_BYTES) // 2 // MIB * MIB
         return min(default_bytes, max(share, least_bytes, (12 if self.is_small else 32) * MIB))
 
+    def cache_memory(self, workers: int) -> int:
+        """Return the most memory that a worker may fill with cached buckets, keys and parsed documents."""
+        if self.is_small:
+            return 12 * MIB // workers
+        memory_bytes = self.memory_bytes or os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
+        return min(memory_bytes // 16 // workers, 256 * MIB)
+
     def needed_bytes(self, workers: int) -> int:
         """Return an estimate of the memory of an idle node."""
         if self.is_small:

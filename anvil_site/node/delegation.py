@@ -44,6 +44,7 @@ async def open_delegation(options: Options, engine: Engine, node_id: str) -> Asy
         key_ring=deployment.key_ring,
         vault=deployment.vault,
         regional=deployment.regional,
+        prepare=options.prepared_statements,
         accountless_tenant=options.accountless_tenant,
     )
     permissions = DjangoPermissions()

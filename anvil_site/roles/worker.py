@@ -34,6 +34,7 @@ from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
 from anvil_site.configuration.provisioning_options import IMPORTING_VARIABLE
+from anvil_site.configuration.resources import usable_resources
 from anvil_site.node.cluster.membership import Membership, initial_wait_reason
 from anvil_site.node.cluster.membership_feed import feed_path, follow_feed
 from anvil_site.node.cluster.peers import peer_application, peer_protocol
@@ -92,6 +93,7 @@ from dataplane.objects.store import ObjectStore, writable
 from dataplane.personaldb.groups import PersonalDbStore
 from dataplane.personaldb.groups import installed as personaldb_is_installed
 from dataplane.runtime.clock import SYSTEM_CLOCK
+from dataplane.runtime.parsed_documents import PARSED_DOCUMENTS
 from dataplane.search.semantic import SemanticSearchService
 from dataplane.search.service import SearchService
 from dataplane.search.vectors.store import VectorStore
@@ -412,7 +414,11 @@ async def _open_directory(
     """Yield the directory and the listener that invalidates its cache."""
     deployment = get_deployment()
     standby = member_standby_url(options, node, GLOBAL_DATABASE)
+    cache_bytes = usable_resources(os.environ).cache_memory(options.workers)
+    PARSED_DOCUMENTS.capacity_bytes = cache_bytes // 2
     directory = DjangoDirectory(
+        capacity_bytes=cache_bytes // 2,
+        prepare=options.prepared_statements,
         standby=django_database(standby) if standby else None,
         key_ring=deployment.key_ring,
         vault=deployment.vault,

@@ -28,8 +28,9 @@ from control.admin.identity.fields import (
 )
 from control.admin.secrets import IssuedSecret, render_secret
 from control.deployment import get_deployment
-from control.models import AdminUser, App, BucketAccess, Credential, Grant, Role
-from control.services.accounts import apps, bucket_access, credentials, grant_checks, grants
+from control.models import AccessLevel, AdminUser, App, Credential, Grant, Role
+from control.services.accounts import apps, credentials, grant_checks, grants
+from control.services.accounts.app_entries import AppEntry, entries_of
 from control.services.origin import AuditOrigin
 from dataplane.access.actions import ACTIONS, FAMILIES, WILDCARD
 
@@ -156,8 +157,7 @@ class AppAdmin(OwnerAdmin, CredentialIssueAdmin):
 
     @admin.display(description="Access entries")
     def access_entries_list(self, app: App) -> str:
-        entries = bucket_access.entries_of(app).select_related("bucket").order_by("bucket__name", "folder")
-        return format_html_join("", _ENTRY_HTML, map(_entry_values, entries)) or "none"
+        return format_html_join("", _ENTRY_HTML, map(_entry_values, sorted(entries_of(app)))) or "none"
 
     @admin.display(description="Groups")
     def groups(self, app: App) -> str:
@@ -167,10 +167,10 @@ class AppAdmin(OwnerAdmin, CredentialIssueAdmin):
         apps.delete(row, origin=origin)
 
 
-def _entry_values(entry: BucketAccess) -> tuple[str, str, str, str]:
-    url = reverse("admin:control_give_access", args=[entry.bucket.name])
+def _entry_values(entry: AppEntry) -> tuple[str, str, str, str]:
+    url = reverse("admin:control_give_access", args=[entry.bucket])
     source = f", through the group {entry.provider_group}" if entry.provider_group else ""
-    return entry.get_level_display(), url, f"{entry.bucket.name}/{entry.folder}", source
+    return AccessLevel(entry.level).label, url, f"{entry.bucket}/{entry.folder}", source
 
 
 class CredentialAddForm(ChosenKeyForm):

@@ -1,86 +1,105 @@
-"""Converts app and role rows to the data plane's principals, including their policies.
+"""Loads access keys, apps and roles as the data plane's principals, including their policies.
 
-A principal that authorizes requests must be read from one snapshot, or it could get a new Allow without its Deny.
+One statement reads all of a principal. With several, it could get a new Allow without the Deny that preceded it.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
+from typing import Any, Final, TypeVar
 
 from django.db.models import Q
 
-from control.models import AdminUser, App, Credential, IamRole, OpenIdProvider, Role
-from control.services.accounts import bucket_access, external_identities
-from control.services.accounts.limits import rates_of
-from control.services.iam import managed_policies
-from control.services.iam.policy_sources import policies_of
-from control.services.snapshot import read_snapshot
+from control.directory.keyed_query import KeyedQuery
+from control.models import AdminUser, App, IamRole, OpenIdProvider, Role
+from control.models import Credential as CredentialRow
+from control.services.accounts import credentials, external_identities
+from control.services.accounts.app_entries import ENTRIES_SQL, read_entries
+from control.services.accounts.limits import RATE_FIELDS, rates_of
+from control.services.iam.policy_sources import APP_POLICIES_SQL, BOUNDARY_SQL, ROLE_POLICIES_SQL, read_sources
 from dataplane.access.policy.identity import IdentityPolicies, merge_policies, read_stored_policy
 from dataplane.access.sessions import limited_policies
 from dataplane.contracts.identity import PrincipalKind, ServiceAccount
-from dataplane.contracts.principals import Grant, Principal
+from dataplane.contracts.principals import Credential, Grant, Principal
+from dataplane.crypto.keys import KeyRing
+from dataplane.errors import NoSuchResource
+
+V = TypeVar("V")
+
+_OWNER_COLUMNS: Final = f"""
+    owner.id, owner.name, owner.path, owner.tags::json, owner.tenant_id, tenant.name AS tenant_name, tenant.quota_bytes,
+    {", ".join(RATE_FIELDS)}, {BOUNDARY_SQL} AS boundary
+"""
+_APP_COLUMNS: Final = f"""
+    {_OWNER_COLUMNS}, false AS is_role, {APP_POLICIES_SQL} AS policies, {ENTRIES_SQL} AS entries,
+    (SELECT json_agg(ARRAY[action, resource] ORDER BY action, resource) FROM control_grant WHERE app_id = owner.id)
+        AS grants
+"""
+_APPS: Final = KeyedQuery(
+    "apps",
+    f"""
+    SELECT {_APP_COLUMNS}, owner.enabled AND tenant.enabled AS enabled
+    FROM control_app AS owner JOIN control_tenant AS tenant ON tenant.id = owner.tenant_id
+    WHERE owner.id = wanted.key::bigint
+    """,
+)
+_ROLES: Final = KeyedQuery(
+    "roles",
+    f"""
+    SELECT {_OWNER_COLUMNS}, true AS is_role, {ROLE_POLICIES_SQL} AS policies, tenant.enabled
+    FROM control_iamrole AS owner JOIN control_tenant AS tenant ON tenant.id = owner.tenant_id
+    WHERE owner.id = wanted.key::bigint
+    """,
+)
+_CREDENTIALS: Final = KeyedQuery(
+    "credentials",
+    f"""
+    SELECT {_APP_COLUMNS}, credential.enabled AND owner.enabled AND tenant.enabled AS enabled,
+        credential.id AS credential_id, access_key, sealed_secret, rotated_at, expires_at, service_account, policy,
+        CASE WHEN service_account THEN service_key_id ELSE key_id END AS server_key_id
+    FROM control_credential AS credential
+    JOIN control_app AS owner ON owner.id = credential.app_id
+    JOIN control_tenant AS tenant ON tenant.id = owner.tenant_id
+    WHERE access_key = wanted.key
+    """,
+)
+
+
+def load_credentials(
+    access_keys: Sequence[str], key_ring: KeyRing, accountless_tenant: str, *, prepare: bool = False
+) -> dict[str, Credential | Exception]:
+    def build(row: Any) -> Credential:
+        secret = credentials.decrypt_secret(row, key_ring=key_ring)
+        return Credential(row.access_key, secret, _key_principal(row, accountless_tenant))
+
+    return _build_enabled(_CREDENTIALS.rows(access_keys, prepare=prepare), build)
+
+
+def load_apps(
+    ids: Sequence[str], accountless_tenant: str, *, prepare: bool = False
+) -> dict[str, Principal | Exception]:
+    return _build_enabled(_APPS.rows(ids, prepare=prepare), lambda row: _principal(row, "", accountless_tenant))
+
+
+def load_roles(
+    ids: Sequence[str], accountless_tenant: str, *, prepare: bool = False
+) -> dict[str, Principal | Exception]:
+    return _build_enabled(_ROLES.rows(ids, prepare=prepare), lambda row: _principal(row, "", accountless_tenant))
 
 
 def app_principal(app: App, access_key: str, *, accountless_tenant: str) -> Principal:
-    """Return the principal for an app. `app.tenant` should already be loaded, to avoid another query."""
-    grants = tuple(Grant(action, resource) for action, resource in app.grants.values_list("action", "resource"))
-    return Principal(
-        tenant_id=app.tenant_id,
-        tenant_name=app.tenant.name,
-        app_id=app.pk,
-        app_name=app.name,
-        access_key=access_key,
-        grants=(*grants, *bucket_access.grants_of(app)),
-        path=app.path,
-        tags=_tags(app),
-        policies=_policies(app),
-        accountless=app.tenant.name == accountless_tenant,
-        rates=rates_of(app.tenant),
-        quota_bytes=app.tenant.quota_bytes,
-    )
+    """Return the principal for an app, even if it is disabled."""
+    return _principal(_row(_APPS, "app", str(app.pk)), access_key, accountless_tenant)
 
 
-def credential_principal(row: Credential, *, accountless_tenant: str) -> Principal:
-    """Return the principal for an access key: its app, within the limits of a service account."""
-    principal = app_principal(row.app, row.access_key, accountless_tenant=accountless_tenant)
-    expires = None if row.expires_at is None else row.expires_at.timestamp()
-    return replace(
-        principal,
-        credential_id=row.pk,
-        secret_version=round(row.rotated_at.timestamp() * 1_000_000),
-        service_account=ServiceAccount(row.access_key, bool(row.policy), expires) if row.service_account else None,
-        policies=limited_policies(principal, [row.policy]) if row.policy else principal.policies,
-    )
+def credential_principal(row: CredentialRow, *, accountless_tenant: str) -> Principal:
+    """Return the principal for an access key, even if it is disabled."""
+    return _key_principal(_row(_CREDENTIALS, "credential", row.access_key), accountless_tenant)
 
 
 def role_principal(role: IamRole, *, accountless_tenant: str) -> Principal:
-    return Principal(
-        tenant_id=role.tenant_id,
-        tenant_name=role.tenant.name,
-        app_id=role.pk,
-        app_name=role.name,
-        access_key="",
-        kind=PrincipalKind.ROLE,
-        path=role.path,
-        tags=_tags(role),
-        policies=_policies(role),
-        accountless=role.tenant.name == accountless_tenant,
-        rates=rates_of(role.tenant),
-        quota_bytes=role.tenant.quota_bytes,
-    )
-
-
-@read_snapshot()
-def load_app(app_id: int, accountless_tenant: str) -> Principal | None:
-    rows = App.objects.select_related("tenant", "boundary").filter(pk=app_id, enabled=True, tenant__enabled=True)
-    row = rows.first()
-    return None if row is None else app_principal(row, "", accountless_tenant=accountless_tenant)
-
-
-@read_snapshot()
-def load_role(role_id: str, accountless_tenant: str) -> Principal | None:
-    row = IamRole.objects.select_related("tenant", "boundary").filter(pk=role_id, tenant__enabled=True).first()
-    return None if row is None else role_principal(row, accountless_tenant=accountless_tenant)
+    return _principal(_row(_ROLES, "role", str(role.pk)), "", accountless_tenant)
 
 
 def console_user_stamp(user: AdminUser) -> str:
@@ -111,13 +130,62 @@ def load_external_source(key: str) -> str | None:
     return key if has_provider and external_identities.is_current(stamp) else None
 
 
-def _policies(owner: App | IamRole) -> IdentityPolicies | None:
-    found, boundary = policies_of(owner), owner.boundary
-    if not found and boundary is None:
-        return None
-    limits = () if boundary is None else (read_stored_policy(managed_policies.text_of(boundary)),)
-    return IdentityPolicies(merge_policies(read_stored_policy(source.text) for source in found), limits)
+def _row(query: KeyedQuery, what: str, key: str) -> Any:
+    row = query.rows([key]).get(key)
+    if row is None:
+        raise NoSuchResource(what, key)
+    return row
 
 
-def _tags(row: App | IamRole) -> dict[str, tuple[str, ...]]:
-    return {key: (value,) for key, value in row.tags.items()}
+def _build_enabled(rows: Mapping[str, Any], build: Callable[[Any], V]) -> dict[str, V | Exception]:
+    """Convert the enabled rows. An error, such as a secret that cannot be decrypted, affects only its own key."""
+    built: dict[str, V | Exception] = {}
+    for key, row in rows.items():
+        if row.enabled:
+            try:
+                built[key] = build(row)
+            except Exception as error:
+                built[key] = error
+    return built
+
+
+def _principal(row: Any, access_key: str, accountless_tenant: str) -> Principal:
+    return Principal(
+        tenant_id=row.tenant_id,
+        tenant_name=row.tenant_name,
+        app_id=row.id,
+        app_name=row.name,
+        access_key=access_key,
+        grants=() if row.is_role else _grants(row),
+        kind=PrincipalKind.ROLE if row.is_role else PrincipalKind.USER,
+        path=row.path,
+        tags={key: (value,) for key, value in row.tags.items()},
+        policies=_policies(row),
+        accountless=row.tenant_name == accountless_tenant,
+        rates=rates_of(row),
+        quota_bytes=row.quota_bytes,
+    )
+
+
+def _key_principal(row: Any, accountless_tenant: str) -> Principal:
+    """Return the principal of an access key: its app, within the limits of a service account."""
+    principal = _principal(row, row.access_key, accountless_tenant)
+    expires = None if row.expires_at is None else row.expires_at.timestamp()
+    return replace(
+        principal,
+        credential_id=row.credential_id,
+        secret_version=round(row.rotated_at.timestamp() * 1_000_000),
+        service_account=ServiceAccount(row.access_key, bool(row.policy), expires) if row.service_account else None,
+        policies=limited_policies(principal, [row.policy]) if row.policy else principal.policies,
+    )
+
+
+def _grants(row: Any) -> tuple[Grant, ...]:
+    own = (Grant(action, resource) for action, resource in row.grants or ())
+    return (*own, *(grant for entry in read_entries(row.entries) for grant in entry.grants()))
+
+
+def _policies(row: Any) -> IdentityPolicies | None:
+    own = [read_stored_policy(source.text) for source in read_sources(row.policies)]
+    limits = tuple(read_stored_policy(source.text) for source in read_sources(row.boundary))
+    return IdentityPolicies(merge_policies(own), limits) if own or limits else None

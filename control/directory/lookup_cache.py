@@ -13,9 +13,11 @@ import time
 from collections.abc import Callable
 from typing import Any, Generic, TypeVar
 
-from dataplane.errors import Overloaded
+from dataplane.runtime.sized_cache import SizedCache
 
 V = TypeVar("V")
+
+MISSING_KEYS_BYTES = 512 << 10
 
 
 class _Lookup(Generic[V]):
@@ -30,7 +32,8 @@ class _Lookup(Generic[V]):
 class LookupCache(Generic[V]):
     """A read-through cache.
 
-    `start(key)` begins a lookup and returns a future, which resolves to None if the key does not exist.
+    `start(key)` begins a lookup and returns a future, which resolves to None if the key does not exist. Caches with
+    different names can share one `memory`. `groups_of` names the groups with which a value can be invalidated.
     """
 
     def __init__(
@@ -38,33 +41,28 @@ class LookupCache(Generic[V]):
         what: str,
         start: Callable[[str], asyncio.Future[V | None]],
         *,
-        capacity: int,
+        memory: SizedCache[Any],
         ttl_seconds: float,
         negative_ttl_seconds: float,
-        lookups_limit: int,
+        groups_of: Callable[[V], tuple[str, ...]] = lambda _: (),
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         self._name = what
         self._start = start
-        self._capacity = capacity
+        self._groups_of = groups_of
         self._ttl_seconds = ttl_seconds
         self._negative_ttl_seconds = negative_ttl_seconds
-        self._lookups_limit = lookups_limit
         self._clock = clock
         self._age_cap_seconds = float("inf")
         self._max_age_seconds = ttl_seconds
-        # Negative entries are separate, so that a flood of unknown keys cannot evict entries in use. Eviction is FIFO,
-        # so reads need no bookkeeping.
-        self._found: dict[str, tuple[V, float]] = {}
-        self._missing: dict[str, float] = {}
+        # Negative entries are separate, so that a flood of unknown keys cannot evict entries in use.
+        self._found: SizedCache[tuple[V, float]] = memory
+        self._missing: SizedCache[float] = SizedCache(MISSING_KEYS_BYTES)
         self._lookups: dict[str, _Lookup[V]] = {}
-
-    def __len__(self) -> int:
-        return len(self._found) + len(self._missing)
 
     def cached(self, key: str) -> V | None:
         """Return the cached value, or None if the key is uncached, expired or known not to exist."""
-        entry = self._found.get(key)
+        entry = self._found.get((self._name, key))
         if entry is None or self._clock() - entry[1] >= self._max_age_seconds:
             return None
         return entry[0]
@@ -72,7 +70,7 @@ class LookupCache(Generic[V]):
     async def get(self, key: str) -> V | None:
         """Return the value for the key, looking it up if necessary, or None if it does not exist.
 
-        Raises `Overloaded` if too many lookups are in flight. Errors from the lookup propagate.
+        Errors from the lookup propagate, such as `Overloaded` if too many are waiting.
         """
         value = self.cached(key)
         if value is not None or self._is_known_missing(key):
@@ -84,26 +82,23 @@ class LookupCache(Generic[V]):
         return await asyncio.shield(lookup.future)
 
     def drop(self, key: str) -> None:
-        self._found.pop(key, None)
-        self._missing.pop(key, None)
+        self._found.remove((self._name, key))
+        self._missing.remove(key)
         lookup = self._lookups.pop(key, None)
         if lookup is not None:
             lookup.outdated = True
 
-    def drop_where(self, concerns: Callable[[V], bool]) -> None:
-        """Invalidate the values that match `concerns`.
+    def drop_group(self, group: str) -> None:
+        """Invalidate the values of a group.
 
-        Negative entries and lookups in flight cannot be tested, so all of them are invalidated too.
+        The groups of negative entries and of lookups in flight are unknown, so all of those are invalidated too.
         """
-        for key in [key for key, (value, _) in self._found.items() if concerns(value)]:
-            del self._found[key]
-        self._missing.clear()
-        self._invalidate_lookups()
+        self._found.remove_group(f"{self._name}/{group}")
+        self._drop_unknown()
 
     def clear(self) -> None:
-        self._found.clear()
-        self._missing.clear()
-        self._invalidate_lookups()
+        self._found.remove_group(self._name)
+        self._drop_unknown()
 
     def cap_age(self, seconds: float) -> None:
         """Limit the age of all entries to `seconds`, even if their TTL is longer. Infinity removes the limit."""
@@ -116,8 +111,6 @@ class LookupCache(Generic[V]):
         return stored is not None and self._clock() - stored < limit_seconds
 
     def _begin(self, key: str) -> _Lookup[V]:
-        if len(self._lookups) >= self._lookups_limit:
-            raise Overloaded(f"The lookup of {self._name}")
         # Measure the age from the start of the lookup, because the result may already be that old.
         lookup = _Lookup(self._start(key), self._clock())
         self._lookups[key] = lookup
@@ -130,21 +123,16 @@ class LookupCache(Generic[V]):
         if future.cancelled() or future.exception() is not None or lookup.outdated:
             return
         value = future.result()
-        self._found.pop(key, None)
-        self._missing.pop(key, None)
+        self._found.remove((self._name, key))
+        self._missing.remove(key)
         if value is None:
-            self._missing[key] = lookup.started
-            _trim(self._missing, self._capacity)
+            self._missing.put(key, lookup.started)
         else:
-            self._found[key] = (value, lookup.started)
-            _trim(self._found, self._capacity)
+            groups = (self._name, *(f"{self._name}/{group}" for group in self._groups_of(value)))
+            self._found.put((self._name, key), (value, lookup.started), groups)
 
-    def _invalidate_lookups(self) -> None:
+    def _drop_unknown(self) -> None:
+        self._missing = SizedCache(MISSING_KEYS_BYTES)
         for lookup in self._lookups.values():
             lookup.outdated = True
         self._lookups.clear()
-
-
-def _trim(entries: dict[str, Any], capacity: int) -> None:
-    while len(entries) > capacity:
-        del entries[next(iter(entries))]

@@ -1,4 +1,4 @@
-"""Implements `dataplane.ports.Directory`, the data plane's view of the global database, with Django's ORM.
+"""Implements `dataplane.ports.Directory`, the data plane's view of the global database.
 
 Reads are cached (see `lookup_cache`), and `control/directory/invalidation.py` invalidates entries through `forget`. The
 ORM is synchronous, so queries run in two small thread pools, which keeps reads from waiting behind slow writes.
@@ -6,6 +6,7 @@ ORM is synchronous, so queries run in two small thread pools, which keeps reads 
 
 from __future__ import annotations
 
+import asyncio
 import time
 from collections.abc import Callable, Collection, Mapping
 from datetime import datetime
@@ -13,56 +14,56 @@ from functools import partial
 from typing import Any
 
 from django.db import transaction
-from django.db.models import Prefetch, QuerySet
 
 from control.deployment import RegionalServices
+from control.directory.batch_loader import BatchLoader
+from control.directory.bucket_records import (
+    VISIBLE,
+    bucket_record,
+    list_buckets,
+    load_bucket_ids,
+    load_buckets,
+    load_buckets_by_id,
+)
 from control.directory.identities import (
-    credential_principal,
     is_administrator,
-    load_app,
+    load_apps,
     load_console_user,
+    load_credentials,
     load_external_source,
-    load_role,
+    load_roles,
 )
 from control.directory.lookup_cache import LookupCache
-from control.directory.orm_threads import WAITING_LIMIT, OrmThreadPool
+from control.directory.orm_threads import OrmThreadPool
 from control.directory.sessions import SessionResolver
 from control.directory.standby_threads import StandbyThreadPool
 from control.directory.vault_keys import VaultKeyCache
-from control.models import Bucket, BucketDocument, BucketPhase
-from control.models import Credential as CredentialRow
-from control.models.bucket import BucketCompression
+from control.models import Bucket, BucketDocument
 from control.services import audit
-from control.services.accounts import credentials, encryption_keys, tenants
-from control.services.accounts.limits import quotas_of, rates_of
+from control.services.accounts import encryption_keys, tenants
 from control.services.buckets import bucket_documents, buckets
 from control.services.invalidations import InvalidationKind
 from control.services.origin import AuditOrigin
-from control.services.snapshot import read_snapshot
 from dataplane.contracts.buckets import EMPTY_DOCUMENTS, BucketRecord, DocumentKind
 from dataplane.contracts.identity import SessionSource
 from dataplane.contracts.principals import Credential, Principal
 from dataplane.contracts.seals import NamedKey
 from dataplane.crypto.keys import KeyRing
 from dataplane.crypto.vault import VaultTransit
-from dataplane.erasure.profile import parse_profile
 from dataplane.errors import NoSuchBucket
+from dataplane.runtime.sized_cache import SizedCache
 
-CAPACITY = 10_000
-"""The maximum number of credentials, and of buckets, cached per process. They take up to about 20 MB."""
-DOCUMENT_CAPACITY = 500
-"""The maximum number of bucket documents cached per process. Most are about 1 KB, and the largest about 100 KB."""
-ENCRYPTION_KEY_CAPACITY = 1_000
-"""The maximum number of tenant encryption keys cached per process. A key has a few versions of 32 bytes each."""
+CAPACITY_BYTES = 4 << 20
+"""The default memory of the caches. A worker sets it according to its node's memory."""
+_SESSION_SHARE = 8
+"""Sessions have this fraction of the memory to themselves, because any client can create many of them."""
+_BYTES_PER_VAULT_KEY = 4 << 10
+"""One key that Vault has unwrapped is cached for this much capacity. A key has a few versions of 32 bytes each."""
 TTL_SECONDS = 300.0
 NEGATIVE_TTL_SECONDS = 5.0
 DISCONNECTED_TTL_SECONDS = 1.0
 READ_THREADS = 4
 WRITE_THREADS = 4
-
-_DOCUMENT_KINDS = Prefetch("documents", BucketDocument.objects.only("bucket_id", "kind"))
-_KIND_OF = {kind.value: kind for kind in DocumentKind}
-_VISIBLE = (BucketPhase.READY, BucketPhase.DELETING)
 
 
 class DjangoDirectory:
@@ -79,7 +80,8 @@ class DjangoDirectory:
         vault: VaultTransit | None = None,
         ttl_seconds: float = TTL_SECONDS,
         negative_ttl_seconds: float = NEGATIVE_TTL_SECONDS,
-        capacity: int = CAPACITY,
+        capacity_bytes: int = CAPACITY_BYTES,
+        prepare: bool = False,
         accountless_tenant: str = "",
         standby: dict[str, Any] | None = None,
         clock: Callable[[], float] = time.monotonic,
@@ -88,58 +90,74 @@ class DjangoDirectory:
         """Create the caches and thread pools. `accountless_tenant` is the tenant whose ARNs have no account.
 
         `standby` has Django's settings for the database that answers reads during a failover. `threads` replaces the
-        thread pools.
+        thread pools. `prepare` allows prepared statements.
         """
         self._key_ring = key_ring
         self._regional = regional
-        self._accountless_tenant = accountless_tenant
+        self._prepare = prepare
         readers = threads or OrmThreadPool("directory-read", READ_THREADS, repeatable=True)
         self._readers = readers if standby is None else StandbyThreadPool(readers, standby)
         self._writers = threads or OrmThreadPool("directory-write", WRITE_THREADS, repeatable=False)
-        cache = partial(
+        self._credential_loader = self._loader("credentials", load_credentials, key_ring, accountless_tenant)
+        self._app_loader = self._loader("apps", load_apps, accountless_tenant)
+        self._role_loader = self._loader("roles", load_roles, accountless_tenant)
+        session_bytes = capacity_bytes // _SESSION_SHARE
+        cache: Callable[..., LookupCache[Any]] = partial(
             LookupCache,
+            memory=SizedCache(capacity_bytes - session_bytes),
             ttl_seconds=ttl_seconds,
             negative_ttl_seconds=negative_ttl_seconds,
-            lookups_limit=WAITING_LIMIT,
             clock=clock,
         )
+        self._create_caches(cache)
+        self._sessions = self._session_resolver(cache, session_bytes)
+        self._vault_keys = VaultKeyCache(vault, capacity=capacity_bytes // _BYTES_PER_VAULT_KEY)
+        # Keep cache lifetimes short until the invalidation listener has connected.
+        self.on_listener_disconnected()
+
+    def _loader(self, what: str, load: Callable[..., Mapping[str, Any]], *arguments: object) -> BatchLoader[Any]:
+        prepared = partial(load, prepare=self._prepare)
+        return BatchLoader(what, lambda keys: self._readers.submit(prepared, keys, *arguments))
+
+    def _create_caches(self, cache: Callable[..., LookupCache[Any]]) -> None:
         self._credentials: LookupCache[Credential] = cache(
-            "credentials",
-            lambda access_key: self._readers.submit(_load_credential, access_key, self._key_ring, accountless_tenant),
-            capacity=capacity,
+            "credentials", self._credential_loader.start, groups_of=_credential_groups
         )
-        self._roles: LookupCache[Principal] = cache(
-            "roles", lambda role_id: self._readers.submit(load_role, role_id, accountless_tenant), capacity=capacity
-        )
-        self._apps: LookupCache[Principal] = cache(
-            "apps", lambda app_id: self._readers.submit(load_app, int(app_id), accountless_tenant), capacity=capacity
-        )
-        self._sessions = self._session_resolver(partial(cache, capacity=capacity))
+        self._roles: LookupCache[Principal] = cache("roles", self._role_loader.start, groups_of=_tenant_group)
+        self._apps: LookupCache[Principal] = cache("apps", self._app_loader.start, groups_of=_tenant_group)
         self._buckets: LookupCache[BucketRecord] = cache(
-            "buckets", lambda name: self._readers.submit(load_bucket, name), capacity=capacity
+            "buckets", self._loader("buckets", load_buckets).start, groups_of=_tenant_group
         )
-        self._documents: LookupCache[str] = cache(
-            "documents",
-            lambda key: self._readers.submit(_load_document, key),
-            capacity=DOCUMENT_CAPACITY,
+        self._bucket_ids: LookupCache[list[int]] = cache(
+            "bucket IDs", self._loader("bucket IDs", load_bucket_ids, self._regional.region).start
+        )
+        self._documents: LookupCache[tuple[str, str]] = cache(
+            "documents", partial(self._readers.submit, _load_document), groups_of=lambda found: found[:1]
         )
         self._encryption_keys: LookupCache[NamedKey] = cache(
             "encryption keys",
             lambda key: self._readers.submit(_load_encryption_key, key, self._key_ring),
-            capacity=ENCRYPTION_KEY_CAPACITY,
+            groups_of=_tenant_group,
         )
-        self._vault_keys = VaultKeyCache(vault, capacity=ENCRYPTION_KEY_CAPACITY)
-        # Keep cache lifetimes short until the invalidation listener has connected.
-        self.on_listener_disconnected()
+        self._notified_caches: tuple[LookupCache[Any], ...] = (
+            self._credentials, self._roles, self._apps, self._buckets, self._bucket_ids, self._documents,
+            self._encryption_keys,
+        )  # fmt: skip
 
-    def _session_resolver(self, cache: Callable[..., LookupCache[str]]) -> SessionResolver:
+    def _session_resolver(self, cache: Callable[..., LookupCache[str]], capacity_bytes: int) -> SessionResolver:
         users = cache("console users", partial(self._readers.submit, load_console_user))
         external = cache("external identities", partial(self._readers.submit, load_external_source))
         # Changes of people and providers are not announced, so these entries always expire within a second.
         users.cap_age(DISCONNECTED_TTL_SECONDS)
         external.cap_age(DISCONNECTED_TTL_SECONDS)
         return SessionResolver(
-            self._key_ring, self.credential, self._roles.get, users.get, self._apps.get, external=external.get
+            self._key_ring,
+            self.credential,
+            self._roles.get,
+            users.get,
+            self._apps.get,
+            external=external.get,
+            capacity_bytes=capacity_bytes,
         )
 
     def close(self) -> None:
@@ -157,8 +175,6 @@ class DjangoDirectory:
         """Return the credential for an access key, or None if it is unknown or expired, or it, its app or its tenant
         is disabled.
         """
-        if "\0" in access_key:
-            return None  # The native API accepts any string, but PostgreSQL text cannot contain NUL.
         found = await self._credentials.get(access_key)
         return None if found is None else _unless_expired(found)
 
@@ -173,19 +189,21 @@ class DjangoDirectory:
 
     async def app(self, app_id: int) -> Principal | None:
         """Return the app with its rights, bypassing the cache. None means that it or its tenant is gone or disabled."""
-        return await self._readers.submit(load_app, app_id, self._accountless_tenant)
+        return await asyncio.shield(self._app_loader.start(str(app_id)))
 
     async def key_principal(self, access_key: str) -> Principal | None:
         """Return the principal of a usable access key, bypassing the cache."""
-        found = await self._readers.submit(_load_credential, access_key, self._key_ring, self._accountless_tenant)
+        found = await asyncio.shield(self._credential_loader.start(access_key))
         return None if found is None or _unless_expired(found) is None else found.principal
 
     async def role(self, role_id: int) -> Principal | None:
-        return await self._readers.submit(load_role, str(role_id), self._accountless_tenant)
+        return await asyncio.shield(self._role_loader.start(str(role_id)))
 
     async def bucket_by_id(self, bucket_id: int) -> BucketRecord | None:
         """Return the bucket from the database, bypassing the cache."""
-        return await self._readers.submit(_load_bucket_by_id, bucket_id)
+        return (await self._readers.submit(partial(load_buckets_by_id, prepare=self._prepare), [bucket_id])).get(
+            bucket_id
+        )
 
     def cached_bucket(self, name: str) -> BucketRecord | None:
         return self._buckets.cached(name)
@@ -196,11 +214,11 @@ class DjangoDirectory:
     async def list_buckets(
         self, tenant_id: int, *, prefix: str = "", after: str = "", limit: int = 1000
     ) -> list[BucketRecord]:
-        return await self._readers.submit(_load_buckets, tenant_id, prefix, after, limit)
+        return await self._readers.submit(list_buckets, tenant_id, prefix, after, limit)
 
     async def bucket_ids(self, tenant_id: int) -> list[int]:
         """Return the IDs of the tenant's buckets in this region."""
-        return await self._readers.submit(bucket_ids_of, tenant_id, self._regional.region)
+        return list(await self._bucket_ids.get(str(tenant_id)) or ())
 
     async def find_tenants(self, names: Collection[str]) -> Mapping[str, str]:
         return await self._readers.submit(tenants.find, names)
@@ -227,12 +245,12 @@ class DjangoDirectory:
                 origin=AuditOrigin(actor),
                 regional=self._regional,
             )
-            return _bucket_record(row)
+            return bucket_record(row)
 
         try:
             return await self._writers.submit(create)
         finally:
-            self._buckets.drop(name)
+            self._forget_bucket(name)
 
     async def delete_bucket(self, bucket: BucketRecord, *, actor: str) -> None:
         def delete() -> None:
@@ -241,7 +259,7 @@ class DjangoDirectory:
         try:
             await self._writers.submit(delete)
         finally:
-            self._buckets.drop(bucket.name)
+            self._forget_bucket(bucket.name)
 
     async def set_public_read(self, bucket: BucketRecord, *, allowed: bool, actor: str) -> BucketRecord:
         return await self._change(
@@ -262,14 +280,20 @@ class DjangoDirectory:
 
     async def _change(self, bucket: BucketRecord, service: Callable[[Bucket], Bucket]) -> BucketRecord:
         try:
-            return await self._writers.submit(lambda: _bucket_record(service(_row_of(bucket))))
+            return await self._writers.submit(lambda: bucket_record(service(_row_of(bucket))))
         finally:
-            self._buckets.drop(bucket.name)
+            self._forget_bucket(bucket.name)
 
     # Configuration documents of buckets
 
     async def document(self, bucket: BucketRecord, kind: DocumentKind) -> str | None:
-        return await self._documents.get(_document_key(bucket, kind)) if kind in bucket.documents else None
+        if kind not in bucket.documents:
+            return None
+        for loaded_kind, text in bucket.loaded_documents:
+            if loaded_kind is kind:
+                return text
+        found = await self._documents.get(f"{bucket.id}/{bucket.generation}/{kind}/{bucket.name}")
+        return None if found is None else found[1]
 
     async def read_document(self, bucket: BucketRecord, kind: DocumentKind, name: str = "") -> str | None:
         return await self._readers.submit(bucket_documents.get, bucket.id, kind, name)
@@ -312,48 +336,52 @@ class DjangoDirectory:
         """Invalidate the cache entries that a change affects, so that the next lookup reads the database."""
         match kind:
             case InvalidationKind.BUCKET:
-                self._buckets.drop(key)
+                self._forget_bucket(key)
             case InvalidationKind.CREDENTIAL:
                 self._credentials.drop(key)
             case InvalidationKind.APP:
                 self._apps.drop(key)
-                self._credentials.drop_where(lambda credential: str(credential.principal.app_id) == key)
+                self._credentials.drop_group(f"app {key}")
             case InvalidationKind.TENANT:
-                self._apps.drop_where(lambda app: str(app.tenant_id) == key)
-                self._credentials.drop_where(lambda credential: str(credential.principal.tenant_id) == key)
-                self._roles.drop_where(lambda role: str(role.tenant_id) == key)
-                self._buckets.drop_where(lambda bucket: str(bucket.tenant_id) == key)
+                self._apps.drop_group(key)
+                self._credentials.drop_group(key)
+                self._roles.drop_group(key)
+                self._buckets.drop_group(key)
             case InvalidationKind.ENCRYPTION_KEY:
-                self._encryption_keys.drop_where(lambda found: str(found.tenant_id) == key)
+                self._encryption_keys.drop_group(key)
             case InvalidationKind.TRACE:
                 pass  # Trace notifications affect no cache.
             case _:  # This includes the unknown kinds that a newer version can send during a rolling upgrade.
                 self.invalidate_all()
 
+    def _forget_bucket(self, name: str) -> None:
+        self._buckets.drop(name)
+        self._documents.drop_group(name)  # A restored bucket can repeat an ID and a generation.
+        self._bucket_ids.clear()  # The bucket may be new, and the notice does not name its tenant.
+
     def invalidate_all(self) -> None:
-        self._credentials.clear()
-        self._roles.clear()
-        self._apps.clear()
-        self._buckets.clear()
-        self._encryption_keys.clear()
+        for cache in self._notified_caches:
+            cache.clear()
 
     def on_listener_connected(self) -> None:
         """Restore the full cache lifetime once change notifications arrive, and clear entries that may be stale."""
         self.invalidate_all()
-        self._credentials.cap_age(float("inf"))
-        self._roles.cap_age(float("inf"))
-        self._apps.cap_age(float("inf"))
-        self._buckets.cap_age(float("inf"))
-        self._encryption_keys.cap_age(float("inf"))
+        for cache in self._notified_caches:
+            cache.cap_age(float("inf"))
 
     def on_listener_disconnected(self) -> None:
         """Clear the caches and shorten their lifetime, which bounds staleness while notifications may be missed."""
         self.invalidate_all()
-        self._credentials.cap_age(DISCONNECTED_TTL_SECONDS)
-        self._roles.cap_age(DISCONNECTED_TTL_SECONDS)
-        self._apps.cap_age(DISCONNECTED_TTL_SECONDS)
-        self._buckets.cap_age(DISCONNECTED_TTL_SECONDS)
-        self._encryption_keys.cap_age(DISCONNECTED_TTL_SECONDS)
+        for cache in self._notified_caches:
+            cache.cap_age(DISCONNECTED_TTL_SECONDS)
+
+
+def _tenant_group(value: Principal | BucketRecord | NamedKey) -> tuple[str]:
+    return (str(value.tenant_id),)
+
+
+def _credential_groups(credential: Credential) -> tuple[str, str]:
+    return (*_tenant_group(credential.principal), f"app {credential.principal.app_id}")
 
 
 def _unless_expired(credential: Credential) -> Credential | None:
@@ -363,46 +391,13 @@ def _unless_expired(credential: Credential) -> Credential | None:
     return credential if expires is None or time.time() < expires else None
 
 
-@read_snapshot()
-def _load_credential(access_key: str, key_ring: KeyRing, accountless_tenant: str) -> Credential | None:
-    row = (
-        CredentialRow.objects.select_related("app__tenant", "app__boundary")
-        .filter(access_key=access_key, enabled=True, app__enabled=True, app__tenant__enabled=True)
-        .first()
-    )
-    if row is None:
-        return None
-    principal = credential_principal(row, accountless_tenant=accountless_tenant)
-    return Credential(access_key, credentials.decrypt_secret(row, key_ring=key_ring), principal)
-
-
-def _visible_buckets() -> QuerySet[Bucket]:
-    rows = Bucket.objects.select_related("tenant", "region").prefetch_related(_DOCUMENT_KINDS)
-    return rows.filter(state__in=_VISIBLE)
-
-
 def load_bucket(name: str) -> BucketRecord | None:
     """Load a bucket from the database in the calling thread, bypassing the cache."""
-    row = _visible_buckets().filter(name=name).first()
-    return None if row is None else _bucket_record(row)
-
-
-def _load_bucket_by_id(bucket_id: int) -> BucketRecord | None:
-    row = _visible_buckets().filter(pk=bucket_id).first()
-    return None if row is None else _bucket_record(row)
+    return load_buckets([name]).get(name)
 
 
 def bucket_ids_of(tenant_id: int, region: str) -> list[int]:
-    return list(Bucket.objects.filter(tenant_id=tenant_id, region__name=region).values_list("id", flat=True))
-
-
-def _load_buckets(tenant_id: int, prefix: str, after: str, limit: int) -> list[BucketRecord]:
-    rows = _visible_buckets().filter(tenant_id=tenant_id)
-    if prefix:
-        rows = rows.filter(name__startswith=prefix)
-    if after:
-        rows = rows.filter(name__gt=after)
-    return [_bucket_record(row) for row in rows.order_by("name")[:limit]]
+    return load_bucket_ids([str(tenant_id)], region)[str(tenant_id)]
 
 
 def first_with_document(
@@ -413,48 +408,26 @@ def first_with_document(
     This is for background jobs. It runs in the calling thread and bypasses the cache.
     """
     documents = BucketDocument.objects.filter(
-        kind=kind, bucket_id__gte=from_id, bucket__region__name=region, bucket__state__in=_VISIBLE
+        kind=kind, bucket_id__gte=from_id, bucket__region__name=region, bucket__state__in=VISIBLE
     )
     if changed_since is not None:
         documents = documents.filter(changed_at__gte=changed_since)
     found = documents.select_related("bucket__tenant", "bucket__region").order_by("bucket_id").first()
-    return None if found is None else (_bucket_record(found.bucket), found.text)
+    return None if found is None else (bucket_record(found.bucket), found.text)
 
 
 def bucket_records_with(kind: DocumentKind, bucket_ids: Collection[int]) -> list[tuple[BucketRecord, str]]:
     """Return the given buckets that have this document, each with its text. This blocks and bypasses the cache."""
-    documents = BucketDocument.objects.filter(kind=kind, bucket_id__in=bucket_ids, bucket__state__in=_VISIBLE)
+    documents = BucketDocument.objects.filter(kind=kind, bucket_id__in=bucket_ids, bucket__state__in=VISIBLE)
     found = documents.select_related("bucket__tenant", "bucket__region")
-    return [(_bucket_record(document.bucket), document.text) for document in found]
+    return [(bucket_record(document.bucket), document.text) for document in found]
 
 
-def _bucket_record(row: Bucket) -> BucketRecord:
-    return BucketRecord(
-        id=row.pk,
-        name=row.name,
-        tenant_id=row.tenant_id,
-        tenant_name=row.tenant.name,
-        region=row.region.name,
-        created_at=row.created_at,
-        public_read=row.public_read,
-        object_lock=row.object_lock,
-        documents=frozenset(_KIND_OF[document.kind] for document in row.documents.all() if document.kind in _KIND_OF),
-        generation=row.generation,
-        quotas=quotas_of(row),
-        rates=rates_of(row.tenant),
-        profile=parse_profile(row.profile) if row.profile else None,
-        compression=None if row.compression == BucketCompression.DEFAULT else row.compression == BucketCompression.ON,
-    )
-
-
-def _document_key(bucket: BucketRecord, kind: DocumentKind) -> str:
-    """Return a document's cache key. It includes the bucket's generation, so entries never need invalidation."""
-    return f"{bucket.id}/{bucket.generation}/{kind}"
-
-
-def _load_document(key: str) -> str | None:
-    bucket_id, _, kind = key.split("/")
-    return bucket_documents.get(int(bucket_id), DocumentKind(kind))
+def _load_document(key: str) -> tuple[str, str] | None:
+    """Return the bucket's name and the text of a document that was not loaded with the bucket."""
+    bucket_id, _, kind, bucket_name = key.split("/", 3)
+    text = bucket_documents.get(int(bucket_id), DocumentKind(kind))
+    return None if text is None else (bucket_name, text)
 
 
 def _load_encryption_key(key: str, key_ring: KeyRing) -> NamedKey | None:

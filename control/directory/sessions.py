@@ -6,24 +6,20 @@ An instance belongs to one event loop. A resolved credential is cached until its
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from typing import NamedTuple
 
 from dataplane.access.sessions import SessionClaims, open_claims, session_credential
 from dataplane.contracts.identity import PrincipalKind, SessionSource
 from dataplane.contracts.principals import Credential, Principal
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidToken
-
-CAPACITY = 4_096
-"""The maximum number of sessions cached per process, which takes at most about 20 MB."""
+from dataplane.runtime.sized_cache import SizedCache
 
 
-class _CachedSession:
-    __slots__ = ("behind", "claims", "credential")
-
-    def __init__(self, claims: SessionClaims) -> None:
-        self.claims = claims
-        self.behind: Principal | None = None
-        self.credential: Credential | None = None
+class _CachedSession(NamedTuple):
+    claims: SessionClaims
+    parent: Principal
+    credential: Credential
 
 
 class SessionResolver:
@@ -36,6 +32,7 @@ class SessionResolver:
         app: Callable[[str], Awaitable[Principal | None]],
         *,
         external: Callable[[str], Awaitable[str | None]],
+        capacity_bytes: int,
     ) -> None:
         """Create the resolver.
 
@@ -48,7 +45,7 @@ class SessionResolver:
         self._credential = credential
         self._role = role
         self._app = app
-        self._cache: dict[str, _CachedSession] = {}
+        self._cache: SizedCache[_CachedSession] = SizedCache(capacity_bytes)
 
     async def find(self, access_key: str, token: str) -> Credential | None:
         """Return the credential for a session token, or None if its parent, source or console user has lost access.
@@ -56,19 +53,15 @@ class SessionResolver:
         Raises `InvalidToken`.
         """
         cached = self._cache.get(token)
-        if cached is None:
-            cached = _CachedSession(open_claims(self._key_ring, token))
-            if len(self._cache) >= CAPACITY:
-                self._cache.clear()
-            self._cache[token] = cached
-        claims = cached.claims
+        claims = open_claims(self._key_ring, token) if cached is None else cached.claims
         if claims.access_key != access_key:
             raise InvalidToken("it belongs to another access key")
         parent = await self._parent_principal(claims)
         if parent is None:
             return None
-        if cached.behind is not parent or cached.credential is None:
-            cached.behind, cached.credential = parent, session_credential(claims, parent)
+        if cached is None or cached.parent is not parent:
+            cached = _CachedSession(claims, parent, session_credential(claims, parent))
+            self._cache.put(token, cached)
         return cached.credential
 
     async def has_access(self, source: SessionSource) -> bool:

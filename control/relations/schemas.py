@@ -21,11 +21,9 @@ from dataplane.relations.relationship import WILDCARD_ID
 from dataplane.relations.schema import EMPTY, AllowedSubject, Schema
 from dataplane.relations.schema_parser import parse_schema
 from dataplane.relations.schema_validation import check_schema
+from dataplane.runtime.sized_cache import SizedCache
 
-CACHE_CAPACITY: Final = 1_000
-"""The maximum number of parsed schemas cached per process."""
-
-_cache: dict[int, tuple[datetime | None, Schema]] = {}
+_cache: Final[SizedCache[tuple[datetime | None, Schema]]] = SizedCache(16 << 20)
 
 
 def read(tenant_id: int) -> str:
@@ -44,9 +42,7 @@ def cached(tenant_id: int) -> tuple[datetime | None, Schema]:
 def reload(tenant_id: int) -> tuple[datetime | None, Schema]:
     row = RelationSchema.objects.filter(tenant_id=tenant_id).first()
     found = (row.changed_at, parse_schema(row.text)) if row else (None, EMPTY)
-    if len(_cache) >= CACHE_CAPACITY:
-        _cache.clear()
-    _cache[tenant_id] = found
+    _cache.put(tenant_id, found)
     return found
 
 
@@ -93,7 +89,7 @@ def write(tenant: Tenant, text: str, *, origin: AuditOrigin, overwrite: bool = T
             after={"definitions": sorted(schema.definitions)},
         )
         change_log.record(tenant.pk, of_schema=True)
-    _cache.pop(tenant.pk, None)
+    _cache.remove(tenant.pk)
     return schema
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from types import MappingProxyType
 
@@ -81,6 +81,8 @@ class BucketRecord:
     """The erasure profile to use while enough stores are available, or None to choose by the number of stores."""
     compression: bool | None = None
     """Whether to compress new objects, or None to follow the node's options."""
+    loaded_documents: tuple[tuple[DocumentKind, str], ...] = field(default=(), compare=False, repr=False)
+    """The documents that were loaded with the record, which need not be all. Use `Directory.document`."""
 
 
 @dataclass(frozen=True, slots=True)

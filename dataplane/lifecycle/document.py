@@ -9,7 +9,6 @@ import json
 from collections.abc import Sequence
 from dataclasses import asdict
 from datetime import datetime
-from functools import lru_cache
 from typing import Any
 
 from dataplane.lifecycle.rules import (
@@ -20,6 +19,7 @@ from dataplane.lifecycle.rules import (
     RuleFilter,
     Transition,
 )
+from dataplane.runtime.parsed_documents import cached_parser
 
 
 class UnreadableRulesError(Exception):
@@ -38,7 +38,7 @@ def _drop_none(value: Any) -> Any:
 
 
 # The cache covers the buckets that a worker serves at a time. A thousand rules take about 1 MB.
-@lru_cache(maxsize=64)
+@cached_parser
 def read_configuration(text: str) -> LifecycleConfig:
     """Parse stored lifecycle rules.
 

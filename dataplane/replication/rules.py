@@ -9,11 +9,11 @@ import json
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime
-from functools import lru_cache
 from typing import Any, Final
 
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.lifecycle.rules import RuleFilter
+from dataplane.runtime.parsed_documents import cached_parser
 
 REPLICA_OF: Final = "x-anvil-replica-of"
 """The header in which a cluster sends the id of the version that it replicates to another cluster."""
@@ -141,7 +141,7 @@ def write_replication(replication: ReplicationConfig) -> str:
     return json.dumps(stored, default=datetime.isoformat, ensure_ascii=False)
 
 
-@lru_cache(maxsize=64)
+@cached_parser
 def read_replication(text: str) -> ReplicationConfig | None:
     """Parse stored replication rules. Return None for the XML that version 0.1.0 stored but never applied."""
     if text.startswith("<"):

@@ -23,6 +23,7 @@ from dataplane.contracts.identity import Entitlements
 from dataplane.errors import MalformedPolicy
 from dataplane.metadata.listings.key_ranges import NO_KEYS, KeyRanges, union
 from dataplane.ports import Directory
+from dataplane.runtime.parsed_documents import PARSED_DOCUMENTS
 from s3gateway.authorization.condition_values import NO_EXTRA_VALUES, ConditionValues, ExtraValues
 from s3gateway.http.client_address import origin_of
 from s3gateway.settings import GatewaySettings
@@ -33,10 +34,6 @@ if TYPE_CHECKING:
 logger = logging.getLogger("s3gateway.authorization.policies")
 
 _KINDS: Final = frozenset((DocumentKind.POLICY, DocumentKind.ACL, DocumentKind.PUBLIC_ACCESS_BLOCK))
-_policies: dict[tuple[str, str], Policy] = {}
-"""The cache of parsed policies, keyed by bucket name and policy text."""
-_POLICIES_LIMIT: Final = 128
-"""The maximum number of cached policies, each of which takes up to about 300 KB."""
 _SHORT_POLICY: Final = 2048
 
 
@@ -50,16 +47,15 @@ async def read_policy(text: str, bucket: str) -> Policy:
 
     A policy that this version cannot parse denies everything, because it may contain unknown Deny statements.
     """
-    policy = _policies.get((bucket, text))
+    key = (read_policy, bucket, text)
+    policy: Policy | None = PARSED_DOCUMENTS.get(key)
     if policy is None:
         try:
             policy = await parse_policy_async(text, bucket, accountless=True)
         except MalformedPolicy as error:
             logger.error("The policy of the bucket %r cannot be read, so it denies everything: %s", bucket, error)
             policy = DENY_ALL
-        if len(_policies) >= _POLICIES_LIMIT:
-            _policies.clear()
-        _policies[bucket, text] = policy
+        PARSED_DOCUMENTS.put(key, policy)
     return policy
 
 

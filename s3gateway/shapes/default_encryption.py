@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from functools import lru_cache
 from typing import Final
 
+from dataplane.runtime.parsed_documents import cached_parser
 from s3gateway.http.errors import invalid_argument
 from s3gateway.xml.reader import Element, parse
 from s3gateway.xml.writer import XmlWriter
@@ -75,7 +75,7 @@ def default_encryption_document(default: DefaultEncryption) -> bytes:
     return xml.document()
 
 
-@lru_cache(maxsize=256)
+@cached_parser
 def read_default_encryption(text: str) -> DefaultEncryption:
     """Parse and cache a stored encryption configuration."""
     return parse_default_encryption(parse(text.encode()))

@@ -8,7 +8,6 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from dataclasses import dataclass
-from functools import lru_cache
 from typing import Final
 
 from dataplane.access.decide import decide_resource
@@ -18,6 +17,7 @@ from dataplane.access.policy.patterns import ConditionLookup
 from dataplane.access.policy.principals import caller_arn
 from dataplane.contracts.principals import Principal
 from dataplane.errors import AccessDenied, InvalidArgument, MalformedPolicy, NoSuchResource
+from dataplane.runtime.parsed_documents import cached_parser
 from dataplane.search.vectors.store import VectorStore
 from dataplane.search.vectors.values import VectorBucket, VectorIndex
 from dataplane.usage.quotas import QuotaReservation
@@ -119,7 +119,7 @@ class VectorCall:
         return bucket, index or ""
 
 
-@lru_cache(maxsize=256)
+@cached_parser
 def read_vector_policy(policy: str) -> Policy:
     """Parse a stored vector bucket policy. A policy that this release cannot parse denies everything."""
     try:

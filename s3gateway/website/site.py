@@ -6,11 +6,11 @@ The caller supplies the function that authorizes and reads objects.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from functools import lru_cache
 from html import escape
 from http import HTTPStatus
 from typing import Final
 
+from dataplane.runtime.parsed_documents import cached_parser
 from s3gateway.http.client_address import client_scheme
 from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request
@@ -30,7 +30,7 @@ _CONDITIONAL_HEADERS: Final = frozenset(
 )
 
 
-@lru_cache(maxsize=256)
+@cached_parser
 def read_website(text: str) -> Website:
     return parse_website(parse(text.encode()))
 

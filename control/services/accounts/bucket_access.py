@@ -9,24 +9,20 @@ import enum
 import hashlib
 import re
 import secrets
-from collections.abc import Iterator
 from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Any, Final
 
 from django.db import transaction
-from django.db.models import Q, QuerySet
+from django.db.models import QuerySet
 from django.utils import timezone
 
-from control.models import AccessLevel, AdminUser, App, Bucket, BucketAccess, BucketPhase, Role, Tenant
+from control.models import AccessLevel, AdminUser, Bucket, BucketAccess, BucketPhase, Role, Tenant
 from control.services import audit
 from control.services.accounts import admin_users
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.lookup import get_app
 from control.services.origin import AuditOrigin
-from control.sign_in_config import LDAP_ISSUER
-from dataplane.access import actions
-from dataplane.contracts.principals import Grant
 from dataplane.errors import AccessDenied, InvalidArgument, NoSuchBucket, NoSuchResource, QuotaExceeded
 
 ENTRIES_PER_RECIPIENT_LIMIT: Final = 250
@@ -141,37 +137,6 @@ def describe(entry: BucketAccess) -> dict[str, Any]:
         "expires_at": entry.invitation_expires_at,
         "created_at": entry.created_at,
     }
-
-
-def entries_of(app: App) -> QuerySet[BucketAccess]:
-    """Return an app's own entries and those of the provider groups of its member."""
-    groups = list(_group_names(app))
-    return BucketAccess.objects.filter(Q(app=app) | Q(provider_group__in=groups), bucket__tenant_id=app.tenant_id)
-
-
-def grants_of(app: App) -> Iterator[Grant]:
-    """Yield the grants that an app has through access entries."""
-    for bucket, folder, level in entries_of(app).values_list("bucket__name", "folder", "level"):
-        objects = f"{bucket}/{folder}*"
-        yield Grant(actions.OBJECT_LIST, objects) if folder else Grant(actions.BUCKET_LIST, bucket)
-        yield Grant(actions.OBJECT_READ, objects)
-        if level == AccessLevel.READ_WRITE:
-            yield Grant(actions.OBJECT_WRITE, objects)
-            yield Grant(actions.OBJECT_DELETE, objects)
-
-
-def _group_names(app: App) -> Iterator[str]:
-    """Yield the names under which entries apply to the groups of the app's member. LDAP names are case-insensitive."""
-    members = app.console_users.filter(role=Role.MEMBER, is_active=True)
-    for issuer, groups in members.values_list("issuer", "provider_groups"):
-        if issuer == LDAP_ISSUER and groups:
-            # PostgreSQL's lower() depends on the database's locale, so the names are compared here.
-            lowercase = {group.lower() for group in groups}
-            rows = BucketAccess.objects.filter(bucket__tenant_id=app.tenant_id).exclude(provider_group="")
-            names = rows.order_by().values_list("provider_group", flat=True).distinct()
-            yield from (name for name in names if name.lower() in lowercase)
-        else:
-            yield from groups or ()
 
 
 def normalize_folder(text: str) -> str:

@@ -10,6 +10,8 @@ import enum
 from collections.abc import Mapping
 from typing import Final
 
+from dataplane.runtime.sized_cache import register_constants
+
 PREFIX: Final = "s3:"
 
 
@@ -233,3 +235,6 @@ def actions_for_key(key: str) -> frozenset[str] | None:
     if (name in TAG_SUFFIXED_KEYS) != bool(slash and tag):
         return None
     return CONDITION_KEYS.get(name)
+
+
+register_constants(*CONDITION_KEYS.values())

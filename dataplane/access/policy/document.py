@@ -11,6 +11,7 @@ from dataplane.access.policy.conditions import Effect, PolicyCondition
 from dataplane.access.policy.patterns import ConditionLookup, PolicyPattern
 from dataplane.access.policy.principals import NOBODY, PrincipalSet
 from dataplane.contracts.principals import Principal
+from dataplane.runtime.sized_cache import SharedPart
 
 ARN_PREFIX: Final = "arn:aws:s3:::"
 
@@ -39,7 +40,7 @@ class PolicyRequest:
 
 
 @dataclass(frozen=True, slots=True)
-class PolicyStatement:
+class PolicyStatement(SharedPart):
     effect: Effect
     principals: PrincipalSet
     not_principals: bool

@@ -13,7 +13,6 @@ import logging
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
-from functools import lru_cache
 from typing import Any, Final
 
 from dataplane.access.policy.conditions import Effect, PolicyCondition, parse_condition
@@ -26,6 +25,7 @@ from dataplane.access.policy.scope import KeyScope, scope_of_policy
 from dataplane.contracts.identity import IdentityPolicyResult
 from dataplane.errors import MalformedPolicy
 from dataplane.metadata.listings.key_ranges import KeyRanges
+from dataplane.runtime.parsed_documents import cached_parser
 
 logger = logging.getLogger("dataplane.access.policy.identity")
 
@@ -140,7 +140,7 @@ def parse_trust_policy(text: str, *, accountless: bool = False, stored: bool = F
     return Policy(statements, is_public=False)
 
 
-@lru_cache(maxsize=1024)
+@cached_parser
 def read_stored_policy(text: str) -> Policy:
     """Parse a stored identity policy. If this release cannot parse it, return a policy that denies everything."""
     try:
@@ -150,7 +150,7 @@ def read_stored_policy(text: str) -> Policy:
         return DENY_ALL
 
 
-@lru_cache(maxsize=256)
+@cached_parser
 def read_stored_trust(text: str, *, accountless: bool) -> Policy:
     """Return a role's stored trust policy. Raises `MalformedPolicy`."""
     return warn_unsupported_keys(parse_trust_policy(text, accountless=accountless, stored=True), trust=True)

@@ -11,6 +11,7 @@ from typing import Any, Final
 from dataplane.contracts.identity import PrincipalKind
 from dataplane.contracts.principals import Principal
 from dataplane.errors import MalformedPolicy
+from dataplane.runtime.sized_cache import register_constants
 
 _NAME: Final = r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}"
 _WORD: Final = r"[\w+=,.@-]{1,128}"
@@ -134,6 +135,8 @@ def parse_principals(given: Any, *, federated: bool = False) -> PrincipalSet:
 
     `federated` also allows OpenID Connect providers. Raises `MalformedPolicy`.
     """
+    if given in ("*", {"AWS": "*"}, {"AWS": ["*"]}):
+        return EVERYONE
     everyone = False
     tenants: set[str] = set()
     named: set[str] = set()
@@ -160,8 +163,6 @@ def parse_principals(given: Any, *, federated: bool = False) -> PrincipalSet:
 
 
 def _entries(given: Any) -> Iterator[tuple[str, str]]:
-    if given == "*":
-        given = {"AWS": "*"}
     if not isinstance(given, dict) or not given:
         raise _invalid()
     for kind, names in given.items():
@@ -174,3 +175,6 @@ def _entries(given: Any) -> Iterator[tuple[str, str]]:
 
 def _invalid() -> MalformedPolicy:
     return MalformedPolicy("Invalid principal in policy")
+
+
+register_constants(NOBODY, EVERYONE)

@@ -9,11 +9,11 @@ import enum
 import json
 from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
-from functools import lru_cache
 from typing import Final
 
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.log_lines import LogDestination
+from dataplane.runtime.parsed_documents import cached_parser
 from s3gateway.routing.addressing import RESERVED_PREFIX
 from s3gateway.settings import MAX_KEY_BYTES
 
@@ -93,7 +93,7 @@ def write_rule(rule: LoggingRule) -> str:
     return json.dumps(asdict(rule), ensure_ascii=False)
 
 
-@lru_cache(maxsize=256)
+@cached_parser
 def read_rule(text: str) -> LoggingRule:
     """Parse a stored rule. Raises `ValueError` or `TypeError` if it uses features of a newer version."""
     raw = json.loads(text)

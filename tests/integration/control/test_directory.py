@@ -301,11 +301,11 @@ async def test_a_database_that_is_away_is_a_domain_error(directory: DjangoDirect
 async def test_many_questions_at_once_share_few_connections_and_too_many_are_refused(
     directory: DjangoDirectory, issued: IssuedCredential
 ) -> None:
-    questions = [directory.bucket(f"unknown-{number}") for number in range(600)]
+    questions = [directory.bucket(f"unknown-{number}") for number in range(4100)]
     answers = await asyncio.gather(*questions, return_exceptions=True)
     refused = [answer for answer in answers if isinstance(answer, Overloaded)]
-    assert len(refused) == 600 - 512
-    assert answers.count(None) == 512
+    assert len(refused) == 4100 - 4096
+    assert answers.count(None) == 4096
     assert await directory.credential(issued.access_key) is not None
 
 

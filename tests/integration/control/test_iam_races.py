@@ -10,8 +10,7 @@ from typing import Any
 
 import pytest
 
-from control.directory.identities import load_app, load_role
-from control.directory.lookups import _load_credential
+from control.directory.identities import load_apps, load_credentials, load_roles
 from control.iam.call import IamConfig
 from control.iam.dispatcher import DjangoAccounts
 from control.iam.issuers import IssuerKeys
@@ -40,7 +39,7 @@ def iam(tenant: Tenant, key_ring: KeyRing, origin: AuditOrigin) -> Iterator[Iam]
     caller = users.create(tenant.pk, "manager", path="/", tags={}, boundary=None, origin=origin)
     policy = document(allow("iam:*"), allow("iam:*", resource="arn:aws:iam::acme:user/admins/*", Effect="Deny"))
     identity_policies.put_inline(caller, "manage", policy, origin=origin)
-    principal = load_app(caller.pk, "")
+    principal = load_apps([str(caller.pk)], "")[str(caller.pk)]
 
     def call(action: str, **parameters: str) -> Any:
         request = AccountCall("iam", {"Action": action, **parameters}, principal, lambda _: None, time.time(), "test")
@@ -120,9 +119,9 @@ def test_a_principal_never_gets_an_allow_without_the_deny_that_preceded_it(
     iam("CreateRole", RoleName="deploy", AssumeRolePolicyDocument=OLD_TRUST)
     owner = IamRole.objects.get() if kind == "role" else issued.credential.app
     load = {
-        "access key": lambda: _load_credential(issued.access_key, key_ring, "").principal,
-        "app": lambda: load_app(owner.pk, ""),
-        "role": lambda: load_role(str(owner.pk), ""),
+        "access key": lambda: load_credentials([issued.access_key], key_ring, "")[issued.access_key].principal,
+        "app": lambda: load_apps([str(owner.pk)], "")[str(owner.pk)],
+        "role": lambda: load_roles([str(owner.pk)], "")[str(owner.pk)],
     }[kind]
 
     def add_policies() -> None:

@@ -31,6 +31,7 @@ from control.models import (
     Tenant,
 )
 from control.services.accounts import admin_users, apps, bucket_access, credentials, external_users, grants, tenants
+from control.services.accounts.app_entries import entries_of
 from control.services.accounts.bucket_access import GivenAccess, RecipientKind
 from control.services.accounts.credentials import IssuedCredential
 from control.services.accounts.external_users import ExternalPerson
@@ -199,7 +200,7 @@ def test_group_access_follows_the_last_sign_in() -> None:
     assert client.get(CREDENTIALS).status_code == 302
     moved = member(tenant="theirs")
     assert moved.app is not None
-    assert list(bucket_access.grants_of(moved.app)) == []
+    assert entries_of(moved.app) == []
     assert not App.objects.get(pk=ann.app_id or 0).enabled
     admin_users.update(ann, is_active=False, origin=ORIGIN)
     with pytest.raises(AccessDenied, match="disabled"):

@@ -159,9 +159,9 @@ def test_a_schema_keeps_a_place_for_every_relationship(acme: Tenant, origin: Aud
 def test_another_process_changed_the_schema(acme: Tenant, origin: AuditOrigin) -> None:
     write(acme, UpdateKind.TOUCH, "folder:a#reader@user:ann")
     assert allowed(acme, "folder:a#view@user:ann") is True
-    known = dict(schemas._cache)
+    known = schemas.cached(acme.pk)
     schemas.write(acme, SCHEMA.replace("permission view", "permission look = nil permission view"), origin=origin)
-    schemas._cache.update(known)  # as that process still knows it
+    schemas._cache.put(acme.pk, known)  # as that process still knows it
     assert allowed(acme, "folder:a#view@user:ann") is True
     assert allowed(acme, "folder:a#look@user:ann") is False
 
@@ -169,9 +169,9 @@ def test_another_process_changed_the_schema(acme: Tenant, origin: AuditOrigin) -
 def test_a_process_that_asked_too_early_learns_of_the_schema(tenant: Tenant, origin: AuditOrigin) -> None:
     with pytest.raises(NotDefined):
         allowed(tenant, "folder:a#view@user:ann")
-    known = dict(schemas._cache)
+    known = schemas.cached(tenant.pk)
     schemas.write(tenant, SCHEMA, origin=origin)
-    schemas._cache.update(known)  # as that process still knows it
+    schemas._cache.put(tenant.pk, known)  # as that process still knows it
     assert allowed(tenant, "folder:a#view@user:ann") is False
 
 

@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from control.directory.lookup_cache import LookupCache
-from dataplane.errors import Overloaded
+from dataplane.runtime.sized_cache import SizedCache
 
 
 class Source:
@@ -45,10 +45,10 @@ def cache(source: Source, clock: Clock) -> LookupCache[str]:
     return LookupCache(
         "things",
         source.start,
-        capacity=3,
+        memory=SizedCache(350_000),
         ttl_seconds=100.0,
         negative_ttl_seconds=5.0,
-        lookups_limit=4,
+        groups_of=lambda value: (value[:3],),
         clock=clock,
     )
 
@@ -81,7 +81,6 @@ async def test_a_negative_answer_is_kept_for_its_own_shorter_time(
     assert source.started == ["a"]
     clock.now_seconds += 0.1
     assert await fill(cache, source, "a", "now it is there") == "now it is there"
-    assert len(cache) == 1
 
 
 async def test_callers_of_one_key_share_a_lookup(cache: LookupCache[str], source: Source) -> None:
@@ -108,7 +107,6 @@ async def test_a_failure_reaches_all_who_wait_and_is_not_kept(cache: LookupCache
     source.futures["a"].set_exception(OSError("away"))
     results = await asyncio.gather(*waiters, return_exceptions=True)
     assert [str(result) for result in results] == ["away", "away"]
-    assert len(cache) == 0
     assert await fill(cache, source, "a", "one") == "one"
 
 
@@ -138,41 +136,30 @@ async def test_dropping_many_outdates_all_lookups_under_way(
     if everything:
         cache.clear()
     else:
-        cache.drop_where(lambda value: False)
+        cache.drop_group("other")
     source.futures["a"].set_result("old")
     assert await waiter == "old"
     assert cache.cached("a") is None
 
 
-async def test_drop_where_takes_what_matches_and_every_negative_answer(cache: LookupCache[str], source: Source) -> None:
+async def test_drop_group_takes_what_matches_and_every_negative_answer(cache: LookupCache[str], source: Source) -> None:
     await fill(cache, source, "a", "red")
     await fill(cache, source, "b", "blue")
     await fill(cache, source, "c", None)
-    cache.drop_where(lambda value: value == "red")
+    cache.drop_group("red")
     assert (cache.cached("a"), cache.cached("b")) == (None, "blue")
     assert await fill(cache, source, "c", "there after all") == "there after all"
 
 
-async def test_the_oldest_answers_go_first_and_unknown_keys_push_out_no_known_one(
+async def test_the_least_recently_used_value_goes_first_and_unknown_keys_evict_none(
     cache: LookupCache[str], source: Source
 ) -> None:
-    for key in ("a", "b", "c", "d"):
-        await fill(cache, source, key, key.upper())
+    for key in "abcd":
+        await fill(cache, source, key, key * 100_000)
+        cache.cached("a")
     for number in range(10):
-        await fill(cache, source, f"unknown {number}", None)
-    assert [cache.cached(key) for key in ("a", "b", "c", "d")] == [None, "B", "C", "D"]
-    assert len(cache) == 6
-
-
-async def test_too_many_lookups_at_once_are_refused(cache: LookupCache[str], source: Source) -> None:
-    waiters = [asyncio.ensure_future(cache.get(f"key {number}")) for number in range(4)]
-    await asyncio.sleep(0)
-    with pytest.raises(Overloaded, match="things"):
-        await cache.get("one more")
-    for future in source.futures.values():
-        future.set_result("x")
-    await asyncio.gather(*waiters)
-    assert await fill(cache, source, "one more", "x") == "x"
+        await fill(cache, source, str(number) * 100_000, None)
+    assert [key for key in "abcd" if cache.cached(key)] == ["a", "c", "d"]
 
 
 async def test_an_age_cap_shortens_both_limits_and_is_taken_back(

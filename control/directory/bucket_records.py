@@ -1,0 +1,100 @@
+"""Loads buckets as the data plane's records. One statement reads a bucket with its tenant and its documents."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from types import SimpleNamespace
+from typing import Any, Final
+
+from django.db.models import Prefetch
+
+from control.directory.keyed_query import KeyedQuery
+from control.models import Bucket, BucketDocument, BucketPhase
+from control.models.bucket import BucketCompression
+from control.services.accounts.limits import QUOTA_FIELDS, RATE_FIELDS, quotas_of, rates_of
+from dataplane.contracts.buckets import BucketRecord, DocumentKind
+from dataplane.erasure.profile import parse_profile
+
+VISIBLE: Final = (BucketPhase.READY, BucketPhase.DELETING)
+MAX_LOADED_DOCUMENT_BYTES: Final = 20 << 10
+"""A larger document is loaded separately when it is needed, which bounds the memory of a batch of buckets."""
+
+_KIND_OF: Final = {kind.value: kind for kind in DocumentKind}
+_SELECT: Final = f"""
+    SELECT bucket.id, bucket.name, bucket.tenant_id, bucket.created_at, bucket.public_read, bucket.object_lock,
+        bucket.generation, bucket.quota_bytes, bucket.quota_objects, bucket.profile, bucket.compression,
+        (SELECT name FROM control_region WHERE id = bucket.region_id) AS region,
+        (SELECT to_json(tenant) FROM (
+            SELECT name, {", ".join((*QUOTA_FIELDS, *RATE_FIELDS))} FROM control_tenant WHERE id = bucket.tenant_id
+        ) AS tenant) AS tenant,
+        (SELECT json_object_agg(kind, text) FROM (
+            SELECT kind, min(text) FILTER (WHERE name = '' AND octet_length(text) <= {MAX_LOADED_DOCUMENT_BYTES})
+            FROM control_bucketdocument WHERE bucket_id = bucket.id GROUP BY kind
+        ) AS document (kind, text)) AS documents
+    FROM control_bucket AS bucket WHERE state IN ({", ".join(repr(phase.value) for phase in VISIBLE)})
+"""
+_BY_NAME: Final = KeyedQuery("buckets", f"{_SELECT} AND bucket.name = wanted.key")
+_BY_ID: Final = KeyedQuery("buckets_by_id", f"{_SELECT} AND bucket.id = wanted.key::bigint")
+_IDS_BY_REGION: Final = KeyedQuery(
+    "bucket_ids",
+    """
+    SELECT json_object_agg((SELECT name FROM control_region WHERE id = region_id), ids) AS regions FROM (
+        SELECT region_id, array_agg(id) AS ids FROM control_bucket WHERE tenant_id = wanted.key::bigint GROUP BY 1
+    ) AS buckets
+    """,
+)
+
+
+def load_buckets(names: Sequence[str], *, prepare: bool = False) -> dict[str, BucketRecord]:
+    return {name: _loaded_record(row) for name, row in _BY_NAME.rows(names, prepare=prepare).items()}
+
+
+def load_buckets_by_id(ids: Collection[int], *, prepare: bool = False) -> dict[int, BucketRecord]:
+    return {row.id: _loaded_record(row) for row in _BY_ID.rows(list(map(str, ids)), prepare=prepare).values()}
+
+
+def load_bucket_ids(tenant_ids: Sequence[str], region: str, *, prepare: bool = False) -> dict[str, list[int]]:
+    """Return the IDs of each tenant's buckets in the region."""
+    rows = _IDS_BY_REGION.rows(tenant_ids, prepare=prepare)
+    return {tenant_id: (row.regions or {}).get(region, []) for tenant_id, row in rows.items()}
+
+
+def list_buckets(tenant_id: int, prefix: str, after: str, limit: int) -> list[BucketRecord]:
+    kinds = Prefetch("documents", BucketDocument.objects.only("bucket_id", "kind"))
+    rows = Bucket.objects.filter(tenant_id=tenant_id, state__in=VISIBLE).select_related("tenant", "region")
+    if prefix:
+        rows = rows.filter(name__startswith=prefix)
+    if after:
+        rows = rows.filter(name__gt=after)
+    return [bucket_record(row) for row in rows.prefetch_related(kinds).order_by("name")[:limit]]
+
+
+def bucket_record(row: Bucket) -> BucketRecord:
+    """Convert a model instance. The record names its documents, but does not contain them."""
+    return _record(row, row.region.name, {document.kind: None for document in row.documents.all()})
+
+
+def _loaded_record(row: Any) -> BucketRecord:
+    row.tenant = SimpleNamespace(**row.tenant)
+    return _record(row, row.region, row.documents or {})
+
+
+def _record(row: Bucket, region: str, documents: Mapping[str, str | None]) -> BucketRecord:
+    known = {_KIND_OF[kind]: text for kind, text in documents.items() if kind in _KIND_OF}
+    return BucketRecord(
+        id=row.id,
+        name=row.name,
+        tenant_id=row.tenant_id,
+        tenant_name=row.tenant.name,
+        region=region,
+        created_at=row.created_at,
+        public_read=row.public_read,
+        object_lock=row.object_lock,
+        documents=frozenset(known),
+        generation=row.generation,
+        quotas=quotas_of(row),
+        rates=rates_of(row.tenant),
+        profile=parse_profile(row.profile) if row.profile else None,
+        compression=None if row.compression == BucketCompression.DEFAULT else row.compression == BucketCompression.ON,
+        loaded_documents=tuple((kind, text) for kind, text in known.items() if text is not None),
+    )
