@@ -182,6 +182,7 @@ nav:
       - reference/s3-compatibility.md
       - reference/minio-differences.md
       - reference/minio-import.md
+      - reference/minio-volumes.md
       - reference/iam.md
       - reference/errors.md
       - reference/limits.md

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -24,6 +24,8 @@ class ErasureSet(NamedTuple):
     """The paths of the drives that are present."""
     healing: frozenset[str]
     """The new drives that MinIO has not finished filling."""
+    positions: Mapping[str, int]
+    """The position of each present drive in the set."""
 
 
 class _Format(NamedTuple):
@@ -102,7 +104,8 @@ def _read_format(path: Path) -> _Format:
 
 
 def _erasure_set(ids: Sequence[str], paths: dict[str, Path], problems: Sequence[str]) -> ErasureSet:
-    drives = [str(paths[each]) for each in dict.fromkeys(ids) if each in paths]
+    positions = {str(paths[each]): position for position, each in enumerate(ids) if each in paths}
+    drives = list(positions)
     healing = frozenset(filter(_is_healing, drives))
     if 2 * (len(drives) - len(healing)) < len(ids):
         raise FatalError(
@@ -111,7 +114,7 @@ def _erasure_set(ids: Sequence[str], paths: dict[str, Path], problems: Sequence[
             + "".join(f"; {problem}" for problem in problems)
             + "".join(f"; let MinIO finish healing {drive}" for drive in sorted(healing))
         )
-    return ErasureSet(len(ids), drives, healing)
+    return ErasureSet(len(ids), drives, healing, positions)
 
 
 def _is_healing(drive: str) -> bool:

@@ -117,11 +117,12 @@ def _look_up_in(erasure_set: ErasureSet, path: str, found: _Lookup) -> None:
             continue
         if drive not in erasure_set.healing:
             answering.add(f"{drive}/{path}")
-        for stored, shard, inline in entries:
+        for entry in entries:
+            stored, shard = entry.version, entry.shard_at(erasure_set.positions[drive])
             found.data_directories.add(stored.data_directory)
             if "free-version" not in stored.internal:  # That only reminds MinIO to delete data from a tier.
                 is_inline = stored.internal.get("inline-data") == b"true"
-                place = ShardPlace(shard, f"{drive}/{path}", stored.data_directory, inline, is_inline)
+                place = ShardPlace(shard, f"{drive}/{path}", stored.data_directory, entry.inline, is_inline)
                 votes.setdefault(stored.id, []).append(DriveVote(stored, place))
     size = erasure_set.size
     if problems and not votes and 2 * len(answering) <= size:

@@ -89,6 +89,15 @@ class DriveEntry(NamedTuple):
     shard: int = 0
     inline: tuple[int, int] | None = None
     """The offset and length of the shard, if it is inside `xl.meta`."""
+    distribution: tuple[int, ...] = ()
+    """The number of the shard for each position in the erasure set."""
+
+    def shard_at(self, position: int) -> int:
+        """Return the number of the shard, given the drive's position in its set.
+
+        When MinIO copies an object onto itself, it overwrites the recorded number with that position.
+        """
+        return self.distribution[position] if self.distribution and self.shard == position else self.shard
 
 
 def parse_xl_meta(file: BinaryIO) -> list[DriveEntry]:
@@ -118,7 +127,7 @@ def parse_xl_json(data: bytes) -> DriveEntry:
         modified = (datetime.fromisoformat(fields["stat"]["modTime"]) - _EPOCH) // timedelta.resolution * 1000
         parts = _parts(_json_parts(fields), fields["stat"]["size"])
         version = StoredVersion(NULL_ID, modified, False, *_split(fields.get("meta")), parts, coding, is_legacy=True)
-        return _coded_entry(version, erasure["index"])
+        return _coded_entry(version, erasure["index"], erasure.get("distribution"))
 
 
 def parse_fs_json(data: bytes, size: int, modified: int) -> StoredVersion:
@@ -194,7 +203,7 @@ def _entry(record: Any, inline: Mapping[str, tuple[int, int]]) -> DriveEntry:
     coding = Coding(fields["EcM"], fields["EcN"], fields["EcBSize"], fields["CSumAlgo"] == 1)
     directory = str(UUID(bytes=fields["DDir"]))
     version = StoredVersion(version_id, modified, False, *metadata, _parts(listed, fields["Size"]), coding, directory)
-    return _coded_entry(version, fields["EcIndex"], inline.get(version_id) or inline.get(directory))
+    return _coded_entry(version, fields["EcIndex"], fields["EcDist"], inline.get(version_id) or inline.get(directory))
 
 
 def _legacy_entry(fields: Any) -> DriveEntry:
@@ -208,16 +217,20 @@ def _legacy_entry(fields: Any) -> DriveEntry:
     directory = "legacy" if fields.get("DataDir") else ""
     parts = _parts(listed, fields["Stat"]["Size"])
     version = StoredVersion(NULL_ID, modified, False, *_split(fields["Meta"]), parts, coding, directory, is_legacy=True)
-    return _coded_entry(version, erasure["Index"])
+    return _coded_entry(version, erasure["Index"], erasure.get("Distribution"))
 
 
-def _coded_entry(version: StoredVersion, index: int, inline: tuple[int, int] | None = None) -> DriveEntry:
+def _coded_entry(
+    version: StoredVersion, index: int, distribution: Iterable[int] | None, inline: tuple[int, int] | None = None
+) -> DriveEntry:
     assert version.coding is not None
     data_shards, parity_shards, block_bytes, _ = version.coding
     require(all(type(number) is int for number in (data_shards, parity_shards, block_bytes, index)))
     require(data_shards > 0 and parity_shards >= 0 and 0 < index <= data_shards + parity_shards <= _MAX_SHARDS)
     require(0 < block_bytes <= _MAX_BLOCK_BYTES)
-    return DriveEntry(version, index - 1, inline)
+    shards = tuple(int(number) - 1 for number in distribution or ())
+    require(not shards or sorted(shards) == list(range(data_shards + parity_shards)))
+    return DriveEntry(version, index - 1, inline, shards)
 
 
 def _json_parts(fields: Any) -> Iterator[tuple[Any, ...]]:

@@ -15,7 +15,10 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
+from anvil.s3.path_ranges import expand_path_ranges
 from anvil.s3.protocol import content_md5
+from anvil_cli.minio_volume.keys import MinioSecrets
+from anvil_cli.minio_volume.source import MinioVolume
 from tests.support.node_process import ROOT
 from tests.support.programs.import_command import public_policy
 from tests.support.programs.minio_access import UNTIL, admin_session, document, rule
@@ -25,11 +28,12 @@ from tests.support.s3_node import App
 MIB = 1 << 20
 ROOT_KEY = {"MINIO_ROOT_USER": "minio-admin", "MINIO_ROOT_PASSWORD": "the-root-password"}
 KMS_KEY = {"MINIO_KMS_SECRET_KEY": f"my-key:{base64.b64encode(bytes(range(32))).decode()}"}
+ONLY_MINIO = {"MINIO_REGION": "", "MINIO_DEFAULT_BUCKETS": ""}
 COMPRESSION = {"MINIO_COMPRESSION_ENABLE": "on", "MINIO_COMPRESSION_ALLOW_ENCRYPTION": "on"}
 KEYS = ("alice", "bob", "disabled", "alice-app", "root-app")
 """The access keys that `add_identities` creates."""
 _OLD_MINIO = ROOT / ".cache" / "old-minio" / "bin" / "minio"
-_OBJECT_FIELDS = (
+OBJECT_FIELDS = (
     *("ContentLength", "ETag", "LastModified", "ContentType", "ContentEncoding", "ContentLanguage", "CacheControl"),
     *("ContentDisposition", "ExpiresString", "Metadata", "TagCount", "SSEKMSKeyId", "ObjectLockMode"),
     *("ObjectLockRetainUntilDate", "ObjectLockLegalHoldStatus"),
@@ -50,6 +54,16 @@ class Volume:
     @property
     def arguments(self) -> list[str]:
         return [str(self.directory / each) for each in self.drives]
+
+    @property
+    def paths(self) -> list[Path]:
+        return [Path(path) for each in self.arguments for path in expand_path_ranges(each)]
+
+    def open(self, **variables: str) -> MinioVolume:
+        """Open the volume as an import with these additional variables does."""
+        given = self.variables | variables
+        secrets = MinioSecrets.parse(*(given.get(name, "") for name in ROOT_KEY | KMS_KEY))
+        return MinioVolume(self.paths, secrets, given)
 
     @contextmanager
     def minio(self, **variables: str) -> Iterator[App]:
@@ -101,7 +115,7 @@ def put_parts(s3: Any, place: dict[str, str], parts: dict[int, bytes], **attribu
 def add_objects(s3: Any, *, has_kms: bool = True) -> None:
     """Write every kind of object. MinIO compresses the keys that end in `.log`."""
     noise, text = random.Random(1).randbytes(6 * MIB), log_lines(6 * MIB)
-    s3.meta.events.register("before-call.s3", _add_content_md5)
+    s3.meta.events.register("before-call.s3", add_content_md5)
     s3.create_bucket(Bucket="logs")  # Anvil has a directory of this name.
     s3.create_bucket(Bucket="empty")
     encryptions = {"plain": {}}
@@ -139,7 +153,7 @@ def add_objects(s3: Any, *, has_kms: bool = True) -> None:
     _add_versions(s3, noise)
 
 
-def _add_content_md5(params: dict[str, Any], **_: Any) -> None:
+def add_content_md5(params: dict[str, Any], **_: Any) -> None:
     """The old MinIO requires this header for settings and locks, and boto3 no longer sends it."""
     if params["method"] == "PUT":
         body = params["body"] if isinstance(params["body"], bytes) else params["body"].getvalue()
@@ -181,7 +195,7 @@ def answers(root: App, *, with_keys: bool = True) -> dict[str, Any]:
     """Return what a store says about its buckets and versions, and what each of `KEYS` may read."""
     s3, found = root.s3(), {}
     for bucket in (each["Name"] for each in s3.list_buckets()["Buckets"]):
-        found[bucket] = _settings(s3, bucket)
+        found[bucket] = bucket_settings(s3, bucket)
         for page in s3.get_paginator("list_object_versions").paginate(Bucket=bucket):
             for each in (*page.get("Versions", ()), *page.get("DeleteMarkers", ())):
                 place = {"Bucket": bucket, "Key": each["Key"], "VersionId": each["VersionId"]}
@@ -196,7 +210,7 @@ def answers(root: App, *, with_keys: bool = True) -> dict[str, Any]:
     return found
 
 
-def _settings(s3: Any, bucket: str) -> list[Any]:
+def bucket_settings(s3: Any, bucket: str) -> list[Any]:
     def read(operation: str, field: str) -> Any:
         try:
             return getattr(s3, f"get_{operation}")(Bucket=bucket).get(field)
@@ -215,7 +229,7 @@ def _settings(s3: Any, bucket: str) -> list[Any]:
 
 def _version(s3: Any, place: dict[str, str]) -> dict[str, Any]:
     reply = s3.get_object(**place, ChecksumMode="ENABLED")
-    found = {name: reply[name] for name in _OBJECT_FIELDS if name in reply}
+    found = {name: reply[name] for name in OBJECT_FIELDS if name in reply}
     found["SSEKMSKeyId"] = "SSEKMSKeyId" in found
     if "checksum" in place["Key"]:
         found["checksums"] = [reply.get(name, "").partition("-")[0] for name in ("ChecksumSHA256", "ChecksumCRC32")]

@@ -30,6 +30,11 @@ def test_only_the_root_users_own_accounts_get_its_rights() -> None:
     assert "name" in service_account(sessionPolicy=document(rule("Deny", "*", "${aws:username}"))).refusal
 
 
+def test_an_empty_policy_restricts_a_key_although_old_exports_have_no_claims() -> None:
+    assert "Deny" in service_account(claims=None, sessionPolicy=document()).fields["document"]
+    assert "document" not in service_account(claims=None, sessionPolicy={"Version": "", "Statement": None}).fields
+
+
 def test_expiration_and_secrecy() -> None:
     assert service_account(expiration="2001-01-01T00:00:00.123456789Z").is_expired
     for never in ("1970-01-01T00:00:00Z", "0001-01-01T00:00:00Z", None):
