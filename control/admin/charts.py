@@ -16,6 +16,7 @@ from control.deployment import get_deployment
 from control.models import Bucket, Node, Store, Tenant
 from control.services.topology.capacity import total_capacity
 from control.sizes import in_units
+from control.statistics.bucket_usage import usage_rows
 from control.statistics.charts import COUNT, SECONDS, SIZE, Chart, ChartSeries, draw, format_step_time, ticks
 from control.statistics.forecast import format_forecast
 from control.statistics.history import SPANS, HistoryPoint, HistorySpan, StatisticsHistory, history_of, merge_points
@@ -60,7 +61,7 @@ def _region() -> str:
 
 
 def _stored_bytes(bucket_ids: Sequence[int] | None) -> int:
-    rows = BucketUsageRow.objects.all() if bucket_ids is None else BucketUsageRow.objects.filter(pk__in=bucket_ids)
+    rows = BucketUsageRow.objects.all() if bucket_ids is None else usage_rows(bucket_ids)
     return int(rows.aggregate(bytes=Sum("bytes"))["bytes"] or 0)
 
 

@@ -25,6 +25,7 @@ from control.services.topology.capacity import total_capacity
 from control.services.topology.drive_performance import slow_notices
 from control.services.topology.failure_tolerance import current_policy
 from control.sizes import in_units
+from control.statistics.bucket_usage import usage_rows
 from dataplane.contracts.storage import StoreState
 from dataplane.metadata.models import BucketUsageRow
 from dataplane.telemetry.auth_events import ACTION_PREFIX
@@ -61,7 +62,7 @@ def fill(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
 def _tenant_context(request: HttpRequest, tenant: Tenant) -> dict[str, Any]:
     """Return the overview's context for a tenant administrator."""
     buckets = list(tenant.buckets.values_list("pk", flat=True))
-    usage = _usage_totals(BucketUsageRow.objects.filter(pk__in=buckets))
+    usage = _usage_totals(usage_rows(buckets))
     keys = Credential.objects.filter(enabled=True, app__tenant=tenant).count()
     return {
         "cards": [

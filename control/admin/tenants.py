@@ -82,7 +82,10 @@ class TenantAdmin(ChartedAdmin, ConsoleAdmin):
 
     @admin.display(description="Usage")
     def held(self, tenant: Tenant) -> str | None:
-        return format_tenant_usage(tenant)
+        remembered = vars(tenant)  # Unfold evaluates a read-only field four times.
+        if "usage_text" not in remembered:
+            remembered["usage_text"] = format_tenant_usage(tenant)
+        return remembered.get("usage_text")
 
     def remove(self, row: Tenant, origin: AuditOrigin) -> None:
         tenants.delete(row, origin=origin)

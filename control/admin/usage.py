@@ -15,8 +15,8 @@ from control.admin.base import count_label
 from control.deployment import get_deployment
 from control.models import Tenant
 from control.sizes import format_exact_size, in_units, parse_size
-from control.statistics.bucket_usage import USAGE_UNAVAILABLE, attach_usage, usage_of
-from dataplane.metadata.models import BucketUsageRow, VectorIndexRow
+from control.statistics.bucket_usage import USAGE_UNAVAILABLE, attach_usage, usage_of, usage_rows
+from dataplane.metadata.models import VectorIndexRow
 
 __all__ = ["SizeField", "attach_usage", "format_tenant_usage", "format_with_quota", "usage_of"]
 
@@ -46,7 +46,7 @@ def format_tenant_usage(tenant: Tenant) -> str | None:
     """Format the tenant's usage in this region with its quota. Return None if the database is unavailable."""
     bucket_ids = list(tenant.buckets.filter(region__name=get_deployment().regional.region).values_list("pk", flat=True))
     try:
-        usage = BucketUsageRow.objects.filter(pk__in=bucket_ids).aggregate(versions=Sum("versions"), bytes=Sum("bytes"))
+        usage = usage_rows(bucket_ids).aggregate(versions=Sum("versions"), bytes=Sum("bytes"))
         vectors = VectorIndexRow.objects.filter(bucket__tenant_id=tenant.pk).aggregate(bytes=Sum("stored_bytes"))
     except (DatabaseError, InterfaceError):
         logger.warning(USAGE_UNAVAILABLE, exc_info=True)

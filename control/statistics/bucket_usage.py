@@ -6,7 +6,8 @@ import logging
 from collections.abc import Iterable
 
 from django.db import DatabaseError, InterfaceError
-from django.db.models import Count
+from django.db.models import Count, QuerySet
+from django.db.models.expressions import RawSQL
 
 from control.deployment import get_deployment, get_deployment_or_none
 from control.models import Bucket
@@ -68,3 +69,9 @@ def attach_savings(rows: Iterable[Bucket]) -> None:
 
 def saving_of(row: Bucket) -> int | None:
     return getattr(row, "saved_bytes", None)
+
+
+def usage_rows(bucket_ids: Iterable[int]) -> QuerySet[BucketUsageRow]:
+    """Return the buckets' usage rows. The IDs are one parameter, because the ORM is slow to bind thousands."""
+    ids = RawSQL("SELECT unnest(string_to_array(%s, ',')::bigint[])", [",".join(map(str, bucket_ids))])
+    return BucketUsageRow.objects.filter(pk__in=ids)
