@@ -6,7 +6,7 @@ import secrets
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import timedelta
-from typing import Any, Final
+from typing import Final
 
 from django.db.models.functions import Now
 
@@ -97,18 +97,20 @@ def _was_created_by_a_run(tenant: Tenant) -> bool:
 
 
 def _remove(url: str, region: str, tenant: Tenant) -> None:
-    has_buckets, has_vectors = tenant.buckets.exists(), VectorBucketRow.objects.filter(tenant_id=tenant.pk).exists()
-    if has_buckets or has_vectors:  # Otherwise, cleanup works without a running node.
+    # Only the database knows what the tenant owns. A proxy or another store at the URL may list anybody's buckets.
+    buckets = set(tenant.buckets.values_list("name", flat=True))
+    vector_buckets = list(VectorBucketRow.objects.filter(tenant_id=tenant.pk).values_list("name", flat=True))
+    if buckets or vector_buckets:  # Otherwise, cleanup works without a running node.
         credential = new_app(tenant, f"cleaner-{secrets.token_hex(4)}", allowed=True)
-        _remove_buckets(create_client(url, region, credential))
-        _remove_vectors(Endpoint(url, region, credential))
+        _remove_buckets(create_client(url, region, credential), buckets)
+        _remove_vectors(Endpoint(url, region, credential), vector_buckets)
     for app in tenant.apps.all():
         apps.delete(app, origin=ORIGIN)
     tenants.delete(tenant, origin=ORIGIN)
 
 
-def _remove_buckets(store: S3Client) -> None:
-    for bucket, _made in store.buckets():
+def _remove_buckets(store: S3Client, owned: set[str]) -> None:
+    for bucket in (name for name, _ in store.buckets() if name in owned):
         with suppress(S3ResponseError):  # The group does not exist, or PersonalDB is unavailable.
             store.connection.request("DELETE", f"/{bucket}/{GROUP}", {"personaldb": ""})
         try:
@@ -126,9 +128,8 @@ def _remove_bucket(store: S3Client, bucket: str) -> None:
     store.remove_bucket(bucket)
 
 
-def _remove_vectors(caller: Endpoint) -> None:
-    buckets: list[dict[str, Any]] = call_vectors_api(caller, "ListVectorBuckets", {})["vectorBuckets"]
-    for name in (bucket["vectorBucketName"] for bucket in buckets):
+def _remove_vectors(caller: Endpoint, owned: list[str]) -> None:
+    for name in owned:
         for index in call_vectors_api(caller, "ListIndexes", {"vectorBucketName": name})["indexes"]:
             call_vectors_api(caller, "DeleteIndex", {"vectorBucketName": name, "indexName": index["indexName"]})
         call_vectors_api(caller, "DeleteVectorBucket", {"vectorBucketName": name})

@@ -7,13 +7,20 @@ from collections.abc import Iterator
 import pytest
 from django.utils import timezone
 
+from anvil.s3.request_signing import Credential
+from anvil_site.smoke import context
 from anvil_site.smoke.context import ORIGIN, STALE_AFTER, remove_all
 from control import deployment
 from control.deployment import Deployment, RegionalServices
-from control.models import Tenant
+from control.models import Region, Tenant
 from control.services.accounts import tenants
+from control.services.buckets import buckets
 from control.services.origin import AuditOrigin
 from dataplane.crypto.keys import KeyRing
+from dataplane.errors import InUse
+from tests.support.programs.other_stores import OtherStore, minio
+
+__all__ = ["minio"]
 
 
 @pytest.fixture(autouse=True)
@@ -42,3 +49,23 @@ def test_temporary_tenants_do_not_end_the_operators_rights(tenant: Tenant) -> No
     assert not tenants.has_always_been_alone(tenant.name)
     tenants.delete(customer, origin=operator)
     assert not tenants.has_always_been_alone(tenant.name)
+
+
+def test_only_the_tenants_buckets_are_emptied_whatever_the_url_lists(
+    minio: OtherStore, region: Region, regional: RegionalServices, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Behind `--url` may be a proxy that signs with a key of its own, or a store that checks none."""
+    store = context.create_client(minio.url, minio.region, Credential(minio.access_key, minio.secret_key))
+    monkeypatch.setattr(context, "create_client", lambda *_: store)
+    s3, killed = minio.s3(), tenants.create("smoke-killed", origin=ORIGIN)
+    buckets.create(
+        killed.name, tenant_id=killed.pk, region=region.name, object_lock=False, origin=ORIGIN, regional=regional
+    )
+    s3.create_bucket(Bucket="not-of-a-smoke-test")
+    s3.put_object(Bucket="not-of-a-smoke-test", Key="only-copy")
+    try:
+        with pytest.raises(InUse):
+            remove_all(minio.url, region.name, killed.name)
+    finally:
+        store.connection.close_all()
+        assert s3.head_object(Bucket="not-of-a-smoke-test", Key="only-copy")
