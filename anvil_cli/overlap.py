@@ -42,6 +42,8 @@ def refuse_overlap(session: CommandSession, source: RemoteLocation, target: Remo
     if one.key == other.key or not _are_nested(as_path(one.key), as_path(other.key)):
         return  # Equal or disjoint prefixes cannot make one object overwrite another.
     sample = next((found.key for found in session.store(source).objects(one) if found.size), None)
+    if sample is None and deletes:  # Empty objects are the last choice, because they look alike in any two stores.
+        sample = next((found.key for found in session.store(source).objects(one) if found.key != one.key), None)
     if sample is None:
         return
     counterpart = target.at(as_path(one.key) + sample.removeprefix(one.key))

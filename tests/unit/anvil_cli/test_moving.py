@@ -154,6 +154,15 @@ def test_one_store_under_two_urls(anvil: Anvil, aws: AwsS3, line: str) -> None:
     assert (result.status > 0, "cannot be told apart" in result.errors, aws.contents("b")) == (True, True, contents)
 
 
+def test_a_folder_of_empty_objects_is_recognized_under_another_url(anvil: Anvil, aws: AwsS3) -> None:
+    contents = {"x/_SUCCESS": "", "report": "kept"}
+    aws.fill("b", contents)
+    with aws_s3(aws):
+        anvil.alias("other", aws.store)
+        result = anvil("sync", "--delete", "s3://b/x", "other:b")
+    assert (result.status, aws.contents("b")) == (2, contents)
+
+
 def test_a_move_to_the_same_name_in_another_store(anvil: Anvil, aws: AwsS3) -> None:
     aws.fill("b", {"f": "one", "g": "two"})
     with aws_s3() as other:
