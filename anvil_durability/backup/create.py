@@ -101,8 +101,8 @@ async def create(
         problems = [*repair.problems, *map(_describe_missing_key, await in_thread(source.missing_server_keys))]
         if keep is not None and not problems:
             holdings = await asyncio.to_thread(claim, target, deployment)
-            # The new backup counts as the newest even if the clock has been set back.
-            own = sorted(holdings.own, key=lambda backup_id: backup_id == manifest.id)
+            # The new backup counts as the newest even if the clock has been set back, or the listing lacks it.
+            own = [*(backup_id for backup_id in holdings.own if backup_id != manifest.id), manifest.id]
             pruned = await asyncio.to_thread(prune_backups, target, own, keep, source.options.secret_keys)
         problems += filter(None, [pruned.problem])
         repaired = backup.replaced + repair.repaired

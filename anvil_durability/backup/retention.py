@@ -15,13 +15,12 @@ from anvil_durability.backup.manifest import (
     BLOBS,
     ManifestFile,
     backup_time,
-    complete_backups,
     is_backup_id,
     manifest_file,
     read_manifest,
 )
 from anvil_durability.backup.server_keys import first_unusable_key
-from anvil_durability.backup.targets.base import BackupFailed, BackupTarget, DamagedFile
+from anvil_durability.backup.targets.base import BackupFailed, BackupTarget, DamagedFile, read_file
 from anvil_durability.backup.verify import find_damage
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
@@ -64,7 +63,7 @@ def prune_backups(target: BackupTarget, own: Sequence[str], retention: Retention
     result = PruneResult()
     try:
         expired, result.spared = _select(target, own, retention, keys)
-        result.problem = _prune(target, expired, result.removed)
+        result.problem = _prune(target, own, expired, result.removed)
     except BackupFailed as error:
         result.problem = f"The removal of old backups has stopped: {error}"
     return result
@@ -96,23 +95,48 @@ def _has_wrong_key(target: BackupTarget, backup_id: str, keys: ServerKeys) -> bo
     return False
 
 
-def _prune(target: BackupTarget, expired: Sequence[str], removed: list[str]) -> str | None:
+def _prune(target: BackupTarget, own: Sequence[str], expired: Sequence[str], removed: list[str]) -> str | None:
     """Remove backups, appending their ids to `removed`. Return a reason if their content could not be removed."""
+    files = _files_by_backup(target)
+    complete = {backup_id for backup_id, names in files.items() if manifest_file(backup_id) in names}
+    for backup_id in sorted({*own, *files} - complete):
+        if backup_id in own or _has_manifest(target, backup_id):
+            raise BackupFailed(
+                f"{target} does not list {manifest_file(backup_id)}, so its listings cannot show what is unneeded. "
+                "If that happens again, use a store with consistent listings."
+            )
     for backup_id in expired:
         # Remove the manifest first, so that a partly removed backup is never read.
         target.remove(manifest_file(backup_id))
         removed.append(backup_id)
-    kept = complete_backups(target)
-    for entry in list(target.entries(BACKUPS)):  # This includes what killed backups left behind.
-        _, backup_id, *rest = entry.name.split("/")
-        if rest and is_backup_id(backup_id) and backup_id not in kept:
-            target.remove(entry.name)
+    kept = sorted(complete.difference(expired))
+    for backup_id in sorted(files.keys() - kept):  # This includes what killed backups left behind.
+        for name in files[backup_id]:
+            if name != manifest_file(backup_id):
+                target.remove(name)
     try:
         lists = [_intact_list(target, backup_id) for backup_id in kept]
     except BackupFailed as error:
         return f"No content was removed, because it is unknown what a kept backup needs: {error}"
     _remove_content(target, merge(*(listed_blobs(target, listed) for listed in lists)))
     return None
+
+
+def _files_by_backup(target: BackupTarget) -> dict[str, list[str]]:
+    files: dict[str, list[str]] = {}
+    for entry in target.entries(BACKUPS):
+        _, backup_id, *rest = entry.name.split("/")
+        if rest and is_backup_id(backup_id):
+            files.setdefault(backup_id, []).append(entry.name)
+    return files
+
+
+def _has_manifest(target: BackupTarget, backup_id: str) -> bool:
+    try:
+        read_file(target, manifest_file(backup_id))
+    except DamagedFile:
+        return False
+    return True
 
 
 def _intact_list(target: BackupTarget, backup_id: str) -> ManifestFile:

@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import errno
 import os
+import re
 import secrets
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from io import FileIO
 from pathlib import Path
 from typing import Final, NamedTuple, Protocol
@@ -22,6 +23,7 @@ from dataplane.shards.store.durable_directory import make_durable_directory, syn
 CHUNK_BYTES: Final = 1 << 20
 _SMALL_FILE_BYTES: Final = 64 << 20
 _UNFINISHED: Final = ".unfinished."
+_UNFINISHED_NAME: Final = re.compile(rf"{re.escape(_UNFINISHED)}.+\.[0-9a-f]{{8}}")
 _STALE_FILE_SECONDS: Final = 24 * 3600
 
 
@@ -197,5 +199,6 @@ def _walk(folder: Path, prefix: str) -> Iterator[TargetEntry]:
                 continue
             if not name.startswith(_UNFINISHED):
                 yield TargetEntry(prefix + name, status.st_size, status.st_mtime)
-            elif time.time() - status.st_mtime > _STALE_FILE_SECONDS:
-                (folder / name).unlink()
+            elif _UNFINISHED_NAME.fullmatch(name) and time.time() - status.st_mtime > _STALE_FILE_SECONDS:
+                with suppress(OSError):  # A restore or an export may have only read access.
+                    (folder / name).unlink()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -181,3 +182,29 @@ def test_verification_marks_damaged_blobs_for_the_next_backup(target: BackupTarg
     assert len(list(verify(target, manifest, BackupProgress()))) == 4
     prune(target, [FIRST], 1)
     assert [blob.is_usable for blob in stored_blobs(target, manifest.blobs)] == [False, False, False, True]
+
+
+@pytest.mark.parametrize(
+    ("hidden", "own"), [(f"{THIRD}/", [FIRST, SECOND, THIRD]), (f"{SECOND}/manifest.json", [FIRST, THIRD])]
+)
+def test_a_backup_that_a_listing_omits_keeps_its_files(
+    target: BackupTarget, tmp_path: Path, hidden: str, own: list[str]
+) -> None:
+    class StaleListing(FolderTarget):
+        def entries(self, folder: str) -> Iterator[TargetEntry]:
+            return (entry for entry in super().entries(folder) if hidden not in entry.name)
+
+    for number, backup_id in enumerate((FIRST, SECOND, THIRD), 1):
+        add_backup(target, backup_id, [number])
+    problem = prune(StaleListing(tmp_path), own, len(own) - 1).problem
+    assert (content(target), complete_backups(target)) == ([1, 2, 3], [FIRST, SECOND, THIRD])
+    assert "does not list" in str(problem)
+
+
+def test_only_the_unfinished_files_of_a_backup_are_cleaned_up(target: BackupTarget, tmp_path: Path) -> None:
+    (tmp_path / "backups").mkdir()
+    for name in (".unfinished.manifest.json.0123abcd", ".unfinished.thesis"):
+        (tmp_path / "backups" / name).touch()
+        os.utime(tmp_path / "backups" / name, (0, 0))
+    assert complete_backups(target) == []
+    assert os.listdir(tmp_path / "backups") == [".unfinished.thesis"]
