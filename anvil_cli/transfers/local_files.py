@@ -159,7 +159,7 @@ class DownloadFolder:
         """Reserve a name. Raises `CommandFailed` if it collides with another on a case-insensitive file system."""
         with self._lock:
             if self._ignores_case is None:
-                self._ignores_case = _is_case_insensitive(self._root)
+                self._ignores_case = is_case_insensitive(self._root)
             if not self._ignores_case:
                 return
             self._reserved_names.execute("INSERT OR IGNORE INTO names VALUES (?, ?)", (fold_name(name), name))
@@ -200,6 +200,6 @@ class DownloadFolder:
         return folder
 
 
-def _is_case_insensitive(folder: Path) -> bool:
+def is_case_insensitive(folder: Path) -> bool:
     with tempfile.NamedTemporaryFile(dir=folder, prefix=PARTIAL_PREFIX) as file:
         return Path(file.name).with_name(Path(file.name).name.upper()).exists()

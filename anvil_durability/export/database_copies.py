@@ -3,27 +3,32 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from itertools import chain
 from pathlib import Path
+from typing import Final
 
 import psycopg
 
 from anvil_durability.cluster.database.copies import DatabaseCopy, WalEnd, newest_copy
 from anvil_durability.cluster.database.detach import restore_mirror
-from anvil_durability.cluster.database.state import DatabaseState
+from anvil_durability.cluster.database.state import DatabaseState, PendingStep
 from anvil_durability.cluster.membership import require_membership
 from anvil_durability.databases.mirrors import wal
 from anvil_durability.databases.mirrors.directory import MirrorDamaged, MirrorDirectory
-from anvil_durability.databases.mirrors.restore import restore_points
 from anvil_durability.databases.postgres import PostgresStartFailed
 from anvil_durability.drive_calls import START_TIMEOUT_SECONDS
 from anvil_durability.export.source import ExportFailed
 from anvil_durability.maintenance.scratch import copy_database, make_scratch
+from anvil_durability.maintenance.version_checks import refuse_mirrors_of_other_version
+from anvil_durability.node_state.database_selection import rank_restore_points, require_up_to_date
 from anvil_durability.node_state.record import REPLICATED
+from anvil_durability.node_state.startup_checks import is_possibly_outdated
 from anvil_durability.node_state.survey import StorageSurvey, survey_storage
 from anvil_durability.storage_layout import StorageLayout
+
+_TOO_FEW_DRIVES: Final = "Too few of the node's drives were given to know that no other has a newer database."
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,14 +51,19 @@ def survey_nodes(paths: Sequence[Path]) -> list[StorageSurvey]:
     return [survey_storage(group, START_TIMEOUT_SECONDS) for group in groups.values()]
 
 
-def find_copies(nodes: Sequence[StorageSurvey]) -> list[FoundCopy]:
+def find_copies(nodes: Sequence[StorageSurvey], notify: Callable[[str], None]) -> list[FoundCopy]:
     """Return the copies of the database, best first. Raises `ExportFailed`, `StorageError` or OSError."""
-    if members := [node for node in nodes if node.record and node.record.cluster == REPLICATED and node.primary]:
-        return _copies_of_cluster([(StorageLayout(node.primary), node.paths) for node in members if node.primary])
-    found = [copies for node in nodes if (copies := list(_copies_of_node(node)))]
+    replicated = [node for node in nodes if node.record and node.record.cluster == REPLICATED]
+    found = [(node, copies) for node in nodes if node not in replicated and (copies := _copies_of_node(node, notify))]
     if len(found) > 1:
-        raise ExportFailed(f"{found[0][0].place} and {found[1][0].place} belong to different deployments. Give one.")
-    return found[0] if found else []
+        first, second = (copies[0].place for _, copies in found[:2])
+        raise ExportFailed(f"{first} and {second} belong to different deployments. Give one.")
+    members = [(StorageLayout(node.primary), node.paths) for node in replicated if node.primary]
+    of_cluster = _copies_of_cluster(members) if members else []
+    if not found:
+        return of_cluster
+    [(node, copies)] = found
+    return copies if not of_cluster or _has_taken_over(node, [layout for layout, _ in members]) else of_cluster
 
 
 def duplicate_best(copies: Sequence[FoundCopy], scratch: Path, notify: Callable[[str], None]) -> FoundCopy | None:
@@ -72,18 +82,49 @@ def duplicate_best(copies: Sequence[FoundCopy], scratch: Path, notify: Callable[
     return None
 
 
-def _copies_of_node(node: StorageSurvey) -> Iterator[FoundCopy]:
-    has_all = node.record is None or node.has_quorum
-    doubt = "" if has_all else "Too few of the node's drives were given to know that no other has a newer database."
-    if node.primary is not None and StorageLayout(node.primary).control_file.exists():
-        yield FoundCopy(StorageLayout(node.primary).postgres, doubt=doubt)
-    mirrors = []
-    for mirror in node.current_mirrors:
-        with suppress(MirrorDamaged, OSError):
-            point = max(restore_points(mirror), key=lambda each: each.end)
-            end = DatabaseCopy.ending_at(wal.segments_in(mirror.wal), point.end, mirror).end
-            mirrors.append(FoundCopy(mirror.path, mirror, end, doubt if point.is_complete else "Its WAL is damaged."))
-    yield from sorted(mirrors, key=lambda each: each.end, reverse=True)
+def _copies_of_node(node: StorageSurvey, notify: Callable[[str], None]) -> list[FoundCopy]:
+    """Return the copies in the order in which a starting node tries them. One that it would refuse has a doubt."""
+    copies, split_brain = [], ""
+    if node.diverged_stores:
+        paths = ", ".join(map(str, node.diverged_stores))
+        split_brain = f"The node has also run on {paths} without the other drives. Export that history separately."
+    if (layout := _current_primary(node, notify)) is not None:
+        is_unsure = node.record is not None and is_possibly_outdated(node)
+        copies.append(FoundCopy(layout.postgres, doubt=split_brain or (_TOO_FEW_DRIVES if is_unsure else "")))
+    else:
+        refuse_mirrors_of_other_version(node.current_mirrors)
+    doubt = split_brain or ("" if node.has_quorum else _TOO_FEW_DRIVES)
+    for point in chain(*rank_restore_points(node.current_mirrors, (), notify)):
+        mirror = point.mirror
+        end = DatabaseCopy.ending_at(wal.segments_in(mirror.wal), point.end, mirror).end
+        copies.append(FoundCopy(mirror.path, mirror, end, doubt if point.is_complete else "Its WAL is damaged."))
+    return list(dict.fromkeys(copies))
+
+
+def _current_primary(node: StorageSurvey, notify: Callable[[str], None]) -> StorageLayout | None:
+    """Return the primary store, unless its database is missing or behind a mirror."""
+    if node.primary is None or not (layout := StorageLayout(node.primary)).control_file.exists():
+        return None
+    if node.record is not None and node.current_mirrors:
+        try:
+            control = wal.read_control_data(layout.postgres / "data")
+            require_up_to_date(layout, control, node.record.database, node.current_mirrors)
+        except (PostgresStartFailed, OSError) as error:
+            notify(f"skipping a database: {error}")
+            return None
+    return layout
+
+
+def _has_taken_over(node: StorageSurvey, members: Sequence[StorageLayout]) -> bool:
+    """Return whether a node's own database has replaced that of the members, as after `anvil cluster recover`."""
+    if node.primary is not None and node.record is not None and node.record.cluster:
+        layout = StorageLayout(node.primary)
+        if require_membership(layout).cluster_id == require_membership(members[0]).cluster_id:
+            return DatabaseState.load(layout).generation > max(DatabaseState.load(each).generation for each in members)
+    raise ExportFailed(
+        f"The node of {node.paths[0]} has a database of its own, and it is unknown whether that is newer than the "
+        f"cluster's database of {members[0].root}. Leave out the drives of one of them."
+    )
 
 
 def _copies_of_cluster(members: Sequence[tuple[StorageLayout, Sequence[Path]]]) -> list[FoundCopy]:
@@ -93,7 +134,9 @@ def _copies_of_cluster(members: Sequence[tuple[StorageLayout, Sequence[Path]]]) 
         raise ExportFailed("The drives belong to different clusters. Give those of one.")
     generation = max(DatabaseState.load(layout).generation for layout, _ in members)
     current = [member for member in members if DatabaseState.load(member[0]).generation == generation]
-    found = [(layout, copy) for layout, stores in current if (copy := newest_copy(layout, stores))]
+    # A node records a new generation before it sets its old copy aside.
+    holders = [member for member in current if DatabaseState.load(member[0]).pending != PendingStep.DISCARD]
+    found = [(layout, copy) for layout, stores in holders if (copy := newest_copy(layout, stores))]
     found.sort(key=lambda each: each[1].end, reverse=True)
     hosts = max(len(require_membership(layout).database_members) for layout, _ in current)
     copies = []

@@ -8,6 +8,7 @@ from __future__ import annotations
 import ctypes
 import enum
 import itertools
+import json
 import os
 import re
 import shutil
@@ -15,11 +16,12 @@ import stat
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import BinaryIO, Final
+from typing import Any, BinaryIO, Final
 
 from anvil.s3.errors import CommandFailed
-from anvil_cli.transfers.local_files import DownloadFolder
+from anvil_cli.transfers.local_files import DownloadFolder, is_case_insensitive
 from anvil_cli.transfers.locks import locked_file
 from anvil_durability.export.source import ExportFailed
 from anvil_durability.maintenance.scratch import remove_scratch
@@ -27,6 +29,8 @@ from anvil_durability.maintenance.scratch import remove_scratch
 _WORK_DIRECTORY: Final = ".anvil-export"
 _SCRATCH_PREFIX: Final = "anvil-export-"
 _COARSEST_TIME_NANOSECONDS: Final = 2_000_000_000
+_MAX_METADATA_BYTES: Final = 1 << 20
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _UNPORTABLE: Final = re.compile(r"""[\x00-\x1f"*:<>?\\|]|[. ]$""")
 """Matches the names that some file systems refuse or change, such as exFAT and Windows shares."""
 
@@ -35,7 +39,7 @@ class FileState(enum.Enum):
     ABSENT = enum.auto()
     EXPORTED = enum.auto()
     FOREIGN = enum.auto()
-    """Something else has the name. It is never replaced."""
+    """Something else has the name."""
 
 
 class ExportFolder:
@@ -43,7 +47,8 @@ class ExportFolder:
         self.root = root
         self.scratch = scratch
         """A directory for the temporary database. It does not exist yet."""
-        self._paths = DownloadFolder(str(root), follows_links=False)
+        self.ignores_case = is_case_insensitive(root)
+        self._paths = DownloadFolder(str(root), ignores_case=self.ignores_case, follows_links=False)
         self._work = work
         self._numbers = itertools.count()
         self._staged: list[tuple[str, str]] = []
@@ -67,6 +72,18 @@ class ExportFolder:
         is_rounded = 0 < abs(status.st_mtime_ns - nanoseconds) <= _COARSEST_TIME_NANOSECONDS
         wanted = self._stored_time(nanoseconds) if is_rounded else nanoseconds
         return FileState.EXPORTED if status.st_mtime_ns == wanted else FileState.FOREIGN
+
+    def read_metadata(self, path: str) -> dict[str, Any] | None:
+        """Return the fields of a metadata file, or None unless an export has written it and nobody has edited it."""
+        with suppress(OSError, ValueError, LookupError, TypeError, RecursionError):
+            status = os.lstat(path)
+            if stat.S_ISREG(status.st_mode) and status.st_size <= _MAX_METADATA_BYTES:
+                fields: dict[str, Any] = json.loads(Path(path).read_bytes())
+                nanoseconds = file_time(datetime.fromisoformat(fields["last_modified"]))
+                is_unedited = self.state(path, status.st_size, nanoseconds) is FileState.EXPORTED
+                if is_unedited and fields.keys() >= {"key", "is_latest", "is_delete_marker"}:
+                    return fields
+        return None
 
     @contextmanager
     def create(self, path: str, nanoseconds: int) -> Iterator[BinaryIO]:
@@ -113,6 +130,11 @@ class ExportFolder:
         probe.touch()
         os.utime(probe, ns=(nanoseconds, nanoseconds))
         return probe.stat().st_mtime_ns
+
+
+def file_time(modified: datetime) -> int:
+    """Return the modification time of a version's files, in nanoseconds."""
+    return (modified - _EPOCH) // timedelta(microseconds=1) * 1000
 
 
 @contextmanager

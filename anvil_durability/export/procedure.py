@@ -4,23 +4,25 @@ from __future__ import annotations
 
 import asyncio
 import json
+import os
 import time
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import aclosing
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
-from typing import Final
+from typing import Any, Final
 
 from anvil_cli.names import escape_unprintable
 from anvil_cli.output import CommandOutput
+from anvil_cli.spool import ListingSpool
 from anvil_durability.backup.rows.snapshot import open_connection
 from anvil_durability.backup.targets.base import DamagedFile
 from anvil_durability.databases.db_router import REGIONAL_ALIAS
 from anvil_durability.export import file_names
-from anvil_durability.export.folder import ExportFolder, FileState
+from anvil_durability.export.folder import ExportFolder, FileState, file_time
+from anvil_durability.export.leftovers import LeftoverFiles
 from anvil_durability.export.objects import SourceObjects, describe_version, open_objects
-from anvil_durability.export.source import ExportFailed, ExportSource
+from anvil_durability.export.source import ExportFailed, ExportRequest, ExportSource
 from control.directory.lookups import load_bucket
 from control.models import Bucket
 from dataplane.contracts.buckets import BucketRecord
@@ -35,7 +37,6 @@ from dataplane.transport.base import ShardFailure
 _CONCURRENT_VERSIONS: Final = 16
 _COMMIT_SECONDS: Final = 5.0
 """The time after which finished files get their names, which bounds the work that an interruption repeats."""
-_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _OUTCOMES: Final = {"written": "written", "there": "were there", "renamed": "renamed", "failed": "failed"}
 _TOTAL_BYTES: Final = f"""
     SELECT coalesce(sum(size), 0)::bigint FROM {OBJECT_VERSION}
@@ -43,17 +44,9 @@ _TOTAL_BYTES: Final = f"""
     """  # noqa: S608
 
 
-@dataclass(frozen=True, slots=True)
-class ExportRequest:
-    buckets: Sequence[str] = ()
-    """The names of the buckets, or none for all."""
-    prefix: str = ""
-    with_versions: bool = False
-    with_metadata: bool = False
-
-
 class _NameTakenError(Exception):
-    pass
+    def __init__(self, path: str, difference: str = "size or time") -> None:
+        super().__init__(f"{path} exists with another {difference}, and stays; move it away, or use an empty folder")
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,14 +58,20 @@ class Exporter:
 
     def run(self, ring: KeyRing, vault: VaultTransit | None) -> None:
         """Raises `ExportFailed`, `BackupFailed`, `MetadataUnavailable` or OSError if the export cannot continue."""
-        buckets, request = self._buckets(), self.request
+        (buckets, elsewhere), request = self._buckets(), self.request
+        for bucket in elsewhere:
+            advice = "export it from there, and select this region's buckets with --bucket"
+            self.output.failure(bucket.name, f"the bucket is in the region {bucket.region}; {advice}")
         with open_connection(self.source.urls[REGIONAL_ALIAS]) as connection:
             ids = [bucket.id for bucket in buckets]
             [(total,)] = connection.execute(_TOTAL_BYTES, [ids, request.prefix, request.with_versions])
         self.output.expect(total)
         self.output.finalize_total()
         try:
-            found = asyncio.run(self._export(buckets, ring, vault))
+            with ListingSpool() as used:
+                leftovers = LeftoverFiles(self.folder, request, self.output, used)
+                found = asyncio.run(self._export(buckets, leftovers, ring, vault))
+                leftovers.report(skipped_buckets=[bucket.name for bucket in elsewhere])
         except (ExceptionGroup, OSError) as failure:
             error = failure.exceptions[0] if isinstance(failure, ExceptionGroup) else failure
             if isinstance(error, OSError) and not isinstance(error, BrokenPipeError):
@@ -83,21 +82,23 @@ class Exporter:
         if request.prefix and not found:
             raise ExportFailed(f"No key begins with {request.prefix!r}. A prefix does not include the bucket's name.")
 
-    def _buckets(self) -> list[BucketRecord]:
-        known = [found for name in Bucket.objects.values_list("name", flat=True) if (found := load_bucket(name))]
-        here = {bucket.name: bucket for bucket in known if bucket.region == self.source.region}
-        if unknown := [name for name in self.request.buckets if name not in here]:
-            raise ExportFailed(f"The source has no bucket {unknown[0]!r}. It has: {', '.join(here) or 'none'}.")
-        for bucket in () if self.request.buckets else known:
-            if bucket.name not in here:
-                self.output.notice(f"{bucket.name} is in the region {bucket.region}; export it from there")
-        return [here[name] for name in dict.fromkeys(self.request.buckets or here)]
+    def _buckets(self) -> tuple[list[BucketRecord], list[BucketRecord]]:
+        """Return the selected buckets of the source's region, and those of other regions."""
+        known = {name: found for name in Bucket.objects.values_list("name", flat=True) if (found := load_bucket(name))}
+        if unknown := [name for name in self.request.buckets if name not in known]:
+            raise ExportFailed(f"The source has no bucket {unknown[0]!r}. It has: {', '.join(known) or 'none'}.")
+        selected, region = [known[name] for name in dict.fromkeys(self.request.buckets or known)], self.source.region
+        return [each for each in selected if each.region == region], [
+            each for each in selected if each.region != region
+        ]
 
-    async def _export(self, buckets: Sequence[BucketRecord], ring: KeyRing, vault: VaultTransit | None) -> int:
+    async def _export(
+        self, buckets: Sequence[BucketRecord], leftovers: LeftoverFiles, ring: KeyRing, vault: VaultTransit | None
+    ) -> int:
         total = 0
         async with open_objects(self.source, ring, vault) as objects:
             for bucket in buckets:
-                counts = await _BucketExport(self, objects, bucket).run()
+                counts = await _BucketExport(self, objects, bucket).run(leftovers)
                 summary = ", ".join(f"{counts[name]:,} {words}" for name, words in _OUTCOMES.items())
                 self.output.result(
                     f"{bucket.name}: {summary}", bucket=bucket.name, **{name: counts[name] for name in _OUTCOMES}
@@ -115,9 +116,10 @@ class _BucketExport:
         self._objects = objects
         self._bucket = bucket
         self._counts: Counter[str] = Counter()
+        self._page_names: list[str] = []
         self._commit_at = time.monotonic() + _COMMIT_SECONDS
 
-    async def run(self) -> Counter[str]:
+    async def run(self, leftovers: LeftoverFiles) -> Counter[str]:
         if self._folder.path(f"{self._bucket.name}/") is None:
             raise ExportFailed(
                 f"A file or a link in the folder has the name of the bucket {self._bucket.name}. Move it."
@@ -131,6 +133,8 @@ class _BucketExport:
                 for _ in range(_CONCURRENT_VERSIONS):
                     group.create_task(self._export_each(waiting, folders))
             self._folder.commit()
+            leftovers.mark_used(self._page_names)
+            self._page_names.clear()
         return self._counts
 
     async def _export_each(self, waiting: Iterator[ListedVersion], folders: set[str]) -> None:
@@ -155,19 +159,26 @@ class _BucketExport:
             path = self._folder.path(name := file_names.substitute_name(self._bucket.name, listed))
         if path is None:
             raise _NameTakenError(name)
-        nanoseconds = (listed.last_modified - _EPOCH) // timedelta(microseconds=1) * 1000
+        self._page_names.append(name)
+        nanoseconds = file_time(listed.last_modified)
         is_folder = name.endswith("/")
         needs_content = not is_folder and self._is_absent(path, listed.size, nanoseconds)
-        needs_metadata = self._request.with_metadata or is_renamed
+        metadata_path = file_names.metadata_name(path + "/" * is_folder)
+        earlier = self._folder.read_metadata(metadata_path)
+        needs_metadata = self._request.with_metadata or is_renamed or earlier is not None
         version = None
         if not listed.delete_marker and (needs_content or needs_metadata):
             version = await self._objects.open(self._bucket, listed)
         if needs_content:
             await self._write_content(path, nanoseconds, version)
+        elif earlier and version and version.size and earlier.get("etag") != version.etag:
+            raise _NameTakenError(path, "ETag")  # Two versions can have the same size and time.
         else:
             self._output.advance(listed.size)
         if needs_metadata:
-            self._write_metadata(file_names.metadata_name(path + "/" * is_folder), nanoseconds, listed, version)
+            self._write_metadata(
+                metadata_path, nanoseconds, describe_version(self._bucket.name, listed, version), earlier
+            )
         self._counts["written" if needs_content or is_folder else "there"] += 1
         if is_renamed:
             self._counts["renamed"] += 1
@@ -186,12 +197,16 @@ class _BucketExport:
             self._output.notice(f"{self._bucket.name}/{version.key} is a link to {target}, and its file is empty")
 
     def _write_metadata(
-        self, path: str, nanoseconds: int, listed: ListedVersion, version: ObjectVersion | None
+        self, path: str, nanoseconds: int, fields: dict[str, Any], earlier: dict[str, Any] | None
     ) -> None:
-        text = json.dumps(describe_version(self._bucket.name, listed, version), indent=1, ensure_ascii=False)
-        if self._is_absent(path, len(data := f"{text}\n".encode()), nanoseconds):
-            with self._folder.create(path, nanoseconds) as file:
-                file.write(data)
+        """Write a metadata file, or correct one that an earlier export has written with the fields `earlier`."""
+        if fields == earlier:
+            return
+        data = f"{json.dumps(fields, indent=1, ensure_ascii=False)}\n".encode()
+        if earlier is None and os.path.lexists(path):
+            raise _NameTakenError(path)
+        with self._folder.create(path, nanoseconds) as file:
+            file.write(data)
 
     def _is_absent(self, path: str, size: int, nanoseconds: int) -> bool:
         if (state := self._folder.state(path, size, nanoseconds)) is FileState.FOREIGN:
@@ -203,8 +218,6 @@ class _BucketExport:
         return f"{self._bucket.name}/{listed.key}{version}"
 
     def _explain(self, error: Exception) -> str:
-        if isinstance(error, _NameTakenError):
-            return f"{error} exists with another size or time, and stays; move it away, or use an empty folder"
         if isinstance(error, CustomerKeyNeeded):
             return "only its owner has its SSE-C key; download it from a node with that key"
         is_damage = isinstance(error, ObjectDamaged | DamagedFile | ShardFailure)

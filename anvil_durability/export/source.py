@@ -1,4 +1,4 @@
-"""Defines what an export needs from its source."""
+"""Defines what an export selects, and what it needs from its source."""
 
 from __future__ import annotations
 
@@ -28,3 +28,12 @@ class ExportSource:
     """Checks content that a read does not authenticate. It blocks, and raises `BackupFailed`."""
     remedy: str = ""
     """The advice that is appended to the error for an unreadable object."""
+
+
+@dataclass(frozen=True, slots=True)
+class ExportRequest:
+    buckets: Sequence[str] = ()
+    """The names of the buckets, or none for all."""
+    prefix: str = ""
+    with_versions: bool = False
+    with_metadata: bool = False

@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-import contextlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 
 from anvil_durability.databases.ballast import ensure_ballast
 from anvil_durability.databases.mirrors import wal
-from anvil_durability.databases.mirrors.directory import MirrorDamaged, MirrorDirectory
 from anvil_durability.databases.mirrors.mirror_set import MirrorMaintenance, MirrorSet, MirrorStores
 from anvil_durability.databases.mirrors.primary import PrimaryServer, server_settings, write_configuration
-from anvil_durability.databases.mirrors.restore import restore_points
 from anvil_durability.databases.postgres import EmbeddedPostgres, PostgresStartFailed
-from anvil_durability.drive_calls import START_TIMEOUT_SECONDS, call_on_drive, call_on_drives, describe_os_error
+from anvil_durability.drive_calls import call_on_drive, describe_os_error
+from anvil_durability.node_state.database_selection import require_up_to_date
 from anvil_durability.node_state.record import NodeRecord
 from anvil_durability.node_state.survey import StorageSurvey
 from anvil_durability.storage_layout import StorageLayout
@@ -87,33 +85,7 @@ class MirroredServer:
         current = self._present if self.mirrors is None else self.mirrors.current()
         control = wal.read_control_data(self._layout.postgres / "data")
         if current:
-            self._require_up_to_date(control, current)
+            require_up_to_date(self._layout, control, self.system_identifier, current)
         if self._is_mirrored and self.mirrors is None:
             write_configuration(self._layout.postgres, self._listed)
         self.system_identifier = control.system_identifier if control else self.system_identifier
-
-    def _require_up_to_date(self, control: wal.ControlData | None, current: Sequence[MirrorDirectory]) -> None:
-        """Refuse a database that lacks WAL which a mirror has: PostgreSQL itself would start without those commits."""
-        if control is None or control.system_identifier != self.system_identifier:
-            raise PostgresStartFailed(
-                f"The control file in {self._layout.postgres} is damaged or that of another database."
-            )
-        by_store = {mirror.store: mirror for mirror in current}
-        found = call_on_drives(by_store, lambda store: by_store[store].received_end(), START_TIMEOUT_SECONDS)
-        ends = {by_store[store]: end for store, end in found.items() if isinstance(end, int) and end}
-        received = max(ends.values(), default=0)
-        segments = wal.segments_in(self._layout.postgres / "data" / "pg_wal")
-        end = wal.valid_end(segments, control.redo_position)
-        for mirror, mirror_end in ends.items():
-            # A receiver resumes at the start of its last segment, so the server's damage there would overwrite it.
-            with contextlib.suppress(MirrorDamaged, OSError):
-                differs = wal.last_segment_differs(wal.segments_in(mirror.wal), segments, mirror_end)
-                if differs and any(point.is_complete for point in restore_points(mirror)):
-                    raise PostgresStartFailed(
-                        f"The WAL in {self._layout.postgres} differs from that of its intact mirror."
-                    )
-        if end < received:
-            raise PostgresStartFailed(
-                f"The database in {self._layout.postgres} is damaged or an older copy: its WAL ends at "
-                f"{wal.format_position(end)}, and that of a mirror at {wal.format_position(received)}."
-            )

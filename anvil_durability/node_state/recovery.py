@@ -18,8 +18,9 @@ from anvil_durability.databases.binaries import EmbeddedPostgresError
 from anvil_durability.databases.mirrors import wal
 from anvil_durability.databases.mirrors.directory import MirrorDamaged, MirrorDirectory
 from anvil_durability.databases.mirrors.placement import MirrorPlacement
-from anvil_durability.databases.mirrors.restore import RestorePoint, restore, restore_points
+from anvil_durability.databases.mirrors.restore import RestorePoint, restore
 from anvil_durability.drive_calls import START_TIMEOUT_SECONDS, call_on_drives, describe_os_error
+from anvil_durability.node_state.database_selection import describe_damage, rank_restore_points
 from anvil_durability.node_state.node_files import install_files, read_all_files, retire_primary, set_aside
 from anvil_durability.node_state.record import NodeRecord
 from anvil_durability.node_state.replicas import NodeStateReplicas
@@ -70,7 +71,7 @@ class PrimaryRecovery:
                 point.base.verify()
                 target = self._restore(point, settings, findings)
             except (MirrorDamaged, OSError) as error:
-                findings.append(_damage_message(point.mirror, error))
+                findings.append(describe_damage(point.mirror, error))
                 continue
             if target is not None:
                 for finding in findings:
@@ -107,20 +108,11 @@ class PrimaryRecovery:
         findings += [f"The mirror on {self.survey.describe_absence(store)} is unavailable." for store in sorted(absent)]
         if not self.record.mirrors:
             findings.append("It had no current mirror.")
-        points: list[RestorePoint] = []
-        doubtful: list[RestorePoint] = []
-        for mirror in dict.fromkeys([*current, *self._all_mirrors()]):
-            try:
-                found = restore_points(mirror)
-            except (MirrorDamaged, OSError) as error:
-                findings += [_damage_message(mirror, error)] if mirror in current else []
-                continue
-            for point in found:
-                (points if mirror in current and point.is_complete else doubtful).append(point)
+        points, doubtful = rank_restore_points(current, self._all_mirrors(), findings.append)
         if not self.accept_loss:
-            findings += [_data_loss_warning(point, point.mirror in current) for point in _best_first(doubtful)[:1]]
-            return _best_first(points)
-        return [*_best_first(points), *_best_first(doubtful)]
+            findings += [_data_loss_warning(point, point.mirror in current) for point in doubtful[:1]]
+            return points
+        return [*points, *doubtful]
 
     def _all_mirrors(self) -> Iterator[MirrorDirectory]:
         """Yield all mirrors, current or not, on the stores whose node record is this one or an ancestor of it."""
@@ -201,16 +193,6 @@ def reconstruct_node_files(survey: StorageSurvey) -> NodeFiles | None:
         return None
     found = call_on_drives(survey.records, read_shares).values()
     return combine_shares((shares for shares in found if not isinstance(shares, OSError)), survey.node_id)
-
-
-def _best_first(points: list[RestorePoint]) -> list[RestorePoint]:
-    return sorted(points, key=lambda point: (point.end, point.base.start), reverse=True)
-
-
-def _damage_message(mirror: MirrorDirectory, error: Exception) -> str:
-    return (
-        f"The mirror on {mirror.store} is damaged: {describe_os_error(error) if isinstance(error, OSError) else error}."
-    )
 
 
 def _data_loss_warning(point: RestorePoint, is_current: bool) -> str:

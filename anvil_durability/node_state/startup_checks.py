@@ -46,14 +46,19 @@ def refuse_split_brain(survey: StorageSurvey) -> None:
     )
 
 
-def refuse_possibly_outdated(survey: StorageSurvey) -> None:
-    """Raise `StorageError` unless the stores that are present show that no recovery has replaced the primary one.
+def is_possibly_outdated(survey: StorageSurvey) -> bool:
+    """Return True unless the stores that are present show that no recovery has replaced the primary one.
 
     A recovery needs a quorum of stores and one of the current mirrors, and leaves a newer record on all of them.
     """
     assert survey.record is not None
     witnesses = {survey.found[path].store_id for path in survey.witnesses}
-    if not survey.has_quorum and not set(survey.record.mirrors.values()) <= witnesses:
+    return not survey.has_quorum and not set(survey.record.mirrors.values()) <= witnesses
+
+
+def refuse_possibly_outdated(survey: StorageSurvey) -> None:
+    """Raise `StorageError` if an absent store may have a newer database than the primary store."""
+    if is_possibly_outdated(survey):
         raise StorageError(
             f"The database on {survey.primary} may be outdated: "
             f"{missing_stores_message(survey)} Mount more of them, or start "

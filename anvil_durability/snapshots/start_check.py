@@ -60,6 +60,17 @@ def refuse_lost_databases(options: DurabilityOptions, paths: Sequence[Path], *, 
         raise StorageError(f"The databases cannot be compared with the stores: {error}") from error
 
 
+def find_database_doubt(stores: Sequence[StorePath], regional: Connection) -> str | None:
+    """Return the reason why a starting node would refuse the regional database or warn of it, if there is one."""
+    if is_in_progress(regional):
+        return "A recovery of the databases has not finished. Run `anvil recover` again."
+    if moment := _unknown_removal_time(stores, regional):
+        return f"The database is an older copy, from before {moment}. Use a later copy, or see {_GUIDE}."
+    if name := _later_snapshot(stores, regional):
+        return f"The metadata snapshot {name} on the drives is newer than the database. See {_GUIDE}."
+    return None
+
+
 def _check_stores(
     options: DurabilityOptions, stores: Sequence[StorePath], control: Connection, regional: Connection
 ) -> None:
@@ -67,7 +78,7 @@ def _check_stores(
     if has_table(control, "control_store"):
         known = {store_id for (store_id,) in control.execute("SELECT store_id FROM control_store")}
     is_regional_empty = not tables_with_rows(regional, (LEASE, BUCKET_STATE))
-    unknown = [store for store in stores if (is_regional_empty or store.store_id not in known) and _has_data(store)]
+    unknown = [store for store in stores if (is_regional_empty or store.store_id not in known) and has_data(store)]
     if not unknown:
         return
     paths = [str(store.path) for store in unknown]
@@ -87,21 +98,27 @@ def _check_stores(
     )
 
 
-def _has_data(store: StorePath) -> bool:
+def has_data(store: StorePath) -> bool:
     try:
         return next(shards_in(store), None) is not None
     except OSError:
         return False  # A failed drive is reported by the node and must not keep it from starting.
 
 
-def _refuse_outdated_database(stores: Sequence[StorePath], regional: Connection) -> None:
+def _unknown_removal_time(stores: Sequence[StorePath], regional: Connection) -> str | None:
+    """Return the time up to which the stores have removed data, if the database is older than that."""
     removed = 0.0
     for store in stores:
         with contextlib.suppress(OSError):
             removed = max(removed, read_mark(store.path, REMOVAL_MARK_FILE) or 0.0)
     row = regional.execute(KNOWN_RELEASES).fetchone() if removed and has_table(regional, LEASE) else None
     if row is not None and row[0] < removed:
-        moment = f"{datetime.fromtimestamp(removed, UTC):%Y-%m-%d %H:%M:%S} UTC"
+        return f"{datetime.fromtimestamp(removed, UTC):%Y-%m-%d %H:%M:%S} UTC"
+    return None
+
+
+def _refuse_outdated_database(stores: Sequence[StorePath], regional: Connection) -> None:
+    if moment := _unknown_removal_time(stores, regional):
         raise StorageError(
             f"The regional database is an older copy, from before {moment}. Data that was deleted or moved until then "
             "has left the stores, so even objects that nobody changed may be unreadable with it. Use a later copy, "
@@ -110,21 +127,28 @@ def _refuse_outdated_database(stores: Sequence[StorePath], regional: Connection)
         )
 
 
-def _warn_of_later_snapshot(stores: Sequence[StorePath], regional: Connection) -> None:
+def _later_snapshot(stores: Sequence[StorePath], regional: Connection) -> str | None:
+    """Return the name of the stores' newest snapshot, if it is newer than any that the database knows."""
     prefixes: list[str] = []
     for store in stores:
         with contextlib.suppress(OSError):
             prefixes += finished_prefixes(LocalShardFiles([store]))
     if not prefixes or not has_table(regional, LEASE):
-        return
+        return None
     row = regional.execute(f"SELECT cursor FROM {LEASE} WHERE name = %s", [LEASE_NAME]).fetchone()  # noqa: S608
     catalog = SnapshotCatalog.from_cursor(row and row[0])
     if max(prefixes) > max((layout.prefix for layout in catalog.kept + catalog.discarded), default=""):
+        return snapshot_name(max(prefixes))
+    return None
+
+
+def _warn_of_later_snapshot(stores: Sequence[StorePath], regional: Connection) -> None:
+    if name := _later_snapshot(stores, regional):
         logger.warning(
             "The stores hold a metadata snapshot that is newer than any that the database knows. If the database was "
             "restored or replaced, `anvil recover` can bring back a later state (%s)",
             _GUIDE,
-            extra={"snapshot": snapshot_name(max(prefixes))},
+            extra={"snapshot": name},
         )
 
 

@@ -18,8 +18,8 @@ from anvil_durability.export.backup_source import open_backup
 from anvil_durability.export.database_copies import survey_nodes
 from anvil_durability.export.drive_source import open_drives
 from anvil_durability.export.folder import open_folder
-from anvil_durability.export.procedure import Exporter, ExportRequest
-from anvil_durability.export.source import ExportFailed, ExportSource
+from anvil_durability.export.procedure import Exporter
+from anvil_durability.export.source import ExportFailed, ExportRequest, ExportSource
 from anvil_durability.node_state.recovery import reconstruct_node_files
 from anvil_durability.node_state.survey import StorageSurvey
 from anvil_durability.server_keys.key_check import KeyCheck
@@ -31,6 +31,7 @@ from anvil_site.configuration.options import Options
 from anvil_site.management.backup_keys import KeyResult, LocalKeys
 from anvil_site.node.cluster.member_stores import variables_for_command
 from anvil_site.node.drives.storage_lock import StorageLock, is_claimed
+from anvil_site.node.start.minio_directories import import_problem
 from anvil_site.node.state.recorded_options import SERVER_KEY, read_recorded_options
 from anvil_site.server_registry import parse_paths
 from dataplane.crypto.envelope import Envelope
@@ -113,6 +114,8 @@ def _drives(
     lock = StorageLock(paths)
     try:
         nodes = survey_nodes(paths)
+        if problem := import_problem(paths):
+            output.left_out(f"Objects that only MinIO's files hold are not exported. {problem}", is_fault=True)
         options = _options_of(nodes)
         select_binaries(options.embedded_database_binaries)
         with open_drives(stores, nodes, options, scratch, output.left_out) as source:

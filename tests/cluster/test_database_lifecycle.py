@@ -218,6 +218,21 @@ def test_a_recovery_on_two_nodes_leaves_one_database(cluster: Cluster) -> None:
     cluster.check(third)
 
 
+def test_an_export_prefers_the_recovered_database_to_the_old_majority(cluster: Cluster, tmp_path: Path) -> None:
+    first, *_ = nodes = cluster.nodes[:3]
+    cluster.form()
+    for node in nodes:
+        node.kill()
+    first.command("anvil cluster recover --accept-data-loss")
+    first.start("serve")
+    cluster.check(first)
+    keys = {each["Key"] for each in cluster.s3(first).list_objects_v2(Bucket="photos")["Contents"]}
+    first.stop()
+    drives = " ".join(str(store) for node in nodes for store in node.stores)
+    first.command(f"anvil export {drives} {tmp_path / 'files'}")
+    assert set(os.listdir(tmp_path / "files" / "photos")) == keys
+
+
 def test_data_survives_a_restore_restarts_and_the_removal_of_a_running_node(cluster: Cluster, tmp_path: Path) -> None:
     first, second, third, fourth = cluster.nodes
     cluster.form()

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+import psycopg
 import pytest
 
 from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, EmbeddedPostgres
@@ -18,7 +19,7 @@ from tests.support.crashes.drive_node import drive_node, flip_byte
 from tests.support.node_process import PRESENT, READY_SECONDS, node_environment
 from tests.support.packs import wait_until_packed
 from tests.support.programs.minio_volumes import file_states
-from tests.support.programs.other_stores import OtherStore, minio
+from tests.support.programs.other_stores import OtherStore, minio, minio_server
 from tests.support.remote_tiers import BODIES, OPTIONS, Tier, fill, is_remote
 from tests.support.waiting import wait_until
 
@@ -35,6 +36,8 @@ class Stopped:
     drives: list[Path]
     backups: Path
     first_version: str
+    outdated: Path
+    """A copy of the first drive from before any bucket was created."""
 
 
 @pytest.fixture(scope="module")
@@ -43,6 +46,9 @@ def stopped(tmp_path_factory: pytest.TempPathFactory, minio: OtherStore) -> Iter
     snapshots = {"METADATA_SNAPSHOT_INTERVAL_SECONDS": "2", "METADATA_SNAPSHOT_TIME_PERCENT": "20"}
     features = {"COMPRESS_OBJECTS": "*", "EMBEDDED_DATABASE_MIRRORS": "auto"}
     with drive_node(directory, 3, OPTIONS | KEY | snapshots | features) as node:
+        node.start()
+        node.stop()
+        copy_drive(node.paths[0], directory / "outdated")
         node.start()
         s3, tier = node.app.s3(), Tier(node, minio).create()
         for bucket in ("local", "tiered", "kms", "names", "history", "customer", "empty"):
@@ -67,7 +73,14 @@ def stopped(tmp_path_factory: pytest.TempPathFactory, minio: OtherStore) -> Iter
         node.wait_mirrored(1)
         assert "is using these drives" in export(*node.paths, directory / "out", status=1).stderr
         node.kill()
-        yield Stopped(node.paths, directory / "backups", first["VersionId"])
+        yield Stopped(node.paths, directory / "backups", first["VersionId"], directory / "outdated")
+
+
+def copy_drive(source: Path, target: Path) -> Path:
+    """Copy a drive with the owners of its files, which PostgreSQL checks."""
+    target.parent.mkdir(exist_ok=True)
+    subprocess.run(["cp", "-a", source, target], check=True)
+    return target
 
 
 def export(*arguments: object, status: int, variables: dict[str, str] = KEY) -> subprocess.CompletedProcess[str]:
@@ -133,6 +146,90 @@ def test_drives_are_exported_from_a_mirror_when_the_database_drive_is_lost(stopp
     assert "/mirror/" in result.stderr and "may be missing" not in result.stderr
     assert "It is the last argument" in export(*stopped.drives, status=2).stderr
     assert file_states(stopped.drives[0].parent) == before
+
+
+def test_the_mirror_is_used_instead_of_an_outdated_first_drive(stopped: Stopped, tmp_path: Path) -> None:
+    result = export(stopped.outdated, *stopped.drives[1:], tmp_path, "--bucket=local", status=0)
+    assert files_in(tmp_path / "local") == BODIES
+    assert "skipping a database" in result.stderr
+    assert "copies of the same drive" in export(stopped.outdated, *stopped.drives, tmp_path, status=1).stderr
+
+
+@pytest.mark.long
+def test_an_outdated_first_drive_without_its_mirror_is_reported(stopped: Stopped, tmp_path: Path) -> None:
+    [other] = [drive for drive in stopped.drives[1:] if not any(drive.glob("mirror/*"))]
+    assert "latest changes may be missing" in export(stopped.outdated, other, tmp_path, status=1).stderr
+
+
+@pytest.mark.long
+def test_an_unfinished_import_fails_the_export(stopped: Stopped, tmp_path: Path) -> None:
+    volumes = [copy_drive(drive, tmp_path / drive.name / ".anvil").parent for drive in stopped.drives]
+    with minio_server(tmp_path, drives=[volume.name for volume in volumes]) as store:
+        store.s3().create_bucket(Bucket="not-imported")
+    result = export(*volumes, tmp_path / "out", "--bucket=local", status=1)
+    assert "IMPORT_MINIO" in result.stderr
+    assert files_in(tmp_path / "out" / "local") == BODIES
+
+
+@pytest.mark.long
+def test_drives_with_two_histories_fail_the_export(tmp_path: Path) -> None:
+    with drive_node(tmp_path, 2, KEY | {"EMBEDDED_DATABASE_MIRRORS": "auto"}) as node:
+        node.start()
+        node.wait_mirrored(1)
+        node.stop()
+        for absent in reversed(node.paths):
+            away = absent.rename(tmp_path / "away")
+            node.start()
+            node.app.s3().create_bucket(Bucket=f"without-{absent.name}")
+            node.stop()
+            away.rename(absent)
+        assert "Export that history separately" in export(*node.paths, tmp_path / "out", status=1).stderr
+
+
+def test_a_second_run_corrects_metadata_and_names_leftovers_and_other_regions(tmp_path: Path) -> None:
+    folder, backups = tmp_path / "out", tmp_path / "backups"
+
+    def export_again(*flags: str, status: int) -> dict[str, str]:
+        lines = map(json.loads, export(backups, folder, "--json", *flags, status=status).stdout.splitlines())
+        found = {line["name"]: line["status"] for line in lines if "status" in line}
+        return {name: status for name, status in found.items() if not name.endswith(".anvil.json")}
+
+    with drive_node(tmp_path, 1, KEY) as node:
+        node.start()
+        s3 = node.app.s3()
+        for bucket in ("kept", "dropped", "abroad"):
+            s3.create_bucket(Bucket=bucket)
+        s3.put_bucket_versioning(Bucket="kept", VersioningConfiguration={"Status": "Enabled"})
+        expired = s3.put_object(Bucket="kept", Key="a/tagged")["VersionId"]
+        for key in ("a/tagged", "a/deleted", "a/folder/", "a//odd", "edited", "other//odd"):
+            s3.put_object(Bucket="kept", Key=key, Tagging="keep=2027")
+        s3.put_object(Bucket="dropped", Key="file")
+        node.command("backup", "create", str(backups))
+        assert export_again("--metadata", "--versions", status=0) == {}
+        for key in ("a/tagged", "edited"):
+            s3.put_object_tagging(Bucket="kept", Key=key, Tagging={"TagSet": [{"Key": "keep", "Value": "2037"}]})
+        s3.delete_object(Bucket="kept", Key="a/tagged", VersionId=expired)
+        for bucket, key in (("kept", "a/deleted"), ("kept", "a//odd"), ("dropped", "file")):
+            s3.delete_object(Bucket=bucket, Key=key)
+        s3.delete_bucket(Bucket="dropped")
+        node.command("regions_create", "--name", "far")
+        with psycopg.connect(node.databases.global_url) as database:
+            region = "SELECT id FROM control_region WHERE name = 'far'"
+            database.execute(f"UPDATE control_bucket SET region_id = ({region}) WHERE name = 'abroad'")
+        node.command("backup", "create", str(backups))
+    edited = folder / "kept" / "edited.anvil.json"
+    edited.write_text(edited.read_text().replace("2027", "mine"))
+    before = files_in(folder)
+    [renamed], [version] = ([name for name in before if name.endswith(end)] for end in ("-a_odd", expired))
+
+    assert export_again("--bucket=kept", "--prefix=a/", status=0) == {"kept/a/deleted": "leftover", renamed: "leftover"}
+    corrected = "kept/a/tagged.anvil.json"
+    assert files_in(folder) == before | {corrected: before[corrected].replace(b'"2027"', b'"2037"')}
+    assert export_again("--metadata", "--versions", status=1) == {
+        **dict.fromkeys(("kept/a/deleted", "dropped/file", version), "leftover"),
+        **dict.fromkeys(("kept/edited", "abroad"), "failed"),
+    }
+    assert "mine" in edited.read_text()
 
 
 @pytest.mark.long

@@ -33,7 +33,7 @@ class Command(AnvilCommand):
         add("--versions", action="store_true", help="also write noncurrent versions and delete markers")
         add("--metadata", action="store_true", help="write headers, metadata, tags and locks to FILE.anvil.json")
         add("--backup", metavar="TIME", help="the newest backup up to this time; default: the newest")
-        add("--json", action="store_true", help="one JSON object for each bucket, renamed key and failure")
+        add("--json", action="store_true", help="one JSON object for each bucket, renamed key, leftover and failure")
 
     def handle(self, *_: Any, **given: Any) -> None:
         import psycopg
@@ -42,8 +42,7 @@ class Command(AnvilCommand):
         from anvil_cli.output import CommandOutput
         from anvil_durability.backup.targets.base import BackupFailed
         from anvil_durability.databases.binaries import EmbeddedPostgresError
-        from anvil_durability.export.procedure import ExportRequest
-        from anvil_durability.export.source import ExportFailed
+        from anvil_durability.export.source import ExportFailed, ExportRequest
         from anvil_durability.storage_layout import StorageError
         from anvil_site.management.export_sources import export
         from dataplane.errors import DomainError
