@@ -1,4 +1,4 @@
-"""Every shell block of the start, deploy and operate pages is run by a test, or listed here with a reason."""
+"""Tests use every policy of the manual, and every shell block of its start, deploy and operate pages that can run."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import ast
 import functools
 
 from tests.support.manual.blocks import DOCS, SHELL_LANGUAGES, code_blocks, inline_command, parse_blocks, shell_block
+from tests.support.manual.policies import policy_block, policy_blocks
 from tests.tidy import repository
 
 SECTIONS = ("start", "deploy", "operate")
@@ -46,6 +47,23 @@ def test_every_shell_block_is_run_or_listed() -> None:
     assert not run & listed, "remove the blocks that a test runs from NOT_RUN"
     missing = "\n".join(f"{page}:\n{block}" for page, block in sorted(printed - run - listed))
     assert not missing, f"run these blocks in tests/integration/manual, or add them to NOT_RUN:\n{missing}"
+
+
+def test_every_policy_is_read_by_a_test() -> None:
+    pages = ["../README.md", *(str(path.relative_to(DOCS)) for path in DOCS.rglob("*.md"))]
+    printed = {(page, block) for page in pages for block in policy_blocks((DOCS / page).read_text())}
+    read = [*references("printed_policy"), *references("policy_block")]
+    untested = printed - {(page, policy_block(page, marker)) for page, marker in read}
+    for page, language in references("code_blocks"):  # A policy may be part of the page's only file of settings.
+        if language == "yaml" and len(files := code_blocks(page, language)) == 1:
+            untested.discard((page, files[0]))
+    missing = "\n".join(f"{page}:\n{block}" for page, block in sorted(untested))
+    assert not missing, f"read these policies with printed_policy, and test what they allow and prevent:\n{missing}"
+
+
+def test_policies_are_found_in_any_kind_of_code() -> None:
+    page = 'Effect: none\n\n    {"Effect": 1}\n\n- Use `{"Effect" : 2}`.\n\n  ```yaml\n  Effect: 3\n  ```\n'
+    assert policy_blocks(page) == ['{"Effect": 1}\n', '{"Effect" : 2}', "Effect: 3\n"]
 
 
 def test_the_inline_commands_that_tests_run_are_printed() -> None:

@@ -46,6 +46,9 @@ def parse_backup_location(text: str, environment: Mapping[str, str]) -> BackupDe
 def open_target(place: BackupDestination) -> BackupTarget:
     if place.is_local:
         return FolderTarget(Path(place.text))
+    return S3Target(open_store(place), ObjectPath(place.bucket, place.folder), f"{place.text.rstrip('/')}/")
+
+
+def open_store(place: BackupDestination) -> S3Client:
     credential = Credential(place.access_key, place.secret_key, place.session_token) if place.access_key else None
-    store = S3Client(S3Connection(Endpoint(place.endpoint_url, place.endpoint_region, credential)))
-    return S3Target(store, ObjectPath(place.bucket, place.folder), f"{place.text.rstrip('/')}/")
+    return S3Client(S3Connection(Endpoint(place.endpoint_url, place.endpoint_region, credential)))

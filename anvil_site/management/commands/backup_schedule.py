@@ -82,7 +82,8 @@ class Command(BackupCommand):
             )
         node_id = _node_id() if place.is_local else ""
         backup_schedules.validate_period(given["every"])
-        self._check_owner(options, place, adopt=given["adopt"])
+        if self._check_owner(options, place, adopt=given["adopt"]) and not place.is_local:
+            self._warn_if_destructible(place)
         schedule = backup_schedules.put(
             region, place, settings, node_id=node_id, resume=given["resume"], key_ring=key_ring, origin=origin
         )
@@ -90,7 +91,8 @@ class Command(BackupCommand):
         if schedule.paused:
             self.stderr.write("The schedule is paused. Run the command with --resume to start it.")
 
-    def _check_owner(self, options: Options, place: BackupDestination, *, adopt: bool) -> None:
+    def _check_owner(self, options: Options, place: BackupDestination, *, adopt: bool) -> bool:
+        """Raise `ForeignTargetError` if the place belongs to another deployment. Return whether it responds."""
         from anvil_durability.backup.deployment import DeploymentIdentity
         from anvil_durability.backup.ownership import ForeignTargetError, claim, require_usable
         from anvil_durability.backup.targets.locations import open_target
@@ -98,13 +100,30 @@ class Command(BackupCommand):
         target, deployment = open_target(place), DeploymentIdentity.of(options)
         if adopt:
             claim(target, deployment, adopt=True)
-            return
+            return True
         try:
             require_usable(target, deployment)
         except ForeignTargetError:
             raise
         except BackupFailed as error:
             self.stderr.write(f"The place cannot be used at the moment: {error}")
+            return False
+        return True
+
+    def _warn_if_destructible(self, place: BackupDestination) -> None:
+        from anvil.s3.client import ObjectPath
+        from anvil.s3.errors import CommandFailed
+        from anvil_durability.backup.targets.deletion_probe import find_deletion_risk
+        from anvil_durability.backup.targets.locations import open_store
+
+        try:
+            if risk := find_deletion_risk(open_store(place), ObjectPath(place.bucket, place.folder)):
+                self.stderr.write(
+                    f"Warning: The schedule's access key can destroy the backups in {place.text}. {risk} See "
+                    "docs/operate/protect-your-data.md."
+                )
+        except CommandFailed as error:
+            self.stderr.write(f"Warning: A test object in {place.text} could not be written and deleted: {error}")
 
 
 def _node_id() -> str:
