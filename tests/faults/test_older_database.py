@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from dataplane.metadata.redundancy.removal_rows import KNOWN_RELEASES
 from dataplane.shards.store.sweep_mark import REMOVAL_MARK_FILE
 from tests.faults.test_packs import read_all
 from tests.support import snapshots
@@ -46,6 +47,7 @@ def test_a_copy_within_the_window_finds_everything_and_an_older_one_is_refused(t
         for key, body in BODIES.items():
             node.app.s3().put_object(Bucket="data", Key=key, Body=body)
         files = snapshots.object_files(node.paths)
+        wait_until(lambda: rows(node.databases.regional_url, KNOWN_RELEASES), "the steward has dated the database")
         node.stop()
         subprocess.run(["cp", "-a", node.primary / "postgres", copy], check=True)
         node.start()
