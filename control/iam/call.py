@@ -18,8 +18,9 @@ from django.utils.functional import cached_property
 
 from control.iam.resource_types import IamResourceType
 from control.models import App, IamGroup, IamPolicy, IamRole, Tenant
-from control.services.iam import entities, managed_policies
+from control.services.iam import entities, managed_policies, minio_policies
 from control.services.origin import AuditOrigin
+from dataplane.access.minio_admin import BUILT_IN_POLICIES
 from dataplane.access.policy.principals import ROOT_APP
 from dataplane.contracts.identity import PrincipalKind
 from dataplane.contracts.principals import Principal
@@ -183,6 +184,13 @@ class IamCall:
 
     def policy(self, parameter: str = "PolicyArn") -> IamPolicy:
         return self.policy_of(self.text(parameter))
+
+    def attachable_policy(self, parameter: str = "PolicyArn") -> IamPolicy:
+        """Return a policy to attach, creating the row of one of MinIO's built-in policies. Authorize the call first."""
+        prefix, _, name = self.text(parameter).partition("/")
+        if name in BUILT_IN_POLICIES and prefix == f"arn:aws:iam::{self.account}:policy":
+            minio_policies.get_attachable(self.tenant, name, origin=self.origin)
+        return self.policy(parameter)
 
     def policy_of(self, arn: str, role_tenant: Tenant | None = None) -> IamPolicy:
         """Return the tenant's or AWS's managed policy with this ARN. Raises `NoSuchResource` if there is none.

@@ -46,6 +46,13 @@ def get_attachable(tenant: Tenant, name: str, *, origin: AuditOrigin) -> IamPoli
     return tenant.iam_policies.filter(name=name).first() or put(tenant, name, text_of(tenant, name), origin=origin)
 
 
+def get_by_label(tenant: Tenant, label: str, *, origin: AuditOrigin) -> IamPolicy:
+    """Return a policy to attach, as `managed_policies.get_by_label` does, creating the row of a built-in policy."""
+    if (name := label.removeprefix(f"{tenant.name}/")) in BUILT_IN_POLICIES:
+        return get_attachable(tenant, name, origin=origin)
+    return managed_policies.get_by_label(tenant, label)
+
+
 def text_of(tenant: Tenant, name: str) -> str:
     """Return a policy as it was written. Raises `NoSuchResource`."""
     if (row := tenant.iam_policies.filter(name=name).first()) is not None:

@@ -166,3 +166,9 @@ def test_what_is_wrong_is_named(iam: Iam) -> None:
 def test_a_viewer_reads(iam: Iam, viewer_client: APIClient) -> None:
     assert viewer_client.get("/api/v1/iam/users/").status_code == 200
     assert viewer_client.post("/api/v1/iam/groups/acme/readers/add-user/", {"user": "ada"}).status_code == 403
+
+
+def test_minios_built_in_policies_can_be_attached_by_name(iam: Iam) -> None:
+    assert iam.post("users/acme/ada/attach-policy", policy="readonly")["policies"] == ["acme/readonly"]
+    assert iam.post("users", 201, tenant="acme", name="bo", boundary="acme/readwrite")["boundary"] == "acme/readwrite"
+    iam.post("users/acme/ada/attach-policy", 404, policy="other/writeonly")

@@ -15,7 +15,7 @@ from control.api.name_lookup import NameLookupMixin
 from control.api.strict_fields import StrictFieldsMixin
 from control.api.v1.iam.fields import DocumentField, InlinePoliciesField, PolicyNameField, TagsField
 from control.models import App, IamPolicy, IamRole, Tenant
-from control.services.iam import entities, identity_policies, managed_policies
+from control.services.iam import entities, identity_policies, managed_policies, minio_policies
 from control.services.origin import AuditOrigin
 
 READ_ONLY_TENANT: Any = serializers.SlugRelatedField[Tenant](slug_field="name", read_only=True)
@@ -68,7 +68,8 @@ class OwnerViewSet(NameLookupMixin, viewsets.ModelViewSet[Any]):
     def attach_policy(self, request: Request, pk: str | None = None) -> Response:
         """Attach a managed policy."""
         row = self.get_object()
-        policy = managed_policies.get_by_label(row.tenant, validate_body(PolicyNameSerializer, request)["policy"])
+        label = validate_body(PolicyNameSerializer, request)["policy"]
+        policy = minio_policies.get_by_label(row.tenant, label, origin=origin_of(request))
         identity_policies.attach(row, policy, origin=origin_of(request))
         return self._reload_response(row)
 
@@ -102,13 +103,13 @@ class OwnerViewSet(NameLookupMixin, viewsets.ModelViewSet[Any]):
         return Response(self.get_serializer(self.get_queryset().get(pk=row.pk)).data)
 
 
-def boundary_of(given: dict[str, Any], tenant: Tenant) -> IamPolicy | None:
+def boundary_of(given: dict[str, Any], tenant: Tenant, origin: AuditOrigin) -> IamPolicy | None:
     """Return the permissions boundary that the request names, if any. Raises `NoSuchResource` if it is unknown."""
-    return managed_policies.get_by_label(tenant, given["boundary"]) if given.get("boundary") else None
+    return minio_policies.get_by_label(tenant, given["boundary"], origin=origin) if given.get("boundary") else None
 
 
 def change_boundary(row: App | IamRole, given: dict[str, Any], origin: AuditOrigin) -> None:
-    if "boundary" in given and (boundary := boundary_of(given, row.tenant)) != row.boundary:
+    if "boundary" in given and (boundary := boundary_of(given, row.tenant, origin)) != row.boundary:
         identity_policies.set_boundary(row, boundary, origin=origin)
 
 

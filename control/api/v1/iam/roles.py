@@ -68,7 +68,7 @@ class IamRoleViewSet(OwnerViewSet):
             given["tenant"].pk,
             given["name"],
             path=given["path"],
-            boundary=boundary_of(given, given["tenant"]),
+            boundary=boundary_of(given, given["tenant"], origin_of(self.request)),
             accountless=bool(get_deployment().accountless_tenant),
             origin=origin_of(self.request),
             **{field: given[field] for field in _CHANGEABLE},

@@ -67,7 +67,7 @@ class IamUserViewSet(OwnerViewSet):
             given["name"],
             path=given["path"],
             tags=given["tags"],
-            boundary=boundary_of(given, tenant),
+            boundary=boundary_of(given, tenant, origin_of(self.request)),
             origin=origin_of(self.request),
         )
         serializer.instance = self.get_queryset().get(pk=created.pk)
