@@ -29,9 +29,8 @@ from dataplane.metadata.tasks.task_enqueue import NewTask, enqueue
 from dataplane.metadata.tiers.lookups import tier_ids
 from dataplane.notifications.job import message_task
 from dataplane.replication.backfill import bucket_task
-from s3gateway.delegation.owner_calls import call_as_owner
+from s3gateway.delegation.owner_calls import call_as_owner, settings_services
 from s3gateway.http.response import Response
-from s3gateway.services import GatewayServices
 from s3gateway.settings import GatewaySettings
 
 R = TypeVar("R")
@@ -53,29 +52,29 @@ class _Rows:
 
 
 class _RegionalConnection:
-    """Django's regional connection, with the methods that the engine's queries call."""
+    """Implements `DatabaseReader` and `StatementExecutor` with Django's regional connection."""
 
-    async def read(self, statement: bytes, parameters: Mapping[str, object]) -> list[Any]:
-        def query() -> list[Any]:
+    async def read(self, query: bytes, parameters: Mapping[str, object], **_: object) -> list[Any]:
+        def fetch() -> list[Any]:
             database = connections[REGIONAL_ALIAS]
             database.ensure_connection()
             # Django's own cursor cannot send the engine's binary arrays.
             with database.wrap_database_errors, psycopg.Cursor(database.connection) as cursor:
                 register_types(cursor.adapters)
-                cursor.execute(statement, parameters, prepare=False)
+                cursor.execute(query, parameters, prepare=False)
                 return cursor.fetchall() if cursor.description else []
 
-        return await sync_to_async(query)()
+        return await sync_to_async(fetch)()
 
     async def execute(self, statement: bytes, parameters: Mapping[str, object], **_: object) -> _Rows:
         return _Rows(await self.read(statement, parameters))
 
 
-_REGIONAL: Any = _RegionalConnection()
+_REGIONAL = _RegionalConnection()
 
 
 class _BucketStates:
-    """The part of `ObjectStore` that the handlers of bucket settings use."""
+    """Implements `BucketStates`."""
 
     async def bucket_state(self, bucket: BucketRecord) -> BucketState:
         state = await bucket_rows.bucket_state(_REGIONAL, bucket.id)
@@ -121,7 +120,7 @@ class _Destinations:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class _AccessLogs:
-    """The part of `AccessLogRecorder` that the handlers use. The nodes deliver the waiting lines later."""
+    """Implements `PendingLogs`. The nodes deliver the waiting lines later."""
 
     roll_seconds: int
 
@@ -151,13 +150,7 @@ class SettingsGateway:
             accountless_tenant=self._settings.accountless_tenant,
             threads=_CallingThread("apply", 1, repeatable=False),
         )
-        services = GatewayServices(
-            directory,
-            cast(Any, _BucketStates()),
-            self._settings,
-            access_logs=cast(Any, self._access_logs),
-            webhooks=_Destinations(),
-        )
+        services = settings_services(directory, _BucketStates(), self._settings, self._access_logs, _Destinations())
 
         async def run() -> Response:
             if (record := await directory.bucket(bucket)) is None:

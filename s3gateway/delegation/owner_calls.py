@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final
+from typing import Final, cast
 
 from starlette.types import Message
 
 from dataplane.access.mandates import Mandate, owner_mandate, owner_principal
 from dataplane.contracts.buckets import BucketRecord
+from dataplane.objects.store import ObjectStore
+from dataplane.ports import Directory, WebhookRegistry
+from s3gateway.access_logs.recorder import AccessLogRecorder
 from s3gateway.admission.inflight import InflightLimits, InflightRequests
 from s3gateway.authorization.context import RequestContext
 from s3gateway.http.request import S3Request
@@ -16,8 +19,10 @@ from s3gateway.http.response import Response
 from s3gateway.http.stream import RequestStream
 from s3gateway.operations.call import Call
 from s3gateway.operations.handlers import load_handlers
+from s3gateway.operations.settings_call import BucketStates, PendingLogs
 from s3gateway.routing.table import OPERATIONS
 from s3gateway.services import GatewayServices
+from s3gateway.settings import GatewaySettings
 
 _OPERATIONS: Final = {row.name: row for row in OPERATIONS}
 
@@ -33,6 +38,15 @@ class _OperatorCall(Call):
     @property
     def mandate(self) -> Mandate:
         return owner_mandate(self.bucket)
+
+
+def settings_services(
+    directory: Directory, states: BucketStates, settings: GatewaySettings, logs: PendingLogs, webhooks: WebhookRegistry
+) -> GatewayServices:
+    """Return services that suffice for handlers that take a `SettingsCall`, which hides the rest of the wider types."""
+    return GatewayServices(
+        directory, cast(ObjectStore, states), settings, access_logs=cast(AccessLogRecorder, logs), webhooks=webhooks
+    )
 
 
 async def call_as_owner(

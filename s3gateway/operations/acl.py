@@ -10,15 +10,16 @@ from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.call import Call
 from s3gateway.operations.object_headers import read_version_headers
 from s3gateway.operations.request_acl import read_request_acl
+from s3gateway.operations.settings_call import SettingsCall
 from s3gateway.shapes.acl import acl_document
 
 
-async def get_bucket_acl(call: Call) -> Response:
+async def get_bucket_acl(call: SettingsCall) -> Response:
     """Return the bucket's ACL, which by default grants FULL_CONTROL to its tenant."""
     return xml_response(acl_document(call.bucket.tenant_name, await fetch_bucket_acl(call.directory, call.bucket)))
 
 
-async def put_bucket_acl(call: Call) -> Response:
+async def put_bucket_acl(call: SettingsCall) -> Response:
     """Replace the bucket's ACL. Responds with 400 if object ownership is BucketOwnerEnforced."""
     await _require_acls(call)
     owner = call.bucket.tenant_name
@@ -58,6 +59,6 @@ async def put_object_acl(call: Call) -> Response:
     return Response(200, read_version_headers(version, named=named is not None))
 
 
-async def _require_acls(call: Call) -> None:
+async def _require_acls(call: SettingsCall) -> None:
     if await enforced_owner(call.directory, call.bucket):
         raise S3Error("AccessControlListNotSupported")

@@ -8,18 +8,18 @@ from dataplane.contracts.buckets import DocumentKind
 from s3gateway.cors import cors_document, parse_cors
 from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response
-from s3gateway.operations.call import Call
+from s3gateway.operations.settings_call import SettingsCall
 
 _MAX_BYTES: Final = 64 * 1024
 _MAX_EXPOSED_BYTES: Final = 4096
 
 
-async def get_bucket_cors(call: Call) -> Response:
+async def get_bucket_cors(call: SettingsCall) -> Response:
     """Return the bucket's CORS rules, or 404 if it has none."""
     return await call.document_response(DocumentKind.CORS, "NoSuchCORSConfiguration")
 
 
-async def put_bucket_cors(call: Call) -> Response:
+async def put_bucket_cors(call: SettingsCall) -> Response:
     """Replace all CORS rules of the bucket."""
     rules = parse_cors(await call.xml_body(_MAX_BYTES))
     for rule in rules:
@@ -33,7 +33,7 @@ async def put_bucket_cors(call: Call) -> Response:
     return Response(200)
 
 
-async def delete_bucket_cors(call: Call) -> Response:
+async def delete_bucket_cors(call: SettingsCall) -> Response:
     """Delete the bucket's CORS rules and respond with 204."""
     await call.store_document(DocumentKind.CORS, None)
     return Response(204)

@@ -21,13 +21,14 @@ from s3gateway.http.errors import S3Error
 from s3gateway.http.headers import http_date, safe_header_value
 from s3gateway.http.response import Headers, Response, xml_response
 from s3gateway.operations.call import Call
+from s3gateway.operations.settings_call import SettingsCall
 from s3gateway.shapes.rules.lifecycle import parse_lifecycle
 from s3gateway.shapes.rules.lifecycle_document import lifecycle_document
 
 _MIN_SIZE_HEADER: Final = b"x-amz-transition-default-minimum-object-size"
 
 
-async def put_bucket_lifecycle_configuration(call: Call) -> Response:
+async def put_bucket_lifecycle_configuration(call: SettingsCall) -> Response:
     """Replace all lifecycle rules of the bucket."""
     root, tiers = await call.xml_body(), await call.objects.tier_names()
     configuration = parse_lifecycle(root, call.request.header(_MIN_SIZE_HEADER), new_rule_id, tiers)
@@ -35,7 +36,7 @@ async def put_bucket_lifecycle_configuration(call: Call) -> Response:
     return Response(200, _min_size_headers(configuration))
 
 
-async def get_bucket_lifecycle_configuration(call: Call) -> Response:
+async def get_bucket_lifecycle_configuration(call: SettingsCall) -> Response:
     """Return the bucket's lifecycle rules, or 404 if it has none."""
     text = await call.directory.read_document(call.bucket, DocumentKind.LIFECYCLE)
     if text is None:
@@ -44,7 +45,7 @@ async def get_bucket_lifecycle_configuration(call: Call) -> Response:
     return xml_response(lifecycle_document(configuration), headers=_min_size_headers(configuration))
 
 
-async def delete_bucket_lifecycle(call: Call) -> Response:
+async def delete_bucket_lifecycle(call: SettingsCall) -> Response:
     """Delete the bucket's lifecycle rules. Responds with 204 even if there were none."""
     await call.store_document(DocumentKind.LIFECYCLE, None)
     return Response(204)

@@ -9,11 +9,12 @@ from dataplane.contracts.buckets import BucketRecord, DocumentKind
 from dataplane.contracts.log_lines import LogSource
 from s3gateway.access_logs.delivery import LogTargetError
 from s3gateway.access_logs.permission import SERVICE, may_receive_logs
-from s3gateway.access_logs.recorder import AccessLogRecorder, rule_of
+from s3gateway.access_logs.recorder import rule_of
 from s3gateway.authorization.policies import load_bucket_rules
 from s3gateway.http.errors import S3Error, invalid_argument, not_implemented
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.call import Call
+from s3gateway.operations.settings_call import PendingLogs, SettingsCall
 from s3gateway.routing.addressing import RESERVED_PREFIX
 from s3gateway.settings import MAX_KEY_BYTES
 from s3gateway.shapes.default_encryption import read_default_encryption
@@ -24,7 +25,7 @@ from s3gateway.xml.reader import parse
 _REQUESTER_PAYS: Final = "Requester"
 
 
-async def get_bucket_logging(call: Call) -> Response:
+async def get_bucket_logging(call: SettingsCall) -> Response:
     """Return the bucket's logging status, which is empty if logging is disabled."""
     text = await call.directory.read_document(call.bucket, DocumentKind.LOGGING)
     rule = None if text is None else read_rule(text)
@@ -32,7 +33,7 @@ async def get_bucket_logging(call: Call) -> Response:
     return xml_response(logging_document(rule, roll_seconds))
 
 
-async def put_bucket_logging(call: Call) -> Response:
+async def put_bucket_logging(call: SettingsCall) -> Response:
     """Set or disable access logging, and deliver the pending lines according to the previous rule."""
     document = await call.xml_body()
     rule = parse_logging(document)
@@ -54,7 +55,7 @@ async def put_bucket_logging(call: Call) -> Response:
     return xml_response(flushed_document("PutBucketLoggingOutput", key)) if before.extended else Response(200)
 
 
-async def post_bucket_logging(call: Call) -> Response:
+async def post_bucket_logging(call: SettingsCall) -> Response:
     """Deliver the pending log lines immediately. PostBucketLogging is a Ceph extension."""
     rule = await rule_of(call.directory, call.bucket)
     if rule is None:
@@ -79,20 +80,20 @@ async def discard_after_deletion(call: Call) -> None:
         await call.services.access_logs.delivery.forget(call.bucket.name)
 
 
-async def _try_flush(call: Call, rule: LoggingRule, *, even_empty: bool) -> str | None:
+async def _try_flush(call: SettingsCall, rule: LoggingRule, *, even_empty: bool) -> str | None:
     try:
         return await _logs(call).flush(call.bucket, rule, even_empty=even_empty)
     except LogTargetError:
         return None  # The lines are discarded, and the request still succeeds.
 
 
-def _logs(call: Call) -> AccessLogRecorder:
+def _logs(call: SettingsCall) -> PendingLogs:
     if call.services.access_logs is None:
         raise not_implemented("Server access logging")
     return call.services.access_logs
 
 
-async def _check_target(call: Call, rule: LoggingRule) -> BucketRecord:
+async def _check_target(call: SettingsCall, rule: LoggingRule) -> BucketRecord:
     """Validate and return the rule's target bucket.
 
     Another tenant's bucket must already permit log delivery. As on AWS, the tenant's own bucket may get its policy
@@ -120,7 +121,7 @@ async def _check_target(call: Call, rule: LoggingRule) -> BucketRecord:
     return target
 
 
-async def _require_permission(call: Call, target: BucketRecord, rule: LoggingRule) -> None:
+async def _require_permission(call: SettingsCall, target: BucketRecord, rule: LoggingRule) -> None:
     source, rules = call.bucket, await load_bucket_rules(call.directory, target)
     destination = rule.destination(source, datetime.now(UTC))
     if not may_receive_logs(rules, target.tenant_name, destination, LogSource(source.name, source.tenant_name)):
@@ -131,7 +132,7 @@ async def _require_permission(call: Call, target: BucketRecord, rule: LoggingRul
         )
 
 
-async def _requester_pays(call: Call, target: BucketRecord) -> bool:
+async def _requester_pays(call: SettingsCall, target: BucketRecord) -> bool:
     text = await call.directory.document(target, DocumentKind.REQUEST_PAYMENT)
     return text is not None and parse(text.encode()).text_of("Payer") == _REQUESTER_PAYS
 

@@ -18,18 +18,18 @@ from dataplane.notifications.subscriptions import (
 from s3gateway.http.errors import S3Error, not_implemented
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.bucket_lifecycle import new_rule_id
-from s3gateway.operations.call import Call
+from s3gateway.operations.settings_call import SettingsCall
 from s3gateway.shapes.notifications import notifications_document, parse_notifications
 
 _SKIP_VALIDATION: Final = b"x-amz-skip-destination-validation"
 
 
-async def get_bucket_notification_configuration(call: Call) -> Response:
+async def get_bucket_notification_configuration(call: SettingsCall) -> Response:
     """Return the bucket's notification configuration, or an empty document if it has none."""
     return xml_response(notifications_document(await _subscriptions(call)))
 
 
-async def put_bucket_notification_configuration(call: Call) -> Response:
+async def put_bucket_notification_configuration(call: SettingsCall) -> Response:
     """Replace the bucket's notification configuration and send a test event to each destination in S3's format."""
     document = await call.xml_body()
     now = datetime.now(UTC) if call.services.webhooks is None else await call.services.webhooks.now()
@@ -55,19 +55,19 @@ async def put_bucket_notification_configuration(call: Call) -> Response:
     return Response(200)
 
 
-async def flush_notifications(call: Call) -> None:
+async def flush_notifications(call: SettingsCall) -> None:
     """Wait for past events to be queued under the current configuration, before it is replaced or deleted."""
     if call.services.webhooks is not None and DocumentKind.NOTIFICATION in call.bucket.documents:
         for minio_format in {each.minio_format for each in await _subscriptions(call)}:
             await call.services.webhooks.settle(minio_format=minio_format)
 
 
-async def _subscriptions(call: Call) -> Sequence[Subscription]:
+async def _subscriptions(call: SettingsCall) -> Sequence[Subscription]:
     text = await call.directory.read_document(call.bucket, DocumentKind.NOTIFICATION)
     return () if text is None else read_subscriptions(text)
 
 
-def _require_destinations(call: Call, missing: Sequence[NotificationDestination]) -> None:
+def _require_destinations(call: SettingsCall, missing: Sequence[NotificationDestination]) -> None:
     """Raise InvalidArgument for missing destinations.
 
     AWS lists them only in fields that clients do not display, so the message names them too.

@@ -12,13 +12,13 @@ from dataplane.errors import MalformedPolicy
 from s3gateway.authorization.policies import fetch_bucket_acl, fetch_public_access, parse_policy_async, read_policy
 from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response, xml_response
-from s3gateway.operations.call import Call
+from s3gateway.operations.settings_call import SettingsCall
 from s3gateway.xml.writer import XmlWriter
 
 _JSON = (b"content-type", b"application/json")
 
 
-async def put_bucket_policy(call: Call) -> Response:
+async def put_bucket_policy(call: SettingsCall) -> Response:
     """Validate and store the bucket's policy, and respond with 204.
 
     The text is stored verbatim, because clients compare what they read with what they wrote. The only changes are that
@@ -37,7 +37,7 @@ async def put_bucket_policy(call: Call) -> Response:
     return Response(204)
 
 
-async def get_bucket_policy(call: Call) -> Response:
+async def get_bucket_policy(call: SettingsCall) -> Response:
     """Return the bucket's policy as it was submitted."""
     _require_own_tenant(call)
     response = await call.document_response(DocumentKind.POLICY, "NoSuchBucketPolicy")
@@ -45,14 +45,14 @@ async def get_bucket_policy(call: Call) -> Response:
     return response
 
 
-async def delete_bucket_policy(call: Call) -> Response:
+async def delete_bucket_policy(call: SettingsCall) -> Response:
     """Delete the bucket's policy. Responds with 204 even if there was none."""
     _require_own_tenant(call)
     await call.store_document(DocumentKind.POLICY, None)
     return Response(204)
 
 
-async def get_bucket_policy_status(call: Call) -> Response:
+async def get_bucket_policy_status(call: SettingsCall) -> Response:
     """Report whether the bucket is public through its policy, its ACL or its public-read setting."""
     bucket = call.bucket
     text = await call.directory.read_document(bucket, DocumentKind.POLICY)
@@ -63,7 +63,7 @@ async def get_bucket_policy_status(call: Call) -> Response:
     return xml_response(xml.document())
 
 
-def _require_own_tenant(call: Call) -> None:
+def _require_own_tenant(call: SettingsCall) -> None:
     """Reject other tenants, as S3 does, since managing the policy would let them take over the bucket."""
     if call.tenant_id != call.bucket.tenant_id:
         raise S3Error("MethodNotAllowed")

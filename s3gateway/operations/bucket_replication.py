@@ -31,13 +31,14 @@ from s3gateway.http.minio_clients import is_minio_client
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.bucket_lifecycle import new_rule_id
 from s3gateway.operations.call import Call
+from s3gateway.operations.settings_call import SettingsCall
 from s3gateway.shapes.rules.replication import parse_replication
 
 _MAX_BYTES: Final = 128 * 1024
 _STATUS: Final = b"x-amz-replication-status"
 
 
-async def put_bucket_replication(call: Call) -> Response:
+async def put_bucket_replication(call: SettingsCall) -> Response:
     """Replace all replication rules. The source and local destination buckets must exist and be versioned."""
     document = await call.xml_body(_MAX_BYTES)
     now = datetime.now(UTC) if call.services.webhooks is None else await call.services.webhooks.now()
@@ -60,7 +61,7 @@ async def put_bucket_replication(call: Call) -> Response:
     return Response(200)
 
 
-async def _local_destination(call: Call, requested: ReplicationConfig, name: str) -> BucketRecord:
+async def _local_destination(call: SettingsCall, requested: ReplicationConfig, name: str) -> BucketRecord:
     target = await call.directory.bucket(name)
     if target is None or target.region != call.bucket.region or target.id == call.bucket.id:
         raise S3Error("InvalidRequest", f"Destination bucket must exist in this region, and be another one: '{name}'.")
@@ -79,7 +80,7 @@ async def _local_destination(call: Call, requested: ReplicationConfig, name: str
     return target
 
 
-async def get_bucket_replication(call: Call) -> Response:
+async def get_bucket_replication(call: SettingsCall) -> Response:
     """Return the bucket's replication configuration as it was submitted."""
     text = await call.directory.read_document(call.bucket, DocumentKind.REPLICATION)
     if text is None:
@@ -88,7 +89,7 @@ async def get_bucket_replication(call: Call) -> Response:
     return xml_response((text if replication is None else replication.document).encode())
 
 
-async def delete_bucket_replication(call: Call) -> Response:
+async def delete_bucket_replication(call: SettingsCall) -> Response:
     """Delete the replication configuration. Pending versions are no longer copied."""
     await call.store_document(DocumentKind.REPLICATION, None)
     return Response(200 if is_minio_client(call.request) else 204)  # minio-go treats 204 as an error.
@@ -107,7 +108,7 @@ async def replication_headers(call: Call, version: ObjectVersion) -> list[Header
     return [(_STATUS, status.encode())] if status else []
 
 
-async def require_no_replication(call: Call) -> None:
+async def require_no_replication(call: SettingsCall) -> None:
     """Raise InvalidBucketState if the bucket has replication rules.
 
     Call this before suspending versioning, because the destination could not distinguish versions without an ID.
@@ -121,7 +122,7 @@ async def require_no_replication(call: Call) -> None:
         )
 
 
-async def _require_versioning(call: Call, bucket: BucketRecord) -> None:
+async def _require_versioning(call: SettingsCall, bucket: BucketRecord) -> None:
     if (await call.objects.bucket_state(bucket)).versioning is not Versioning.ENABLED:
         raise S3Error(
             "InvalidRequest",
@@ -130,7 +131,7 @@ async def _require_versioning(call: Call, bucket: BucketRecord) -> None:
         )
 
 
-async def _remote_ids(call: Call, requested: ReplicationConfig) -> dict[str, int]:
+async def _remote_ids(call: SettingsCall, requested: ReplicationConfig) -> dict[str, int]:
     """Map each remote destination to the ID of its remote endpoint."""
     rules = [rule for rule in requested.rules if rule.remote]
     webhooks = call.services.webhooks
@@ -145,7 +146,7 @@ async def _remote_ids(call: Call, requested: ReplicationConfig) -> dict[str, int
 
 
 async def _require_permission(
-    call: Call, action: str, policy_actions: tuple[str, ...], bucket: BucketRecord, rule: ReplicationRule
+    call: SettingsCall, action: str, policy_actions: tuple[str, ...], bucket: BucketRecord, rule: ReplicationRule
 ) -> None:
     prefix = rule.filter.prefix or ""
     scope = await call.authorization.scope(ResourceAccess(action, policy_actions, bucket), prefix)

@@ -12,6 +12,7 @@ from s3gateway.authorization.stages import ResourceAccess
 from s3gateway.http.errors import S3Error, no_object_lock
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.call import Call
+from s3gateway.operations.settings_call import SettingsCall
 from s3gateway.shapes.object_lock import (
     legal_hold_document,
     lock_configuration_document,
@@ -63,7 +64,7 @@ async def put_object_legal_hold(call: Call) -> Response:
     return Response(200)
 
 
-async def get_object_lock_configuration(call: Call) -> Response:
+async def get_object_lock_configuration(call: SettingsCall) -> Response:
     """Return the bucket's Object Lock status and default retention, or 404 if Object Lock is not enabled."""
     state = await call.objects.bucket_state(call.bucket)
     if not state.object_lock:
@@ -71,7 +72,7 @@ async def get_object_lock_configuration(call: Call) -> Response:
     return xml_response(lock_configuration_document(state.default_retention))
 
 
-async def put_object_lock_configuration(call: Call) -> Response:
+async def put_object_lock_configuration(call: SettingsCall) -> Response:
     """Permanently enable Object Lock on a versioned bucket and replace its default retention."""
     default = parse_lock_configuration(await call.xml_body())
     # Update the region first. Only it knows the versioning state, and it then refuses to suspend versioning.

@@ -7,11 +7,11 @@ from dataplane.contracts.buckets import DocumentKind
 from s3gateway.authorization.policies import fetch_bucket_acl
 from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response, xml_response
-from s3gateway.operations.call import Call
+from s3gateway.operations.settings_call import SettingsCall
 from s3gateway.shapes.acl import ownership_document, parse_ownership
 
 
-async def put_bucket_ownership_controls(call: Call) -> Response:
+async def put_bucket_ownership_controls(call: SettingsCall) -> Response:
     """Set the bucket's object ownership. ACLs can be disabled only if the bucket's ACL has no other grantee."""
     ownership = parse_ownership(await call.xml_body())
     if ownership is Ownership.ENFORCED:
@@ -22,7 +22,7 @@ async def put_bucket_ownership_controls(call: Call) -> Response:
     return Response(200)
 
 
-async def get_bucket_ownership_controls(call: Call) -> Response:
+async def get_bucket_ownership_controls(call: SettingsCall) -> Response:
     """Return the bucket's object ownership, or 404 if none is set, in which case writers own their objects."""
     text = await call.directory.read_document(call.bucket, DocumentKind.OWNERSHIP)
     if text is None:
@@ -30,7 +30,7 @@ async def get_bucket_ownership_controls(call: Call) -> Response:
     return xml_response(ownership_document(Ownership(text)))
 
 
-async def delete_bucket_ownership_controls(call: Call) -> Response:
+async def delete_bucket_ownership_controls(call: SettingsCall) -> Response:
     """Delete the bucket's object ownership setting. Responds with 204 even if there was none."""
     await call.store_document(DocumentKind.OWNERSHIP, None)
     return Response(204)

@@ -30,6 +30,7 @@ from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.request import header_text
 from s3gateway.operations.call import Call
 from s3gateway.operations.request_attributes import parse_attributes
+from s3gateway.operations.settings_call import SettingsCall
 from s3gateway.shapes.acl import GRANT_HEADERS, GROUPS, GranteeKind, RequestedGrant, parse_acl, parse_grant_headers
 
 _CANNED: Final = b"x-amz-acl"
@@ -131,7 +132,7 @@ async def acl_from_headers(
     return canned_acl(name, owner, bucket_owner)
 
 
-async def read_request_acl(call: Call, *, owner: str) -> Acl:
+async def read_request_acl(call: SettingsCall, *, owner: str) -> Acl:
     """Return the ACL from either the headers or the body of a PutBucketAcl or PutObjectAcl request."""
     headers = call.request.headers
     names = CANNED_OBJECT_ACLS if call.key else CANNED_BUCKET_ACLS

@@ -10,7 +10,7 @@ from typing import Final
 from dataplane.contracts.buckets import DocumentKind
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.response import Response, xml_response
-from s3gateway.operations.call import Call
+from s3gateway.operations.settings_call import SettingsCall
 from s3gateway.shapes.listing_tokens import DOCUMENTS, decode_token, encode_token
 from s3gateway.shapes.stored_only_config import (
     SCHEMAS,
@@ -26,7 +26,7 @@ _PAGE_SIZE: Final = 100
 _MAX_ID_CHARACTERS: Final = 64
 
 
-async def get_document(call: Call) -> Response:
+async def get_document(call: SettingsCall) -> Response:
     """Return the stored configuration or its default, or 404 if there is neither."""
     kind, schema, name = _requested_config(call)
     if schema.absent:
@@ -35,7 +35,7 @@ async def get_document(call: Call) -> Response:
     return xml_response(default_document(schema) if text is None else text.encode())
 
 
-async def put_document(call: Call) -> Response:
+async def put_document(call: SettingsCall) -> Response:
     """Replace the stored configuration."""
     kind, schema, name = _requested_config(call)
     document = normalize_config(schema, await call.xml_body(_MAX_BYTES), name)
@@ -43,7 +43,7 @@ async def put_document(call: Call) -> Response:
     return Response(200)
 
 
-async def delete_document(call: Call) -> Response:
+async def delete_document(call: SettingsCall) -> Response:
     """Delete the configuration and respond with 204, or with 404 if the given ID does not exist."""
     kind, schema, name = _requested_config(call)
     if name and await call.directory.read_document(call.bucket, kind, name) is None:
@@ -52,7 +52,7 @@ async def delete_document(call: Call) -> Response:
     return Response(204)
 
 
-async def list_documents(call: Call) -> Response:
+async def list_documents(call: SettingsCall) -> Response:
     """List up to 100 stored configurations of one kind."""
     kind, schema, _ = _requested_config(call)
     token = call.request.query.get("continuation-token")
@@ -63,7 +63,7 @@ async def list_documents(call: Call) -> Response:
     return xml_response(config_list_document(schema, documents, token, next_token))
 
 
-def _requested_config(call: Call) -> tuple[DocumentKind, ConfigSchema, str]:
+def _requested_config(call: SettingsCall) -> tuple[DocumentKind, ConfigSchema, str]:
     operation = call.context.operation
     assert operation is not None and operation.document is not None, "the row names no document"
     name = call.request.query.get("id") if "id" in operation.required else ""

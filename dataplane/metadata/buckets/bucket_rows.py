@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataplane.contracts.buckets import BucketState, DefaultRetention, Versioning
 from dataplane.errors import InvalidArgument, NoSuchBucket, VersioningImmutable, VersioningRequired
-from dataplane.metadata.database.pool import Connection
+from dataplane.metadata.database.executor import StatementExecutor
 from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.database.tables import BUCKET_STATE, columns, statement
 from dataplane.metadata.models import BucketStateRow
@@ -48,7 +48,7 @@ async def bucket_state(pool: DatabaseReader, bucket_id: int) -> BucketState | No
     return BucketState(bucket_id, Versioning(versioning), object_lock, deleted, epoch, read_default_retention(default))
 
 
-async def set_versioning(connection: Connection, bucket_id: int, versioning: Versioning) -> None:
+async def set_versioning(connection: StatementExecutor, bucket_id: int, versioning: Versioning) -> None:
     """Enable or suspend versioning. Must be called inside a transaction."""
     current, object_lock = await _lock_state(connection, bucket_id)
     if current is versioning:
@@ -60,7 +60,7 @@ async def set_versioning(connection: Connection, bucket_id: int, versioning: Ver
     await connection.execute(SET_VERSIONING, {"bucket_id": bucket_id, "versioning": int(versioning)})
 
 
-async def set_object_lock(connection: Connection, bucket_id: int, default: DefaultRetention | None) -> None:
+async def set_object_lock(connection: StatementExecutor, bucket_id: int, default: DefaultRetention | None) -> None:
     """Enable Object Lock permanently and replace the default retention. Must be called inside a transaction."""
     versioning, _ = await _lock_state(connection, bucket_id)
     if versioning is not Versioning.ENABLED:
@@ -74,7 +74,7 @@ async def set_object_lock(connection: Connection, bucket_id: int, default: Defau
     await connection.execute(SET_OBJECT_LOCK, parameters)
 
 
-async def _lock_state(connection: Connection, bucket_id: int) -> tuple[Versioning, bool]:
+async def _lock_state(connection: StatementExecutor, bucket_id: int) -> tuple[Versioning, bool]:
     """Lock the bucket's state row and return its versioning and Object Lock settings.
 
     The lock blocks other state changes and object commits until the transaction ends.

@@ -13,11 +13,12 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from dataplane.metadata.database.arrays import Int8Array, PgArray, TextArray
+from dataplane.metadata.database.executor import StatementExecutor
 from dataplane.metadata.database.tables import TASK, columns, statement
 from dataplane.metadata.models import TaskRow
 
 if TYPE_CHECKING:  # The control plane inserts tasks without a pool.
-    from dataplane.metadata.database.pool import Connection
+    pass
 
 ROWS_PER_BATCH = 1000
 
@@ -76,7 +77,7 @@ ENQUEUE = statement(
 )
 
 
-async def enqueue(connection: Connection, items: Iterable[NewTask]) -> None:
+async def enqueue(connection: StatementExecutor, items: Iterable[NewTask]) -> None:
     """Enqueue tasks, merging those of the same kind and key. This works inside or outside a transaction."""
     merged = merge(items)
     for start in range(0, len(merged), ROWS_PER_BATCH):
