@@ -7,7 +7,7 @@ from typing import Final
 
 from dataplane.runtime.sizes import BINARY_UNITS, format_size
 
-_SIZE: Final = re.compile(r"(\d+)\s*([KMGT]i?B|B)?", re.IGNORECASE)
+_SIZE: Final = re.compile(r"(\d+)\s*([KMGT]i?B|[KMGT]i|B)?", re.IGNORECASE)
 _FACTORS: Final = {
     "b": 1,
     "kib": 1 << 10,
@@ -26,7 +26,7 @@ def parse_size(text: str) -> int:
     match = _SIZE.fullmatch(text.strip())
     if match is None:
         raise ValueError("is not a size: write bytes (65536) or a unit (64KiB, 1MiB)")
-    return int(match[1]) * _FACTORS[(match[2] or "B").lower()]
+    return int(match[1]) * _FACTORS[(match[2] or "").lower().removesuffix("b") + "b"]
 
 
 def format_exact_size(size: int) -> str:
@@ -36,6 +36,12 @@ def format_exact_size(size: int) -> str:
         if size and size % factor == 0:
             return f"{size // factor}{unit}"
     return str(size)
+
+
+def format_shortest_size(size: int) -> str:
+    """Format a size for `parse_size`, with a decimal unit if that needs a smaller number than a binary one."""
+    units = [unit for unit in ("TiB", "TB", "GiB", "GB", "MiB", "MB", "KiB") if size % _FACTORS[unit.lower()] == 0]
+    return f"{size // _FACTORS[units[0].lower()]}{units[0]}" if size and units else str(size)
 
 
 def in_units(size: float) -> str:

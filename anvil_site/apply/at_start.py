@@ -9,22 +9,43 @@ from anvil.s3.text_files import UnreadableText
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.options import Options
 from anvil_site.configuration.provisioning_options import IMPORTING_VARIABLE
+from control.models import AppliedFile, AuditEntry, Bucket
 from control.services.origin import AuditOrigin
+from dataplane.metadata.models import ObjectVersionRow
 
 logger = logging.getLogger("anvil_site.apply.at_start")
 
 
 def apply_at_start(options: Options, origin: AuditOrigin) -> None:
-    """Raises `InvalidOptions` or `DomainError`."""
+    """Raises `InvalidOptions` or `DomainError`. In a deployment that is in use, conflicts are only logged."""
     if options.apply_file is None or IMPORTING_VARIABLE in os.environ:
         return
-    from anvil_site.apply.tenants import apply_file  # noqa: PLC0415 - it loads the S3 gateway
+    from anvil_site.apply.files import apply_file  # noqa: PLC0415 - it loads the S3 gateway
 
     try:
-        run = apply_file(options.apply_file, options, origin)
+        run = apply_file(options.apply_file, options, origin, skip_conflicts=_is_in_use(options))
     except UnreadableText as error:
         raise InvalidOptions([f"APPLY_FILE: {error}"]) from None
+    for conflict in run.mistakes:
+        logger.warning("A setting of APPLY_FILE was skipped", extra={"reason": f"Line {conflict.line}, {conflict}"})
     for warning in run.warnings:
         logger.warning("APPLY_FILE may not do what was meant", extra={"reason": warning})
     for change in run.changes:
         logger.info("APPLY_FILE has changed a setting", extra=change._asdict())
+    for finding in (each for each in run.findings if each.action == "prunable"):
+        logger.warning(
+            "Access that APPLY_FILE no longer gives still works; end it with `anvil apply FILE --prune`",
+            extra={"path": finding.path, "detail": finding.detail},
+        )
+    if count := sum(each.action in ("unlisted", "disabled") for each in run.findings):
+        logger.info("Access differs from APPLY_FILE; `anvil apply FILE --check` lists it", extra={"count": count})
+
+
+def _is_in_use(options: Options) -> bool:
+    """Return whether the deployment has more than a first start creates before it reads the file."""
+    return (
+        AppliedFile.objects.exists()
+        or Bucket.objects.exclude(name__in=[bucket.name for bucket in options.default_buckets]).exists()
+        or AuditEntry.objects.exclude(actor__startswith="node:").exists()
+        or ObjectVersionRow.objects.exists()
+    )

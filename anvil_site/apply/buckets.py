@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from anvil_site.apply.gateway import SettingsGateway
-from anvil_site.apply.s3_settings import MINIMUM_SIZE, SETTINGS, apply_setting, describe_settings
+from anvil_site.apply.s3_settings import MINIMUM_SIZE, SETTINGS, apply_setting, describe_settings, is_restriction
 from anvil_site.apply.source import Entry
 from anvil_site.apply.transaction import Run, shown
 from control.deployment import get_deployment
@@ -17,7 +17,8 @@ from control.services.accounts.limits import QUOTA_FIELDS
 from control.services.buckets import buckets
 
 Fields = Mapping[str, Entry]
-_FIELDS: Final = (*SETTINGS, MINIMUM_SIZE, *QUOTA_FIELDS, "public_read", "profile", "compression", "relations")
+_OWN_SETTINGS: Final = ("public_read", "profile", "compression", "relations")
+_FIELDS: Final = (*SETTINGS, MINIMUM_SIZE, *QUOTA_FIELDS, *_OWN_SETTINGS)
 
 
 def apply_bucket(run: Run, tenant: Tenant, name: str, entry: Entry) -> Fields:
@@ -28,7 +29,7 @@ def apply_bucket(run: Run, tenant: Tenant, name: str, entry: Entry) -> Fields:
     bucket = tenant.buckets.filter(name=name, state=BucketPhase.READY).first()
     if bucket is None:
         if other := Bucket.objects.filter(name=name).exclude(tenant=tenant).first():
-            raise entry.mistake(f"The tenant {other.tenant.name!r} has a bucket of this name. Choose another name.")
+            raise entry.conflict(f"The tenant {other.tenant.name!r} has a bucket of this name. Choose another name.")
         lock = fields.get("object_lock")
         is_locked = lock is not None and not lock.is_null and (not lock.is_scalar or lock.boolean())
         bucket = buckets.create(
@@ -38,20 +39,33 @@ def apply_bucket(run: Run, tenant: Tenant, name: str, entry: Entry) -> Fields:
             run.warn(entry, "This is a new bucket. If it was meant as a setting, indent it below its bucket.")
         run.note("create", entry, "with object lock" if is_locked else "")
     regional.require(bucket.region.name)
-    if quota := run.limits(fields, bucket, QUOTA_FIELDS):
-        buckets.set_quota(bucket, quota, origin=origin)
-    if (field := fields.get("public_read")) and run.differs(field, bucket.public_read, field.boolean()):
-        buckets.set_public_access(bucket, allowed=field.boolean(), origin=origin)
-    if (field := fields.get("profile")) and run.differs(field, bucket.profile or Bucket.DEFAULT_PROFILE, field.text()):
-        buckets.set_profile(bucket, field.text(), origin=origin)
-    if field := fields.get("compression"):
-        choice = field.choice(*BucketCompression.values, "true", "false")  # Helm turns `on` and `off` into these.
-        setting = BucketCompression({"true": "on", "false": "off"}.get(choice, choice))
-        if run.differs(field, bucket.compression, setting.value):
-            buckets.set_compression(bucket, setting, origin=origin)
-    if (field := fields.get("relations")) and run.differs(field, bucket_relations.is_enabled(bucket), field.boolean()):
-        bucket_relations.set_enabled(bucket, on=field.boolean(), origin=origin)
+    with run.step(entry):
+        if quota := run.limits(fields, bucket, QUOTA_FIELDS):
+            buckets.set_quota(bucket, quota, origin=origin)
+    for setting in (each for each in _OWN_SETTINGS if each in fields):
+        with run.step(fields[setting]):
+            _apply_own_setting(run, bucket, setting, fields[setting])
+            run.declare(setting, bucket)
     return fields
+
+
+def _apply_own_setting(run: Run, bucket: Bucket, name: str, field: Entry) -> None:
+    match name:
+        case "public_read" if run.differs(field, bucket.public_read, field.boolean()):
+            if field.boolean():
+                run.require_restrictions(field)
+            buckets.set_public_access(bucket, allowed=field.boolean(), origin=run.origin)
+        case "profile" if run.differs(field, bucket.profile or Bucket.DEFAULT_PROFILE, field.text()):
+            buckets.set_profile(bucket, field.text(), origin=run.origin)
+        case "compression":
+            choice = field.choice(*BucketCompression.values, "true", "false")  # Helm turns `on` and `off` into these.
+            setting = BucketCompression({"true": "on", "false": "off"}.get(choice, choice))
+            if run.differs(field, bucket.compression, setting.value):
+                buckets.set_compression(bucket, setting, origin=run.origin)
+        case "relations" if run.differs(field, bucket_relations.is_enabled(bucket), field.boolean()):
+            if field.boolean():
+                run.require_restrictions(field)
+            bucket_relations.set_enabled(bucket, on=field.boolean(), origin=run.origin)
 
 
 def apply_s3_settings(run: Run, fields_by_bucket: Mapping[str, Fields]) -> None:
@@ -71,9 +85,12 @@ def apply_s3_settings(run: Run, fields_by_bucket: Mapping[str, Fields]) -> None:
             if len(run.mistakes) > mistakes:
                 failed.append((bucket, name))
         if len(failed) in (0, len(pending)):
-            return
+            break
         pending = failed
         del run.mistakes[earlier_mistakes:]
+    for bucket, name in failed:
+        if is_restriction(name, entry := fields_by_bucket[bucket][name]):
+            run.unrestricted.add(entry.path.removesuffix(f".buckets.{bucket}.{name}"))
 
 
 def describe_bucket(gateway: SettingsGateway, bucket: Bucket) -> dict[str, Any]:

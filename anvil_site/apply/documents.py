@@ -53,7 +53,8 @@ def canonical(text: str) -> object:
 
     def of(element: Element) -> tuple[str, str, list[Any]]:
         children = sorted(map(of, element), key=lambda child: child[0])
-        return element.tag, "" if children else element.text or "", children
+        content = "" if children else element.text or ""
+        return element.tag, content.replace(".000Z", "Z") if element.tag == "Date" else content, children
 
     return of(read_xml(text))[2] if text.lstrip().startswith("<") else json.loads(text)
 

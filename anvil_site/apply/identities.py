@@ -5,16 +5,19 @@ from __future__ import annotations
 import json
 from typing import Any, Final
 
+from anvil_site.apply import access_entries, cautions
+from anvil_site.apply.keys import apply_keys
 from anvil_site.apply.s3_settings import policy_text
 from anvil_site.apply.source import Entry
 from anvil_site.apply.transaction import Run, one_line
-from control.deployment import get_deployment
-from control.models import App, Credential, IamPolicy, Tenant
-from control.services.accounts import apps, credentials, grant_checks, grants
-from control.services.iam import identity_policies, managed_policies, users
+from control.models import App, Tenant
+from control.services.accounts import apps, grant_checks, grants
+from control.services.iam import identity_policies, managed_policies, minio_policies, users
+from control.services.iam.minio_policies import name_of
 from dataplane.access.policy.principals import ROOT_APP
+from dataplane.errors import InvalidArgument
 
-_APP_FIELDS: Final = ("enabled", "keys", "grants", "policies", "inline_policies", "boundary")
+_APP_FIELDS: Final = ("enabled", "keys", "grants", "access", "policies", "inline_policies", "boundary")
 
 
 def apply_policy(run: Run, tenant: Tenant, name: str, entry: Entry) -> None:
@@ -23,13 +26,14 @@ def apply_policy(run: Run, tenant: Tenant, name: str, entry: Entry) -> None:
     if policy is None:
         managed_policies.create(tenant.pk, name, text, path="/", description="", tags={}, origin=run.origin)
         run.note("create", entry, one_line(json.loads(text)))
-    elif json.loads(managed_policies.text_of(policy)) != json.loads(text):
+    elif (before := json.loads(managed_policies.text_of(policy))) != json.loads(text):
         if policy.versions.count() >= managed_policies.MAX_VERSIONS:
             oldest = policy.versions.exclude(number=policy.default_version).earliest("number")
             managed_policies.delete_version(policy, oldest.number, origin=run.origin)
             run.note("remove", entry, f"the old version v{oldest.number}")
         managed_policies.add_version(policy, text, as_default=True, origin=run.origin)
-        run.note("update", entry, one_line(json.loads(text)))
+        run.note("update", entry, one_line(json.loads(text)), before=one_line(before))
+    cautions.check_policy(run, entry, text)
 
 
 def apply_app(run: Run, tenant: Tenant, name: str, entry: Entry) -> None:
@@ -40,52 +44,25 @@ def apply_app(run: Run, tenant: Tenant, name: str, entry: Entry) -> None:
         else:
             app = users.create(tenant.pk, name, path="/", tags={}, boundary=None, origin=origin)
         run.note("create", entry)
-    if (field := fields.get("enabled")) and run.differs(field, app.enabled, field.boolean()):
-        apps.set_enabled(app, enabled=field.boolean(), origin=origin)
-    seen: set[str] = set()
-    for key in fields["keys"].items() if "keys" in fields else ():
-        with run.step(key):
-            _apply_key(run, app, key, seen)
-    if "keys" in fields:
-        for other in app.credentials.filter(service_account=False, enabled=True).exclude(access_key__in=seen):
-            advice = "To disable it, list it with `enabled: false`."
-            run.warn(fields["keys"], f"The key {other.access_key!r} is not listed, and still works. {advice}")
+    if field := fields.get("enabled"):
+        with run.step(field):
+            run.switch(field, app, apps.set_enabled)
+    else:
+        run.note_if_disabled(entry, app)
     steps = {
+        "keys": apply_keys,
         "grants": _apply_grants,
         "policies": _apply_attachments,
         "inline_policies": _apply_inline_policies,
         "boundary": _apply_boundary,
     }
-    for field, apply in ((fields[name], apply) for name, apply in steps.items() if name in fields):
-        with run.step(field):
-            apply(run, app, field)
-
-
-def _apply_key(run: Run, app: App, entry: Entry, seen: set[str]) -> None:
-    fields = entry.fields(("access_key", "secret_key", "enabled"), ("access_key",), has_secrets=True)
-    access_key, key_ring, origin = fields["access_key"].text(), get_deployment().key_ring, run.origin
-    if access_key in seen:
-        raise entry.mistake(f"The access key {access_key!r} is listed twice.")
-    seen.add(access_key)
-    secret = fields["secret_key"].secret(run.directory) if "secret_key" in fields else None
-    key = app.credentials.filter(access_key=access_key, service_account=False).first()
-    if key is None:
-        if taken := Credential.objects.filter(access_key=access_key).first():
-            owner = f"the app {taken.app.name!r} of the tenant {taken.app.tenant.name!r}"
-            raise entry.mistake(
-                f"The access key {access_key!r} belongs to {owner}. Choose another, or delete it there."
-            )
-        if secret is None:
-            raise entry.mistake(f"The key {access_key!r} is new, so it needs `secret_key: {{env: VARIABLE}}`.")
-        key = credentials.issue(
-            app, key_ring=key_ring, origin=origin, access_key=access_key, secret_key=secret
-        ).credential
-        run.note("create", entry, access_key)
-    elif secret is not None and not credentials.has_secret(key, secret, key_ring=key_ring):
-        credentials.reset_secret(key, key_ring=key_ring, origin=origin, secret_key=secret)
-        run.note("update", entry, f"the secret of {access_key}")
-    if (field := fields.get("enabled")) and run.differs(field, key.enabled, field.boolean()):
-        credentials.set_enabled(key, enabled=field.boolean(), origin=origin)
+    for setting in (each for each in steps if each in fields):
+        mistakes = len(run.mistakes)
+        with run.step(fields[setting]):
+            steps[setting](run, app, fields[setting])
+            run.declare(setting, app)
+        if len(run.mistakes) > mistakes and setting not in ("keys", "grants"):
+            run.unrestricted.add(entry.path)
 
 
 def _apply_grants(run: Run, app: App, entry: Entry) -> None:
@@ -99,48 +76,58 @@ def _apply_grants(run: Run, app: App, entry: Entry) -> None:
         grants.revoke(app, action=action_text, resource=resource_text, origin=run.origin)
         run.note("remove", entry, f"{action_text} on {resource_text}")
     for action_text, resource_text in (each for each in wanted if each not in present):
-        with run.step(wanted[action_text, resource_text]):
-            grants.grant(app, action=action_text, resource=resource_text, origin=run.origin)
+        with run.step(item := wanted[action_text, resource_text]):
+            run.require_restrictions(item)
+            try:
+                grants.grant(app, action=action_text, resource=resource_text, origin=run.origin)
+            except InvalidArgument as error:
+                advice = " For several values, write a list such as `[a, b]`."
+                raise item.conflict(f"{error}{advice if ',' in action_text + resource_text else ''}") from None
+            cautions.check_grant_resource(run, item, resource_text)
             run.note("create", entry, f"{action_text} on {resource_text}")
             caution = grant_checks.caution(action_text, resource_text)
             if caution and not any(other.startswith(resource_text) and other.endswith("*") for _, other in wanted):
-                run.warn(wanted[action_text, resource_text], caution)
+                run.warn(item, caution)
 
 
 def _apply_attachments(run: Run, app: App, entry: Entry) -> None:
     wanted = []
     for item in entry.items():
         with run.step(item):
-            wanted.append(managed_policies.get_by_label(app.tenant, item.text()))
+            wanted.append(minio_policies.get_by_label(app.tenant, item.text(), origin=run.origin))
     present = list(app.policies.all())
+    if set(present) != set(wanted):  # Detaching a Deny adds access too.
+        run.require_restrictions(entry)
     for policy in (each for each in present if each not in wanted):
         identity_policies.detach(app, policy, origin=run.origin)
-        run.note("remove", entry, _label(policy))
+        run.note("remove", entry, name_of(policy))
     for policy in (each for each in dict.fromkeys(wanted) if each not in present):
         identity_policies.attach(app, policy, origin=run.origin)
-        run.note("create", entry, _label(policy))
+        run.note("create", entry, name_of(policy))
 
 
 def _apply_inline_policies(run: Run, app: App, entry: Entry) -> None:
     wanted, present = entry.mapping(), dict(app.inline_policies.values_list("name", "text"))
     for name in sorted(present.keys() - wanted.keys()):
+        run.require_restrictions(entry)
         identity_policies.delete_inline(app, name, origin=run.origin)
-        run.note("remove", entry, name)
+        run.note("remove", entry, name, before=one_line(json.loads(present[name])))
     for name, policy in wanted.items():
         with run.step(policy):
             if json.loads(text := policy_text(policy)) != json.loads(present.get(name, "null")):
                 identity_policies.put_inline(app, name, text, origin=run.origin)
-                run.note("update" if name in present else "create", policy, one_line(json.loads(text)))
+                run.require_restrictions(policy)
+                before = one_line(json.loads(present[name])) if name in present else ""
+                run.note("update" if name in present else "create", policy, one_line(json.loads(text)), before=before)
+            cautions.check_policy(run, policy, text)
 
 
 def _apply_boundary(run: Run, app: App, entry: Entry) -> None:
-    wanted = None if entry.is_null else managed_policies.get_by_label(app.tenant, entry.text())
-    if run.differs(entry, app.boundary and _label(app.boundary), wanted and _label(wanted)):
+    wanted = None if entry.is_null else minio_policies.get_by_label(app.tenant, entry.text(), origin=run.origin)
+    if run.differs(entry, app.boundary and name_of(app.boundary), wanted and name_of(wanted)):
+        if app.boundary is not None:
+            run.require_restrictions(entry)
         identity_policies.set_boundary(app, wanted, origin=run.origin)
-
-
-def _label(policy: IamPolicy) -> str:
-    return policy.name if policy.tenant_id else f"{managed_policies.AWS}/{policy.name}"
 
 
 def describe_policies(tenant: Tenant) -> dict[str, Any]:
@@ -152,8 +139,9 @@ def describe_app(app: App) -> dict[str, Any]:
     fields = {
         "keys": [{"access_key": key.access_key} | ({} if key.enabled else {"enabled": False}) for key in keys],
         "grants": list(app.grants.values("action", "resource")),
-        "policies": [_label(policy) for policy in app.policies.all()],
+        "access": access_entries.describe_entries(app),
+        "policies": [name_of(policy) for policy in app.policies.all()],
         "inline_policies": {policy.name: json.loads(policy.text) for policy in app.inline_policies.all()},
-        "boundary": app.boundary and _label(app.boundary),
+        "boundary": app.boundary and name_of(app.boundary),
     }
     return ({} if app.enabled else {"enabled": False}) | {name: value for name, value in fields.items() if value}

@@ -3,20 +3,24 @@
 from __future__ import annotations
 
 import json
+import unicodedata
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 from urllib.parse import quote
 
-from anvil_site.apply import documents
+from anvil_site.apply import cautions, documents
 from anvil_site.apply.gateway import SettingsGateway
-from anvil_site.apply.source import Entry
+from anvil_site.apply.source import Entry, Mistake
 from anvil_site.apply.transaction import Run, both_databases, one_line, roll_back
 from control.bucket_settings.cli_json import json_to_xml
 from control.bucket_settings.elements import read_xml
 from control.models import Bucket, BucketDocument
+from dataplane.access.acl import CANNED_BUCKET_ACLS, canned_acl
 from dataplane.contracts.buckets import DocumentKind
 from s3gateway.http.errors import S3Error
+from s3gateway.shapes.acl import acl_document
+from s3gateway.shapes.tagging import MAX_KEY_CHARACTERS, MAX_VALUE_CHARACTERS, is_valid_tag_text, validate_tags
 
 MINIMUM_SIZE: Final = "lifecycle_minimum_size"
 """The setting that S3 sends as a header of the lifecycle rules."""
@@ -24,7 +28,7 @@ _MINIMUM_SIZE_HEADER: Final = b"x-amz-transition-default-minimum-object-size"
 _DEFAULT_MINIMUM_SIZE: Final = b"all_storage_classes_128K"
 _INSTEAD_OF_REMOVAL: Final = {
     "versioning": "Write `suspended` to keep no further versions.",
-    "object_lock": "Write `true` to keep the lock without a default retention.",
+    "object_lock": "Write `true`, or `{ObjectLockEnabled: Enabled}` to remove only the default retention.",
 }
 _NO_HEADERS: Final[Mapping[bytes, bytes]] = {}
 
@@ -85,16 +89,31 @@ def apply_setting(run: Run, bucket: str, name: str, fields: Mapping[str, Entry])
         headers[_MINIMUM_SIZE_HEADER] = minimum.choice(
             _DEFAULT_MINIMUM_SIZE.decode(), "varies_by_storage_class"
         ).encode()
+    row = Bucket.objects.select_related("tenant").get(name=bucket)
+    run.declare(name, row)
     if not setting.has_ids:
-        _apply(run, bucket, name, entry, _document(name, entry), headers=headers)
+        document = _document(name, entry, row.tenant.name)
+        if name == "object_lock" and document and entry.is_scalar and _read(run.gateway, bucket, setting)[0]:
+            return  # `true` says nothing about the default retention.
+        _apply(run, bucket, name, entry, document, headers=headers)
+        if name == "policy" and document:
+            cautions.check_policy(run, entry, document)
         return
     wanted = entry.mapping()
-    for each in _ids(Bucket.objects.get(name=bucket), setting):
+    for each in _ids(row, setting):
         if each not in wanted:
             _apply(run, bucket, name, Entry(entry.node, f"{entry.path}.{each}", entry.line), None, query=_query(each))
     for each, configuration in wanted.items():
         configuration.require_value()
-        _apply(run, bucket, name, configuration, _document(name, configuration), query=_query(each))
+        _apply(run, bucket, name, configuration, _document(name, configuration, row.tenant.name), query=_query(each))
+
+
+def is_restriction(name: str, entry: Entry) -> bool:
+    """Return whether the setting may limit the access that other settings give."""
+    try:
+        return name == "public_access_block" or (name == "policy" and '"Deny"' in policy_text(entry))
+    except Mistake:
+        return False
 
 
 def describe_settings(gateway: SettingsGateway, bucket: Bucket) -> Iterator[tuple[str, Any]]:
@@ -129,13 +148,19 @@ def _apply(
         text, minimum = _read(run.gateway, bucket, setting, query)
         return (documents.canonical(text) or None) if text else None, minimum
 
+    def summary() -> str:
+        text, minimum = _read(run.gateway, bucket, setting, query)
+        suffix = "" if minimum == _DEFAULT_MINIMUM_SIZE else f" with {MINIMUM_SIZE} {minimum.decode()}"
+        return text and one_line(_value(name, text)) + suffix
+
     before = state()
     wanted = None if document is None else documents.canonical(document)
     if before == (wanted, headers.get(_MINIMUM_SIZE_HEADER, _DEFAULT_MINIMUM_SIZE)):
         return
     if document is None and not setting.removal:
         advice = _INSTEAD_OF_REMOVAL.get(name, "Write the document that you want instead.")
-        raise entry.mistake(f"This setting cannot be removed from a bucket that has it. {advice}")
+        raise entry.conflict(f"This setting cannot be removed from a bucket that has it. {advice}")
+    replaced = "" if before[0] is None else summary()
     with both_databases():
         if document is None and setting.removal.startswith("Delete"):
             run.gateway.call(setting.removal, bucket, query)
@@ -144,10 +169,11 @@ def _apply(
         if state() == before:
             roll_back()
         elif document is None:
-            run.note("remove", entry)
+            run.note("remove", entry, before=replaced)
         else:
-            stored = _read(run.gateway, bucket, setting, query)[0]
-            run.note("create" if before[0] is None else "update", entry, stored and one_line(_value(name, stored)))
+            if (stored := summary()) and name == "acl":
+                run.require_restrictions(entry)
+            run.note("create" if before[0] is None else "update", entry, stored, before=replaced)
 
 
 def _read(gateway: SettingsGateway, bucket: str, setting: Setting, query: str = "") -> tuple[str, bytes]:
@@ -164,7 +190,7 @@ def _read(gateway: SettingsGateway, bucket: str, setting: Setting, query: str = 
     return response.body.decode(), dict(response.headers).get(_MINIMUM_SIZE_HEADER, _DEFAULT_MINIMUM_SIZE)
 
 
-def _document(name: str, entry: Entry) -> str | None:
+def _document(name: str, entry: Entry, owner: str) -> str | None:
     """Return the body of the Put operation, or None for a removal."""
     operation = f"Put{SETTINGS[name].subject}"
     value: dict[str, object]
@@ -173,6 +199,8 @@ def _document(name: str, entry: Entry) -> str | None:
     match name:
         case "policy":
             return policy_text(entry)
+        case "acl" if entry.is_scalar and not entry.text().lstrip().startswith("<"):
+            return acl_document(owner, canned_acl(entry.choice(*sorted(CANNED_BUCKET_ACLS)), owner, owner)).decode()
         case "versioning":
             status = entry.choice("enabled", "suspended", "true", "false")
             if status == "false":
@@ -185,10 +213,28 @@ def _document(name: str, entry: Entry) -> str | None:
         case "tags":
             if not (tags := entry.mapping()):
                 return None
-            value = {"TagSet": [{"Key": key, "Value": each.text()} for key, each in tags.items()]}
+            value = {"TagSet": [_tag(key, each) for key, each in tags.items()]}
         case _:
             return documents.to_xml(operation, entry)
     return json_to_xml(operation, json.dumps(value))
+
+
+def _tag(key: str, entry: Entry) -> dict[str, str]:
+    """Return a tag, or explain why S3 refuses it. S3's own message names neither the tag nor the reason."""
+    value = entry.text()
+    if character := next((each for each in key + value if not is_valid_tag_text(each)), None):
+        name = f"U+{ord(character):04X} {unicodedata.name(character, '')}".strip()
+        is_composable = is_valid_tag_text(unicodedata.normalize("NFC", key + value))
+        advice = "Write the letter and its accent as one character (NFC)." if is_composable else "Remove it."
+        raise entry.mistake(f"A tag cannot contain the character {name}. {advice}")
+    try:
+        validate_tags([(key, value)])
+    except S3Error:
+        raise entry.mistake(
+            f"A tag needs a name of 1 to {MAX_KEY_CHARACTERS} characters that does not begin with `aws:`, and a value "
+            f"of at most {MAX_VALUE_CHARACTERS}."
+        ) from None
+    return {"Key": key, "Value": value}
 
 
 def policy_text(entry: Entry) -> str:

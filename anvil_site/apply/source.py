@@ -34,6 +34,10 @@ class Mistake(Exception):
         self.line = line
 
 
+class StateConflict(Mistake):
+    """A setting is refused in the deployment's present state, which can happen without any change to the file."""
+
+
 @dataclass(frozen=True, slots=True)
 class Entry:
     """A value in the file. The methods that convert it raise `Mistake`."""
@@ -45,6 +49,9 @@ class Entry:
 
     def mistake(self, message: str) -> Mistake:
         return Mistake(self.line, f"{self.path}: {message}" if self.path else message)
+
+    def conflict(self, message: str) -> StateConflict:
+        return StateConflict(self.line, str(self.mistake(message)))
 
     @property
     def is_null(self) -> bool:
@@ -62,6 +69,10 @@ class Entry:
     @property
     def is_scalar(self) -> bool:
         return isinstance(self.node, yaml.ScalarNode)
+
+    @property
+    def is_mapping(self) -> bool:
+        return isinstance(self.node, yaml.MappingNode)
 
     def mapping(self) -> dict[str, Entry]:
         if self.is_null:

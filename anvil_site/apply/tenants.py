@@ -1,78 +1,31 @@
-"""Applies a whole file, and describes the present state as one.
-
-A run makes all its changes in one transaction for each database. It is rolled back for a plan or after any mistake, so
-a file is checked by the same code that applies it, against the state that its earlier lines produce.
-"""
+"""Applies and describes tenants."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from pathlib import Path
+from collections.abc import Iterator
 from typing import Any, Final
 
-from anvil.s3.text_files import read_text_file
-from anvil_site.apply import buckets, identities, webhooks
+from django.db.models import QuerySet
+
+from anvil_site.apply import access_entries, buckets, identities, webhooks
 from anvil_site.apply.gateway import SettingsGateway
-from anvil_site.apply.source import Entry, Mistake, parse
-from anvil_site.apply.transaction import Run, both_databases, roll_back, shown
-from anvil_site.configuration.options import Options
-from control.models import BucketPhase, Credential, Tenant
+from anvil_site.apply.source import Entry
+from anvil_site.apply.transaction import Run, shown
+from control.models import AdminUser, App, BucketAccess, BucketPhase, Credential, Relation, Tenant
 from control.models.tenant import DEFAULT_BUCKET_LIMIT
 from control.services.accounts import tenants
 from control.services.accounts.limits import QUOTA_FIELDS, RATE_FIELDS
-from control.services.origin import AuditOrigin
-from control.services.provisioning import lock_provisioning
-from dataplane.errors import DomainError
 
-FORMAT: Final = 1
 _PARTS: Final = {"policies": identities.apply_policy, "apps": identities.apply_app, "webhooks": webhooks.apply_webhook}
 _FIELDS: Final = ("enabled", "email", "bucket_limit", *QUOTA_FIELDS, *RATE_FIELDS, *_PARTS, "buckets")
-_MAX_REPORTED: Final = 50
 
 
-class InvalidFile(DomainError):
-    def __init__(self, name: str, mistakes: Sequence[Mistake]) -> None:
-        lines = [f"{name}:{each.line}: {each}" for each in sorted(mistakes, key=lambda each: each.line)]
-        count = f"{len(lines)} {'mistake' if len(lines) == 1 else 'mistakes'}"
-        super().__init__("\n".join([f"{name} has {count}, so nothing was changed.", *lines[:_MAX_REPORTED]]))
-
-
-def apply_file(path: Path, options: Options, origin: AuditOrigin, *, dry_run: bool = False) -> Run:
-    """Apply the file, or standard input for `-`, and return the run. Raises `InvalidFile` or `UnreadableText`."""
-    name, run = (
-        "standard input" if str(path) == "-" else str(path),
-        Run(origin, SettingsGateway(options, origin.actor), path.parent),
-    )
-    try:
-        fields = parse(read_text_file(path)).fields(("version", "tenants"), ("tenants",))
-        if (version := fields.get("version")) and version.integer() != FORMAT:
-            raise version.mistake(f"This version of Anvil reads the format {FORMAT}.")
-        entries = fields["tenants"].mapping()
-    except Mistake as mistake:
-        raise InvalidFile(name, [mistake]) from None
-    with both_databases():
-        lock_provisioning()
-        fields_by_bucket: dict[str, buckets.Fields] = {}
-        for tenant_name, entry in entries.items():
-            with run.step(entry):
-                fields_by_bucket |= _apply_tenant(run, tenant_name, entry)
-        buckets.apply_s3_settings(run, fields_by_bucket)
-        if run.mistakes:
-            raise InvalidFile(name, run.mistakes)
-        _warn_of_nulls(run, entries)
-        if dry_run:
-            roll_back()
-    return run
-
-
-def _warn_of_nulls(run: Run, entries: dict[str, Entry]) -> None:
-    """`null` removes a setting, so its author may expect it to remove a tenant, bucket, app or webhook too."""
-    created = {change.path for change in run.changes if change.action == "create"}
-    for tenant in entries.values():
-        parts = (entry for name, entry in tenant.mapping().items() if name in (*_PARTS, "buckets"))
-        for entry in (tenant, *(child for part in parts for child in part.mapping().values())):
-            if entry.is_null and not entry.is_blank and entry.path not in created:
-                run.warn(entry, "`null` deletes nothing here. To end access, set `enabled: false` on an app or tenant.")
+def apply_tenants(run: Run, entry: Entry) -> None:
+    fields_by_bucket: dict[str, buckets.Fields] = {}
+    for name, tenant in entry.mapping().items():
+        with run.step(tenant):
+            fields_by_bucket |= _apply_tenant(run, name, tenant)
+    buckets.apply_s3_settings(run, fields_by_bucket)
 
 
 def _apply_tenant(run: Run, name: str, entry: Entry) -> dict[str, buckets.Fields]:
@@ -82,30 +35,42 @@ def _apply_tenant(run: Run, name: str, entry: Entry) -> dict[str, buckets.Fields
             run.warn(entry, f"This is a new tenant. The existing one is spelled {similar.name!r}.")
         tenant = tenants.create(name, origin=run.origin)
         run.note("create", entry)
+    if enabled := fields.get("enabled"):
+        with run.step(enabled):
+            run.switch(enabled, tenant, tenants.update)
+    else:
+        run.note_if_disabled(entry, tenant)
     with run.step(entry):
         _apply_own_fields(run, tenant, fields)
     for part, apply in _PARTS.items():
         for child_name, child in fields[part].mapping().items() if part in fields else ():
-            with run.step(child):
+            with run.step(child, restricts=entry.path if part == "policies" else ""):
                 apply(run, tenant, child_name, child)
     found = {}
     for bucket, child in fields["buckets"].mapping().items() if "buckets" in fields else ():
         with run.step(child):
             found[bucket] = buckets.apply_bucket(run, tenant, bucket, child)
+    if "apps" in fields:  # Access entries refer to the buckets.
+        apps = fields["apps"].mapping()
+        for app in tenant.apps.filter(name__in=list(apps)):
+            if apps[app.name].is_mapping and (access := apps[app.name].mapping().get("access")):
+                with run.step(access):
+                    access_entries.apply_entries(run, app, access)
     return found
 
 
 def _apply_own_fields(run: Run, tenant: Tenant, fields: dict[str, Entry]) -> None:
-    readers = {"enabled": Entry.boolean, "email": lambda entry: entry.text().lower(), "bucket_limit": Entry.integer}
+    readers = {"email": lambda entry: entry.text().lower(), "bucket_limit": Entry.integer}
     for name, read in ((name, read) for name, read in readers.items() if name in fields):
         with run.step(fields[name]):
             if run.differs(fields[name], getattr(tenant, name), value := read(fields[name])):
                 change: dict[str, Any] = {name: value}
                 tenants.update(tenant, origin=run.origin, **change)
     for names, store in ((QUOTA_FIELDS, tenants.set_quota), (RATE_FIELDS, tenants.set_rates)):
-        if limits := run.limits(fields, tenant, names):
-            with run.step(fields[next(iter(limits))]):
-                store(tenant, limits, origin=run.origin)
+        if first := next((fields[name] for name in names if name in fields), None):
+            with run.step(first):
+                if limits := run.limits(fields, tenant, names):
+                    store(tenant, limits, origin=run.origin)
 
 
 def describe_tenant(tenant: Tenant, gateway: SettingsGateway, region: str) -> dict[str, Any]:
@@ -119,7 +84,7 @@ def describe_tenant(tenant: Tenant, gateway: SettingsGateway, region: str) -> di
     parts = {
         "buckets": {bucket.name: buckets.describe_bucket(gateway, bucket) for bucket in local},
         "policies": identities.describe_policies(tenant),
-        "apps": {app.name: identities.describe_app(app) for app in tenant.apps.filter(console_users=None)},
+        "apps": {app.name: identities.describe_app(app) for app in _described_apps(tenant)},
         "webhooks": {
             each.name: webhooks.describe_webhook(each) for each in tenant.webhooks.exclude(name__contains=":")
         },
@@ -129,11 +94,39 @@ def describe_tenant(tenant: Tenant, gateway: SettingsGateway, region: str) -> di
     }
 
 
+def _described_apps(tenant: Tenant) -> QuerySet[App]:
+    """Return the apps that belong to no person. Signing in to the console with a key only borrows the key's app."""
+    return tenant.apps.exclude(pk__in=AdminUser.objects.filter(credential=None, app__tenant=tenant).values("app"))
+
+
+def differing_rights(tenant: Tenant, region: str) -> Iterator[str]:
+    """Yield everybody whose rights would differ in a deployment that is set up from the description, and why."""
+    for app in _described_apps(tenant):
+        remote = app.access_entries.exclude(bucket__region__name=region)
+        missing = [
+            *(f"its IAM group {group.name}, which may allow or deny access" for group in app.iam_groups.all()),
+            *(f"its service account {key}" for key in app.credentials.filter(service_account=True)),
+            *(f"its {access_entries.summary(row)} in another region" for row in remote),
+            *([f"its path {app.path}, which policies may match"] if app.path != "/" else []),
+            *(["its tags, which policies may match"] if app.tags else []),
+        ]
+        if missing:
+            yield f"the app {app}: the file lacks {'; '.join(missing)}"
+    for user in AdminUser.objects.filter(tenant=tenant, credential=None):
+        yield f"the console user {user.username} of {tenant}: the file has no people"
+    for role in tenant.iam_roles.all():
+        yield f"whoever assumes the IAM role {tenant}/{role.name}: the file has no roles"
+    for row in BucketAccess.objects.filter(bucket__tenant=tenant, app=None).select_related("bucket"):
+        yield f"{access_entries.recipient(row)} of {tenant}: the file lacks its {access_entries.summary(row)}"
+    if Relation.objects.filter(tenant=tenant).exists():
+        yield f"the subjects of the relationships of {tenant}: the file has no relationships"
+
+
 def omissions(tenant: Tenant, region: str) -> Iterator[str]:
     """Yield what the tenant has and the file cannot describe."""
     rows: dict[str, Any] = {
         "buckets in other regions": tenant.buckets.exclude(region__name=region),
-        "apps of console users": tenant.apps.exclude(console_users=None),
+        "apps of console users": tenant.apps.exclude(pk__in=_described_apps(tenant)),
         "service accounts": Credential.objects.filter(app__tenant=tenant, service_account=True),
         "IAM groups": tenant.iam_groups,
         "IAM roles": tenant.iam_roles,

@@ -3,28 +3,35 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from django.db import transaction
+from django.db.models import Model
 
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
+from anvil_site.apply import revocations
 from anvil_site.apply.gateway import SettingsGateway
 from anvil_site.apply.source import Entry, Mistake
 from control.services.origin import AuditOrigin
-from control.sizes import format_exact_size
-from dataplane.errors import DomainError, MetadataUnavailable
+from control.sizes import format_shortest_size
+from dataplane.crypto.keys import DecryptionError
+from dataplane.errors import DomainError, InvalidBucketName, MalformedPolicy, MetadataUnavailable
 from s3gateway.http.errors import S3Error
+
+_MALFORMED: Final = ("MalformedXML", "MalformedACLError", "InvalidTag")
 
 
 class Change(NamedTuple):
     action: str
-    """One of `create`, `update` and `remove`."""
+    """One of `create`, `update` and `remove` or, for a finding, `prunable`, `unlisted`, `elsewhere` or `disabled`."""
     path: str
     detail: str = ""
+    before: str = ""
+    """The document that is replaced or removed."""
 
 
 @contextmanager
@@ -42,7 +49,7 @@ def roll_back() -> None:
 
 def shown(name: str, value: Any) -> Any:
     """Return a field's value as the file has it."""
-    return format_exact_size(value) if "bytes" in name and value is not None else value
+    return format_shortest_size(value) if "bytes" in name and value is not None else value
 
 
 def one_line(value: object) -> str:
@@ -56,13 +63,28 @@ class Run:
     gateway: SettingsGateway
     directory: Path
     """The directory to which the paths of secrets are relative."""
+    secrets: revocations.SecretGuard
+    prunes: bool = False
+    withheld: frozenset[str] = frozenset()
+    """The `unrestricted` paths of the previous attempt, below which this one gives no new access."""
+    unrestricted: set[str] = field(default_factory=set)
+    """The paths of the apps and tenants in which a setting that restricts access has failed."""
+    declared: dict[tuple[str, int], None] = field(default_factory=dict)
+    """The settings that now match the file, each with the ID of its row, in their order."""
     changes: list[Change] = field(default_factory=list)
+    findings: list[Change] = field(default_factory=list)
+    """The differences in access between the file and the deployment that the run leaves as they are."""
     mistakes: list[Mistake] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
 
     @contextmanager
-    def step(self, entry: Entry) -> Iterator[None]:
-        """Record the block's failure as a mistake in the entry, undo the block, and continue."""
+    def step(self, entry: Entry, *, restricts: str = "") -> Iterator[None]:
+        """Record the block's failure as a mistake in the entry, undo the block, and continue.
+
+        A refusal by a service counts as a conflict, unless it cannot depend on the state. `restricts` is the path of
+        the app or tenant whose access the block may limit.
+        """
+        changes, declared = len(self.changes), len(self.declared)
         try:
             with both_databases():
                 yield
@@ -70,17 +92,55 @@ class Run:
             self.mistakes.append(mistake)
         except MetadataUnavailable:
             raise
-        except DomainError as error:
+        except (MalformedPolicy, InvalidBucketName) as error:
             self.mistakes.append(entry.mistake(str(error)))
+        except (DomainError, DecryptionError) as error:
+            self.mistakes.append(entry.conflict(str(error)))
         except S3Error as error:
-            self.mistakes.append(entry.mistake(error.message))
+            self.mistakes.append((entry.mistake if error.code in _MALFORMED else entry.conflict)(error.message))
+        else:
+            return
+        del self.changes[changes:]
+        while len(self.declared) > declared:
+            self.declared.popitem()
+        if restricts:
+            self.unrestricted.add(restricts)
 
-    def note(self, action: str, entry: Entry, detail: str = "") -> None:
-        self.changes.append(Change(action, entry.path, detail))
+    def require_restrictions(self, entry: Entry) -> None:
+        """Refuse new access if a setting that may be meant to limit it was skipped."""
+        for path in self.withheld:
+            if entry.path.startswith(f"{path}."):
+                raise entry.conflict(f"No access is added until the skipped restrictions in {path} can be applied.")
+
+    def declare(self, setting: str, row: Model) -> None:
+        """Record that the file gives all access that this setting of the row now has."""
+        self.declared[setting, row.pk] = None
+
+    def note(self, action: str, entry: Entry, detail: str = "", *, before: str = "") -> None:
+        self.changes.append(Change(action, entry.path, detail, before))
+
+    def note_if_disabled(self, entry: Entry, row: revocations.Identity) -> None:
+        """Report a disabled row whose entry does not say so."""
+        if not row.enabled:
+            self.findings.append(Change("disabled", entry.path, f"{row} stays disabled"))
 
     def warn(self, entry: Entry, message: str) -> None:
-        """Point out something valid that may not do what its author expects."""
-        self.warnings.append(f"Line {entry.line}, {entry.path}: {message}")
+        """Point out something valid that may not do what its author expects. An empty message is ignored."""
+        if message:
+            self.warnings.append(f"Line {entry.line}, {entry.path}: {message}")
+
+    def switch(
+        self, entry: Entry, row: revocations.Identity, service: Callable[..., object], *, is_renewed: bool = False
+    ) -> None:
+        """Apply `enabled`. A key that `is_renewed` with a new secret may be enabled, whoever has disabled it."""
+        if self.differs(entry, row.enabled, enabled := entry.boolean()):
+            if enabled:
+                self.require_restrictions(entry)
+                if not is_renewed:
+                    revocations.require_disabled_by_file(entry, row)
+            service(row, enabled=enabled, origin=self.origin)
+        if not enabled:
+            revocations.record_deactivation(row)
 
     def differs(self, entry: Entry, before: object, after: object) -> bool:
         """Return whether a field changes, and record that."""

@@ -9,6 +9,7 @@ from anvil_site.apply.transaction import Run
 from control.deployment import get_deployment
 from control.models import Tenant, Webhook
 from control.services.accounts import webhooks
+from control.services.accounts.revoked_secrets import webhook_holder
 
 
 def apply_webhook(run: Run, tenant: Tenant, name: str, entry: Entry) -> None:
@@ -19,26 +20,47 @@ def apply_webhook(run: Run, tenant: Tenant, name: str, entry: Entry) -> None:
         url = field.text() if field.is_scalar else field.secret(run.directory)
     if field := fields.get("credential"):
         credential = "" if field.is_null else field.secret(run.directory)
+    secret = fields["secret"].secret(run.directory) if "secret" in fields else ""
     webhook = tenant.webhooks.filter(name=name).first()
-    is_new = webhook is None
     if webhook is None:
         if url is None:
-            raise entry.mistake("The webhook is new, so it needs a `url`.")
+            raise entry.conflict("The webhook is new, so it needs a `url`.")
         webhook = webhooks.create(
             tenant, name, url, key_ring=key_ring, origin=origin, credential=credential or ""
         ).webhook
         run.note("create", entry, webhook.redacted_url)
-    has_new_url = url not in (None, webhook.url)
-    has_new_credential = credential not in (None, webhooks.decrypt_credential(webhook, key_ring=key_ring))
-    if has_new_url or has_new_credential:
-        webhook = webhooks.update(webhook, url=url, credential=credential, key_ring=key_ring, origin=origin)
-        run.note("update", fields["url" if has_new_url else "credential"], webhook.redacted_url if has_new_url else "")
+        if secret:  # If it was revoked, the webhook stays deleted.
+            _apply_secret(run, webhook, fields["secret"], secret, "create")
+    elif secret:
+        with run.step(fields["secret"]):
+            _apply_secret(run, webhook, fields["secret"], secret, "update")
+    with run.step(entry):
+        _apply_destination(run, webhook, fields, url, credential)
     if (field := fields.get("enabled")) and run.differs(field, webhook.enabled, field.boolean()):
         webhooks.update(webhook, enabled=field.boolean(), origin=origin)
-    secret = fields["secret"].secret(run.directory) if "secret" in fields else ""
-    if secret and secret != webhooks.decrypt_secret(webhook, key_ring=key_ring):
-        webhooks.reset_secret(webhook, key_ring=key_ring, origin=origin, secret=secret)
-        run.note("create" if is_new else "update", fields["secret"])
+    run.declare("webhook", webhook)
+
+
+def _apply_destination(
+    run: Run, webhook: Webhook, fields: dict[str, Entry], url: str | None, credential: str | None
+) -> None:
+    key_ring, has_new_url = get_deployment().key_ring, url not in (None, webhook.url)
+    if has_new_url or credential not in (None, webhooks.decrypt_credential(webhook, key_ring=key_ring)):
+        updated = webhooks.update(webhook, url=url, credential=credential, key_ring=key_ring, origin=run.origin)
+        if has_new_url:
+            run.note("update", fields["url"], updated.redacted_url, before=webhook.redacted_url)
+        else:
+            run.note("update", fields["credential"])
+
+
+def _apply_secret(run: Run, webhook: Webhook, entry: Entry, secret: str, action: str) -> None:
+    holder, key_ring = webhook_holder(str(webhook)), get_deployment().key_ring
+    if secret == webhooks.decrypt_secret(webhook, key_ring=key_ring):
+        run.warn(entry, run.secrets.check_present(holder))
+        return
+    run.warn(entry, run.secrets.check_new(entry, holder, secret))
+    webhooks.reset_secret(webhook, key_ring=key_ring, origin=run.origin, secret=secret)
+    run.note(action, entry)
 
 
 def describe_webhook(webhook: Webhook) -> dict[str, Any]:

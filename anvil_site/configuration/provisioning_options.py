@@ -82,7 +82,8 @@ class ProvisioningOptions(MonitoringOptions):
         "APPLY_FILE",
         kinds.PATH,
         "",
-        "A file that the node applies at every start, as `anvil apply` does. A mistake in it prevents the start.",
+        "A file that the node applies at every start, as `anvil apply` does. A mistake in it prevents the start. "
+        "Once the deployment is in use, a revoked secret or a conflict with its state is skipped with a warning.",
     )
     stateful_set: str | None = option(
         "KUBERNETES_STATEFUL_SET",

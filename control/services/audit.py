@@ -25,10 +25,10 @@ def record(
     tenant: str = "",
     before: Mapping[str, Any] | None = None,
     after: Mapping[str, Any] | None = None,
-) -> None:
+) -> AuditEntry:
     if not transaction.get_connection().in_atomic_block:
         raise RuntimeError(f"audit of {action} outside the transaction of its change")
-    AuditEntry.objects.create(
+    return AuditEntry.objects.create(
         actor=origin.actor[:255],
         action=action,
         target=target,

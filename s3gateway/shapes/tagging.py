@@ -24,9 +24,9 @@ def validate_tags(pairs: Iterable[tuple[str, str]], limit: int = MAX_OBJECT_TAGS
     """Validate tags against S3's rules and return them as a dict. Raises `InvalidTag`."""
     tags: dict[str, str] = {}
     for key, value in pairs:
-        if not key or len(key) > MAX_KEY_CHARACTERS or not _allowed(key) or key.lower().startswith("aws:"):
+        if not key or len(key) > MAX_KEY_CHARACTERS or not is_valid_tag_text(key) or key.lower().startswith("aws:"):
             raise S3Error("InvalidTag", "The TagKey you have provided is invalid", fields={"TagKey": key})
-        if len(value) > MAX_VALUE_CHARACTERS or not _allowed(value):
+        if len(value) > MAX_VALUE_CHARACTERS or not is_valid_tag_text(value):
             raise S3Error(
                 "InvalidTag", "The TagValue you have provided is invalid", fields={"TagKey": key, "TagValue": value}
             )
@@ -39,7 +39,7 @@ def validate_tags(pairs: Iterable[tuple[str, str]], limit: int = MAX_OBJECT_TAGS
     return tags
 
 
-def _allowed(text: str) -> bool:
+def is_valid_tag_text(text: str) -> bool:
     return all(
         character.isalnum() or character in _PUNCTUATION or unicodedata.category(character)[0] in "LZN"
         for character in text

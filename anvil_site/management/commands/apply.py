@@ -7,31 +7,63 @@ from argparse import ArgumentParser
 from pathlib import Path
 from typing import Any
 
-from control.management.output import ControlCommand
+from django.core.management.base import CommandError
+
+from control.management.output import ControlCommand, printable
+
+_FINDINGS = {
+    "prunable": "The file no longer gives this access, which still works. To end it, add --prune:",
+    "unlisted": "The file does not give this access, and --prune does not end it:",
+    "elsewhere": "Other files give this access:",
+    "disabled": "These are disabled, although the file does not say so:",
+}
 
 
 class Command(ControlCommand):
     help = (
         "Create and update the tenants, buckets, apps, keys, policies, grants and webhooks of a YAML file, and print "
-        "the changes. What the file does not mention stays as it is. If the file has a mistake, nothing changes and "
-        "the exit status is 1."
+        "the changes and all access that the file does not give. Without --prune, what the file does not mention stays "
+        "as it is. If the file has a mistake or a revoked secret, nothing changes and the exit status is 1."
     )
     modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("file", type=Path, metavar="FILE", help="the file, or - for standard input")
         parser.add_argument("--dry-run", action="store_true", help="check the file and print the plan; change nothing")
+        parser.add_argument(
+            "--prune",
+            action="store_true",
+            help="also end the access that earlier runs of this file gave and that it no longer gives; deletes no data",
+        )
+        parser.add_argument(
+            "--check", action="store_true", help="like --dry-run, but exit with 1 if anything differs from the file"
+        )
 
     def run(self, **given: Any) -> None:
-        from anvil_site.apply.tenants import apply_file
+        from anvil_site.apply.files import apply_file
         from anvil_site.configuration.option_sources import load_options
 
-        run = apply_file(given["file"], load_options(os.environ), self.origin(given), dry_run=given["dry_run"])
+        is_plan = given["dry_run"] or given["check"]
+        options = load_options(os.environ)
+        run = apply_file(given["file"], options, self.origin(given), dry_run=is_plan, prune=given["prune"])
         changes = run.changes
-        if changes or given["format"] != "table":
-            self.list([change._asdict() for change in changes], columns=("action", "path", "detail"))
+        rows = changes + run.findings if is_plan else changes  # Scripts take a row of a real run for a change.
+        if rows or given["format"] != "table":
+            self.list([row._asdict() for row in rows], columns=("action", "path", "detail", "before"))
         for warning in run.warnings:
             self.stderr.write(warning)
-        count = f"{len(changes)} {'change' if len(changes) == 1 else 'changes'}"
-        summary = f"This is a dry run, with {count} planned." if given["dry_run"] else f"Made {count}."
+        for action, heading in () if is_plan else _FINDINGS.items():
+            if lines := [printable(f"  {each.path}: {each.detail}") for each in run.findings if each.action == action]:
+                self.stderr.write("\n".join([heading, *lines]))
+        remaining = sum(each.action != "elsewhere" for each in run.findings)
+        if given["check"] and (changes or remaining):
+            raise CommandError(f"Found {_count(len(changes) + remaining, 'difference')} from the file.")
+        count = _count(len(changes), "change")
+        summary = f"This is a dry run, with {count} planned." if is_plan else f"Made {count}."
         self.stderr.write(summary if changes else "There is nothing to change.", style_func=str)
+        if remaining:
+            self.stderr.write(f"Access still differs from the file in {_count(remaining, 'place')}.")
+
+
+def _count(number: int, noun: str) -> str:
+    return f"{number} {noun}{'' if number == 1 else 's'}"

@@ -11,6 +11,7 @@ from django.core.management.base import CommandError
 from django.db import InterfaceError, OperationalError
 
 from control.management.command import AnvilCommand
+from control.management.output import printable
 from dataplane.errors import DomainError
 
 _HEADER = """\
@@ -22,7 +23,8 @@ tenants:"""
 class Command(AnvilCommand):
     help = (
         "Print the tenants with their buckets, apps, policies and webhooks as a file for `anvil apply`. Secrets are "
-        "left out, but the URLs of webhooks are complete. Comments name what the file cannot describe."
+        "left out, but the URLs of webhooks are complete. Comments name what the file cannot describe, and "
+        "standard error names everybody whose rights would differ in a deployment that is set up from it."
     )
 
     def add_arguments(self, parser: ArgumentParser) -> None:
@@ -37,8 +39,9 @@ class Command(AnvilCommand):
     def _describe(self, name: str | None) -> None:
         import yaml
 
+        from anvil_site.apply.files import FORMAT
         from anvil_site.apply.gateway import SettingsGateway
-        from anvil_site.apply.tenants import FORMAT, describe_tenant, omissions
+        from anvil_site.apply.tenants import describe_tenant, differing_rights, omissions
         from anvil_site.configuration.option_sources import load_options
         from control.models import Tenant
         from control.services.lookup import get_tenant
@@ -52,3 +55,5 @@ class Command(AnvilCommand):
             if omitted := ", ".join(omissions(tenant, options.region)):
                 text = f"# Not described: {omitted}.\n{text}"
             self.stdout.write(textwrap.indent(text, "  "))
+            for difference in differing_rights(tenant, options.region):
+                self.stderr.write(printable(f"The rights would differ for {difference}."))

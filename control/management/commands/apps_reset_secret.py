@@ -20,6 +20,7 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.deployment import get_deployment
+        from control.management.revocation_advice import revocation_advice
         from control.services.accounts import apps
 
         issued = apps.reset_secret(
@@ -30,3 +31,5 @@ class Command(ControlCommand):
             secret_key=chosen_secret(options),
         )
         self.show({"client_id": issued.access_key, "client_secret": issued.secret_key})
+        if advice := revocation_advice(issued.credential):
+            self.stderr.write(advice)

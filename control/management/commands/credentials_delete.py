@@ -16,9 +16,12 @@ class Command(ControlCommand):
         parser.add_argument("--client-id", required=True)
 
     def run(self, **options: Any) -> None:
+        from control.management.revocation_advice import revocation_advice
         from control.services.accounts import credentials
         from control.services.lookup import get_credential
 
         credential = get_credential(options["client_id"])
         credentials.delete(credential, origin=self.origin(options))
         self.show({"deleted": credential.access_key})
+        if advice := revocation_advice(credential):
+            self.stderr.write(advice)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from django.db import IntegrityError, transaction
 
-from control.models import App, Role, Tenant
+from control.models import App, AuditEntry, Role, Tenant
 from control.naming import validate_name
 from control.services import audit
 from control.services.accounts import credentials, external_identities
@@ -86,7 +86,9 @@ def delete(app: App, *, origin: AuditOrigin) -> None:
         grants = [str(grant) for grant in row.grants.all()]
         access_keys = [credential.access_key for credential in row.credentials.all()]
         before = {**audit.snapshot(row, *_AUDITED), "access_keys": access_keys, "grants": grants}
-        _record(origin, "app.delete", row, before=before)
+        entry = _record(origin, "app.delete", row, before=before)
+        for credential in row.credentials.select_for_update(of=("self",)).order_by("pk"):
+            credentials.record_revocation(credential, entry)
         publish_invalidation(InvalidationKind.APP, row.pk)
         for member in row.console_users.filter(role=Role.MEMBER):
             if member.is_external and not member.is_active:
@@ -113,5 +115,5 @@ def _locked(app: App) -> App:
     return row
 
 
-def _record(origin: AuditOrigin, action: str, app: App, **states: dict[str, object]) -> None:
-    audit.record(origin, action, f"{app.tenant.name}/{app.name}", tenant=app.tenant.name, **states)
+def _record(origin: AuditOrigin, action: str, app: App, **states: dict[str, object]) -> AuditEntry:
+    return audit.record(origin, action, f"{app.tenant.name}/{app.name}", tenant=app.tenant.name, **states)

@@ -5,6 +5,7 @@ A new secret is returned once in plaintext and is never written to the audit tra
 
 from __future__ import annotations
 
+import copy
 import hmac
 import secrets
 from collections.abc import Mapping
@@ -16,9 +17,11 @@ from django.db import IntegrityError, transaction
 from django.db.models.functions import Now
 from django.utils import timezone
 
-from control.models import AdminUser, App, Credential
+from control.deployment import get_deployment_or_none
+from control.models import AdminUser, App, AuditEntry, Credential
 from control.models.credential import SERVICE_ACCOUNT_MARKER
 from control.services import audit
+from control.services.accounts import revoked_secrets
 from control.services.constraints import violated_constraint
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
@@ -101,12 +104,13 @@ def reset_secret(
     validate_secret_key(secret_key)
     with transaction.atomic():
         row = _locked(credential)
-        before = _snapshot(row)
+        replaced = copy.copy(row)
         _set_secret(row, secret_key, key_ring)
         row.rotated_at = Now()
         row.save(update_fields=["key_id", "service_key_id", "sealed_secret", "rotated_at"])
         row.refresh_from_db(fields=["rotated_at"])
-        _record(origin, "credential.reset_secret", row, before=before, after=_snapshot(row))
+        entry = _record(origin, "credential.reset_secret", row, before=_snapshot(replaced), after=_snapshot(row))
+        record_revocation(replaced, entry)
         publish_invalidation(InvalidationKind.CREDENTIAL, row.access_key)
     return IssuedCredential(row, row.access_key, secret_key)
 
@@ -141,9 +145,16 @@ def update_service_account(credential: Credential, settings: Mapping[str, Any], 
 def delete(credential: Credential, *, origin: AuditOrigin) -> None:
     with transaction.atomic():
         row = _locked(credential)
-        _record(origin, "credential.delete", row, before=_snapshot(row))
+        record_revocation(row, _record(origin, "credential.delete", row, before=_snapshot(row)))
         publish_invalidation(InvalidationKind.CREDENTIAL, row.access_key)
         row.delete()
+
+
+def record_revocation(credential: Credential, entry: AuditEntry) -> None:
+    """Remember the secret that the audit entry revokes, so that no configuration file sets it again."""
+    if (deployment := get_deployment_or_none()) is not None:
+        holder = revoked_secrets.key_holder(credential.access_key, str(credential.app))
+        revoked_secrets.record(holder, entry, lambda: decrypt_secret(credential, key_ring=deployment.key_ring))
 
 
 def decrypt_secret(credential: Credential, *, key_ring: KeyRing) -> str:
@@ -197,7 +208,7 @@ def _locked(credential: Credential) -> Credential:
     return row
 
 
-def _record(origin: AuditOrigin, action: str, credential: Credential, **states: dict[str, object]) -> None:
+def _record(origin: AuditOrigin, action: str, credential: Credential, **states: dict[str, object]) -> AuditEntry:
     app = credential.app
     target = f"{app.tenant.name}/{app.name}/{credential.access_key}"
-    audit.record(origin, action, target, tenant=app.tenant.name, **states)
+    return audit.record(origin, action, target, tenant=app.tenant.name, **states)

@@ -19,6 +19,11 @@ def root_key_of(user: AdminUser) -> Credential | None:
     return Credential.objects.filter(pk=entry.after["credential_id"], access_key=user.username).first()
 
 
+def is_root_key(key: Credential) -> bool:
+    entry = AuditEntry.objects.filter(action=ROOT_USER_ACTION).order_by("-id").first()
+    return entry is not None and (entry.after or {}).get("credential_id") == key.pk
+
+
 def disable_root_key(user: AdminUser, *, origin: AuditOrigin) -> None:
     """Disable the key if this is the root user. A restart would recreate a deleted key, but leaves it disabled."""
     if (key := root_key_of(user)) is not None:

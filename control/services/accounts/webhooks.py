@@ -5,16 +5,19 @@ A new secret is returned once in plaintext. After that it is decrypted only to s
 
 from __future__ import annotations
 
+import copy
 import re
 from dataclasses import dataclass, field
 from urllib.parse import urlsplit
 
 from django.db import IntegrityError, transaction
 
-from control.models import Tenant, Webhook
+from control.deployment import get_deployment_or_none
+from control.models import AuditEntry, Tenant, Webhook
 from control.models.webhook import URL_LIMIT_CHARACTERS
 from control.naming import validate_name
 from control.services import audit
+from control.services.accounts import revoked_secrets
 from control.services.accounts.credentials import new_secret_key
 from control.services.accounts.destination_pause import wake_on_commit
 from control.services.constraints import violated_constraint
@@ -147,10 +150,11 @@ def reset_secret(webhook: Webhook, *, key_ring: KeyRing, origin: AuditOrigin, se
     validate_secret_key(secret := secret or new_secret_key())
     with transaction.atomic():
         row = _locked(webhook)
-        before = _snapshot(row)
+        replaced = copy.copy(row)
         row.key_id, row.sealed_secret = key_ring.seal(secret.encode(), secret_context(row))
         row.save(update_fields=["key_id", "sealed_secret"])
-        _record(origin, "webhook.reset_secret", row, before=before, after=_snapshot(row))
+        entry = _record(origin, "webhook.reset_secret", row, before=_snapshot(replaced), after=_snapshot(row))
+        _record_revocation(replaced, entry)
     return IssuedWebhook(row, secret)
 
 
@@ -161,8 +165,14 @@ def delete(webhook: Webhook, *, origin: AuditOrigin) -> None:
     """
     with transaction.atomic():
         row = _locked(webhook)
-        _record(origin, "webhook.delete", row, before=_snapshot(row))
+        _record_revocation(row, _record(origin, "webhook.delete", row, before=_snapshot(row)))
         row.delete()
+
+
+def _record_revocation(webhook: Webhook, entry: AuditEntry) -> None:
+    if (deployment := get_deployment_or_none()) is not None:
+        holder = revoked_secrets.webhook_holder(str(webhook))
+        revoked_secrets.record(holder, entry, lambda: decrypt_secret(webhook, key_ring=deployment.key_ring))
 
 
 def decrypt_secret(webhook: Webhook, *, key_ring: KeyRing) -> str:
@@ -282,5 +292,5 @@ def _locked(webhook: Webhook) -> Webhook:
     return row
 
 
-def _record(origin: AuditOrigin, action: str, webhook: Webhook, **states: dict[str, object]) -> None:
-    audit.record(origin, action, str(webhook), tenant=webhook.tenant.name, **states)
+def _record(origin: AuditOrigin, action: str, webhook: Webhook, **states: dict[str, object]) -> AuditEntry:
+    return audit.record(origin, action, str(webhook), tenant=webhook.tenant.name, **states)

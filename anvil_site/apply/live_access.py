@@ -1,0 +1,167 @@
+"""Lists everything that gives access in a tenant, and how to end each item without lifting a Deny."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import Any
+
+from anvil_site.apply import access_entries, revocations
+from anvil_site.apply.transaction import one_line
+from control.models import App, AuditEntry, Bucket, BucketPhase, Credential, IamPolicy, Tenant
+from control.models.iam.links import IamAppPolicy
+from control.relations import bucket_relations
+from control.services.accounts import bucket_access, credentials, grants
+from control.services.accounts.root_key import is_root_key
+from control.services.buckets import bucket_documents, buckets
+from control.services.iam import entities, identity_policies, minio_policies
+from control.services.origin import AuditOrigin
+from control.services.provisioning import DEFAULT_APP, DEFAULT_TENANT
+from dataplane.access.acl import AclGrant, read_acl, write_acl
+from dataplane.access.minio_admin import statements_of
+from dataplane.contracts.buckets import DocumentKind
+from dataplane.errors import Conflict
+
+
+@dataclass(frozen=True, slots=True)
+class Access:
+    path: str
+    detail: str
+    setting: tuple[str, int] = ("", 0)
+    """The setting with which a file gives it, as `Run.declare` records that."""
+    identity: object = None
+    """What tells it from other access of the same setting."""
+    end: Callable[[], object] | None = None
+    is_active: bool = True
+    """Whether its key, app and tenant are enabled."""
+
+    @property
+    def identifier(self) -> str:
+        """The stored name. It contains row IDs, so that nothing inherits it by reusing a name."""
+        return f"1:{self.setting[0]}:{self.setting[1]}:{_digest(self.identity)}"
+
+    @property
+    def wording(self) -> str:
+        """A second stored name, which is the same if the access is ended and given again."""
+        return f"1:{_digest((self.path, self.detail))}"
+
+
+def _digest(value: object) -> str:
+    return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:24]
+
+
+def access_of(tenant: Tenant, region: str, origin: AuditOrigin) -> Iterator[Access]:
+    """Yield the access in a tenant, except the node's own root key and its grant. An app's keys come first."""
+    path = f"tenants.{tenant.name}"
+    for app in tenant.apps.all():
+        for find in (_keys, _permissions):
+            for each in find(app, f"{path}.apps.{app.name}", origin):
+                yield each if app.enabled and tenant.enabled else replace(each, is_active=False)
+    for bucket in tenant.buckets.filter(region__name=region, state=BucketPhase.READY):
+        yield from _of_bucket(bucket, f"{path}.buckets.{bucket.name}", origin)
+    for role in tenant.iam_roles.all():
+        yield Access(path, f"the IAM role {role.name}", is_active=tenant.enabled)
+    for webhook in tenant.webhooks.filter(enabled=True).exclude(name__contains=":"):
+        yield Access(f"{path}.webhooks.{webhook.name}", f"events to {webhook.redacted_url}", ("webhook", webhook.pk))
+
+
+def _is_root(app: App) -> bool:
+    return (app.tenant.name, app.name) == (DEFAULT_TENANT, DEFAULT_APP)
+
+
+def _keys(app: App, path: str, origin: AuditOrigin) -> Iterator[Access]:
+    def disable(key: Credential) -> None:
+        credentials.set_enabled(key, enabled=False, origin=origin)
+        revocations.record_deactivation(key, pruned=True)
+
+    for key in (each for each in app.credentials.all() if each.is_usable):
+        if key.service_account:
+            yield Access(path, f"the service account {key}")
+        elif not (_is_root(app) and (is_root_key(key) or _is_first_key(key))):
+            yield Access(f"{path}.keys", f"the key {key}", ("key", key.pk), end=partial(disable, key))
+
+
+def _is_first_key(key: Credential) -> bool:
+    first = AuditEntry.objects.filter(action="credential.create").order_by("id").first()
+    return first is not None and first.target == f"{key.app}/{key}"
+
+
+def _permissions(app: App, path: str, origin: AuditOrigin) -> Iterator[Access]:
+    def access(setting: str, detail: str, identity: object, end: Callable[[], object]) -> Access:
+        return Access(f"{path}.{setting}", detail, (setting, app.pk), identity, end)
+
+    for grant in app.grants.exclude(action="*", resource="*") if _is_root(app) else app.grants.all():
+        revoke = partial(grants.revoke, app, action=grant.action, resource=grant.resource, origin=origin)
+        yield access("grants", f"{grant.action} on {grant.resource}", grant.pk, revoke)
+    for row in access_entries.local_entries(app):
+        yield access("access", access_entries.summary(row), row.pk, partial(bucket_access.remove, row, origin=origin))
+    for link in IamAppPolicy.objects.filter(app=app).select_related("policy").order_by("pk"):
+        if _statements(minio_policies.text_of(app.tenant, name := minio_policies.name_of(link.policy)), "Allow"):
+            yield access("policies", name, link.pk, partial(_detach, app, link.policy, origin))
+    for inline in app.inline_policies.all():
+        for statement in _statements(inline.text, "Allow"):
+            remove = partial(_remove_inline_statement, app, inline.name, statement, origin)
+            yield access("inline_policies", f"{inline.name}: {one_line(statement)}", (inline.pk, statement), remove)
+    for group in app.iam_groups.all():
+        yield Access(path, f"the membership in the IAM group {group.name}")
+
+
+def _detach(app: App, policy: IamPolicy, origin: AuditOrigin) -> None:
+    can_act = app.credentials.filter(enabled=True).exists() or app.console_users.filter(credential=None).exists()
+    if can_act and _statements(minio_policies.text_of(app.tenant, minio_policies.name_of(policy)), "Deny"):
+        raise Conflict(
+            f"The policy {policy.name!r} also has a Deny, so pruning it could give the app more access. List the app "
+            "with the `policies` that it should keep, or with `policies: []`."
+        )
+    identity_policies.detach(app, policy, origin=origin)
+
+
+def _remove_inline_statement(app: App, name: str, statement: object, origin: AuditOrigin) -> None:
+    entities.lock_tenant(app.tenant_id)
+    if text := _without(statement, identity_policies.get_inline(app, name).text):
+        identity_policies.put_inline(app, name, text, origin=origin)
+    else:
+        identity_policies.delete_inline(app, name, origin=origin)
+
+
+def _of_bucket(bucket: Bucket, path: str, origin: AuditOrigin) -> Iterator[Access]:
+    def access(setting: str, detail: str, identity: object, end: Callable[[], object] | None) -> Access:
+        return Access(f"{path}.{setting}", detail, (setting, bucket.pk), identity, end)
+
+    def without_grant(grant: AclGrant, text: str | None) -> str | None:
+        return write_acl(tuple(each for each in read_acl(text or "", owner) if each != grant), owner) or None
+
+    owner, change = bucket.tenant.name, partial(bucket_documents.change, bucket, origin=origin)
+    documents = dict(bucket.documents.filter(name="").values_list("kind", "text"))
+    if bucket.public_read:
+        end = partial(buckets.set_public_access, bucket, allowed=False, origin=origin)
+        yield access("public_read", "anonymous reads", None, end)
+    for statement in _statements(documents.get(DocumentKind.POLICY, ""), "Allow"):
+        end = partial(change, DocumentKind.POLICY, partial(_without, statement))
+        yield access("policy", one_line(statement), statement, end)
+    for grant in (each for each in read_acl(documents.get(DocumentKind.ACL, ""), owner) if each.grantee != owner):
+        end = partial(change, DocumentKind.ACL, partial(without_grant, grant))
+        yield access("acl", f"{grant.permission} for {grant.grantee}", (grant.permission, grant.grantee), end)
+    if DocumentKind.RELATIONS in documents:
+        end = partial(bucket_relations.set_enabled, bucket, on=False, origin=origin)
+        yield access("relations", "access through relationships", None, end)
+    if DocumentKind.REPLICATION in documents:
+        yield access("replication", "replication to other buckets", None, None)
+    for row in bucket.access_entries.filter(app=None):
+        yield Access(path, f"{access_entries.summary(row)} for {access_entries.recipient(row)}")
+
+
+def _statements(text: str, effect: str) -> list[dict[str, Any]]:
+    """Return a policy's distinct statements with this effect."""
+    found = (each for each in (statements_of(text) if text else ()) if each.get("Effect") == effect)
+    return list({json.dumps(each, sort_keys=True): each for each in found}.values())
+
+
+def _without(statement: object, text: str | None) -> str | None:
+    """Return a policy without the statement, or None if it has no other."""
+    if text is None or not (others := [each for each in statements_of(text) if each != statement]):
+        return None
+    return json.dumps(json.loads(text) | {"Statement": others}, ensure_ascii=False, separators=(",", ":"))

@@ -1,0 +1,76 @@
+"""Compares the live access with what a file gives now and gave earlier, and ends the difference on request."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from itertools import chain
+
+from django.db.models import Q
+
+from anvil_site.apply.live_access import Access, access_of
+from anvil_site.apply.source import Entry
+from anvil_site.apply.transaction import Change, Run
+from control.deployment import get_deployment
+from control.models import AppliedFile, Tenant
+
+
+class AccessReview:
+    """Reviews the tenants that a file has or had. Create it before the file is applied, and call `finish` afterwards.
+
+    The record is stored under the first name, and takes over those of the others. Without a name, none is kept.
+    """
+
+    def __init__(self, run: Run, tenants: Entry, file_names: Sequence[str]) -> None:
+        self._run, self._tenants, self._names = run, tenants, file_names
+        self._region = get_deployment().regional.region
+        self._files = AppliedFile.objects.filter(region=self._region)
+        self._records = list(self._files.filter(name__in=file_names))
+        self._earlier = {each for file in self._records for each in chain(*file.access.values())}
+        self._other_files = {
+            each: file.name
+            for file in self._files.exclude(name__in=file_names)
+            for each in chain(*file.access.values())
+        }
+        self._earlier_tenants = Q(pk__in=[tenant_id for file in self._records for tenant_id in file.access])
+        self._ended = set(self._earlier)
+        for tenant in Tenant.objects.filter(self._earlier_tenants):
+            self._ended.difference_update(access.wording for access in access_of(tenant, self._region, run.origin))
+
+    def finish(self) -> None:
+        """Report or end the access that the file does not give, and record what it has given."""
+        given = {}
+        for tenant in Tenant.objects.filter(Q(name__in=list(self._tenants.mapping())) | self._earlier_tenants):
+            live = access_of(tenant, self._region, self._run.origin)
+            if kept := sorted(name for access in live for name in self._review(access)):
+                given[str(tenant.pk)] = kept
+        if self._names and [(file.name, file.access) for file in self._records] != [(self._names[0], given)]:
+            self._files.filter(name__in=self._names).delete()
+            AppliedFile.objects.create(region=self._region, name=self._names[0], access=given)
+
+    def _review(self, access: Access) -> tuple[str, ...]:
+        """Return the names under which the access stays in the record."""
+        run, entry = self._run, replace(self._tenants, path=access.path)
+        if access.setting in run.declared:
+            if access.wording in self._ended and access.setting[0] != "key":
+                advice = "To end it for good, take it out of the file."
+                run.warn(
+                    entry, f"The file restores access that was ended since its last run: {access.detail}. {advice}"
+                )
+            return access.identifier, access.wording
+        other_file = self._other_files.get(access.identifier)
+        if access.identifier not in self._earlier or (run.prunes and other_file):
+            action, source = ("elsewhere", f" (given by {other_file})") if other_file else ("unlisted", "")
+            self._report(action, access, source)
+        elif run.prunes and access.end is not None:
+            with run.step(entry):
+                access.end()
+                run.note("remove", entry, access.detail)
+        else:
+            self._report("unlisted" if access.end is None else "prunable", access)
+            return (access.identifier,)
+        return ()
+
+    def _report(self, action: str, access: Access, remark: str = "") -> None:
+        if access.is_active:
+            self._run.findings.append(Change(action, access.path, access.detail + remark))

@@ -1,0 +1,78 @@
+"""Remembers the secrets of keys and webhooks that were deleted or replaced, by salted fingerprints.
+
+A fingerprint does not depend on the server key, so it outlasts a rotation of that key.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import secrets
+from collections.abc import Callable, Iterable
+from typing import Final, NamedTuple
+
+from django.db.models import QuerySet
+
+from control.models import AuditEntry, RevokedSecret
+from dataplane.crypto.keys import DecryptionError
+from dataplane.errors import EncryptionKeyMissing
+
+_FORMAT: Final = "1"
+_PASSWORD_ITERATIONS: Final = 100_000
+_RANDOM_CHARACTERS: Final = 32
+"""A shorter secret may be somebody's password, and gets a slow hash. Generated secrets are longer."""
+
+
+class SecretHolder(NamedTuple):
+    """The `subject` and `owner` of a `RevokedSecret`."""
+
+    subject: str
+    owner: str
+
+
+def key_holder(access_key: str, app_label: str) -> SecretHolder:
+    return SecretHolder(f"key:{access_key}", app_label)
+
+
+def webhook_holder(label: str) -> SecretHolder:
+    return SecretHolder(f"webhook:{label}", label)
+
+
+def record(holder: SecretHolder, entry: AuditEntry, decrypt: Callable[[], str]) -> None:
+    """Remember the secret that an audit entry revokes. One that cannot be decrypted must still be revocable."""
+    try:
+        secret = decrypt()
+    except (EncryptionKeyMissing, DecryptionError):
+        return
+    attribute(holder, [entry.pk], secret)
+
+
+def attribute(holder: SecretHolder, entry_ids: Iterable[int], secret: str | None) -> None:
+    """Record that the audit entries revoked this secret or, with None, one that is no longer of interest."""
+    fingerprint = "" if secret is None else _fingerprint(secret, next(iter(_salts()), secrets.token_hex(16)))
+    RevokedSecret.objects.bulk_create(
+        RevokedSecret(**holder._asdict(), audit_entry_id=each, fingerprint=fingerprint) for each in entry_ids
+    )
+
+
+def find(secret: str) -> QuerySet[RevokedSecret]:
+    """Return the revocations of a secret, whatever had it."""
+    return RevokedSecret.objects.filter(fingerprint__in=[_fingerprint(secret, salt) for salt in _salts()])
+
+
+def _salts() -> set[str]:
+    """Return the salts in use, with one index lookup each. Only concurrent first revocations create several."""
+    rows = RevokedSecret.objects.order_by("fingerprint").values_list("fingerprint", flat=True)
+    salts: set[str] = set()
+    after = ""
+    while fingerprint := rows.filter(fingerprint__gt=after).first():
+        version, salt, _ = fingerprint.split("$")
+        # In most collations, "g" follows every hexadecimal digest.
+        after = fingerprint if salt in salts else f"{version}${salt}$g"
+        salts.add(salt)
+    return salts
+
+
+def _fingerprint(secret: str, salt: str) -> str:
+    iterations = 1 if len(secret) >= _RANDOM_CHARACTERS else _PASSWORD_ITERATIONS
+    digest = hashlib.pbkdf2_hmac("sha256", secret.encode(errors="surrogatepass"), salt.encode(), iterations)
+    return f"{_FORMAT}${salt}${digest.hex()}"
