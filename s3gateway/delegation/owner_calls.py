@@ -3,15 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final, cast
+from typing import Any, Final, cast
 
 from starlette.types import Message
 
 from dataplane.access.mandates import Mandate, owner_mandate, owner_principal
 from dataplane.contracts.buckets import BucketRecord
-from dataplane.objects.store import ObjectStore
 from dataplane.ports import Directory, WebhookRegistry
-from s3gateway.access_logs.recorder import AccessLogRecorder
 from s3gateway.admission.inflight import InflightLimits, InflightRequests
 from s3gateway.authorization.context import RequestContext
 from s3gateway.http.request import S3Request
@@ -44,9 +42,7 @@ def settings_services(
     directory: Directory, states: BucketStates, settings: GatewaySettings, logs: PendingLogs, webhooks: WebhookRegistry
 ) -> GatewayServices:
     """Return services that suffice for handlers that take a `SettingsCall`, which hides the rest of the wider types."""
-    return GatewayServices(
-        directory, cast(ObjectStore, states), settings, access_logs=cast(AccessLogRecorder, logs), webhooks=webhooks
-    )
+    return GatewayServices(directory, cast(Any, states), settings, access_logs=cast(Any, logs), webhooks=webhooks)
 
 
 async def call_as_owner(

@@ -170,5 +170,6 @@ def test_a_viewer_reads(iam: Iam, viewer_client: APIClient) -> None:
 
 def test_minios_built_in_policies_can_be_attached_by_name(iam: Iam) -> None:
     assert iam.post("users/acme/ada/attach-policy", policy="readonly")["policies"] == ["acme/readonly"]
-    assert iam.post("users", 201, tenant="acme", name="bo", boundary="acme/readwrite")["boundary"] == "acme/readwrite"
+    created = iam.post("users", 201, tenant="acme", name="bo", permissions_boundary="acme/readwrite")
+    assert created["permissions_boundary"] == "acme/readwrite"
     iam.post("users/acme/ada/attach-policy", 404, policy="other/writeonly")
