@@ -113,6 +113,10 @@ class CommandOutput:
                 self._logged_at = now
                 sys.stderr.write(f"anvil: {progress_bar(self._done, self._total, now - self._started_at)}\n")
 
+    @property
+    def done_bytes(self) -> int:
+        return self._done
+
     def close(self) -> None:
         with self._lock:
             self._clear()

@@ -76,7 +76,7 @@ usage: anvil COMMAND ...
   export             write plain files from a backup or from the drives of stopped nodes
   recover            rebuild lost databases from the metadata snapshots in the stores
   database upgrade   convert the embedded database to a new major version of PostgreSQL
-  import minio       move a MinIO server or its volume: buckets, users, policies and keys; also remove-minio
+  import minio       move a MinIO server or its volume: buckets, users, policies and keys; also accept, remove-minio
   import s3          copy buckets from another S3 store, with versions and policies
   smoke              try everything that users depend on, after a deployment
   speedtest          measure S3, the drives and the network, and name the slowest part

@@ -6,6 +6,7 @@ first, and enabled again only when everything that it depends on has been import
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
@@ -24,6 +25,7 @@ from anvil_cli.minio_import.entities import (
     SourceEntity,
     TargetEntity,
     differing,
+    document_field,
     in_dependency_order,
     linked,
     merge_fields,
@@ -31,7 +33,8 @@ from anvil_cli.minio_import.entities import (
 from anvil_cli.minio_import.journal import EntityRecord, MigrationJournal
 from anvil_cli.minio_import.target import IdentityTarget
 from anvil_cli.s3_import.context import ImportOptions
-from anvil_cli.s3_import.report import ImportConflict, ImportOutcome, ImportReport
+from anvil_cli.s3_import.report import DELETED_AT_TARGET, ImportConflict, ImportOutcome, ImportReport
+from dataplane.access.minio_admin import BUILT_IN_POLICIES
 
 _LIMITS: Final = frozenset((DOCUMENT, EXPIRATION, PARENT))
 """The fields in which a conflict may hide a restriction that the source has added."""
@@ -64,6 +67,8 @@ class IdentitySync:
         caller = self._target.admin.credential.access_key
         if any(each.has_key and each.name == caller for each in (*self._source, *self._records)):
             raise FatalError(f"the import could disable its own key {caller}; use the target's root key instead")
+        if self._options.restore_missing:
+            self._journal.forget_deletions()
         for entity in list(self._records):
             self._recover(entity)
         removed = in_dependency_order(self._records.keys() - self._source.keys())
@@ -112,7 +117,9 @@ class IdentitySync:
         """Find out which pending changes the target received, and forget an entity whose name has been reused."""
         record, present = self._records[entity], self._present.get(entity)
         if present is None:
-            if record.id is None or entity not in self._source or self._options.restore_missing:
+            if entity.has_key and record.id is not None and entity not in self._source:
+                self._journal.mark_deleted(entity, with_any_secret=False)  # The source may only have failed to read it.
+            elif record.id is None or entity not in self._source or self._options.restore_missing:
                 self._journal.forget(entity)
             return
         if record.id is None:
@@ -121,8 +128,10 @@ class IdentitySync:
             expected = record.pending | record.imported
             if not any(present.fields.get(name) for name in differing(expected, present.fields)):
                 record.id = present.id
-        if record.id != present.id:
+        if record.id is None:
             self._journal.forget(entity)
+        elif record.id != present.id:
+            self._journal.mark_deleted(entity, with_any_secret=True)
         elif record.pending:
             missing = differing(record.pending, present.fields)
             record.imported |= {name: value for name, value in record.pending.items() if name not in missing}
@@ -151,8 +160,9 @@ class IdentitySync:
                 self._suspend(entity)
 
     def _suspend(self, entity: EntityName) -> None:
-        record, present = self._records[entity], self._present[entity]
+        present = self._present[entity]
         if entity.has_key and present.fields[ENABLED]:
+            record = self._records[entity]
             record.is_suspended = True
             self._journal.save(entity, record)
             self._target.set_enabled(entity, enabled=False)
@@ -180,6 +190,9 @@ class IdentitySync:
 
     def _sync(self, entity: EntityName) -> None:
         source = self._source[entity]
+        is_missing = entity not in self._present and not source.is_expired
+        if is_missing and (entity in self._records or self._journal.was_deleted(entity, source.fields)):
+            raise ImportConflict(f"{DELETED_AT_TARGET}; delete it at the source too, or use --restore-missing")
         parent = EntityName(EntityKind.USER, source.fields.get(PARENT, ""))
         refusal = source.refusal
         if not refusal and parent.name and not (parent in self._records and parent in self._present):
@@ -216,8 +229,6 @@ class IdentitySync:
         return " and the ".join(map(str, in_dependency_order(missing)))
 
     def _create(self, entity: EntityName) -> None:
-        if entity in self._records:
-            raise ImportConflict("it was deleted at the target; delete it at the source too, or use --restore-missing")
         similar = self._spellings.setdefault((entity.kind, entity.name.lower()), entity)
         if similar != entity and entity.kind is not EntityKind.SERVICE_ACCOUNT:
             raise ImportConflict(f"its name differs only in case from the {similar}; rename one of them")
@@ -254,7 +265,10 @@ class IdentitySync:
             self._outcomes.setdefault(entity, ImportOutcome.THERE)
 
     def _adopt(self, entity: EntityName, fields: Fields) -> EntityRecord:
-        if unequal := differing(self._source[entity].fields, fields):
+        """Begin the record of an equal entity, or of a built-in policy that only the source has edited."""
+        built_in = BUILT_IN_POLICIES.get(entity.name) if entity.kind is EntityKind.POLICY else None
+        is_default = built_in is not None and fields == document_field(json.loads(built_in))
+        if not is_default and (unequal := differing(self._source[entity].fields, fields)):
             raise ImportConflict(
                 f"the target has one that no import wrote, which differs in: {', '.join(sorted(unequal))}; "
                 "make them equal, or delete one of them"

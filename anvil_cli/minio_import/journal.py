@@ -2,26 +2,57 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
-import sqlite3
-import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass, field
-from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
-from anvil_cli.minio_import.entities import EntityKind, EntityName, Fields
-from anvil_cli.s3_import.journal import open_database
-from anvil_cli.s3_import.report import ImportOutcome
+from anvil_cli.minio_import.entities import FINGERPRINT, EntityKind, EntityName, Fields
+from anvil_cli.s3_import.journal_file import JournalFile, RecordedTables, create_journal_file, open_journal_file
+from anvil_cli.s3_import.journal_set import JournalSet
+from anvil_cli.s3_import.report import DELETED_AT_TARGET, INCOMPLETE, ImportOutcome
 from anvil_cli.transfers.locks import locked_file
 
+IDENTITIES: Final = "identities"
+SETTINGS: Final = "settings"
+BUCKETS: Final = "buckets"
+_UNFINISHED: Final = "their import was interrupted; run `anvil import minio` again"
+_RECORDED_TABLES: Final[RecordedTables] = {
+    "entities": ("kind", "name"),
+    "deleted_entities": ("kind", "name"),
+    "configurations": ("bucket",),
+    "gaps": ("name", "detail"),
+}
 _SCHEMA: Final = """
     CREATE TABLE IF NOT EXISTS entities (kind TEXT, name TEXT, record TEXT, PRIMARY KEY (kind, name));
     CREATE TABLE IF NOT EXISTS findings (
         outcome TEXT, name TEXT, detail TEXT, is_lasting INT, PRIMARY KEY (outcome, name, detail)
     ) WITHOUT ROWID;
+    CREATE TABLE IF NOT EXISTS deleted_entities (kind TEXT, name TEXT, fingerprint TEXT, PRIMARY KEY (kind, name));
+    CREATE TABLE IF NOT EXISTS configurations (bucket TEXT PRIMARY KEY, digest TEXT);
+    CREATE TABLE IF NOT EXISTS gaps (name TEXT, detail TEXT, outcome TEXT, part TEXT, PRIMARY KEY (name, detail));
+    CREATE TEMP TABLE new_gaps (name TEXT, detail TEXT, outcome TEXT);
 """
+
+
+class ImportGap(NamedTuple):
+    """Something of the source that the last run could not bring to the target."""
+
+    name: str
+    detail: str
+    outcome: ImportOutcome
+    part: str
+
+    @property
+    def may_lack_objects(self) -> bool:
+        is_setting = self.part != BUCKETS or "?" in self.name.partition("/")[0]
+        return not is_setting and self.outcome is not ImportOutcome.GONE
+
+    @property
+    def may_lack_settings(self) -> bool:
+        return (self.part != BUCKETS or "/" not in self.name) and self.outcome is not ImportOutcome.GONE
 
 
 @dataclass(slots=True)
@@ -40,44 +71,112 @@ class EntityRecord:
 
 
 @contextmanager
-def open_migration_journal(folder: Path) -> Iterator[MigrationJournal]:
+def open_migration_journal(journals: JournalSet) -> Iterator[MigrationJournal]:
+    folder = journals.folder
     busy = f"another import is using the journal in {folder}; wait until it ends"
-    with open_database(folder / "identities.db", _SCHEMA) as database, locked_file(folder / "identities.lock", busy):
-        yield MigrationJournal(database)
+    create_journal_file(folder / "identities.lock")
+    with locked_file(folder / "identities.lock", busy), open_journal_file(folder / "identities.db", _SCHEMA) as file:
+        if not file.was_attached:
+            _derive_gaps(file)
+        if journals.record is not None:
+            file.attach(journals.record, _RECORDED_TABLES)
+        yield MigrationJournal(file, journals)
+
+
+def _derive_gaps(file: JournalFile) -> None:
+    """Take the gaps from the last report, which is all that release 0.3.0 has recorded."""
+    for outcome, name, detail in file.rows("SELECT outcome, name, detail FROM findings"):
+        if _is_gap(ImportOutcome[outcome], detail):
+            part = IDENTITIES if name == IDENTITIES or " " in name.partition("/")[0] else BUCKETS
+            file.run("INSERT OR IGNORE INTO gaps VALUES (?, ?, ?, ?)", name, detail, outcome, part)
+
+
+def _is_gap(outcome: ImportOutcome, detail: str) -> bool:
+    is_deliberate = outcome is ImportOutcome.CONFLICT and detail.startswith(DELETED_AT_TARGET)
+    return outcome in (*INCOMPLETE, ImportOutcome.FAILED) and not is_deliberate
 
 
 class MigrationJournal:
-    def __init__(self, database: sqlite3.Connection) -> None:
-        self._database = database
-        self._lock = threading.Lock()
+    def __init__(self, file: JournalFile, journals: JournalSet) -> None:
+        self._file = file
+        self._target = journals.record
         self.records = {
             EntityName(EntityKind(kind), name): EntityRecord(**json.loads(record))
-            for kind, name, record in database.execute("SELECT kind, name, record FROM entities")
+            for kind, name, record in file.rows("SELECT kind, name, record FROM entities")
         }
 
     def save(self, entity: EntityName, record: EntityRecord) -> None:
         self.records[entity] = record
-        # An intention must be on disk before the target acts on it.
-        self._database.execute(f"PRAGMA synchronous = {'FULL' if record.pending or record.is_suspended else 'NORMAL'}")
-        self._database.execute("REPLACE INTO entities VALUES (?, ?, ?)", (*entity, json.dumps(asdict(record))))
-        self._database.execute("PRAGMA synchronous = NORMAL")
+        is_intention = bool(record.pending or record.is_suspended)  # It must be durable before the target acts on it.
+        self._file.run(f"PRAGMA synchronous = {'FULL' if is_intention else 'NORMAL'}")
+        self._file.write("REPLACE INTO entities VALUES (?, ?, ?)", *entity, json.dumps(asdict(record)))
+        self._file.run("PRAGMA synchronous = NORMAL")
+        if is_intention:
+            self._file.send()
 
     def forget(self, entity: EntityName) -> None:
         self.records.pop(entity, None)
-        self._database.execute("DELETE FROM entities WHERE kind = ? AND name = ?", entity)
+        self._file.write("DELETE FROM entities WHERE kind = ? AND name = ?", *entity)
+
+    def mark_deleted(self, entity: EntityName, *, with_any_secret: bool) -> None:
+        """Forget a key's record, but remember that the key was deleted at the target."""
+        fingerprint = None if with_any_secret else self.records[entity].imported.get(FINGERPRINT)
+        self._file.write("REPLACE INTO deleted_entities VALUES (?, ?, ?)", *entity, fingerprint)
+        self.forget(entity)
+
+    def was_deleted(self, entity: EntityName, fields: Fields) -> bool:
+        rows = self._file.run("SELECT fingerprint FROM deleted_entities WHERE kind = ? AND name = ?", *entity)
+        return rows in ([(None,)], [(fields.get(FINGERPRINT),)])
+
+    def forget_deletions(self) -> None:
+        self._file.write("DELETE FROM deleted_entities")
+
+    def configuration(self, bucket: str) -> str | None:
+        """Return the digest of a volume's bucket settings at their last import."""
+        rows = self._file.run("SELECT digest FROM configurations WHERE bucket = ?", bucket)
+        return rows[0][0] if rows else None
+
+    def save_configuration(self, bucket: str, digest: str) -> None:
+        self._file.write("REPLACE INTO configurations VALUES (?, ?)", bucket, digest)
+
+    @contextmanager
+    def importing(self, part: str) -> Iterator[None]:
+        """Replace a part's gaps with the block's findings. A part that is skipped or interrupted keeps its gaps."""
+        self._file.run("REPLACE INTO gaps VALUES (?, ?, ?, ?)", part, _UNFINISHED, ImportOutcome.FAILED.name, part)
+        self.publish_state(is_finished=False)
+        yield
+        with self._file.transaction():
+            self._file.run("DELETE FROM gaps WHERE part = ?", part)
+            self._file.run("REPLACE INTO gaps SELECT *, ? FROM new_gaps", part)
+            self._file.run("DELETE FROM new_gaps")
+
+    def gaps(self) -> Iterator[ImportGap]:
+        for name, detail, outcome, part in self._file.rows("SELECT * FROM gaps ORDER BY name, detail"):
+            yield ImportGap(name, detail, ImportOutcome[outcome], part)
+
+    def publish_state(self, *, is_finished: bool = True) -> str:
+        """Update the target's status, and return its message, which is "" if the import is complete or accepted."""
+        count, digest = 0, hashlib.sha256()
+        for gap in self.gaps():
+            count += 1
+            digest.update(json.dumps([gap.name, gap.outcome.name]).encode())
+        if self._target is None:
+            return "The import from MinIO is incomplete." if count else ""
+        self._file.send()
+        return self._target.set_state(count, digest.hexdigest(), is_finished=is_finished)
 
     def clear_findings(self) -> None:
         """Remove the findings that a new run would make again."""
-        self._database.execute("DELETE FROM findings WHERE NOT is_lasting")
+        self._file.run("DELETE FROM findings WHERE NOT is_lasting")
 
     def add_finding(self, outcome: ImportOutcome, name: object, detail: object) -> None:
         """Record a finding from any thread. Changes to objects are kept, because later runs do not see them."""
         is_lasting = outcome is ImportOutcome.CHANGED and not isinstance(name, str | EntityName)
-        row = (outcome.name, str(name), str(detail), is_lasting)
-        with self._lock:
-            self._database.execute("REPLACE INTO findings VALUES (?, ?, ?, ?)", row)
+        self._file.run("REPLACE INTO findings VALUES (?, ?, ?, ?)", outcome.name, str(name), str(detail), is_lasting)
+        if _is_gap(outcome, str(detail)):
+            self._file.run("INSERT INTO new_gaps VALUES (?, ?, ?)", str(name), str(detail), outcome.name)
 
     def findings(self, outcome: ImportOutcome) -> Iterator[tuple[str, str]]:
         """Return the name and detail of each finding with this outcome."""
         query = "SELECT name, detail FROM findings WHERE outcome = ? ORDER BY name, detail"
-        return self._database.execute(query, (outcome.name,))
+        return self._file.rows(query, outcome.name)

@@ -2,35 +2,44 @@
 
 from __future__ import annotations
 
+import hashlib
+import json
 from collections import Counter
 from collections.abc import Collection
 from dataclasses import replace
-from typing import Final
+from typing import Final, NamedTuple
 
 from anvil.s3.client import ObjectPath
-from anvil.s3.errors import UsageError
+from anvil.s3.errors import CommandFailed, UsageError
 from anvil_cli.minio_import.identity_sync import IdentitySync
-from anvil_cli.minio_import.journal import MigrationJournal, open_migration_journal
+from anvil_cli.minio_import.journal import BUCKETS, IDENTITIES, SETTINGS, MigrationJournal, open_migration_journal
 from anvil_cli.minio_import.source import IdentitySource, ServerIdentities, VolumeIdentities
 from anvil_cli.minio_import.target import IdentityTarget
+from anvil_cli.minio_import.volume_files import has_removal_begun, without_stores
 from anvil_cli.minio_volume.source import MinioVolume
 from anvil_cli.names import escape_unprintable
 from anvil_cli.output import CommandOutput
 from anvil_cli.s3_import.buckets import SKIPPABLE_SETTINGS, import_bucket, report_deleted_buckets
 from anvil_cli.s3_import.context import ImportOptions
-from anvil_cli.s3_import.journal import journal_folder
+from anvil_cli.s3_import.journal_set import JournalSet
 from anvil_cli.s3_import.minio_admin import MinioAdminClient
 from anvil_cli.s3_import.report import ImportOutcome, ImportReport
 from anvil_cli.s3_import.stores import ImportSource, S3Store
 from anvil_cli.session import CommandSession
 
-SKIPPABLE_PARTS: Final = ("buckets", "identities", "root-key", "providers", "settings", *SKIPPABLE_SETTINGS)
+SKIPPABLE_PARTS: Final = (BUCKETS, IDENTITIES, "root-key", "providers", SETTINGS, *SKIPPABLE_SETTINGS)
 _REPORT_ORDER: Final = (
     *(ImportOutcome.TARGET_ONLY, ImportOutcome.KEPT, ImportOutcome.LEFTOVER, ImportOutcome.CHANGED),
     *(ImportOutcome.GONE, ImportOutcome.LEFT_OUT, ImportOutcome.CONFLICT, ImportOutcome.FAILED),
 )
 """The findings that need action come last, where they stay on the screen."""
 _PROGRESS_SECONDS: Final = 10.0
+
+
+class MigrationResult(NamedTuple):
+    problem: str
+    """Why the import is incomplete, or "" if it is complete or accepted. Deletions at the target do not count."""
+    lacks_objects: bool
 
 
 def import_minio(session: CommandSession, alias: str, to: str, options: ImportOptions) -> None:
@@ -40,15 +49,30 @@ def import_minio(session: CommandSession, alias: str, to: str, options: ImportOp
         raise UsageError(f"{alias!r} names a bucket; give only the alias, as `minio:`, or use `anvil import s3`")
     target = open_target(session, to, source_aliases=[origin.alias])
     source = S3Store(session.store(origin).connection)
-    _migrate(session, source, target, options, ServerIdentities(MinioAdminClient(source)))
+    journals = JournalSet(options.journal_folder, source.identity, target)
+    journals.connect(session.output)
+    _migrate(session, source, journals, options, ServerIdentities(MinioAdminClient(source)))
 
 
-def import_volume(session: CommandSession, volume: MinioVolume, target: S3Store, options: ImportOptions) -> None:
-    """Import the directories of a stopped MinIO."""
+def import_volume(
+    session: CommandSession, volume: MinioVolume, journals: JournalSet, options: ImportOptions
+) -> MigrationResult:
+    """Import the directories of a stopped MinIO into the target to which the journals are connected."""
     for warning in volume.drives.warnings:
         session.output.notice(warning)
-    _migrate(session, volume, target, replace(options, keeps_notifications=True), VolumeIdentities(volume))
-    volume.require_unchanged()
+    options = replace(options, keeps_notifications=True, ignores_deletions=has_removal_begun(volume.drives))
+    if options.ignores_deletions:
+        session.output.notice("remove-minio has deleted files of this volume, so no object counts as deleted at MinIO")
+    return _migrate(session, volume, journals, options, VolumeIdentities(volume))
+
+
+def configuration_digest(volume: MinioVolume, bucket: str) -> str:
+    """Return a digest that changes with a bucket's settings, or "" if they cannot be read."""
+    try:
+        settings = volume.configuration.bucket_settings(bucket)
+    except CommandFailed:
+        return ""
+    return hashlib.sha256(json.dumps(sorted(settings.items())).encode()).hexdigest()
 
 
 def open_target(
@@ -61,31 +85,43 @@ def open_target(
 
 
 def _migrate(
-    session: CommandSession, source: ImportSource, target: S3Store, options: ImportOptions, identities: IdentitySource
-) -> None:
-    output = session.output
+    session: CommandSession,
+    source: ImportSource,
+    journals: JournalSet,
+    options: ImportOptions,
+    identities: IdentitySource,
+) -> MigrationResult:
+    output, target = session.output, journals.target
     output.log_progress(_PROGRESS_SECONDS)
-    with open_migration_journal(journal_folder(options.journal_folder, source, target)) as journal:
+    with open_migration_journal(journals) as journal:
         journal.clear_findings()
         options = replace(options, is_minio_migration=True, record_finding=journal.add_finding)
-        if "identities" not in options.skip:  # A revoked key must not wait for the objects.
+        if IDENTITIES not in options.skip:  # A revoked key must not wait for the objects.
             output.notice("importing policies, groups, users and service accounts")
-            report = ImportReport(output, "identities", options.record_finding)
-            with report.attempt("identities"):
+            report = ImportReport(output, IDENTITIES, options.record_finding)
+            with journal.importing(IDENTITIES), report.attempt(IDENTITIES):
                 _import_identities(identities, IdentityTarget(target), journal, options, report)
             report.summarize(label="part")
-        if "settings" not in options.skip:
-            identities.report_settings(ImportReport(output, "settings", options.record_finding))
-        buckets = source.bucket_names()
-        if "buckets" not in options.skip:
-            for number, name in enumerate(buckets, start=1):
-                output.notice(f"importing bucket {number:,} of {len(buckets):,}: {name}")
-                import_bucket(source, target, ObjectPath(name), options, workers=session.workers, output=output)
-            report_deleted_buckets(source, target, buckets, options, output)
+        with journal.importing(SETTINGS):
+            if SETTINGS not in options.skip:
+                identities.report_settings(ImportReport(output, SETTINGS, options.record_finding))
+        volume = source if isinstance(source, MinioVolume) else None
+        buckets = without_stores(volume.drives, source.bucket_names()) if volume else source.bucket_names()
+        if BUCKETS not in options.skip:
+            with journal.importing(BUCKETS):
+                for number, name in enumerate(buckets, start=1):
+                    output.notice(f"importing bucket {number:,} of {len(buckets):,}: {name}")
+                    import_bucket(source, journals, ObjectPath(name), options, workers=session.workers, output=output)
+                    if volume:
+                        journal.save_configuration(name, configuration_digest(volume, name))
+                report_deleted_buckets(source, target, buckets, options, journals=journals, output=output)
         for name in set(target.bucket_names()).difference(buckets):
             detail = "imported policies whose resources match this bucket apply to it too"
             journal.add_finding(ImportOutcome.TARGET_ONLY, name, detail)
         _print_report(journal, options, output)
+        if volume:
+            volume.require_unchanged()
+        return MigrationResult(journal.publish_state(), any(gap.may_lack_objects for gap in journal.gaps()))
 
 
 def _import_identities(

@@ -7,6 +7,8 @@ from pathlib import Path
 from typing import Final
 
 SYSTEM_DIRECTORY: Final = ".minio.sys"
+REMOVAL_FILE: Final = "anvil-removal.json"
+"""The file in that directory which shows that a removal has begun. It names the files that are being deleted."""
 
 
 def last_activity(paths: Sequence[Path]) -> int:

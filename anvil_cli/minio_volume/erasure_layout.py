@@ -25,7 +25,7 @@ from anvil_cli.minio_volume.metadata import DriveEntry, StoredVersion, parse_xl_
 from anvil_cli.minio_volume.quorum import DriveVote, agreeing_votes, common_description, read_quorum
 from anvil_cli.minio_volume.shards import ShardPlace, ShardSet
 
-_FOLDER_SUFFIX: Final = "__XLDIR__"
+FOLDER_SUFFIX: Final = "__XLDIR__"
 """The end of the directory name of a key that ends in a slash."""
 _METADATA_FILES: Final = ("xl.meta", "xl.json")
 _SMALL_FILE_BYTES: Final = 256 << 10
@@ -64,7 +64,7 @@ class ErasureLayout:
         return [name for name in names if self._is_on_most_drives(name) or any(map(_matters, self.walk(name)))]
 
     def versions(self, bucket: str, key: str) -> Sequence[ReadableVersion]:
-        name = key[:-1] + _FOLDER_SUFFIX if key.endswith("/") else key
+        name = key[:-1] + FOLDER_SUFFIX if key.endswith("/") else key
         found = self._look_up(f"{bucket}/{name}")
         if found.problem:
             raise UnreadableData(found.problem)
@@ -84,7 +84,7 @@ class ErasureLayout:
         if is_object := bool(name) and _has_metadata(self._sets[number : number + 1], path):
             found = self._look_up(path)
             if not _has_metadata(self._sets[:number], path):  # The versions of a key may be in several pools.
-                yield from _results(name.removesuffix(_FOLDER_SUFFIX) + "/" * name.endswith(_FOLDER_SUFFIX), found)
+                yield from _results(name.removesuffix(FOLDER_SUFFIX) + "/" * name.endswith(FOLDER_SUFFIX), found)
         for position, drive in enumerate(drives):
             for entry in directory_entries(f"{drive}/{path}", folder):
                 if isinstance(entry, Finding):
@@ -111,7 +111,7 @@ def _look_up_in(erasure_set: ErasureSet, path: str, found: _Lookup) -> None:
     problems, answering = [], set()
     for drive in erasure_set.drives:
         try:
-            entries = _read_entries(f"{drive}/{path}")
+            entries = read_entries(f"{drive}/{path}")
         except (OSError, UnreadableData) as error:
             problems.append(describe_failure(error) if isinstance(error, OSError) else str(error))
             continue
@@ -143,7 +143,7 @@ def _look_up_in(erasure_set: ErasureSet, path: str, found: _Lookup) -> None:
             found.problem = f"its version {version_id} {counts}; {problems[0] if problems else MOUNT_DRIVES}"
 
 
-def _read_entries(directory: str) -> list[DriveEntry]:
+def read_entries(directory: str) -> list[DriveEntry]:
     for name in _METADATA_FILES:
         try:
             if name == "xl.json":

@@ -77,15 +77,6 @@ class MinioVolume:
         if last_activity(self.drives.present) != self.opened_at_activity:
             raise FatalError("MinIO has written to the volume meanwhile. Stop it, and run the command again")
 
-    def measure(self) -> tuple[int, int]:
-        """Return the number of versions that can be listed, and their total size."""
-        count = size = 0
-        for bucket in self.bucket_names():
-            for found in self.scan(bucket):
-                if not isinstance(found, Finding):
-                    count, size = count + 1, size + found.size
-        return count, size
-
     def scan(self, bucket: str) -> Iterator[ImportListingEntry | Finding]:
         for found in self._layout.walk(bucket):
             yield from [found] if isinstance(found, Finding) else self._entries(bucket, found)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Final
 
-from anvil_cli.minio_volume.activity import SYSTEM_DIRECTORY
+from anvil_cli.minio_volume.activity import REMOVAL_FILE, SYSTEM_DIRECTORY
 from anvil_cli.minio_volume.configuration import LEGACY_BUCKET_FILES, SERVER_SETTINGS, VolumeConfiguration
 from anvil_cli.minio_volume.drives import VolumeDrives
 from anvil_cli.minio_volume.errors import UnreadableData
@@ -15,6 +15,7 @@ from anvil_cli.minio_volume.layout import Finding, directory_entries
 _TOP_LEVEL: Final = (
     *("format.json", "pool.bin", "rebalance.bin", "backend-encrypted", "buckets", "config", "multipart", "tmp"),
     *("batch-jobs", "background-ops", "ilm", "speedtest"),
+    REMOVAL_FILE,
 )
 _IN_BUCKET: Final = (
     *(".metadata.bin", ".usage-cache.bin", ".metacache", ".replication", "listener.json", "bucket-targets.json"),

@@ -9,9 +9,10 @@ from typing import Final
 from urllib.parse import quote, urlencode
 
 from anvil.s3.client import S3Client
-from anvil.s3.protocol import legal_hold_body, retention_body, tagging_body
-from anvil_cli.s3_import.documents import DocumentSource, read_xml, write
+from anvil.s3.protocol import content_md5, legal_hold_body, retention_body, tagging_body
+from anvil_cli.s3_import.documents import DocumentSource, read_xml
 from anvil_cli.s3_import.listing import ImportListingEntry
+from dataplane.replication.rules import IMPORT_OF
 
 ATTRIBUTE_NAMES: Final = ("hold", "retention", "tags")
 """The fields of `VersionAttributes`, in the order in which they are updated."""
@@ -81,7 +82,8 @@ def write_attribute(store: S3Client, version: ImportListingEntry, name: str, att
         subresource, body = "retention", retention_body(*(attributes.retention or ("", "")))
     else:
         subresource, body = "tagging", tagging_body(attributes.tags)
-    write(store, f"/{version.place}", subresource, body.decode(), {"versionId": version.version_id})
+    query, headers = {subresource: "", "versionId": version.version_id}, content_md5(body) | {IMPORT_OF: name}
+    store.connection.request("PUT", f"/{version.place}", query, headers=headers, body=body)
 
 
 def extends_retention(wanted: tuple[str, str] | None, present: tuple[str, str] | None) -> bool:

@@ -8,18 +8,17 @@ from typing import Final
 
 from anvil.s3.client import ObjectPath
 from anvil.s3.errors import CommandFailed, FatalError, S3ResponseError
-from anvil.s3.protocol import read_buckets
 from anvil_cli.names import escape_unprintable
-from anvil_cli.output import CommandOutput
+from anvil_cli.output import CommandOutput, counted
 from anvil_cli.s3_import import omissions
 from anvil_cli.s3_import.access import AccessSync
 from anvil_cli.s3_import.context import ImportContext, ImportOptions
 from anvil_cli.s3_import.documents import read_xml
 from anvil_cli.s3_import.encryption import EncryptionMapper
-from anvil_cli.s3_import.journal import journal_folder, journal_paths, open_journal
+from anvil_cli.s3_import.journal_set import JournalSet
 from anvil_cli.s3_import.key_sync import ImportBucketInfo, KeySync
 from anvil_cli.s3_import.listing import list_versions, source_versions
-from anvil_cli.s3_import.report import ImportOutcome, ImportReport
+from anvil_cli.s3_import.report import DELETED_AT_TARGET, ImportConflict, ImportOutcome, ImportReport
 from anvil_cli.s3_import.settings import PLAIN_SETTINGS, SettingsSync
 from anvil_cli.s3_import.stores import ImportSource, S3Store
 from anvil_cli.s3_import.version_copy import VersionCopier
@@ -38,7 +37,7 @@ SKIPPABLE_SETTINGS: Final = (
 
 def import_bucket(
     source: ImportSource,
-    target: S3Store,
+    journals: JournalSet,
     place: ObjectPath,
     options: ImportOptions,
     *,
@@ -51,8 +50,8 @@ def import_bucket(
         product = source.product(place)
         if options.is_minio_migration:
             product = "minio"  # A proxy may have replaced the header.
-        with open_journal(journal_folder(options.journal_folder, source, target), place.bucket) as journal:
-            _import(ImportContext(source, target, place, options, workers, journal, report, product))
+        with journals.open(place.bucket) as journal:
+            _import(ImportContext(source, journals.target, place, options, workers, journal, report, product))
     except CommandFailed as error:
         if isinstance(error, FatalError) and not (isinstance(error, S3ResponseError) and error.code == "NoSuchBucket"):
             raise
@@ -62,14 +61,20 @@ def import_bucket(
 
 
 def report_deleted_buckets(
-    source: ImportSource, target: S3Store, listed: list[str], options: ImportOptions, output: CommandOutput
+    source: ImportSource,
+    target: S3Store,
+    listed: list[str],
+    options: ImportOptions,
+    *,
+    journals: JournalSet,
+    output: CommandOutput,
 ) -> None:
     """Report the imported buckets that the source has deleted. An import never deletes a bucket."""
-    journals = journal_paths(journal_folder(options.journal_folder, source, target))
-    for bucket in sorted(journals.keys() - listed):
+    paths = {} if options.ignores_deletions else journals.paths()
+    for bucket in sorted(paths.keys() - listed):
         if source.is_missing(bucket) and not target.is_missing(bucket):
             report = ImportReport(output, bucket, options.record_finding)
-            detail = f"delete the bucket at the target, or keep it and remove its journal {journals[bucket]}"
+            detail = f"delete the bucket at the target, or keep it and remove its journal {paths[bucket]}"
             report.add(ImportOutcome.GONE, bucket, detail)
             report.summarize()
 
@@ -109,7 +114,8 @@ def _import(context: ImportContext) -> None:
     settings.copy_quota(only_if_raised=True)
     settings.wait_until_effective()
     _sync_objects(context, KeySync(context, facts, VersionCopier(context, encryption), left_out))
-    _report_target_only(context, created)
+    if not context.options.ignores_deletions:
+        _report_target_only(context, created)
     for name in PLAIN_SETTINGS:
         settings.copy(name)
     settings.copy_lifecycle()  # Rules must not act on a key whose history is incomplete.
@@ -126,22 +132,29 @@ def _has_object_lock(store: ImportSource, path: str) -> bool:
 
 def _ensure_bucket(context: ImportContext, *, with_object_lock: bool) -> datetime:
     """Create the target bucket unless the caller's tenant has it, and return its creation time."""
-    created = _creation_time(context)
-    is_new = created is None
+    created = context.target.creation_time(context.place.bucket)
+    recorded = context.journal.bucket_created
+    if created is not None and created == recorded:
+        return created
+    if recorded is not None and not context.options.restore_missing:
+        raise ImportConflict(_describe_deleted_bucket(context, is_replaced=created is not None))
     if created is None:
         # This fails if another tenant has the name, even if that tenant lets the caller write.
         headers = {"x-amz-bucket-object-lock-enabled": "true"} if with_object_lock else {}
         context.target.make_bucket(context.place.bucket, headers)
-        created = _creation_time(context)
+        created = context.target.creation_time(context.place.bucket)
     if created is None:
         raise CommandFailed("the target does not list the bucket; its key needs the permission to list buckets")
-    context.journal.bind(created.isoformat(), is_new=is_new)
+    context.journal.bind(created)
     return created
 
 
-def _creation_time(context: ImportContext) -> datetime | None:
-    reply = context.target.connection.request("GET", "/", {"prefix": context.place.bucket})
-    return dict(read_buckets(reply.body)).get(context.place.bucket)
+def _describe_deleted_bucket(context: ImportContext, *, is_replaced: bool) -> str:
+    text = f"{DELETED_AT_TARGET} after its import" + (", and a new bucket has its name" if is_replaced else "")
+    listed = context.source.listing(context.place, context.report)
+    if new := sum(not context.journal.has_arrived(version) for version in listed):
+        text = f"the source has {counted(new, 'version')} that the target never received, but {text}"
+    return f"{text}; --restore-missing imports it again, with its policy"
 
 
 def _require_anvil(context: ImportContext) -> None:
@@ -199,6 +212,8 @@ def _sync_objects(context: ImportContext, keys: KeySync) -> None:
     for with_empty_version in (False, True):  # Links are empty, and come after the objects that they point to.
         listed = journal.source_keys(with_empty_version=with_empty_version)
         context.workers.run(partial(keys.sync, key) for key in listed)
+    if options.ignores_deletions:
+        return
     skip_reason = "" if options.delete else "use --delete"
     if is_replaced:
         skip_reason = (

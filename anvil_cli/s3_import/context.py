@@ -25,6 +25,8 @@ class ImportOptions:
     """Whether to import quotas too, and to reproduce MinIO's access rules for the imported users."""
     keeps_notifications: bool = False
     """Whether to import notification rules, because the source has stopped and no longer serves their receivers."""
+    ignores_deletions: bool = False
+    """Whether the source lacks versions because `remove-minio` has removed them, so that their copies must stay."""
     record_finding: FindingRecorder | None = None
 
 

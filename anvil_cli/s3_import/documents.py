@@ -46,9 +46,9 @@ def read_xml(store: DocumentSource, path: str, name: str, query: Mapping[str, st
     return None if root.tag == "ListBucketResult" else root  # A store may ignore a subresource that it does not know.
 
 
-def write(store: S3Client, path: str, name: str, text: str | None, query: Mapping[str, str] | None = None) -> None:
+def write(store: S3Client, path: str, name: str, text: str | None) -> None:
     """Put a subresource, or delete it if `text` is None."""
-    query = {name: "", **(query or {})}
+    query = {name: ""}
     if text is None:
         store.connection.request("DELETE", path, query)
     else:

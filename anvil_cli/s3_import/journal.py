@@ -1,49 +1,44 @@
 """Records what imports wrote, so that a later run can distinguish changes at the source from changes at the target.
 
-There is one SQLite file for each source, target and bucket. The listings of the current run are stored in temporary
+Each bucket has one SQLite file, of which the target keeps a copy. The current run's listings are stored in temporary
 tables, which bounds memory and makes the comparison independent of the order in which a store lists its keys.
 """
 
 from __future__ import annotations
 
-import hashlib
 import json
-import sqlite3
-import threading
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from itertools import islice
-from pathlib import Path
 from typing import Any, Final
-from urllib.parse import quote, unquote
 
 from anvil.s3.client import ObjectPath
-from anvil.s3.errors import FatalError
 from anvil_cli.s3_import.attributes import VersionAttributes
+from anvil_cli.s3_import.journal_file import PAGE_SIZE, JournalFile, RecordedTables
 from anvil_cli.s3_import.listing import TICK, ImportListingEntry, SourceVersion
-from anvil_cli.s3_import.stores import ImportSource
 from dataplane.contracts.guards import ObservedVersion
 
-_FORMAT: Final = 1
-_PAGE_SIZE: Final = 500
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _LISTING_COLUMNS: Final = (
     "key TEXT, id TEXT, size INT, etag TEXT, modified INT, is_marker INT, is_latest INT, owner TEXT"
 )
-_PRAGMAS: Final = f"""
-    PRAGMA journal_mode = WAL;
-    PRAGMA synchronous = NORMAL;
-    PRAGMA user_version = {_FORMAT};
-"""
-_SCHEMA: Final = f"""
+RECORDED_TABLES: Final[RecordedTables] = {
+    "copies": ("key", "source_id"),
+    "settled": ("key", "source_id"),
+    "settings": ("name",),
+    "replaced_source": ("prefix",),
+    "bucket": (),
+}
+SCHEMA: Final = f"""
     CREATE TABLE IF NOT EXISTS bucket (identity TEXT);
     CREATE TABLE IF NOT EXISTS replaced_source (prefix TEXT PRIMARY KEY);
     CREATE TABLE IF NOT EXISTS settings (name TEXT PRIMARY KEY, source TEXT, target TEXT, refused TEXT);
     CREATE TABLE IF NOT EXISTS copies (
         key TEXT, source_id TEXT, source_etag TEXT, source_modified INT, target_id TEXT, target_etag TEXT,
         created INT, attributes TEXT, PRIMARY KEY (key, source_id)
+    ) WITHOUT ROWID;
+    CREATE TABLE IF NOT EXISTS settled (
+        key TEXT, source_id TEXT, source_etag TEXT, source_modified INT, PRIMARY KEY (key, source_id)
     ) WITHOUT ROWID;
     CREATE INDEX IF NOT EXISTS copies_by_time ON copies (key, created, source_id);
     CREATE INDEX IF NOT EXISTS copies_by_target ON copies (key, target_id);
@@ -83,70 +78,41 @@ class SettingRecord:
     refused: Sequence[str] = ()
 
 
-def journal_folder(root: Path, source: ImportSource, target: ImportSource) -> Path:
-    return root / hashlib.sha256(json.dumps([source.identity, target.identity]).encode()).hexdigest()[:16]
-
-
-def journal_paths(folder: Path) -> dict[str, Path]:
-    """Return the journals in a folder by the names of their buckets."""
-    return {unquote(path.stem): path for path in sorted(folder.glob("*.sqlite"))}
-
-
-@contextmanager
-def open_journal(folder: Path, bucket: str) -> Iterator[ImportJournal]:
-    with open_database(folder / f"{quote(bucket, safe='')}.sqlite", _SCHEMA) as database:
-        yield ImportJournal(database, bucket)
-
-
-@contextmanager
-def open_database(path: Path, schema: str) -> Iterator[sqlite3.Connection]:
-    """Open or create a journal file that only its owner can read."""
-    try:
-        path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        path.touch(mode=0o600)
-    except OSError as error:
-        raise FatalError(
-            f"cannot write the journal {path}: {error.strerror}; choose a folder with --journal"
-        ) from error
-    try:
-        with closing(sqlite3.connect(path, timeout=60, isolation_level=None, check_same_thread=False)) as database:
-            [(version,)] = database.execute("PRAGMA user_version")
-            if version > _FORMAT:
-                raise FatalError(f"the journal {path} has format {version}, from a newer release: use that release")
-            database.executescript(_PRAGMAS + schema)
-            yield database
-    except sqlite3.DatabaseError as error:
-        raise FatalError(f"cannot use the journal {path}: {error}; free some space, or remove it if damaged") from error
-
-
 class ImportJournal:
     """The import journal of one bucket. It is thread-safe."""
 
-    def __init__(self, database: sqlite3.Connection, bucket: str) -> None:
-        self._database = database
+    def __init__(self, file: JournalFile, bucket: str) -> None:
+        self._file = file
         self._bucket = bucket
-        self._lock = threading.Lock()
         self._source_has_versions = True
         self._is_first_run = False
         """Whether neither the journal nor the target had a version. Most lookups for a key are then unnecessary."""
 
-    def bind(self, identity: str, *, is_new: bool) -> None:
-        """Associate the journal with the target bucket.
+    @property
+    def bucket_created(self) -> datetime | None:
+        """The creation time of the target bucket that has received the import, or None before the first run."""
+        rows = self._file.run("SELECT identity FROM bucket")
+        return datetime.fromisoformat(rows[0][0]) if rows else None
 
-        Clear it if it belongs to an earlier bucket of the same name.
-        """
-        if is_new or self._run("SELECT identity FROM bucket") != [(identity,)]:
-            for table in ("copies", "settings", "replaced_source", "bucket"):
-                self._run(f"DELETE FROM {table}")  # noqa: S608 - the names are constants
-            self._run("INSERT INTO bucket VALUES (?)", identity)
+    def bind(self, created: datetime) -> None:
+        """Begin afresh with the target bucket that was created at this time."""
+        with self._file.transaction():
+            self.forget_content()
+            self._file.run("DELETE FROM bucket")
+            self._file.run("INSERT INTO bucket VALUES (?)", created.isoformat())
+        self._file.send()
+
+    def forget_content(self) -> None:
+        for table in RECORDED_TABLES.keys() - {"bucket"}:
+            self._file.run(f"DELETE FROM {table}")  # noqa: S608 - the names are constants
 
     def setting(self, name: str) -> SettingRecord:
-        rows = self._run("SELECT source, target, refused FROM settings WHERE name = ?", name)
+        rows = self._file.run("SELECT source, target, refused FROM settings WHERE name = ?", name)
         return SettingRecord(rows[0][0], rows[0][1], json.loads(rows[0][2])) if rows else SettingRecord()
 
     def save_setting(self, name: str, record: SettingRecord) -> None:
         refused = json.dumps(list(record.refused))
-        self._run("REPLACE INTO settings VALUES (?, ?, ?, ?)", name, record.source, record.target, refused)
+        self._file.write("REPLACE INTO settings VALUES (?, ?, ?, ?)", name, record.source, record.target, refused)
 
     def record(self, key: str, source_id: str) -> CopyRecord | None:
         """Return the record that an earlier run has left."""
@@ -154,18 +120,33 @@ class ImportJournal:
         return _record(rows[0]) if rows else None
 
     def record_of_target(self, version: ImportListingEntry) -> CopyRecord | None:
-        rows = self._run("SELECT * FROM copies WHERE key = ? AND target_id = ?", version.place.key, version.version_id)
+        # SQLite would prefer the primary key, and read all versions of the key for each of them.
+        query = "SELECT * FROM copies INDEXED BY copies_by_target WHERE key = ? AND target_id = ?"
+        rows = self._file.run(query, version.place.key, version.version_id)
         return _record(rows[0]) if rows else None
 
     def save(self, record: CopyRecord) -> None:
-        self._run(
+        self._file.write(
             "REPLACE INTO copies VALUES (?, ?, ?, ?, ?, ?, ?, ?)",
             *(record.key, record.source_id, record.source_etag, _to_microseconds(record.source_modified)),
             *(record.target_id, record.target_etag, _to_microseconds(record.created), record.attributes.to_json()),
         )
 
     def forget(self, record: CopyRecord) -> None:
-        self._run("DELETE FROM copies WHERE key = ? AND source_id = ?", record.key, record.source_id)
+        self._file.write("DELETE FROM copies WHERE key = ? AND source_id = ?", record.key, record.source_id)
+
+    def settle(self, key: str, source_id: str, etag: str, modified: datetime) -> None:
+        """Remember that the target has had a version of which it has no copy that an import may change."""
+        self._file.write("REPLACE INTO settled VALUES (?, ?, ?, ?)", key, source_id, etag, _to_microseconds(modified))
+
+    def has_arrived(self, version: ImportListingEntry) -> bool:
+        """Return whether the target has ever had this write of the source."""
+        query = """
+            SELECT source_etag, source_modified FROM copies WHERE key = ?1 AND source_id = ?2
+            UNION ALL SELECT source_etag, source_modified FROM settled WHERE key = ?1 AND source_id = ?2
+        """
+        rows = self._earlier(query, version.place.key, version.version_id)
+        return (version.etag, _to_microseconds(version.modified)) in rows
 
     def load(
         self, source: Iterable[SourceVersion], target: Iterable[ImportListingEntry], *, source_has_versions: bool
@@ -175,12 +156,14 @@ class ImportJournal:
         rows = (
             (*_columns(each.listed), _to_microseconds(each.created), each.target_id, each.derived_id) for each in source
         )
-        self._fill("REPLACE INTO source VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", rows)
-        self._fill("REPLACE INTO target VALUES (?, ?, ?, ?, ?, ?, ?, ?)", map(_columns, target))
-        self._is_first_run = not self._run("SELECT 1 FROM copies UNION ALL SELECT 1 FROM target LIMIT 1")
+        self._file.fill("REPLACE INTO source VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", rows)
+        self._file.fill("REPLACE INTO target VALUES (?, ?, ?, ?, ?, ?, ?, ?)", map(_columns, target))
+        self._is_first_run = not self._file.run(
+            "SELECT 1 FROM copies UNION ALL SELECT 1 FROM settled UNION ALL SELECT 1 FROM target LIMIT 1"
+        )
 
     def source_bytes(self) -> int:
-        return int(self._run("SELECT total(size) FROM source")[0][0])
+        return int(self._file.run("SELECT total(size) FROM source")[0][0])
 
     def source_keys(self, *, with_empty_version: bool) -> Iterator[str]:
         query = """
@@ -188,21 +171,21 @@ class ImportJournal:
             ORDER BY key LIMIT ?
         """
         after = ""
-        while rows := self._run(query, after, with_empty_version, _PAGE_SIZE):
+        while rows := self._file.run(query, after, with_empty_version, PAGE_SIZE):
             yield from (key for (key,) in rows)
             after = rows[-1][0]
 
     def latest_source(self, key: str) -> SourceVersion:
-        [row] = self._run("SELECT * FROM source WHERE key = ? ORDER BY is_latest DESC, created DESC LIMIT 1", key)
+        [row] = self._file.run("SELECT * FROM source WHERE key = ? ORDER BY is_latest DESC, created DESC LIMIT 1", key)
         return self._source_version(row)
 
     def source_versions(self, key: str) -> Iterator[SourceVersion]:
         """Yield the versions of a key, oldest first."""
         query = "SELECT * FROM source WHERE key = ? AND (created, id) > (?, ?) ORDER BY created, id LIMIT ?"
         after = (-(2**63), "")
-        while rows := self._run(query, key, *after, _PAGE_SIZE):
+        while rows := self._file.run(query, key, *after, PAGE_SIZE):
             yield from map(self._source_version, rows)
-            if len(rows) < _PAGE_SIZE:
+            if len(rows) < PAGE_SIZE:
                 return
             after = (rows[-1][8], rows[-1][1])
 
@@ -212,7 +195,7 @@ class ImportJournal:
             SELECT * FROM source WHERE key = ?1 AND id = ?2
             UNION ALL SELECT * FROM source WHERE key = ?1 AND derived_id = ?2
         """
-        rows = self._run(query, version.place.key, version.version_id)
+        rows = self._file.run(query, version.place.key, version.version_id)
         return self._source_version(rows[0]) if rows else None
 
     def newest_time(self, key: str, excluded_id: str) -> datetime | None:
@@ -223,7 +206,7 @@ class ImportJournal:
                 UNION ALL SELECT created FROM copies WHERE key = ?1 AND source_id <> ?2
             )
         """
-        [(created,)] = self._run(query, key, excluded_id)
+        [(created,)] = self._file.run(query, key, excluded_id)
         return None if created is None else _from_microseconds(created)
 
     def target(self, key: str, version_id: str) -> ImportListingEntry | None:
@@ -245,15 +228,15 @@ class ImportJournal:
                 SELECT 1 FROM source s WHERE s.key = c.key AND s.id = c.source_id AND s.modified = c.source_modified
             )) FROM copies c WHERE key >= ?1 AND key < ?1 || char(1114111)
         """
-        if self._run(query, prefix) == [(0,)]:
-            self._run("REPLACE INTO replaced_source VALUES (?)", prefix)
-        found = self._run("SELECT prefix FROM replaced_source")
+        if self._file.run(query, prefix) == [(0,)]:
+            self._file.run("REPLACE INTO replaced_source VALUES (?)", prefix)
+        found = self._file.run("SELECT prefix FROM replaced_source")
         return any(each.startswith(prefix) or prefix.startswith(each) for (each,) in found)
 
     def clear_source_replaced(self, prefix: str) -> None:
         """Clear the results of `check_source_replaced` under `prefix` once no deletions are pending there."""
         if next(self.keys_with_deletions(prefix), None) is None:
-            self._run("DELETE FROM replaced_source WHERE prefix >= ?1 AND prefix < ?1 || char(1114111)", prefix)
+            self._file.run("DELETE FROM replaced_source WHERE prefix >= ?1 AND prefix < ?1 || char(1114111)", prefix)
 
     def keys_with_deletions(self, prefix: str) -> Iterator[str]:
         """Yield the keys below `prefix` that had a version which the source no longer lists."""
@@ -263,7 +246,7 @@ class ImportJournal:
             ORDER BY key LIMIT ?
         """
         after = ""
-        while rows := self._run(query, after, "" if after else prefix, _PAGE_SIZE):
+        while rows := self._file.run(query, after, "" if after else prefix, PAGE_SIZE):
             for (after,) in rows:
                 if not after.startswith(prefix):
                     return
@@ -277,7 +260,7 @@ class ImportJournal:
             ORDER BY created, source_id LIMIT ?
         """
         after = (-(2**63), "")
-        while rows := self._run(query, key, *after, _PAGE_SIZE):
+        while rows := self._file.run(query, key, *after, PAGE_SIZE):
             yield from map(_record, rows)
             after = (rows[-1][6], rows[-1][1])
 
@@ -291,25 +274,15 @@ class ImportJournal:
             ORDER BY key, id LIMIT ?
         """
         after = ("", "")
-        while rows := self._run(query, *after, _PAGE_SIZE):
+        while rows := self._file.run(query, *after, PAGE_SIZE):
             yield from map(self._version, rows)
             after = rows[-1][:2]
 
     def remove_target(self, version: ImportListingEntry) -> None:
-        self._run("DELETE FROM target WHERE key = ? AND id = ?", version.place.key, version.version_id)
-
-    def _run(self, statement: str, *parameters: object) -> list[Any]:
-        with self._lock:
-            return self._database.execute(statement, parameters).fetchall()
+        self._file.run("DELETE FROM target WHERE key = ? AND id = ?", version.place.key, version.version_id)
 
     def _earlier(self, query: str, *parameters: object) -> list[Any]:
-        return [] if self._is_first_run else self._run(query, *parameters)
-
-    def _fill(self, statement: str, rows: Iterator[tuple[object, ...]]) -> None:
-        while page := list(islice(rows, _PAGE_SIZE)):
-            with self._lock, self._database:
-                self._database.execute("BEGIN")
-                self._database.executemany(statement, page)
+        return [] if self._is_first_run else self._file.run(query, *parameters)
 
     def _version(self, row: Sequence[Any], *, needs_id: bool = True) -> ImportListingEntry:
         key, version_id, size, etag, modified, is_marker, is_latest, owner = row[:8]

@@ -22,7 +22,7 @@ from anvil_cli.s3_import.encryption import uses_kms
 from anvil_cli.s3_import.journal import CopyRecord
 from anvil_cli.s3_import.listing import NULL, TICK, ImportListingEntry, SourceVersion
 from anvil_cli.s3_import.omissions import OmissionReporter
-from anvil_cli.s3_import.report import ImportConflict, ImportOutcome
+from anvil_cli.s3_import.report import DELETED_AT_TARGET, ImportConflict, ImportOutcome
 from anvil_cli.s3_import.version_copy import VersionCopier
 from anvil_cli.s3_import.version_reader import content_digest
 from dataplane.contracts.guards import ImportedVersion
@@ -77,6 +77,8 @@ class KeySync:
         for record in journal.deletions(key):
             copy = journal.target(key, record.target_id)
             if copy is None or not record.matches_target(copy):
+                # The source may list it again, for example when a missing drive returns.
+                journal.settle(key, record.source_id, record.source_etag, record.source_modified)
                 journal.forget(record)
             elif skip_reason:
                 report.add(ImportOutcome.GONE, copy, f"the copy is still at the target; {skip_reason}")
@@ -124,8 +126,14 @@ class KeySync:
     def _copy_missing(self, version: SourceVersion, record: CopyRecord | None, *, may_copy: bool) -> None:
         # Earlier releases stored each null version under an id of its own, so a newer one is not missing but new.
         was_copied = record is not None and record.target_id in (version.target_id, version.derived_id)
-        if was_copied and not self.context.options.restore_missing:
-            raise ImportConflict("it was deleted at the target after its import; --restore-missing copies it again")
+        options = self.context.options
+        if not options.restore_missing:
+            if self.context.journal.has_arrived(version.listed):
+                raise ImportConflict(f"{DELETED_AT_TARGET} after its import; --restore-missing copies it again")
+            is_newer = record is not None and version.listed.modified > record.source_modified
+            if was_copied and not (is_newer and options.replace_older):
+                flag = "--replace-older" if is_newer else "--restore-missing"
+                raise ImportConflict(f"the source has rewritten it, and it was deleted at the target; {flag} copies it")
         if not may_copy:
             raise CommandFailed("it is not copied until the key's latest version is, because it could become current")
         self._copy(version, None)
@@ -174,6 +182,7 @@ class KeySync:
             # Its date differs, so no import wrote it and no import may replace it.
             if wanted != present:
                 raise ImportConflict("the target has the same content with other tags or locks, which stay")
+            context.journal.settle(listed.place.key, listed.version_id, listed.etag, listed.modified)
             context.report.count(ImportOutcome.THERE)
             return
         created = version.created if copy.modified == version.created.replace(microsecond=0) else copy.modified

@@ -38,8 +38,11 @@ class ImportOutcome(enum.Enum):
 FindingRecorder = Callable[[ImportOutcome, object, object], None]
 """Receives the outcome, the item and the detail of each finding."""
 
+DELETED_AT_TARGET: Final = "it was deleted at the target"
+"""The start of every conflict that is only a deliberate deletion. Journals of release 0.3.0 have the same words."""
+
 _ALWAYS_SHOWN: Final = (ImportOutcome.COPIED, ImportOutcome.THERE, ImportOutcome.FAILED)
-_INCOMPLETE: Final = (ImportOutcome.LEFT_OUT, ImportOutcome.CONFLICT, ImportOutcome.GONE)
+INCOMPLETE: Final = (ImportOutcome.LEFT_OUT, ImportOutcome.CONFLICT, ImportOutcome.GONE)
 
 
 class ImportConflict(CommandFailed):
@@ -70,8 +73,8 @@ class ImportReport:
             self._record(outcome, name, detail)
         if outcome is ImportOutcome.FAILED:
             self.output.failure(str(name), escape_unprintable(str(detail)))
-        elif not self._record or outcome in _INCOMPLETE:  # The others can wait for the final report.
-            self.output.left_out(escape_unprintable(f"{name}: {outcome.value}: {detail}"), outcome in _INCOMPLETE)
+        elif not self._record or outcome in INCOMPLETE:  # The others can wait for the final report.
+            self.output.left_out(escape_unprintable(f"{name}: {outcome.value}: {detail}"), outcome in INCOMPLETE)
 
     @contextmanager
     def attempt(self, name: object) -> Iterator[None]:

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from datetime import datetime
 from typing import Protocol
 
 from anvil.s3.client import ObjectPath, S3Client
 from anvil.s3.connection import S3Connection
 from anvil.s3.errors import S3ResponseError
+from anvil.s3.protocol import read_buckets
 from anvil_cli.s3_import.attributes import VersionAttributes, read_attributes
 from anvil_cli.s3_import.documents import read_text
 from anvil_cli.s3_import.listing import ImportListingEntry, list_versions
@@ -54,6 +56,10 @@ class S3Store(S3Client):
 
     def bucket_names(self) -> list[str]:
         return [name for name, _ in self.buckets()]
+
+    def creation_time(self, bucket: str) -> datetime | None:
+        """Return the exact time at which the caller's tenant created a bucket, or None if it has no such bucket."""
+        return dict(read_buckets(self.connection.request("GET", "/", {"prefix": bucket}).body)).get(bucket)
 
     def is_missing(self, bucket: str) -> bool:
         try:

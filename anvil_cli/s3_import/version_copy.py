@@ -150,7 +150,7 @@ class VersionCopier:
         layout = reader.parts(workers)
         parts = layout or [SourcePart(span) for span in plan_parts(reader.version.size)]
         checksum = _usable_checksum(transfer, partial(_fits_parts, parts))
-        headers, commit = dict(transfer.headers), dict(transfer.commit)
+        headers, commit = transfer.headers | transfer.commit, dict(transfer.commit)
         if checksum is not None:
             headers["x-amz-checksum-algorithm"] = checksum.algorithm.upper()
             headers["x-amz-checksum-type"] = "COMPOSITE" if checksum.is_composite else "FULL_OBJECT"

@@ -73,10 +73,11 @@ class ProvisioningOptions(MonitoringOptions):
     )
     import_minio: str = option(
         "IMPORT_MINIO",
-        kinds.choice("false", "true", "partial"),
+        kinds.choice("false", "true", "objects", "partial"),
         "false",
-        "Whether `anvil server` imports the data that MinIO has left in its directories before it opens its ports. "
-        "With true, it exits if anything cannot be imported. With partial, it names that and serves the rest.",
+        "Whether `anvil server` imports the data that MinIO has left in its directories before it serves clients. "
+        "With true, it exits if anything cannot be imported. With objects, it exits only if objects are missing. "
+        "With partial, it names what is missing and serves the rest.",
     )
     apply_file: Path | None = option(  # noqa: RUF009 - a path is immutable
         "APPLY_FILE",

@@ -136,7 +136,7 @@ class HealthApplication:
         await self._router(scope, receive, send)
 
     async def _live(self, request: Request) -> Response:
-        return _json_response({"status": "alive"})
+        return json_response({"status": "alive"})
 
     async def _ready(self, request: Request) -> Response:
         return readiness_response(await self._readiness.results())
@@ -149,7 +149,7 @@ class HealthApplication:
             "uptime_seconds": round(age_seconds(self._supervisor_pid), 1),
             **self._node_info,
         }
-        return _json_response(document)
+        return json_response(document)
 
     async def _metrics(self, request: Request) -> Response:
         return Response(await self._exposition.page(), headers=_NO_STORE, media_type=CONTENT_TYPE)
@@ -157,7 +157,7 @@ class HealthApplication:
 
 def readiness_response(results: Mapping[str, HealthCheckResult], *, failure_status: int = 503) -> Response:
     ready = all(result.ok for result in results.values())
-    return _json_response(_document(ready, results), 200 if ready else failure_status)
+    return json_response(_document(ready, results), 200 if ready else failure_status)
 
 
 def _document(ready: bool, results: Mapping[str, HealthCheckResult]) -> dict[str, Any]:
@@ -170,7 +170,7 @@ def _document(ready: bool, results: Mapping[str, HealthCheckResult]) -> dict[str
     }
 
 
-def _json_response(document: Mapping[str, Any], status: int = 200) -> Response:
+def json_response(document: Mapping[str, Any], status: int = 200) -> Response:
     """Return `document` as one line of JSON. `JSONResponse` would omit the spaces, which probes may match on."""
     return Response(json.dumps(document) + "\n", status, _NO_STORE, "application/json")
 

@@ -19,7 +19,7 @@ from control.admin.operations.repair import repair_card
 from control.admin.tenancy import tenant_of
 from control.deployment import get_deployment
 from control.models import App, AuditEntry, Bucket, Credential, Store, Tenant
-from control.services import backup_schedules, last_backup
+from control.services import backup_schedules, import_records, last_backup
 from control.services.buckets.public_access import public_ids
 from control.services.topology.capacity import total_capacity
 from control.services.topology.drive_performance import slow_notices
@@ -51,7 +51,7 @@ def fill(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
     region = get_deployment().regional.region
     context["stripe"] = current_policy(region).target
     context["backup"] = _backup_status(region)
-    context["notices"] = slow_notices(region)
+    context["notices"] = [*slow_notices(region), *import_records.notices()]
     context["database"] = get_deployment().database()
     context["cluster_database"] = get_deployment().cluster_database()
     context |= region_charts(request)

@@ -86,6 +86,7 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "describe": CommandInfo("describe", read_only=True),
     "export": CommandInfo("export", database=False, keeps_root=True),
     "healthcheck": CommandInfo("healthcheck", database=False),
+    "import_accept": CommandInfo("import accept", database=False),
     "import_minio": CommandInfo("import minio", database=False),
     "import_remove_minio": CommandInfo("import remove-minio", database=False, keeps_root=True),
     "import_s3": CommandInfo("import s3", database=False),

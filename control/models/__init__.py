@@ -22,6 +22,7 @@ from control.models.iam.inline_policy import IamInlinePolicy
 from control.models.iam.open_id_provider import OpenIdProvider
 from control.models.iam.policy import IamPolicy, IamPolicyVersion
 from control.models.iam.role import IamRole
+from control.models.import_record import ImportEntry, ImportRecord
 from control.models.lease import Lease
 from control.models.node import Node, NodeState
 from control.models.outbox import OutboxEntry, OutboxKind
@@ -61,6 +62,8 @@ __all__ = [
     "IamPolicy",
     "IamPolicyVersion",
     "IamRole",
+    "ImportEntry",
+    "ImportRecord",
     "Lease",
     "MemberRole",
     "Node",

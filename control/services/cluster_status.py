@@ -12,7 +12,7 @@ from datetime import datetime
 from control.deployment import get_deployment
 from control.embedded_database import ClusterDatabase, EmbeddedDatabase
 from control.models import Node, NodeState, Store
-from control.services import tiers
+from control.services import import_records, tiers
 from control.services.repair import lost_objects, repair_status, repair_totals
 from control.services.repair.protection import Protection, protection
 from control.services.repair.redundancy import Redundancy
@@ -112,7 +112,7 @@ class ClusterStatus:
     """The seconds by which each node's clock is ahead of the database's, by node ID."""
     secret_rotation_problem: str
     notices: Sequence[str]
-    """The messages about slow drives, which do not endanger data."""
+    """The messages about slow drives and incomplete imports, which do not endanger data."""
     tier_problems: Sequence[str] = ()
     lost_objects_problem: str = ""
 
@@ -216,7 +216,7 @@ def status() -> ClusterStatus:
         protection(stripes.policy, lost, count),
         clock_skew.offsets(),
         secret_rotation.problem(),
-        drive_performance.slow_notices(region),
+        [*drive_performance.slow_notices(region), *import_records.notices()],
         tiers.problems(),
         lost_objects.problem(),
     )

@@ -94,7 +94,8 @@ class RemoteS3Bucket:
 
     async def put_tags(self, key: str, version_id: str, tags: Mapping[str, str]) -> None:
         query = _subresource_query("tagging", version_id)
-        await self._requests.put_document("PutObjectTagging", key, query, protocol.tagging_body(tags.items()))
+        body, headers = protocol.tagging_body(tags.items()), {REPLICA_OF: "tags"}
+        await self._requests.put_document("PutObjectTagging", key, query, body, headers)
 
     async def put_legal_hold(self, key: str, version_id: str, *, on: bool) -> None:
         document = protocol.legal_hold_body(on=on)

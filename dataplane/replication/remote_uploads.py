@@ -73,8 +73,8 @@ async def _put_parts(
     Return the CompleteMultipartUpload response, and whether the replica has the original's checksum.
     """
     key, checksum = attempt.key, _checksum_to_send(source.checksum)
-    upload, by_parts = await _create_upload(requests, source, headers)
     complete_headers = {REPLICA_OF: attempt.replica_id}
+    upload, by_parts = await _create_upload(requests, source, {**headers, **complete_headers})
     if checksum is not None and by_parts:
         complete_headers["x-amz-checksum-type"] = checksum.type.value
     elif checksum is not None and not _is_derivable_from_parts(source):

@@ -6415,7 +6415,7 @@ components:
           type: array
           items:
             type: string
-          description: Slow drives. They do not affect `well`.
+          description: Slow drives and incomplete imports. They do not affect `well`.
         protection:
           $ref: '#/components/schemas/Protection'
         striping:

@@ -267,7 +267,7 @@ class ConditionValues:
         if self.known.request_tags is not None:
             return self.known.request_tags
         header = self.request.headers.get(b"x-amz-tagging")
-        return parse_tag_header(header) if header else {}
+        return parse_tag_header(header, is_foreign=True) if header else {}  # The operation applies S3's rules.
 
 
 def request_values(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.call import Call
 from s3gateway.operations.object_headers import read_version_headers, version_headers
+from s3gateway.operations.replicas import has_foreign_tags
 from s3gateway.shapes.tagging import parse_tagging, tagging_document
 
 
@@ -18,7 +19,7 @@ async def get_object_tagging(call: Call) -> Response:
 
 async def put_object_tagging(call: Call) -> Response:
     """Replace all tags of the current or the named version."""
-    tags = parse_tagging(await call.xml_body())
+    tags = parse_tagging(await call.xml_body(), is_foreign=await has_foreign_tags(call))
     await call.authorization.with_tags(tags)
     with call.reject_delete_markers():
         version_id = await call.objects.put_tags(call.bucket, call.key, call.version_id, tags)

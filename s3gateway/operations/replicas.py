@@ -52,6 +52,15 @@ async def replica_of(call: Call, conditions: WriteConditions) -> WriteConditions
     return conditions
 
 
+async def has_foreign_tags(call: Call) -> bool:
+    """Return whether an import or a replication sends the tags, which then stay as their source has them."""
+    if IMPORT not in call.request.headers and REPLICA not in call.request.headers:
+        return False
+    return await call.authorization.allows(
+        ResourceAccess(OBJECT_IMPORT, ("s3:ReplicateObject",), call.bucket, call.key)
+    )
+
+
 async def _authorize_replica(call: Call) -> None:
     """Raise AccessDenied unless the caller may write replicas, which requires more than write permission.
 

@@ -29,6 +29,7 @@ from s3gateway.authorization.stages import ResourceAccess
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.request import header_text
 from s3gateway.operations.call import Call
+from s3gateway.operations.replicas import has_foreign_tags
 from s3gateway.operations.request_attributes import parse_attributes
 from s3gateway.operations.settings_call import SettingsCall
 from s3gateway.shapes.acl import GRANT_HEADERS, GROUPS, GranteeKind, RequestedGrant, parse_acl, parse_grant_headers
@@ -45,7 +46,12 @@ async def new_attributes(call: Call, headers: Mapping[bytes, bytes]) -> ObjectAt
     """
     bucket = call.bucket
     attributes = parse_attributes(
-        headers, bucket=bucket, owner=bucket.tenant_name, settings=call.settings, now=datetime.now(UTC)
+        headers,
+        bucket=bucket,
+        owner=bucket.tenant_name,
+        settings=call.settings,
+        now=datetime.now(UTC),
+        has_foreign_tags=b"x-amz-tagging" in headers and await has_foreign_tags(call),
     )
     storage_class = attributes.storage_class
     if storage_class not in STORAGE_CLASSES and storage_class not in await call.objects.tier_names():

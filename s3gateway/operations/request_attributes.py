@@ -56,7 +56,13 @@ _WRITE_OFFSET: Final = b"x-amz-write-offset-bytes"
 
 
 def parse_attributes(
-    headers: Mapping[bytes, bytes], *, bucket: BucketRecord, owner: str, settings: GatewaySettings, now: datetime | None
+    headers: Mapping[bytes, bytes],
+    *,
+    bucket: BucketRecord,
+    owner: str,
+    settings: GatewaySettings,
+    now: datetime | None,
+    has_foreign_tags: bool = False,
 ) -> ObjectAttributes:
     """Parse a new object's attributes from its headers.
 
@@ -76,7 +82,7 @@ def parse_attributes(
     return ObjectAttributes(
         headers=content,
         user_metadata=user_metadata(headers, settings.max_user_metadata_bytes),
-        tags={} if not tagging else parse_tag_header(tagging),
+        tags={} if not tagging else parse_tag_header(tagging, is_foreign=has_foreign_tags),
         storage_class=storage_class(headers),
         owner=owner,
         retain_until=retention.until if retention else None,

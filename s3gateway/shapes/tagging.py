@@ -20,13 +20,19 @@ _MAX_HEADER_TAGS: Final = 64
 """The number of pairs above which the header is reported as malformed. At most ten tags are valid."""
 
 
-def validate_tags(pairs: Iterable[tuple[str, str]], limit: int = MAX_OBJECT_TAGS) -> dict[str, str]:
-    """Validate tags against S3's rules and return them as a dict. Raises `InvalidTag`."""
+def validate_tags(
+    pairs: Iterable[tuple[str, str]], limit: int = MAX_OBJECT_TAGS, *, is_foreign: bool = False
+) -> dict[str, str]:
+    """Validate tags against S3's rules and return them as a dict. Raises `InvalidTag`.
+
+    Foreign tags, which another store has accepted, may have the prefix `aws:` and any printable character.
+    """
     tags: dict[str, str] = {}
     for key, value in pairs:
-        if not key or len(key) > MAX_KEY_CHARACTERS or not is_valid_tag_text(key) or key.lower().startswith("aws:"):
+        is_reserved = not is_foreign and key.lower().startswith("aws:")
+        if not key or len(key) > MAX_KEY_CHARACTERS or not is_valid_tag_text(key, is_foreign) or is_reserved:
             raise S3Error("InvalidTag", "The TagKey you have provided is invalid", fields={"TagKey": key})
-        if len(value) > MAX_VALUE_CHARACTERS or not is_valid_tag_text(value):
+        if len(value) > MAX_VALUE_CHARACTERS or not is_valid_tag_text(value, is_foreign):
             raise S3Error(
                 "InvalidTag", "The TagValue you have provided is invalid", fields={"TagKey": key, "TagValue": value}
             )
@@ -39,14 +45,14 @@ def validate_tags(pairs: Iterable[tuple[str, str]], limit: int = MAX_OBJECT_TAGS
     return tags
 
 
-def is_valid_tag_text(text: str) -> bool:
-    return all(
+def is_valid_tag_text(text: str, is_foreign: bool = False) -> bool:
+    return (is_foreign and text.isprintable()) or all(
         character.isalnum() or character in _PUNCTUATION or unicodedata.category(character)[0] in "LZN"
         for character in text
     )
 
 
-def parse_tag_header(value: bytes) -> dict[str, str]:
+def parse_tag_header(value: bytes, *, is_foreign: bool = False) -> dict[str, str]:
     """Parse an x-amz-tagging header, which is encoded like a query string: `a=1&b=2`."""
     try:
         query = parse_query(value.strip(), _MAX_HEADER_TAGS)
@@ -57,19 +63,19 @@ def parse_tag_header(value: bytes) -> dict[str, str]:
             "name duplicates.",
             fields={"ArgumentName": "x-amz-tagging", "ArgumentValue": value.decode("latin-1")},
         ) from None
-    return validate_tags(query.pairs)
+    return validate_tags(query.pairs, is_foreign=is_foreign)
 
 
-def parse_tagging(root: Element, limit: int = MAX_OBJECT_TAGS) -> dict[str, str]:
+def parse_tagging(root: Element, limit: int = MAX_OBJECT_TAGS, *, is_foreign: bool = False) -> dict[str, str]:
     """Parse a `Tagging` document. An empty one, which SDKs send for a missing TagSet, means no tags."""
     tag_set = root.child("TagSet")
     root.require_name("Tagging")
     if tag_set is None and root.children:
         raise root.malformed("needs <TagSet>")
-    return {} if tag_set is None else parse_tag_set(tag_set, limit)
+    return {} if tag_set is None else parse_tag_set(tag_set, limit, is_foreign=is_foreign)
 
 
-def parse_tag_set(tag_set: Element, limit: int) -> dict[str, str]:
+def parse_tag_set(tag_set: Element, limit: int, *, is_foreign: bool = False) -> dict[str, str]:
     """Parse and validate the `Tag` children of an element."""
     pairs = []
     for tag in tag_set.children:
@@ -78,7 +84,7 @@ def parse_tag_set(tag_set: Element, limit: int) -> dict[str, str]:
         if key is None or value is None:
             raise tag.malformed("needs <Key> and <Value>")
         pairs.append((key, value))
-    return validate_tags(pairs, limit)
+    return validate_tags(pairs, limit, is_foreign=is_foreign)
 
 
 def tagging_document(tags: Mapping[str, str]) -> bytes:

@@ -28,9 +28,10 @@ class Entities:
         add_service_account(root, targetUser=self.name, accessKey=self.account, name=MARKER)
         admin(root, "update-group-members", {"group": self.name, "members": [self.name]})
         assert root.raw("PUT", f"/{self.name}").status == 200
+        admin(root, "anvil/set-import-entries", {"entries": {"key": MARKER}}, source=self.name)
 
     def request(self, caller: App, path: str) -> tuple[int, Any]:
-        query = dict.fromkeys(("user", "users", "group", "name", "bucket", "userOrGroup"), self.name)
+        query = dict.fromkeys(("user", "users", "group", "name", "bucket", "userOrGroup", "source"), self.name)
         key = self.account if path.endswith(("service-account", "access-key")) else self.name
         body = {
             "add-user": {"secretKey": "another secret", "status": "disabled"},
@@ -41,12 +42,14 @@ class Entities:
             "add-service-account": {"targetUser": self.name},
             "update-service-account": {"newStatus": "off"},
             "set-bucket-quota": {"quota": 1},
+            "anvil/set-import-entries": {"entries": {"key": "replaced"}},
+            "anvil/set-import-state": {"finished": True},
         }.get(path)
         return attempt(caller, path, body, **query, accessKey=key, status="disabled", policyName="readwrite")
 
     def state(self) -> list[Any]:
         paths = ("user-info", "group", "info-canned-policy", "list-service-accounts", "get-bucket-quota")
-        return [self.request(self.root, path) for path in paths]
+        return [self.request(self.root, path) for path in (*paths, "anvil/import-entries")]
 
 
 @pytest.fixture(scope="module")
@@ -100,7 +103,7 @@ def test_another_tenant_sees_and_changes_nothing(s3_node: S3Node, entities: Enti
         status, result = entities.request(s3_node.other, path)
         if status not in (403, 404):  # Listings and policy names refer to the caller's own tenant.
             assert status == 200, path
-            assert route.method == "GET" or path.endswith("canned-policy"), path
+            assert route.method == "GET" or path.endswith("canned-policy") or path.startswith("anvil/"), path
             assert not any(word in json.dumps(result) for word in (entities.name, entities.account, MARKER)), path
         assert route.method == "GET" or entities.state() == before, path
 
@@ -121,6 +124,7 @@ def test_the_listed_rights_are_sufficient(s3_node: S3Node, entities: Entities, p
 
 def test_a_limited_key_or_session_cannot_change_identities(entities: Entities, limited_admins: list[App]) -> None:
     changes = [path for path, route in BY_PATH.items() if route.method != "GET" and path != "set-bucket-quota"]
+    changes = [path for path in changes if not path.startswith("anvil/")]
     for caller in limited_admins:
         assert entities.request(caller, "user-info")[0] == 200
         assert {path: entities.request(caller, path)[0] for path in changes} == dict.fromkeys(changes, 403)

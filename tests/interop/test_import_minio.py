@@ -375,7 +375,7 @@ def test_an_interruption_after_any_write_does_not_widen_rights(migration: Migrat
 
         def interrupt(client: MinioAdminClient, method: str, *arguments: Any, **named: Any) -> bytes:
             body = request(client, method, *arguments, **named)
-            if method != "GET" and next(writes) == after_writes:
+            if method != "GET" and not arguments[0].startswith("anvil/") and next(writes) == after_writes:
                 raise FatalError("interrupted")
             return body
 
@@ -438,7 +438,7 @@ def test_existing_names_a_lost_journal_and_a_wiped_source(migration: Migration) 
     working = [new.key("own-ada"), new.key("own-key")]
     expect(Probe("GET", "/"), allowed=working, refused=[])
     elsewhere = replace(migration, home=migration.home / "elsewhere")
-    wait_until(lambda: elsewhere.run() == {}, "equal identities are recognized without a journal")
+    wait_until(lambda: elsewhere.run() == {}, "the record at the target replaces the journal")
     for side in ("old", "new"):
         with (
             admin_session(getattr(migration, side).key("own-ada")) as ada,

@@ -11,7 +11,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import requests
 
+from anvil_durability.storage_layout import StorageLayout
+from anvil_site.node.start.minio_directories import import_problem
 from tests.support.crashes.drive_node import flip_byte
 from tests.support.minio_style_server import Server
 from tests.support.node_process import PRESENT, READY_SECONDS, STOP_SECONDS
@@ -73,8 +76,9 @@ def test_a_volume_is_taken_over_despite_a_kill_and_removed_after_a_comparison(di
         log = directory / "log"
         wait_until(lambda: importing.poll() or "bucket 4 of 4" in log.read_text(), "the last bucket", READY_SECONDS)
         assert importing.poll() is None, log.read_text()
+        assert "% (" in requests.get(f"{server.url}/minio/health/live", timeout=30).json()["import"]
+        assert (server.health("live"), server.health("ready"), anvil.raw("GET", "/logs/a-b").status) == (200, 503, 503)
         importing.send_signal(signal.SIGSTOP)
-        assert server.health("live") == 0
         assert "being imported" in server.output(*PRESENT.command("healthcheck"), status=1)
         importing.send_signal(signal.SIGCONT)
         wait_until(lambda: len(list(data.glob(".anvil/shards/*/*/*"))) > 5, "some objects have arrived")
@@ -103,7 +107,8 @@ def test_a_volume_is_taken_over_despite_a_kill_and_removed_after_a_comparison(di
         assert "empty/late: left out" in message and "--accept-data-loss" in message
     assert "has been used by MinIO" in refused_start(server, **variables)
 
-    with server.running(**variables, IMPORT_MINIO="partial"):
+    shutil.rmtree(data / ".anvil" / "minio_import")
+    with server.running(**variables, IMPORT_MINIO="true"):
         assert content(anvil.s3(), "empty", "late") == b"written after going back"
         served = answers(anvil)
         assert "logs a-b null" not in served
@@ -221,7 +226,7 @@ def test_plain_files_keep_their_metadata_and_an_incomplete_import_does_not_start
     assert not (data / ".anvil").exists()
     huge.unlink()
 
-    message = refused_start(server, **ROOT_KEY, IMPORT_MINIO="true")
+    message = refused_start(server, **ROOT_KEY, IMPORT_MINIO="objects")
     assert "site/damaged: the bytes from the source do not match its ETag" in message
     assert "IMPORT_MINIO=partial" in message
     with server.running(**ONLY_MINIO | ROOT_KEY, IMPORT_MINIO="partial"):
@@ -233,6 +238,41 @@ def test_plain_files_keep_their_metadata_and_an_incomplete_import_does_not_start
         assert log["LastModified"].timestamp() == 1_600_000_000
         assert s3.head_object(Bucket="site", Key="dropped.html")["ContentType"] == "text/html"
         assert App(server.url, "us-east-1", "", "").raw("GET", "/site/a/today.log").body == text
+        assert "anvil import accept minio-volume:x" in server.run(*PRESENT.command("cluster", "status"))
+        assert "incomplete" in str(import_problem([data / ".anvil"]))
+        s3.delete_object(Bucket="site", Key="dropped.html")
+
+    (data / "site" / "damaged").write_bytes(text)
+    with server.running(**ONLY_MINIO | ROOT_KEY, IMPORT_MINIO="true"):
+        assert content(s3, "site", "damaged") == text
+        assert "incomplete" not in server.run(*PRESENT.command("cluster", "status"))
+        assert import_problem([data / ".anvil"]) is None
+    accept_a_setting_and_restore_the_record(directory, text)
+
+
+def accept_a_setting_and_restore_the_record(directory: Path, text: bytes) -> None:
+    (server, _), data = server_on(Volume(directory)), directory / "data"
+    huge = data / "site" / "huge"
+    (data / ".minio.sys" / "tmp").mkdir()
+    huge.touch()
+    os.truncate(huge, 2 * shutil.disk_usage(data).total)
+    assert "The import needs" in refused_start(server, **ROOT_KEY, IMPORT_MINIO="true")
+    huge.unlink()
+    (data / ".minio.sys" / "unknown").touch()
+    with server.running(**ONLY_MINIO | ROOT_KEY, IMPORT_MINIO="objects"):
+        assert "incomplete" in str(import_problem([data / ".anvil"]))
+        server.run(*PRESENT.command("import", "accept", "minio-volume:x"))
+        assert import_problem([data / ".anvil"]) is None
+        server.run(*PRESENT.command("backup", "create", "backups"))
+
+    key = {"ANVIL_SECRET_ENCRYPTION_KEY": StorageLayout(data / ".anvil").secret_encryption_key.read_text().strip()}
+    shutil.rmtree(data / ".anvil")
+    restored, anvil = server_on(Volume(directory / "r"))
+    with restored.running(**ONLY_MINIO | ROOT_KEY | key):
+        restored.run(*PRESENT.command("backup", "restore", str(directory / "backups")), **key)
+        message = restored.run(*PRESENT.command("import", "minio", str(data)), status=1)
+        assert "site/dropped.html: in conflict: it was deleted at the target" in message
+        assert content(anvil.s3(), "site", "damaged") == text
 
 
 @pytest.mark.long

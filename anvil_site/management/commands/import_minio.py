@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser
-from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from anvil_cli.minio_import.journal import BUCKETS, IDENTITIES
 from anvil_cli.minio_import.migration import SKIPPABLE_PARTS, import_minio, import_volume
 from anvil_cli.s3_import.context import ImportOptions
 from anvil_cli.session import CommandSession
 from anvil_site.management.commands import import_s3
-from anvil_site.management.import_command import open_volume, volume_paths
+from anvil_site.management.import_command import nested_stores, open_volume, require_record, update_marker, volume_paths
+from anvil_site.node.start.import_marker import read_activities
 
 
 class Command(import_s3.Command):
@@ -39,8 +40,16 @@ class Command(import_s3.Command):
         return is_path or bool(others)
 
     def run_import(self, session: CommandSession, given: dict[str, Any], options: ImportOptions) -> None:
-        if self.reads_volume(given):
-            volume, target, journal = open_volume(session, volume_paths(given["source"]), given)
-            import_volume(session, volume, target, replace(options, journal_folder=journal))
-        else:
+        if not self.reads_volume(given):
             import_minio(session, given["source"][0], given["to"], options)
+            return
+        paths = volume_paths(given["source"])
+        stores, activities = nested_stores(paths), read_activities(paths)
+        volume, journals = open_volume(session, paths, given)
+        if not options.restore_missing:
+            require_record(stores, journals)
+        journals.connect(session.output)
+        import_volume(session, volume, journals, options)
+        if journals.record is not None:
+            is_whole = options.skip.isdisjoint((BUCKETS, IDENTITIES))
+            update_marker(stores, volume.identity, journals.target, activities if is_whole else ())

@@ -12,6 +12,7 @@ from anvil.s3.errors import EXIT_FAILURE
 from anvil_cli.minio_import.migration import open_target
 from anvil_cli.s3_import.buckets import SKIPPABLE_SETTINGS, import_bucket, report_deleted_buckets
 from anvil_cli.s3_import.context import ImportOptions
+from anvil_cli.s3_import.journal_set import JournalSet
 from anvil_cli.s3_import.stores import S3Store
 from anvil_cli.session import CommandSession
 from anvil_site.management.import_command import add_target_arguments, import_session, journal_root
@@ -80,7 +81,10 @@ def _import(session: CommandSession, sources: list[str], to: str, options: Impor
     for remote in remotes:
         source = S3Store(session.store(remote).connection)
         places = [remote.place] if remote.place.bucket else list(map(ObjectPath, source.bucket_names()))
+        journals = JournalSet(options.journal_folder, source.identity, target)
+        journals.connect(session.output)
         for place in places:
-            import_bucket(source, target, place, options, workers=session.workers, output=session.output)
+            import_bucket(source, journals, place, options, workers=session.workers, output=session.output)
         if not remote.place.bucket:
-            report_deleted_buckets(source, target, [place.bucket for place in places], options, session.output)
+            listed = [place.bucket for place in places]
+            report_deleted_buckets(source, target, listed, options, journals=journals, output=session.output)

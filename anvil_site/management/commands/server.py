@@ -5,8 +5,9 @@ from __future__ import annotations
 import os
 from argparse import ArgumentParser
 from collections.abc import Callable, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from django.core.management.base import CommandError
 
@@ -19,6 +20,9 @@ from anvil_site.configuration.option_sources import environment_with_flags, form
 from anvil_site.configuration.options import Options
 from anvil_site.management.serve_command import USAGE, ServeCommand
 from anvil_site.server_registry import register_server
+
+if TYPE_CHECKING:
+    from anvil_site.node.start.minio_directories import VolumeState
 
 _PUBLISHED: Final = (
     *(row.option for row in VARIABLES if row.handling in (Handling.COPIED, Handling.CONVERTED)),
@@ -58,31 +62,36 @@ class Command(ServeCommand):
             environ, warnings = translate_command_line(os.environ, flags, variables_for_command)
             options = load_options(environ)
             volumes = options.storage_paths
-            state = inspect_volumes(volumes, may_import=options.import_minio != "false")
+            state = inspect_volumes(volumes, options.import_minio)
             if state.stores != list(volumes):
                 environ = environment_with_flags(environ, {"storage_paths": format_option_value(tuple(state.stores))})
                 options = load_options(environ)
             warnings += minio_warnings(environ, options, only_protections=True)  # LOG_LEVEL must not hide these.
             os.environ.clear()
             os.environ.update(environ)
-            run_import = _plan_import(options, volumes) if state.needs_import else None
-            warnings += _prepare(options, volumes)
-            for warning in dict.fromkeys(warnings):
-                self.stderr.write(f"anvil: warning: {warning}", style_func=str)
-            if run_import is not None:
-                run_import()
+            with _plan_import(options, volumes, state) as run_import:
+                self._warn([*warnings, *_prepare(options, volumes)])
+                self._warn(run_import())
         except InvalidOptions as error:
             raise CommandError(str(error), returncode=USAGE) from error
         except StorageError as error:
             raise CommandError(str(error)) from error
         super().handle(accept_data_loss=flags["accept_data_loss"])
 
+    def _warn(self, warnings: Sequence[str]) -> None:
+        for warning in dict.fromkeys(filter(None, warnings)):
+            self.stderr.write(f"anvil: warning: {warning}", style_func=str)
 
-def _plan_import(options: Options, volumes: Sequence[Path]) -> Callable[[], None]:
-    """Check that MinIO's data can be imported, before anything is written. Return the function that imports it."""
-    from anvil_site.roles.volume_import import VolumeImport
 
-    return VolumeImport(options, volumes).run
+def _plan_import(
+    options: Options, volumes: Sequence[Path], state: VolumeState
+) -> AbstractContextManager[Callable[[], list[str]]]:
+    """Check that MinIO's data can be imported, and provide the function that does so and returns warnings."""
+    if state.step is None:
+        return nullcontext(lambda: [state.marker.problem] if state.marker else [])
+    from anvil_site.roles.volume_import import planned_import
+
+    return planned_import(options, volumes, state)
 
 
 def _prepare(options: Options, volumes: Sequence[Path]) -> list[str]:

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import contextlib
+import enum
 import os
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Collection, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from anvil_cli.minio_volume.activity import SYSTEM_DIRECTORY, last_activity
-from anvil_durability.drive_calls import START_TIMEOUT_SECONDS, call_on_drives
-from anvil_durability.durable_files import write_private
+from anvil_cli.minio_volume.activity import SYSTEM_DIRECTORY
+from anvil_durability.drive_calls import call_on_drives
 from anvil_durability.storage_layout import NESTED_STORE, StorageError
+from anvil_site.node.start.import_marker import ImportMarker, read_activities, read_marker
 from control.naming import validate_new_bucket_name
 from dataplane.errors import InvalidBucketName
 from dataplane.shards.store.identity import IDENTITY_FILE
@@ -25,17 +26,24 @@ OWN_DIRECTORIES: Final = frozenset(
 IN_PLACE_TARGET: Final = "in-place"
 """The name of the target in the journal of IMPORT_MINIO, whose node has another URL at each start."""
 _JOURNAL_DIRECTORY: Final = "minio_import"  # Unlike a name with a hyphen, this cannot stand for a bucket.
-_FINISHED_FILE: Final = "minio-import.finished"
-"""The file in each store that records MinIO's last activity before a finished import."""
+
+
+class ImportStep(enum.Enum):
+    IMPORT = enum.auto()
+    RETRY = enum.auto()
+    """Try to complete a partial import. The node has served it, so it starts whatever the result is."""
+    ADOPT = enum.auto()
+    """Only copy the journal of release 0.3.0 into the database."""
 
 
 class VolumeState(NamedTuple):
     stores: list[Path]
     """The node's storage paths."""
-    needs_import: bool = False
+    step: ImportStep | None = None
+    marker: ImportMarker | None = None
 
 
-def inspect_volumes(paths: Sequence[Path], *, may_import: bool) -> VolumeState:
+def inspect_volumes(paths: Sequence[Path], import_minio: str) -> VolumeState:
     """Find the stores, which are subdirectories on a volume of MinIO.
 
     Raise `StorageError` if the node would start without some of MinIO's objects.
@@ -48,24 +56,29 @@ def inspect_volumes(paths: Sequence[Path], *, may_import: bool) -> VolumeState:
     stores = [path if path in listed and path not in shared else path / NESTED_STORE for path in paths]
     if not with_minio:
         return VolumeState(stores)
-    imported = max(_numbers(stores, lambda store: int((store / _FINISHED_FILE).read_bytes())), default=None)
-    if imported is not None and max(_numbers(with_minio, lambda path: last_activity([path])), default=0) <= imported:
-        return VolumeState(stores)
-    if not may_import:
-        state = "contains MinIO's data (.minio.sys)" if imported is None else "has been used by MinIO since its import"
+    marker = read_marker(stores)
+    if marker is not None and marker.is_current(read_activities(with_minio)):
+        if not marker.target and find_journal(shared):
+            return VolumeState(stores, ImportStep.ADOPT, marker)
+        return VolumeState(stores, ImportStep.RETRY if marker.problem and import_minio == "true" else None, marker)
+    if import_minio == "false":
+        state = (
+            "has been used by MinIO, or copied, since its import" if marker else "contains MinIO's data (.minio.sys)"
+        )
         raise StorageError(
             f"{with_minio[0]} {state}. Nothing was changed. Set IMPORT_MINIO=true to import that data at the start, "
             "which leaves MinIO's files as they are. Or start Anvil on an empty directory, and run `anvil import "
             "minio` (docs/start/minio-volume.md)."
         )
-    return VolumeState(stores, needs_import=True)
+    return VolumeState(stores, ImportStep.IMPORT, marker)
 
 
 def import_problem(stores: Sequence[Path]) -> str | None:
     """Return why stores on a volume of MinIO may lack some of MinIO's data, or None. This only reads files."""
     volumes = [store.parent for store in map(Path.absolute, stores) if store.name == NESTED_STORE]
-    if not inspect_volumes(volumes, may_import=True).needs_import:
-        return None
+    state = inspect_volumes(volumes, "true")
+    if state.step is not ImportStep.IMPORT:
+        return state.marker.problem or None if state.marker else None
     return (
         f"The import of MinIO's data in {volumes[0]} is unfinished, or MinIO has run since. Start `anvil server` with "
         "IMPORT_MINIO=true to complete it."
@@ -79,22 +92,6 @@ def find_journal(paths: Sequence[Path]) -> Path | None:
 
 def new_journal(path: Path) -> Path:
     return path / NESTED_STORE / _JOURNAL_DIRECTORY
-
-
-def record_import(stores: Sequence[Path], activity: int) -> None:
-    """Record on every drive that the import is finished. Repeating it could bring back what has been deleted since."""
-    results = call_on_drives(stores, lambda store: write_private(store / _FINISHED_FILE, b"%d\n" % activity))
-    if all(results.values()):
-        raise StorageError(f"The end of the import cannot be recorded: {results[stores[0]]}.")
-
-
-def _numbers(paths: Sequence[Path], read: Callable[[Path], int]) -> list[int]:
-    def attempt(path: Path) -> int | None:
-        with contextlib.suppress(ValueError):
-            return read(path)
-        return None
-
-    return [found for found in call_on_drives(paths, attempt, START_TIMEOUT_SECONDS).values() if isinstance(found, int)]
 
 
 def find_bucket_directories(paths: Sequence[Path]) -> tuple[list[str], list[str]]:

@@ -171,7 +171,9 @@ class StripingSerializer(serializers.Serializer[Any]):
 class ClusterStatusSerializer(serializers.Serializer[Any]):
     well = serializers.BooleanField()
     troubles = serializers.ListField(child=serializers.CharField())
-    notices = serializers.ListField(child=serializers.CharField(), help_text="Slow drives. They do not affect `well`.")
+    notices = serializers.ListField(
+        child=serializers.CharField(), help_text="Slow drives and incomplete imports. They do not affect `well`."
+    )
     protection = ProtectionSerializer()
     striping = StripingSerializer()
     room = RoomSerializer()

@@ -43,6 +43,8 @@ class AdminRoute:
     self_service: bool = False
     """Whether users may make the call for their own account without an Allow."""
     status: int = 200
+    affects_caches: bool = True
+    """Whether a write may change what workers have cached about the tenant."""
 
     @property
     def changes_identities(self) -> bool:

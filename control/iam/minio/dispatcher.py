@@ -51,7 +51,7 @@ class AdminDispatcher:
             response = await threads.submit(self._perform, route, request)
         finally:
             self._unfinished -= Counter({tenant_id: 1})
-        if route.method != "GET":
+        if route.method != "GET" and route.affects_caches:
             self._invalidate(InvalidationKind.TENANT, str(tenant_id))
         return response
 

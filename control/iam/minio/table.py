@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from control.iam.minio import groups, policies, service_accounts, tiers, usage, users
+from control.iam.minio import groups, import_records, policies, service_accounts, tiers, usage, users
 from control.iam.minio.call import AdminRoute
 from dataplane.access.minio_admin import AdminAction
 
@@ -170,6 +170,17 @@ _ROUTES: Final = (
     AdminRoute("DELETE", "tier/NAME", tiers.remove_tier, (AdminAction.SET_TIER,), (), status=204),
     AdminRoute("GET", "info", usage.server_info, (AdminAction.SERVER_INFO,), ("GetAccountSummary",)),
     AdminRoute("GET", "datausageinfo", usage.data_usage_info, (AdminAction.DATA_USAGE_INFO,), ("GetAccountSummary",)),
+    # An import's record names objects of all buckets. A caller who may attach policies can already gain access to them.
+    *(
+        AdminRoute(method, f"anvil/{path}", handler, (AdminAction.ATTACH_POLICY,), (), affects_caches=False)
+        for method, path, handler in (
+            ("GET", "imports", import_records.list_imports),
+            ("GET", "import-entries", import_records.read_entries),
+            ("PUT", "set-import-entries", import_records.write_entries),
+            ("PUT", "set-import-state", import_records.set_state),
+            ("PUT", "accept-import", import_records.accept),
+        )
+    ),
 )
 
 ROUTES: Final[Mapping[tuple[str, str], AdminRoute]] = {(route.method, route.path): route for route in _ROUTES}

@@ -1,0 +1,146 @@
+"""Compares the directories of a stopped MinIO with Anvil, and finds the files that may be removed."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import partial
+from typing import Final
+
+from anvil.s3.client import ObjectPath
+from anvil.s3.errors import CommandFailed
+from anvil_cli.minio_import.entities import ENABLED, FINGERPRINT, differing
+from anvil_cli.minio_import.journal import MigrationJournal, open_migration_journal
+from anvil_cli.minio_import.migration import configuration_digest
+from anvil_cli.minio_import.removal import VolumeRemoval
+from anvil_cli.minio_import.source import VolumeIdentities
+from anvil_cli.minio_import.volume_files import files_of_key, without_stores
+from anvil_cli.minio_volume.source import MinioVolume
+from anvil_cli.s3_import.journal import ImportJournal
+from anvil_cli.s3_import.journal_set import JournalSet
+from anvil_cli.s3_import.listing import ImportListingEntry, list_versions, source_versions
+from anvil_cli.s3_import.minio_admin import MinioAdminClient
+from anvil_cli.s3_import.report import ImportOutcome, ImportReport
+from anvil_cli.s3_import.stores import S3Store
+from anvil_cli.s3_import.version_reader import content_digest
+from anvil_cli.session import CommandSession
+
+_LOSSES: Final = (ImportOutcome.FAILED, ImportOutcome.LEFT_OUT, ImportOutcome.CONFLICT)
+_PROGRESS_SECONDS: Final = 10.0
+
+
+@dataclass(slots=True)
+class VolumeComparison:
+    has_changes: bool = False
+    """Whether an imported version has since been changed or deleted at the target."""
+    has_losses: bool = False
+    """Whether the volume has an object that never reached the target, or that one side cannot read."""
+    lacks_settings: bool = False
+
+
+def compare_volume(
+    session: CommandSession, volume: MinioVolume, target: S3Store, journals: JournalSet, removal: VolumeRemoval
+) -> VolumeComparison:
+    """Read every version on both sides, print the differences, and give the verified files to `removal`.
+
+    These include the versions that were changed at the target, which the caller must accept. Raises `CommandFailed`.
+    """
+    result, output = VolumeComparison(), session.output
+    output.log_progress(_PROGRESS_SECONDS)
+    buckets = without_stores(volume.drives, volume.bucket_names())
+    with open_migration_journal(journals) as migration:
+        report = ImportReport(output, "identities and settings")
+        with report.attempt("identities"):
+            _compare_identities(volume, target, migration, report)
+        _compare_settings(volume, buckets, migration, report)
+        report.summarize(label="part", is_comparison=True)
+        result.lacks_settings = any(map(report.has, _LOSSES))
+        for bucket in buckets:
+            report = ImportReport(output, bucket)
+            with report.attempt(bucket):
+                if not journals.has_bucket(bucket):
+                    raise CommandFailed("it was never imported")
+                with journals.open(bucket) as journal:
+                    _BucketComparison(volume, target, journal, report, removal).run(session, ObjectPath(bucket))
+            report.summarize(is_comparison=True)
+            result.has_changes |= report.has(ImportOutcome.KEPT)
+            result.has_losses |= any(map(report.has, _LOSSES))
+    volume.require_unchanged()
+    journals.require_received()  # Another server may have taken the target's address meanwhile.
+    return result
+
+
+def _compare_identities(volume: MinioVolume, target: S3Store, journal: MigrationJournal, report: ImportReport) -> None:
+    for name, entity in VolumeIdentities(volume).read(MinioAdminClient(target).credential).entities.items():
+        record = journal.records.get(name)
+        if entity.is_expired or (record is None and journal.was_deleted(name, entity.fields)):
+            report.count(ImportOutcome.THERE)
+        elif record is None:
+            report.add(ImportOutcome.LEFT_OUT, name, "it was never imported")
+        # A fingerprint depends on the key that runs the command, and a status that both sides changed is not recorded.
+        elif differing(record.imported, entity.fields) - {FINGERPRINT, ENABLED}:
+            report.add(ImportOutcome.LEFT_OUT, name, "it was never imported in this state")
+        else:
+            report.count(ImportOutcome.THERE)
+
+
+def _compare_settings(volume: MinioVolume, buckets: list[str], journal: MigrationJournal, report: ImportReport) -> None:
+    for gap in journal.gaps():
+        if gap.may_lack_settings:
+            report.add(ImportOutcome.LEFT_OUT, gap.name, gap.detail)
+    for bucket in buckets:
+        if journal.configuration(bucket) not in (None, configuration_digest(volume, bucket)):
+            report.add(ImportOutcome.LEFT_OUT, bucket, "its settings were changed at MinIO after their import")
+
+
+@dataclass(frozen=True, slots=True)
+class _BucketComparison:
+    volume: MinioVolume
+    target: S3Store
+    journal: ImportJournal
+    report: ImportReport
+    removal: VolumeRemoval
+
+    def run(self, session: CommandSession, place: ObjectPath) -> None:
+        copies = () if self.target.is_missing(place.bucket) else list_versions(self.target, place)
+        self.journal.load(source_versions(self.volume.listing(place, self.report)), copies, source_has_versions=True)
+        session.output.expect(self.journal.source_bytes())
+        session.output.finalize_total()
+        for with_empty_version in (False, True):
+            keys = self.journal.source_keys(with_empty_version=with_empty_version)
+            session.workers.run(partial(self._compare_key, ObjectPath(place.bucket, key)) for key in keys)
+
+    def _compare_key(self, place: ObjectPath) -> None:
+        key, versions, verified = place.key, list(self.journal.source_versions(place.key)), 0
+        times = {each.listed.version_id: each.listed.modified for each in versions}
+        files = files_of_key(self.volume.drives, place, times)  # This comes first, so that any later write is noticed.
+        for version in versions:
+            listed = version.listed
+            copy = self.journal.target(key, version.target_id) or self.journal.target(key, version.derived_id)
+            with self.report.attempt(listed):
+                verified += self._compare(listed, copy)
+            self.report.output.advance(listed.size)
+        if verified == len(versions):
+            self.removal.add(files)
+
+    def _compare(self, listed: ImportListingEntry, copy: ImportListingEntry | None) -> bool:
+        """Return whether the target has the version, or had it until it was changed or deleted there."""
+        record = self.journal.record(listed.place.key, listed.version_id)
+        wanted = self.volume.attributes(listed, has_object_lock=True)
+        has_arrived = self.journal.has_arrived(listed)  # Equal content says nothing about headers and metadata.
+        has_content = has_arrived and copy is not None and self._has_same_content(listed, copy)
+        has_lock = wanted.hold or wanted.retention is not None
+        if copy is not None and has_content and self.target.attributes(copy, has_object_lock=has_lock) == wanted:
+            self.report.count(ImportOutcome.THERE)
+        elif not has_arrived or (record is not None and record.attributes != wanted):
+            self.report.add(ImportOutcome.LEFT_OUT, listed, "it was never imported in this state")
+            return False
+        elif copy is not None and record is not None and record.matches_target(copy) and not has_content:
+            raise CommandFailed("its copy has other content, although it has not been replaced")
+        else:
+            self.report.add(ImportOutcome.KEPT, listed, "it was changed or deleted at the target after its import")
+        return True
+
+    def _has_same_content(self, listed: ImportListingEntry, copy: ImportListingEntry) -> bool:
+        if (listed.size, listed.is_marker) != (copy.size, copy.is_marker):
+            return False
+        return content_digest(self.volume.reader(listed)) == content_digest(self.target.reader(copy, copy.etag))

@@ -1,0 +1,258 @@
+"""Later imports bring back nothing that was deleted, and `remove-minio` deletes only what it has verified."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import sqlite3
+import uuid
+from collections.abc import Iterator
+from contextlib import closing
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+from django.core.management import CommandError, call_command
+
+from anvil_cli.s3_import import journal_set
+from anvil_cli.s3_import.target_record import RecordUnavailable
+from tests.support.minio_admin import admin, attempt
+from tests.support.programs.import_command import Importer, content, make_bucket, public_policy
+from tests.support.programs.minio_access import admin_session, rule
+from tests.support.programs.minio_volumes import MIB, Volume, file_states, put_parts
+from tests.support.s3_node import App, S3Node, refusal
+
+
+@dataclass(frozen=True)
+class Move:
+    """Runs the import commands in this process, from a volume into a tenant of its own."""
+
+    volume: Volume
+    target: App
+    home: Path
+    capture: pytest.CaptureFixture[str]
+
+    def run(self, *arguments: str, status: int = 0) -> str:
+        Importer(self.target, self.target, self.home).write_aliases()
+        found, message = 0, ""
+        try:
+            call_command(*arguments, "--to=new:")
+        except CommandError as error:
+            found, message = error.returncode, str(error)
+        text = "".join(self.capture.readouterr()) + message
+        assert found == status, text
+        return text
+
+    def imports(self, *flags: str, status: int = 0) -> str:
+        return self.run("import_minio", *self.volume.arguments, *flags, status=status)
+
+    def removes(self, *flags: str, status: int = 0) -> str:
+        return self.run("import_remove_minio", *self.volume.arguments, *flags, status=status)
+
+    @property
+    def data(self) -> Path:
+        return self.volume.directory / "data"
+
+    @property
+    def problem(self) -> str:
+        return "".join(admin(self.target, "anvil/imports")["problems"].values())
+
+    def lose_journal(self) -> None:
+        shutil.rmtree(self.home / "state")
+
+    def write(self, name: str, text: str = "first") -> None:
+        (self.data / name).parent.mkdir(parents=True, exist_ok=True)
+        (self.data / name).write_text(text)
+
+    def plain_bucket(self, *keys: str) -> str:
+        """Add a public bucket in the layout of plain files, which needs no MinIO."""
+        bucket = f"plain-{uuid.uuid4().hex[:12]}"
+        self.write(".minio.sys/format.json", '{"version": "1", "format": "fs", "id": "x"}')
+        self.write(f".minio.sys/buckets/{bucket}/policy.json", public_policy(bucket))
+        for key in keys:
+            self.write(f"{bucket}/{key}")
+        return bucket
+
+    def keys(self, bucket: str) -> list[str]:
+        return [each["Key"] for each in self.target.s3().list_objects(Bucket=bucket).get("Contents", ())]
+
+    def delete_bucket(self, bucket: str) -> None:
+        for key in self.keys(bucket):
+            self.target.s3().delete_object(Bucket=bucket, Key=key)
+        self.target.s3().delete_bucket(Bucket=bucket)
+
+
+def new_tenant(node: S3Node) -> App:
+    tenant = f"move-{uuid.uuid4().hex[:8]}"
+    node._post("tenants", {"name": tenant}, node._token)
+    return node.add_app(tenant, ("*", "*"))
+
+
+@pytest.fixture
+def move(s3_node: S3Node, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Iterator[Move]:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("XDG_CONFIG_HOME", str(tmp_path / ".config"))
+        patch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
+        yield Move(Volume(tmp_path / "minio", has_kms=False), new_tenant(s3_node), tmp_path, capsys)
+
+
+def test_deletions_hold_without_the_local_journal(move: Move, s3_node: S3Node) -> None:
+    s3, kept = move.target.s3(), move.plain_bucket("stays", "deleted", "rewritten", "away")
+    deleted, reused = move.plain_bucket("a"), move.plain_bucket("a")
+    move.imports()
+    for key in ("deleted", "rewritten", "away"):
+        s3.delete_object(Bucket=kept, Key=key)
+    s3.delete_bucket_policy(Bucket=kept)
+    move.delete_bucket(deleted)
+    move.delete_bucket(reused)
+    s3.create_bucket(Bucket=reused)
+    (move.data / kept / "away").rename(move.home / "away")
+    move.lose_journal()
+    assert f"{deleted}: in conflict: it was deleted at the target" in move.imports(status=1)
+    assert not move.problem
+
+    (move.home / "away").rename(move.data / kept / "away")
+    move.write(f"{kept}/rewritten", "second")
+    move.write(f"{deleted}/late")
+    move.lose_journal()
+    assert "1 version that the target never received" in move.imports("--replace-older", status=1)
+    assert (move.keys(kept), move.keys(reused)) == (["rewritten", "stays"], [])
+    assert refusal(s3.head_bucket, Bucket=deleted)[0] == 404
+    assert [refusal(s3.get_bucket_policy, Bucket=each)[0] for each in (kept, reused)] == [404, 404]
+    assert f"{deleted}/late: left out" in move.removes("--accept-changes", "--accept-settings", status=1)
+
+    assert "1 unresolved difference" in move.problem
+    move.imports("--skip=buckets")
+    assert move.problem
+    assert "it has: minio-volume:x" in move.run("import_accept", "other", status=1)
+    move.run("import_accept", "minio-volume:x")
+    move.imports(status=1)
+    assert not move.problem
+    move.imports("--restore-missing")
+    assert move.keys(deleted) == ["a", "late"]
+
+
+def test_only_the_receiver_of_the_import_allows_a_removal(move: Move, s3_node: S3Node) -> None:
+    bucket = move.plain_bucket("a", "folder/b")
+    (move.data / bucket / "empty").mkdir()
+    for name in ("store.json", "shards/1", "credentials.env"):
+        move.write(f"anvil/{name}")
+    move.imports()
+    before, store = file_states(move.data), file_states(move.data / "anvil")
+    stranger = replace(move, target=new_tenant(s3_node))
+    assert "records no import" in stranger.removes("--accept-data-loss", status=1)
+    move.removes("--dry-run")
+    move.write(f".minio.sys/buckets/{bucket}/policy.json", public_policy(bucket).replace("/*", "/a"))
+    assert "--accept-settings" in move.removes("--accept-changes", status=1)
+    assert file_states(move.data).keys() == before.keys()
+    move.lose_journal()
+    move.removes("--accept-settings")
+    assert [path.name for path in move.data.iterdir()] == ["anvil"]
+    assert file_states(move.data / "anvil") == store
+    assert move.keys(bucket) == ["a", "empty/", "folder/b"]
+
+
+def test_a_journal_that_was_only_local_is_adopted_by_its_own_target(move: Move, s3_node: S3Node) -> None:
+    def refuse(_admin: object) -> None:
+        raise RecordUnavailable("an earlier release")
+
+    bucket = move.plain_bucket("stays", "deleted")
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(journal_set, "read_imports", refuse)
+        assert "which is the only one" in move.imports()
+    for path in (*move.home.glob("state/**/*.sqlite"), *move.home.glob("state/**/*.db")):
+        with closing(sqlite3.connect(path)) as database:  # Release 0.3.0 has none of these tables.
+            for table in ("sender", "unsent", "settled", "gaps", "configurations", "deleted_entities"):
+                database.execute(f"DROP TABLE IF EXISTS {table}")
+    move.target.s3().delete_object(Bucket=bucket, Key="deleted")
+    assert "records no import" in replace(move, target=new_tenant(s3_node)).removes("--accept-changes", status=1)
+    move.removes("--accept-changes", "--dry-run")
+    move.lose_journal()
+    move.imports(status=1)
+    assert move.keys(bucket) == ["stays"]
+
+    move.delete_bucket(bucket)
+    successor = replace(move, target=new_tenant(s3_node))
+    successor.imports()
+    assert successor.keys(bucket) == ["deleted", "stays"]
+
+
+def test_what_was_not_read_back_stays_also_after_an_interruption(move: Move) -> None:
+    move = replace(move, volume=replace(move.volume, drives=("d{1...4}",)))
+    top, body, unlink = move.volume.directory, os.urandom(MIB), Path.unlink
+    with move.volume.minio() as minio:
+        s3 = minio.s3()
+        bucket = make_bucket(s3)
+        for key in ("good", "nested/good", "leftover", "unreadable"):
+            s3.put_object(Bucket=bucket, Key=key, Body=body)
+        assert "it is not Anvil" in replace(move, target=minio).removes("--accept-data-loss", status=1)
+    for number in (2, 3, 4):
+        shutil.rmtree(top / f"d{number}" / bucket / "leftover")
+        next(top.glob(f"d{number}/{bucket}/unreadable/*/part.1")).unlink()
+    (top / "d1" / bucket / "good" / "notes.txt").write_text("not an object")
+    move.imports(status=1)
+
+    def files() -> set[Path]:
+        return {path for path in top.glob(f"d?/{bucket}/**/*") if path.is_file()}
+
+    def interrupt(path: Path, **flags: Any) -> None:
+        if path.is_relative_to(top / "d4"):
+            raise PermissionError(13, "Permission denied", str(path))
+        unlink(path, **flags)
+
+    before = files()
+    assert "Anvil lacks objects" in move.removes("--accept-settings", "--accept-changes", status=1)
+    assert files() == before
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(Path, "unlink", interrupt)
+        assert "Permission denied" in move.removes("--accept-data-loss", status=1)
+    assert "leftover/xl.meta: it stays" in move.removes("--accept-data-loss", status=1)
+    assert files() == {path for path in before if "good" not in path.parts or path.name == "notes.txt"}
+    move.imports("--delete-all", status=1)
+    assert [content(move.target.s3(), bucket, key) for key in ("good", "nested/good")] == [body, body]
+    for path in files():
+        path.unlink()
+    move.removes()
+    assert not list(top.glob("d?/*")) and not move.problem
+
+
+def test_an_edited_built_in_policy_and_reserved_tags_arrive_and_deleted_keys_do_not(move: Move) -> None:
+    with move.volume.minio() as minio, admin_session(minio) as old:
+        bucket = make_bucket(minio.s3(), versioning=True)
+        minio.s3().put_object(Bucket=bucket, Key="whole", Tagging="aws%3Aname=1")
+        put_parts(minio.s3(), {"Bucket": bucket, "Key": "parts"}, {1: b"x"}, Tagging="aws%3Aname=1")
+        old.policy("readonly", rule("Allow", "GetObject", f"{bucket}/whole"))
+        for name in ("record-reader", "record-deleted", "record-reused"):
+            old.user(name, "readonly")
+        old.account("record-key", "record-deleted")
+    move.imports()
+    s3, tags = move.target.s3(), [{"Key": "aws:name", "Value": "1"}]
+    assert [s3.get_object_tagging(Bucket=bucket, Key=key)["TagSet"] for key in ("whole", "parts")] == [tags, tags]
+    assert refusal(s3.put_object, Bucket=bucket, Key="own", Tagging="aws%3Aname=1") == (400, "InvalidTag")
+    with admin_session(move.target) as new:
+        reader = new.key("record-reader")
+        assert [reader.raw("GET", f"/{bucket}/{key}").status for key in ("whole", "parts")] == [200, 403]
+        for name in ("record-deleted", "record-reused"):
+            new.request("DELETE", "remove-user", {"accessKey": name})
+        new.user("record-reused", secret="another s3cret")
+        move.imports(status=1)
+        new.request("DELETE", "remove-user", {"accessKey": "record-reused"})
+    with move.volume.minio() as minio:
+        tags[0]["Value"] = "2"
+        minio.s3().put_object_tagging(Bucket=bucket, Key="whole", Tagging={"TagSet": tags})
+    move.lose_journal()
+    move.imports(status=1)
+    assert s3.get_object_tagging(Bucket=bucket, Key="whole")["TagSet"] == tags
+    assert [name for name in admin(move.target, "list-users") if name.startswith("record-")] == ["record-reader"]
+    assert not move.problem
+
+
+def test_the_record_is_read_in_pages_and_refuses_bad_entries(move: Move) -> None:
+    for key in "abcde":
+        admin(move.target, "anvil/set-import-entries", {"entries": {key: "x" * 400_000}}, source="s")
+    admin(move.target, "anvil/set-import-entries", {"entries": {"b": ""}}, source="s")
+    pages = [admin(move.target, "anvil/import-entries", source="s", after=after) for after in ("", "d", "e")]
+    assert [[key for key, _ in page] for page in pages] == [["a", "c", "d"], ["e"], []]
+    for entries in ({"a": 1}, {"a": "\0"}, {"a" * 256: "x"}, []):
+        assert attempt(move.target, "anvil/set-import-entries", {"entries": entries}, source="s")[0] == 400
