@@ -58,6 +58,11 @@ PROOFS = {
         "-m tests.faults.file_histories --histories $HISTORIES",
         {"HISTORIES": "10000"},
     ),
+    "minio-histories": Proof(
+        "Move random histories from a real MinIO, go back and forth, and remove its files",
+        "-m tests.interop.minio_histories --minutes $MINUTES",
+        {"MINUTES": "60"},
+    ),
     "native": Proof("Repeat other proofs with native code, without it, and while it fails", "-m tests.native_proofs"),
     "cluster": Proof(
         "Kill, cut off, add and drain nodes under load",
