@@ -407,15 +407,15 @@ class Options(SignInOptions):
         "JOURNAL_RETENTION_SECONDS",
         kinds.seconds(60, 366 * 86400),
         "604800",
-        "Retention of the change journal; its consumers must not lag behind by more.",
+        "Retention of the change journal. Changes stay until usage, notifications and replication have read them.",
         unit="seconds",
     )
     journal_max_bytes: int = _option(
         "JOURNAL_MAX_BYTES",
         kinds.size(1 << 20, 1 << 50),
         "8GiB",
-        "Size limit of the change journal: its oldest partitions are dropped first, even within the retention. A "
-        "change takes some 200 bytes and its key.",
+        "Size limit of the change journal: its oldest partitions are dropped first, even within the retention, "
+        "but not before they are read. A change takes some 200 bytes and its key.",
         unit="bytes",
     )
     embedded_database_binaries: Path | None = _option(

@@ -81,6 +81,7 @@ from dataplane.metadata.tasks.task_rows import TaskRows
 from dataplane.metadata.uploads.upload_cleanup import UploadCleanup
 from dataplane.objects.delegation import DelegateFactory
 from dataplane.search.indexer.index_documents import DocumentIndexer
+from dataplane.search.postgres import changed_keys
 from dataplane.tables.purge import TablePurger
 from dataplane.tasks.changes import CommitWatcher
 from dataplane.tasks.leased import LeaseManager
@@ -245,7 +246,9 @@ async def _membership(
 
 def _journal(options: Options, pool: MetadataPool) -> Journal:
     retention = timedelta(seconds=options.journal_retention_seconds)
-    return Journal(pool, retention=retention, max_bytes=options.journal_max_bytes)
+    return Journal(
+        pool, retention=retention, max_bytes=options.journal_max_bytes, rebuilding_readers=[changed_keys.NAME]
+    )
 
 
 @asynccontextmanager

@@ -467,6 +467,11 @@ JOURNAL_HELD_SECONDS = _gauge(
     mode="livemax",
 )
 
+JOURNAL_DROPS_DEFERRED = _counter(
+    "anvil_journal_drops_deferred_total",
+    "Times that the journal was kept beyond its limits, because a job had not read its oldest changes.",
+)
+
 RELATION_CHANGES_HELD_SECONDS = _gauge(
     "anvil_relation_changes_held_seconds",
     "Age of the oldest open write transaction in the global database, looked at every 15 s: watches of relationships "

@@ -191,6 +191,11 @@ groups:
         annotations:
           summary: "A transaction in the regional database has been open for five minutes: notifications, watches and usage wait for it."
           runbook: docs/deploy/postgresql.md#long-transactions
+      - alert: AnvilJournalUnread
+        expr: sum(increase(anvil_journal_drops_deferred_total[3h])) > 1.5
+        annotations:
+          summary: "The journal grows beyond its limits, because usage, notifications or replication have not read it."
+          runbook: docs/operate/troubleshoot.md#the-journal-grows
   - name: anvil-tls
     rules:
       - alert: AnvilCertificateExpires

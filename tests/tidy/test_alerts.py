@@ -46,6 +46,7 @@ FIRING = {
     "AnvilBackupFailed": ['anvil_backup_schedules{state="failed"} 1'],
     "AnvilLeasesLost": ["anvil_leases_lost_total{} 0+9"],
     "AnvilJournalHeld": ["anvil_journal_held_seconds{} 301"],
+    "AnvilJournalUnread": ["anvil_journal_drops_deferred_total{} 0+1"],
     "AnvilScrubFoundDamage": ['anvil_scrub_damaged_shards{store="3"} 1'],
     "AnvilScrubLate": ['anvil_scrub_last_end_timestamp_seconds{store="3"} -5000000'],
     "AnvilShardsLost": ['anvil_sweep_lost_shards{store="3",state="missing"} 1'],

@@ -1,12 +1,12 @@
 """Creates journal partitions in advance and drops those that exceed the retention period or the size limit.
 
-A reader that falls behind by the whole retention period loses the dropped rows.
+Both limits yield to the readers that store a position: a row stays until all of them have passed it.
 """
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from datetime import datetime, timedelta
 from functools import partial
 
@@ -14,8 +14,9 @@ from psycopg import errors as pg
 from psycopg import sql
 
 from dataplane.errors import OperationAborted
+from dataplane.metadata.database.arrays import TextArray
 from dataplane.metadata.database.pool import Connection, MetadataPool
-from dataplane.metadata.database.tables import JOURNAL, JOURNAL_SEQUENCE, statement
+from dataplane.metadata.database.tables import JOURNAL, JOURNAL_CURSOR, JOURNAL_SEQUENCE, statement
 from dataplane.metadata.journal.journal_periods import (
     Partition,
     Period,
@@ -26,7 +27,9 @@ from dataplane.metadata.journal.journal_periods import (
     width_for,
     wrong_width_periods,
 )
+from dataplane.metadata.journal.restored_journal import RECOUNT
 from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
+from dataplane.telemetry import metrics
 
 logger = logging.getLogger("dataplane.metadata.journal.journal")
 
@@ -57,18 +60,41 @@ EXISTS = statement("SELECT to_regclass(%(name)s::text)::text")
 
 LATEST_NUMBER = statement(f"SELECT coalesce(pg_sequence_last_value('{JOURNAL_SEQUENCE}'::regclass), 0)")
 
+_SLOWEST_READER = f"""
+    SELECT * FROM {JOURNAL_CURSOR} WHERE name <> ALL (%(ignored)s::text[]) ORDER BY position_xid, position_id LIMIT 1
+    """
+
+_WAITING_READER = sql.SQL(
+    f"""
+    SELECT name FROM ({_SLOWEST_READER}) reader
+    WHERE (position_xid, position_id) < (SELECT xid, id FROM {{}} ORDER BY xid DESC, id DESC LIMIT 1)
+    """
+)
+
 TRIM_DEFAULT_PARTITION = statement(
     f"""
     DELETE FROM {DEFAULT_PARTITION} WHERE ctid = ANY (ARRAY(
-        SELECT ctid FROM {DEFAULT_PARTITION} WHERE created < %(before)s::timestamptz LIMIT %(limit)s::bigint
+        SELECT ctid FROM {DEFAULT_PARTITION}
+        WHERE created < %(before)s::timestamptz
+            AND ((xid, id) > (SELECT position_xid, position_id FROM ({_SLOWEST_READER}) reader)) IS NOT TRUE
+        LIMIT %(limit)s::bigint
     ))
     """
 )
 
 
 class Journal:
-    def __init__(self, pool: MetadataPool, *, retention: timedelta = RETENTION, max_bytes: int = MAX_BYTES) -> None:
+    def __init__(
+        self,
+        pool: MetadataPool,
+        *,
+        retention: timedelta = RETENTION,
+        max_bytes: int = MAX_BYTES,
+        rebuilding_readers: Sequence[str] = (),
+    ) -> None:
+        """No rows are kept for `rebuilding_readers`, which notice a gap and then start again from the objects."""
         self._pool = pool
+        self._ignored = TextArray([RECOUNT, *rebuilding_readers])
         self._retention = retention
         self._max_bytes = max_bytes
         self._width = width_for(retention)
@@ -95,33 +121,56 @@ class Journal:
         for period in missing_periods(now, self._width, [each.period for each in existing]):
             await self._change(lease, partial(_add, period=period, now=now), period)
         old = expired_periods(now, self._retention, [each.period for each in existing])
-        for period in old:
-            await self._change(lease, partial(_drop, period=period), period)
-        for period in excess_periods(now, self._max_bytes, [each for each in existing if each.period not in old]):
-            logger.warning(
-                "Journal over its size limit: dropping the oldest partition early",
-                extra={"partition": period.name, "max_bytes": self._max_bytes},
-            )
-            await self._change(lease, partial(_drop, period=period), period)
-        before = now - self._retention
-        while await write_under_lease(
-            self._pool, lease, partial(_trim_default_partition, before=before), what="the journal"
-        ):
+        excess = excess_periods(now, self._max_bytes, [each for each in existing if each.period not in old])
+        for period in sorted([*old, *excess]):
+            # Watches assume that the journal is complete from its oldest partition on, so no gap may open.
+            if not await self._change(lease, partial(self._drop_if_read, period=period), period):
+                break
+            if period in excess:
+                logger.warning(
+                    "Journal over its size limit: dropping the oldest partition early",
+                    extra={"partition": period.name, "max_bytes": self._max_bytes},
+                )
+        trim = partial(self._trim_default_partition, before=now - self._retention)
+        while await write_under_lease(self._pool, lease, trim, what="the journal"):
             pass
+
+    async def _drop_if_read(self, connection: Connection, period: Period) -> bool:
+        """Drop a partition unless a reader still needs it, and return whether it is gone."""
+        if not await _lock_if_exists(connection, period):
+            return True
+        name = sql.Identifier(period.name)
+        cursor = await connection.execute(_WAITING_READER.format(name), {"ignored": self._ignored})
+        if waiting := await cursor.fetchone():
+            metrics.JOURNAL_DROPS_DEFERRED.inc()
+            logger.warning(
+                "The journal grows beyond its limits, because a job has not read its oldest changes",
+                extra={"job": waiting[0], "partition": period.name},
+            )
+            return False
+        await connection.execute(sql.SQL("DROP TABLE {}").format(name))
+        return True
+
+    async def _trim_default_partition(self, connection: Connection, before: datetime) -> int:
+        parameters = {"before": before, "limit": 10_000, "ignored": self._ignored}
+        return (await connection.execute(TRIM_DEFAULT_PARTITION, parameters)).rowcount
 
     async def _partitions(self) -> list[Partition]:
         found = [(parse_period(name), size) for name, size in await self._pool.fetch(PARTITIONS, {})]
         return [Partition(period, size) for period, size in found if period is not None]
 
-    async def _change(self, lease: Lease, work: Callable[[Connection], Awaitable[None]], period: Period) -> None:
-        """Apply a partition change, or leave it to the next run if a long transaction blocks it.
+    async def _change(
+        self, lease: Lease, work: Callable[[Connection], Awaitable[bool | None]], period: Period
+    ) -> bool | None:
+        """Apply a partition change and return its result, or leave it to the next run if a transaction blocks it.
 
         The lock timeout is short, because writers queue behind the change.
         """
         try:
-            await write_under_lease(self._pool, lease, work, what="the journal")
+            return await write_under_lease(self._pool, lease, work, what="the journal")
         except OperationAborted:
             logger.warning("Journal partition is in use; retrying", extra={"partition": period.name})
+            return False
 
 
 async def _lock_partitions(connection: Connection) -> None:
@@ -162,23 +211,20 @@ async def _add(connection: Connection, period: Period, now: datetime) -> None:
         await connection.execute(sql.SQL("DROP TABLE {}").format(name))
 
 
-async def _drop(connection: Connection, period: Period) -> None:
-    await _lock_partitions(connection)
-    await connection.execute(sql.SQL("DROP TABLE IF EXISTS {}").format(sql.Identifier(period.name)))
-
-
-async def _drop_if_empty(connection: Connection, period: Period) -> None:
-    """Drop a partition if it is empty. Writers are locked out during the check."""
+async def _lock_if_exists(connection: Connection, period: Period) -> bool:
+    """Return whether a partition exists. If so, all its rows are committed, and writers are locked out."""
     await _lock_partitions(connection)
     cursor = await connection.execute(EXISTS, {"name": period.name})
     if await cursor.fetchone() == (None,):
-        return
+        return False
     await _lock_journal(connection)
+    return True
+
+
+async def _drop_if_empty(connection: Connection, period: Period) -> None:
+    if not await _lock_if_exists(connection, period):
+        return
     name = sql.Identifier(period.name)
     cursor = await connection.execute(sql.SQL("SELECT EXISTS (SELECT FROM {})").format(name))
     if await cursor.fetchone() == (False,):
         await connection.execute(sql.SQL("DROP TABLE {}").format(name))
-
-
-async def _trim_default_partition(connection: Connection, before: datetime) -> int:
-    return (await connection.execute(TRIM_DEFAULT_PARTITION, {"before": before, "limit": 10_000})).rowcount
