@@ -116,7 +116,7 @@ class WriteGuards(WriteConditions):
 
     def __bool__(self) -> bool:
         extra = self.last_in_prefix or self.token or self.fence or self.replica_of or self.imported or self.reservation
-        return self.needs_object or extra is not None or WriteConditions.__bool__(self)
+        return self.needs_object or extra is not None or self.has_preconditions
 
     @property
     def needs_object(self) -> bool:

@@ -161,6 +161,11 @@ class WriteConditions:
     if_match_size: int | None = None
 
     def __bool__(self) -> bool:
+        return self.has_preconditions
+
+    @property
+    def has_preconditions(self) -> bool:
+        """Whether one of S3's conditions on the replaced object is set. The guards of a subclass do not count."""
         return (
             self.if_match is not None
             or self.if_none_match

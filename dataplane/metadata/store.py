@@ -35,7 +35,7 @@ from dataplane.contracts.objects import (
 )
 from dataplane.contracts.pages import ObjectPage, PartPage, UploadPage, UsagePage, VersionPage
 from dataplane.contracts.storage import BlobRecord
-from dataplane.errors import DomainError, InvalidKey, Overloaded
+from dataplane.errors import DomainError, InvalidKey, OperationAborted, Overloaded
 from dataplane.metadata.buckets import bucket_rows
 from dataplane.metadata.database.batcher import DEFAULT_LIMITS, Batcher, BatchLimits
 from dataplane.metadata.database.pool import Connection, MetadataPool
@@ -57,6 +57,7 @@ from dataplane.metadata.versions import (
     put_batch_imported,
     put_batch_versioned,
     removal,
+    removal_batch,
     renaming,
 )
 from dataplane.metadata.versions.batch_items import BatchFallback, identity, weight_bytes
@@ -270,11 +271,33 @@ class MetadataStore:
 
     async def delete(self, bucket: BucketRecord, items: Sequence[DeleteItem]) -> list[DeleteResult | DomainError]:
         """Delete each item independently and return the outcomes in order. Errors of one item are not raised."""
-        outcomes: list[DeleteResult | DomainError] = []
+        outcomes: dict[int, DeleteResult | DomainError] = {}
         for start in range(0, len(items), DELETE_CONCURRENCY):
-            batch = items[start : start + DELETE_CONCURRENCY]
-            outcomes += await asyncio.gather(*(self._delete(bucket, item) for item in batch))
-        return outcomes
+            batch = dict(enumerate(items[start : start + DELETE_CONCURRENCY], start))
+            if len(batch) > 1:
+                outcomes |= await self._delete_versions(bucket, batch)
+            rest = [place for place in batch if place not in outcomes]
+            outcomes |= zip(rest, await asyncio.gather(*(self._delete(bucket, batch[at]) for at in rest)), strict=True)
+        return [outcomes[place] for place in range(len(items))]
+
+    async def _delete_versions(
+        self, bucket: BucketRecord, items: Mapping[int, DeleteItem]
+    ) -> Mapping[int, DeleteResult | DomainError]:
+        """Perform the plain deletes of a versioned bucket together, and return the outcomes of those handled."""
+        is_versioned = bucket.id in self._versioned_buckets or any(item.version_id for item in items.values())
+        plain = {place: item for place, item in items.items() if is_versioned and removal_batch.is_plain(item)}
+        if not plain:
+            return {}
+        try:
+            return await self._transaction(
+                lambda connection: removal_batch.delete_many(connection, bucket, plain),
+                what=f"the bucket {bucket.name!r}",
+                timed_as=metrics.DATABASE_DELETE,
+            )
+        except OperationAborted:
+            return {}  # One busy key must not fail the others.
+        except DomainError as error:
+            return dict.fromkeys(plain, error)
 
     async def _delete(self, bucket: BucketRecord, item: DeleteItem) -> DeleteResult | DomainError:
         if "\0" in item.key or "\0" in (item.version_id or ""):

@@ -172,7 +172,7 @@ class PutService:
 
     async def _check_conditions(self, bucket: BucketRecord, key: str, conditions: WriteConditions) -> None:
         """Fail before a long read if S3's preconditions do not hold. The commit checks them again."""
-        if not WriteConditions.__bool__(conditions):
+        if not conditions.has_preconditions:
             return
         found = await self._metadata.lookup(bucket, key, content=False)
         if found is None or found.delete_marker:

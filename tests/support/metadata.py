@@ -74,6 +74,11 @@ def take_lease(regional_url: str, name: str) -> HeldLease:
 
 
 _BROKEN = {
+    "parts whose offset is not the size of the parts before them": """
+        SELECT version_row_id FROM (
+            SELECT *, sum(size) OVER (PARTITION BY version_row_id ORDER BY number) AS stop FROM version_part
+        ) parts WHERE start + size <> stop
+        """,
     "a key without exactly one current version": """
         SELECT bucket_id, key FROM object_version GROUP BY 1, 2 HAVING count(*) FILTER (WHERE is_current) <> 1
         """,

@@ -55,6 +55,8 @@ HARMLESS = {
     ("metadata.0047_awaited_moves", "object_version"): "adds triggers, which read no existing row",
     ("metadata.0047_awaited_moves", "task"): "only the body of a function uses it",
     ("metadata.0047_awaited_moves", "tier"): "only the body of a function reads it",
+    ("metadata.0049_part_offsets", "upload"): "drops an index that only a cleanup job uses, and that 0050 replaces",
+    ("metadata.0050_lookup_indexes", "any"): "builds indexes, concurrently unless the table is empty",
 }
 """Why a migration may do to a table what `dangers` objects to."""
 

@@ -800,7 +800,8 @@ CREATE TABLE public.version_part (
     etag text NOT NULL,
     checksum_algorithm text,
     checksum_value text,
-    checksum_type text
+    checksum_type text,
+    start bigint
 );
 ALTER TABLE ONLY public.journal ATTACH PARTITION public.journal_rest DEFAULT;
 INSERT INTO public.django_migrations VALUES
@@ -851,12 +852,14 @@ INSERT INTO public.django_migrations VALUES
 	(45, 'metadata', '0045_storage_classes', now()),
 	(46, 'metadata', '0046_snapshot_holds', now()),
 	(47, 'metadata', '0047_awaited_moves', now()),
-	(48, 'metadata', '0048_chunk_bytes', now());
+	(48, 'metadata', '0048_chunk_bytes', now()),
+	(49, 'metadata', '0049_part_offsets', now()),
+	(50, 'metadata', '0050_lookup_indexes', now());
 INSERT INTO public.journal_cursor VALUES
 	('recount', '0', 0, now(), NULL);
 SELECT pg_catalog.setval('public.access_log_id_seq', 1, false);
 SELECT pg_catalog.setval('public.compression_change_id_seq', 1, false);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 48, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 50, true);
 SELECT pg_catalog.setval('public.iceberg_namespace_id_seq', 1, false);
 SELECT pg_catalog.setval('public.iceberg_table_id_seq', 1, false);
 SELECT pg_catalog.setval('public.journal_id_seq', 1, false);
@@ -1005,6 +1008,8 @@ CREATE INDEX index_passage_overflow ON public.index_passage USING gin (overflow)
 CREATE INDEX index_retry_due ON public.index_retry USING btree (due);
 CREATE INDEX journal_cursor_name_cd2dec08_like ON public.journal_cursor USING btree (name text_pattern_ops);
 CREATE INDEX journal_order ON ONLY public.journal USING btree (xid, id);
+CREATE INDEX journal_usage ON ONLY public.journal USING btree (bucket_id, xid, id) WHERE ((bytes_delta <> 0) OR (versions_delta <> 0));
+CREATE INDEX journal_rest_usage ON public.journal_rest USING btree (bucket_id, xid, id) WHERE ((bytes_delta <> 0) OR (versions_delta <> 0));
 CREATE INDEX journal_rest_xid_id_idx ON public.journal_rest USING btree (xid, id);
 CREATE INDEX lease_name_ba5bc277_like ON public.lease USING btree (name text_pattern_ops);
 CREATE INDEX log_line_at_0254dfc6 ON public.log_line USING btree (at);
@@ -1032,11 +1037,13 @@ CREATE INDEX tier_copy_missing ON public.tier_copy USING btree (tier_id) WHERE i
 CREATE INDEX trace_watcher_until_1ba0b1fe ON public.trace_watcher USING btree (until);
 CREATE INDEX traced_created_1ff86de4 ON public.traced USING btree (created);
 CREATE INDEX traced_watcher ON public.traced USING btree (watcher_id, id);
-CREATE INDEX upload_begun ON public.upload USING btree (created, id) WHERE (completed IS NULL);
+CREATE INDEX upload_by_age ON public.upload USING btree (created, id) WHERE ((completed IS NULL) AND (created IS NOT NULL));
 CREATE INDEX upload_completed ON public.upload USING btree (completed) WHERE (NOT (completed IS NULL));
 CREATE UNIQUE INDEX upload_open ON public.upload USING btree (bucket_id, key, upload_id) WHERE (completed IS NULL);
 CREATE INDEX user_lease_expires ON public.user_lease USING btree (expires);
 CREATE INDEX vector_item_metadata ON public.vector_item USING gin (metadata jsonb_path_ops);
+CREATE INDEX version_part_by_start ON public.version_part USING btree (version_row_id, start) WHERE (start IS NOT NULL);
+ALTER INDEX public.journal_usage ATTACH PARTITION public.journal_rest_usage;
 ALTER INDEX public.journal_order ATTACH PARTITION public.journal_rest_xid_id_idx;
 CREATE CONSTRAINT TRIGGER class_blob AFTER DELETE OR UPDATE OF refs, coded_as ON public.blob DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN ((old.storage_class IS NOT NULL)) EXECUTE FUNCTION public.class_track();
 CREATE CONSTRAINT TRIGGER class_insert AFTER INSERT ON public.object_version DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN ((new.storage_class IS NOT NULL)) EXECUTE FUNCTION public.class_track();

@@ -43,7 +43,7 @@ logger = logging.getLogger("dataplane.jobs.cleanup.lifecycle")
 NAME = "lifecycle"
 PAGE_SIZE = 1000
 """The number of versions per page. Without bodies, a page takes a few hundred kilobytes."""
-BATCH_SIZE = 32
+BATCH_SIZE = 250
 """The number of changes per transaction, which locks their keys for a few tens of milliseconds."""
 POLL_SECONDS = 60.0
 PASSES_PER_DAY = 24

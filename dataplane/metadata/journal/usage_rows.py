@@ -71,19 +71,26 @@ READ = statement(
 SINCE = statement(f"SELECT position_created, now() FROM {JOURNAL_CURSOR} WHERE name = 'usage'")
 
 # Current usage is the sum of the roll-up, later journal rows, the parts of open uploads and PersonalDB entries.
+# The journal's conditions match only its index `journal_usage`, so other buckets' changes are never read.
 CURRENT_USAGE = statement(
     f"""
     SELECT coalesce(sum(held.versions), 0)::bigint, coalesce(sum(held.bytes), 0)::bigint FROM (
         SELECT versions, bytes FROM {BUCKET_USAGE} WHERE bucket_id = ANY (%(bucket_ids)s::bigint[])
         UNION ALL
-        SELECT versions_delta, bytes_delta FROM {JOURNAL}
-        WHERE {ANY_TIME} AND bucket_id = ANY (%(bucket_ids)s::bigint[]) AND (xid, id) > (
-            coalesce((SELECT position_xid FROM {JOURNAL_CURSOR} WHERE name = 'usage'), '0'::xid8),
-            coalesce((SELECT position_id FROM {JOURNAL_CURSOR} WHERE name = 'usage'), 0)
-        )
+        SELECT recent.* FROM unnest(%(bucket_ids)s::bigint[]) AS wanted, LATERAL (
+            SELECT sum(versions_delta), sum(bytes_delta) FROM {JOURNAL}
+            WHERE {ANY_TIME} AND (bytes_delta <> 0 OR versions_delta <> 0) AND bucket_id <= wanted
+                AND (bucket_id, xid, id) > (
+                    wanted,
+                    coalesce((SELECT position_xid FROM {JOURNAL_CURSOR} WHERE name = 'usage'), '0'::xid8),
+                    coalesce((SELECT position_id FROM {JOURNAL_CURSOR} WHERE name = 'usage'), 0)
+                )
+        ) recent
         UNION ALL
-        SELECT 0, p.size FROM {UPLOAD} u JOIN {UPLOAD_PART} p ON p.upload_row_id = u.id
-        WHERE u.bucket_id = ANY (%(bucket_ids)s::bigint[]) AND u.completed IS NULL
+        SELECT 0, (SELECT sum(size) FROM {UPLOAD_PART} WHERE upload_row_id = u.id)
+        FROM unnest(%(bucket_ids)s::bigint[]) AS wanted, LATERAL (
+            SELECT id FROM {UPLOAD} WHERE bucket_id = wanted AND completed IS NULL OFFSET 0
+        ) u
         UNION ALL
         SELECT 0, held_bytes FROM {PERSONALDB_GROUP} WHERE bucket_id = ANY (%(bucket_ids)s::bigint[])
     ) held

@@ -91,6 +91,8 @@ class VersionPartRow(ChecksumColumns):
     blob_id = models.UUIDField()
     number = models.SmallIntegerField()
     etag = models.TextField()
+    start = models.BigIntegerField(null=True)
+    """The part's offset in the object. It is NULL in all parts of a version that was written before Anvil 0.4.0."""
 
     class Meta:
         db_table = "version_part"

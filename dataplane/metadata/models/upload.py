@@ -36,7 +36,7 @@ class UploadRow(AttributeColumns):
         ]
         indexes = [
             models.Index(fields=["completed"], condition=~Q(completed=None), name="upload_completed"),
-            models.Index(fields=["created", "id"], condition=Q(completed=None), name="upload_begun"),
+            # A migration creates `upload_by_age`, which orders the open uploads by `created` and `id`.
         ]
 
 

@@ -111,7 +111,7 @@ PARTS = statement(
     SELECT p.version_row_id, {columns(VersionPartRow, *PART_FIELDS, prefix="p.")},
         {columns(BlobRow, *BLOB_FIELDS, prefix="b.")}
     FROM unnest(%(version_row_ids)s::bigint[]) AS v (id)
-    JOIN {VERSION_PART} p ON p.version_row_id = v.id
+    JOIN LATERAL (SELECT * FROM {VERSION_PART} WHERE version_row_id = v.id OFFSET 0) p ON true
     JOIN LATERAL (SELECT * FROM {BLOB} WHERE id = p.blob_id LIMIT 1) b ON true
     ORDER BY p.version_row_id, p.number
     """

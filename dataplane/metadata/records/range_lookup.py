@@ -19,18 +19,34 @@ from dataplane.telemetry.metrics import DATABASE_LOOKUP
 
 _FIRST_PART = 1 + len(VERSION_FIELDS) + len(BLOB_FIELDS)
 
+_OF_VERSION = f"FROM {VERSION_PART} WHERE version_row_id = v.id AND v.part_count > 0"
+_START = "%(start)s::bigint + CASE WHEN %(start)s::bigint < 0 THEN v.size ELSE 0 END"
+_PLACE = "%(place)s::bigint"
+
+# `first` and `beyond` narrow the parts whose sizes are summed. They are empty if the parts have no stored offsets, or
+# if a part is wanted by its place and the numbers have gaps. The sum then covers all parts.
 _PARTS = f"""
     LEFT JOIN LATERAL (
+        (SELECT number, start {_OF_VERSION} AND {_PLACE} IS NULL AND start <= {_START} ORDER BY start DESC LIMIT 1)
+        UNION ALL
+        SELECT * FROM (SELECT number, start {_OF_VERSION} AND number = {_PLACE} LIMIT 1) numbered
+        WHERE start IS NOT NULL AND v.part_count = (SELECT number {_OF_VERSION} ORDER BY number DESC LIMIT 1)
+        LIMIT 1
+    ) first ON true
+    LEFT JOIN LATERAL (
+        (SELECT number {_OF_VERSION} AND start >= %(stop)s::bigint ORDER BY start LIMIT 1)
+        UNION ALL
+        SELECT first.number + 1 WHERE first.number = {_PLACE}
+        LIMIT 1
+    ) beyond ON true
+    LEFT JOIN LATERAL (
         SELECT * FROM (
-            SELECT *, (sum(size) OVER so_far)::bigint AS stop, count(*) OVER so_far AS place
-            FROM {VERSION_PART} WHERE version_row_id = v.id AND v.part_count > 0
+            SELECT *, coalesce(first.start, 0) + (sum(size) OVER so_far)::bigint AS stop,
+                coalesce(first.number - 1, 0) + count(*) OVER so_far AS place
+            {_OF_VERSION} AND number >= coalesce(first.number, 0) AND number < coalesce(beyond.number, 32767)
             WINDOW so_far AS (ORDER BY number ROWS UNBOUNDED PRECEDING)
         ) every
-        WHERE coalesce(
-            place = %(place)s::bigint,
-            stop > %(start)s::bigint + CASE WHEN %(start)s::bigint < 0 THEN v.size ELSE 0 END
-                AND stop - size < coalesce(%(stop)s::bigint, v.size)
-        )
+        WHERE coalesce(place = {_PLACE}, stop > {_START} AND stop - size < coalesce(%(stop)s::bigint, v.size))
     ) p ON true
     LEFT JOIN LATERAL (SELECT * FROM {BLOB} WHERE id = p.blob_id LIMIT 1) pb ON true
     ORDER BY p.number

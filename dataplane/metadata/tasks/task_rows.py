@@ -84,7 +84,9 @@ CLAIM_UP_TO = _claim(
     """
 )
 
-_HELD = "id = %(id)s::bigint AND attempts = %(attempts)s::bigint AND NOT dead"
+_IS_LIVE = "dead IS NOT TRUE"
+"""For lookups by ID. `NOT dead` matches the partial indexes, which a plan for an empty queue would read whole."""
+_HELD = f"id = %(id)s::bigint AND attempts = %(attempts)s::bigint AND {_IS_LIVE}"
 
 COMPLETE = statement(f"DELETE FROM {TASK} WHERE {_HELD} AND changed = %(changed)s::bigint")
 
@@ -113,7 +115,7 @@ FAIL = statement(
 RENEW = statement(
     f"""
     UPDATE {TASK} SET due = now() + make_interval(secs => %(lease_seconds)s::float8)
-    WHERE id = ANY (%(ids)s::bigint[]) AND NOT dead AND holder IS NOT NULL
+    WHERE id = ANY (%(ids)s::bigint[]) AND {_IS_LIVE} AND holder IS NOT NULL
         AND attempts = (%(attempts)s::bigint[])[array_position(%(ids)s::bigint[], id)]
     RETURNING id
     """
@@ -134,7 +136,7 @@ COMPLETE_MANY = statement(
     f"""
     DELETE FROM {TASK} WHERE id = ANY (ARRAY(
         SELECT id FROM {TASK}
-        WHERE id = ANY (%(ids)s::bigint[]) AND NOT dead
+        WHERE id = ANY (%(ids)s::bigint[]) AND {_IS_LIVE}
             AND attempts = (%(attempts)s::bigint[])[array_position(%(ids)s::bigint[], id)]
             AND changed = (%(changed)s::bigint[])[array_position(%(ids)s::bigint[], id)]
         FOR UPDATE SKIP LOCKED
@@ -153,7 +155,7 @@ RELEASE_MANY = statement(
         %(priorities)s::bigint[], %(changed)s::bigint[]
     ) AS item (id, attempts, reason, milliseconds, priority, changed)
     WHERE t.id = ANY (ARRAY(SELECT id FROM {TASK} WHERE id = ANY (%(ids)s::bigint[]) FOR UPDATE SKIP LOCKED))
-        AND t.id = item.id AND t.attempts = item.attempts AND NOT t.dead
+        AND t.id = item.id AND t.attempts = item.attempts AND {_IS_LIVE}
     RETURNING t.id
     """
 )

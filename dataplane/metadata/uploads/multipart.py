@@ -42,6 +42,7 @@ from dataplane.metadata.records.version_ids import new_id
 from dataplane.metadata.tasks.kinds import JournalKind
 from dataplane.metadata.versions.blob_refs import (
     ADD_BLOBS,
+    IS_KEPT,
     RELEASE_BLOBS,
     RELEASE_UPLOAD_PARTS,
     blob_parameters,
@@ -49,6 +50,7 @@ from dataplane.metadata.versions.blob_refs import (
     share_blobs,
 )
 from dataplane.metadata.versions.commit import (
+    PART_START,
     commit_result,
     content_columns,
     plan_version,
@@ -74,6 +76,9 @@ UPLOAD_FIELDS = (
 _CONTENT = ("size", "etag", "checksum_algorithm", "checksum_value", "checksum_type", "blob_id", "created")
 _MOVED = columns(UploadPartRow, "number", *_CONTENT)
 
+IS_OPEN = "num_nulls(completed) = 1"
+"""For lookups by ID. `completed IS NULL` matches a partial index, which a plan for few uploads would read whole."""
+
 CREATE_UPLOAD = statement(
     f"""
     WITH state AS MATERIALIZED (
@@ -94,7 +99,7 @@ FIND_UPLOAD = statement(
     f"""
     SELECT {columns(UploadRow, *UPLOAD_FIELDS)} FROM {UPLOAD}
     WHERE upload_id = %(upload_id)s::text AND bucket_id = %(bucket_id)s::bigint AND key = %(key)s::text
-        AND completed IS NULL
+        AND {IS_OPEN}
     """
 )
 
@@ -125,25 +130,22 @@ PUT_PART = statement(
     """
 )
 
+_OPEN_UPLOAD = f"""
+    SELECT id FROM {UPLOAD} WHERE upload_id = %(upload_id)s::text AND bucket_id = %(bucket_id)s::bigint AND {IS_OPEN}
+    """
+
 LIST_PARTS = statement(
     f"""
     SELECT {columns(UploadPartRow, *PART_FIELDS, prefix="p.")}, {columns(BlobRow, *BLOB_FIELDS, prefix="b.")}
-    FROM {UPLOAD} u
-    JOIN {UPLOAD_PART} p ON p.upload_row_id = u.id
+    FROM {UPLOAD_PART} p
     JOIN LATERAL (SELECT * FROM {BLOB} WHERE id = p.blob_id LIMIT 1) b ON true
-    WHERE u.upload_id = %(upload_id)s::text AND u.bucket_id = %(bucket_id)s::bigint AND u.completed IS NULL
-        AND p.number > %(after)s::bigint
+    WHERE p.upload_row_id = ({_OPEN_UPLOAD}) AND p.number > %(after)s::bigint
     ORDER BY p.number
     LIMIT %(limit)s::bigint
     """
 )
 
-UPLOAD_IS_OPEN = statement(
-    f"""
-    SELECT FROM {UPLOAD}
-    WHERE upload_id = %(upload_id)s::text AND bucket_id = %(bucket_id)s::bigint AND completed IS NULL
-    """
-)
+UPLOAD_IS_OPEN = statement(_OPEN_UPLOAD)
 
 MISSING_PART = statement(
     f"""
@@ -159,9 +161,9 @@ MISSING_PART = statement(
 
 MOVE_PARTS = statement(
     f"""
-    INSERT INTO {VERSION_PART} (version_row_id, {_MOVED})
-    SELECT %(version_row_id)s::bigint, {_MOVED} FROM {UPLOAD_PART}
-    WHERE upload_row_id = %(upload_row_id)s::bigint AND number = ANY (%(kept_numbers)s::bigint[]::smallint[])
+    INSERT INTO {VERSION_PART} (version_row_id, {_MOVED}, start)
+    SELECT %(version_row_id)s::bigint, {_MOVED}, {PART_START} FROM {UPLOAD_PART}
+    WHERE upload_row_id = %(upload_row_id)s::bigint AND {IS_KEPT}
     """
 )
 
@@ -308,7 +310,7 @@ async def complete_upload(
     require_preconditions(locked, conditions)
     await require_unreferenced(connection, locked, new)
     # A lease fence alone sets no condition on the object that is replaced.
-    if WriteConditions.__bool__(conditions) and locked.current is not None and locked.current.created > begun:
+    if conditions.has_preconditions and locked.current is not None and locked.current.created > begun:
         raise ChangedSince(key, "If-Match" if conditions.if_match is not None else "If-None-Match")
     new = with_default_retention(new, locked.default_retention, locked.now, conditions)
     plan = plan_version(locked, JournalKind.COMPLETE_UPLOAD, content_columns(new), conditions)

@@ -14,7 +14,7 @@ from dataplane.metadata.database.arrays import Int8Array
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import BUCKET_STATE, UPLOAD, UPLOAD_PART, statement
 from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
-from dataplane.metadata.uploads.multipart import DROP_UPLOAD, PRUNE_COMPLETED
+from dataplane.metadata.uploads.multipart import DROP_UPLOAD, IS_OPEN, PRUNE_COMPLETED
 from dataplane.metadata.versions.blob_refs import RELEASE_UPLOAD_PARTS
 
 # Unlike the volatile `clock_timestamp()`, `now()` can be used in an index condition.
@@ -37,7 +37,7 @@ UPLOADS_OF_DELETED_BUCKET = statement(
     """
 )
 
-LOCK_OPEN = statement(f"SELECT FROM {UPLOAD} WHERE id = %(upload_row_id)s::bigint AND completed IS NULL FOR UPDATE")
+LOCK_OPEN = statement(f"SELECT FROM {UPLOAD} WHERE id = %(upload_row_id)s::bigint AND {IS_OPEN} FOR UPDATE")
 
 # This runs after the upload's row is locked, so that it sees a part that was being stored.
 RECENT_PART = statement(

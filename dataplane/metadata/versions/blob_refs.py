@@ -36,6 +36,11 @@ BLOB_TYPES = {
     "chunk_bytes": "bigint",
 }
 
+BLOB_IS_VISIBLE = f"(v.blob_id IS NULL OR (SELECT true FROM {BLOB} b WHERE b.id = v.blob_id) IS NOT NULL)"
+"""The SQL condition that the version `v` has no blob that is newer than the statement's snapshot.
+
+With EXISTS, a plan that was made for few blobs would read all of them into a hash table.
+"""
 
 _TIMES = "coalesce(((SELECT times FROM repeated) ->> b.id::text)::bigint, 1)"
 """The SQL for the number of occurrences of blob `b`.
@@ -146,12 +151,15 @@ RELEASE_VERSION_PARTS = statement(
     """
 )
 
+IS_KEPT = "(number IN (SELECT unnest(%(kept_numbers)s::bigint[]))) IS TRUE"
+"""The SQL condition for a listed part. In this form it uses a hash table, whereas ANY or a join can be quadratic."""
+
 RELEASE_UPLOAD_PARTS = statement(
     f"""
     WITH gone AS (
         DELETE FROM {UPLOAD_PART} WHERE upload_row_id = %(upload_row_id)s::bigint RETURNING number, blob_id
     )
-    , unused AS (SELECT blob_id FROM gone WHERE number <> ALL (%(kept_numbers)s::bigint[]::smallint[]))
+    , unused AS (SELECT blob_id FROM gone WHERE NOT {IS_KEPT})
     {release_ctes("unused")}
     SELECT count(*) FROM released
     """

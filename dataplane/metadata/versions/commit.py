@@ -128,11 +128,15 @@ _PART_TYPES = {
     "blob_id": "uuid",
 }
 
+PART_START = "sum(size) OVER (ORDER BY number ROWS UNBOUNDED PRECEDING) - size"
+"""The SQL for a part's offset among the selected parts."""
+
 ADD_PARTS = statement(
     f"""
-    INSERT INTO {VERSION_PART} ({columns(VersionPartRow, "version_row_id", *_PART_TYPES)})
-    SELECT %(version_row_id)s::bigint,
-        {", ".join(f"unnest(%(part_{name})s::{kind}[])" for name, kind in _PART_TYPES.items())}
+    INSERT INTO {VERSION_PART} ({columns(VersionPartRow, "version_row_id", *_PART_TYPES, "start")})
+    SELECT %(version_row_id)s::bigint, *, {PART_START} FROM (
+        SELECT {", ".join(f"unnest(%(part_{name})s::{kind}[]) AS {name}" for name, kind in _PART_TYPES.items())}
+    ) parts
     """
 )
 

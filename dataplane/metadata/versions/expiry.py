@@ -10,6 +10,7 @@ import enum
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from functools import partial
 from typing import Any
 
 from dataplane.contracts.buckets import BucketRecord
@@ -27,11 +28,14 @@ from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
 from dataplane.metadata.tiers.lookups import tier_ids
 from dataplane.metadata.versions.key_lock import LockedRow, lock_key
 from dataplane.metadata.versions.removal import delete_locked
+from dataplane.metadata.versions.removal_batch import delete_many, is_plain
 from dataplane.metadata.versions.updates.row_updates import update_statement
 from dataplane.telemetry.metrics import DATABASE_LIST
 
 MAX_SKIPPED_KEYS = 50_000
 """The most current versions that one statement examines for a candidate."""
+SINGLE_CHANGES = 32
+"""The number of changes per transaction, if each needs statements of its own."""
 
 _SCANNED_FIELDS = (
     "id",
@@ -136,6 +140,10 @@ class LifecycleChange:
     purged_with: ScannedVersion | None = None
     """The current version that made all versions of the key due. It must be unchanged, and is itself deleted last."""
 
+    @property
+    def delete_item(self) -> DeleteItem:
+        return DeleteItem(self.seen.key, self.seen.version_id if self.permanent else None)
+
 
 class LifecycleOutcome(enum.Enum):
     DONE = "done"
@@ -185,10 +193,36 @@ class ExpiryRows:
     async def change(
         self, lease: Lease, bucket: BucketRecord, changes: Sequence[LifecycleChange]
     ) -> list[LifecycleOutcome]:
-        """Apply the changes in one transaction and return one outcome for each, in order.
+        """Apply the changes, the plain expirations first, and return one outcome for each, in order.
 
-        Raises NoSuchBucket, OperationAborted or `LeaseLostError`, in which case nothing was changed.
+        Raises NoSuchBucket, OperationAborted or `LeaseLostError`, in which case some changes may have been applied.
         """
+        outcomes = dict.fromkeys(await self._expire_together(lease, bucket, changes), LifecycleOutcome.DONE)
+        rest = [place for place in range(len(changes)) if place not in outcomes]
+        for start in range(0, len(rest), SINGLE_CHANGES):
+            places = rest[start : start + SINGLE_CHANGES]
+            outcomes |= zip(places, await self._change_each(lease, bucket, [changes[at] for at in places]), strict=True)
+        return [outcomes[place] for place in range(len(changes))]
+
+    async def _expire_together(
+        self, lease: Lease, bucket: BucketRecord, changes: Sequence[LifecycleChange]
+    ) -> Collection[int]:
+        """Return the places of the changes that one batch has applied."""
+        items = {
+            place: item
+            for place, change in enumerate(changes)
+            if not (change.storage_class or change.purged_with) and is_plain(item := change.delete_item)
+        }
+
+        def is_expected(place: int, row: LockedRow | None) -> bool:
+            return row is not None and _is_unchanged(row, changes[place].seen)
+
+        work = partial(delete_many, bucket=bucket, items=items, expired=True, is_expected=is_expected)
+        return await write_under_lease(self._pool, lease, work, what=f"the bucket {bucket.name!r}") if items else ()
+
+    async def _change_each(
+        self, lease: Lease, bucket: BucketRecord, changes: Sequence[LifecycleChange]
+    ) -> list[LifecycleOutcome]:
         tiers = await tier_ids(self._pool) if any(change.storage_class for change in changes) else {}
 
         async def work(connection: Connection) -> list[LifecycleOutcome]:
@@ -222,8 +256,7 @@ async def _change(
         )
         return LifecycleOutcome.DONE
     try:
-        item = DeleteItem(seen.key, seen.version_id if change.permanent else None)
-        await delete_locked(connection, locked, item, expired=True)
+        await delete_locked(connection, locked, change.delete_item, expired=True)
     except ObjectLocked:
         return LifecycleOutcome.LOCKED
     return LifecycleOutcome.DONE

@@ -36,7 +36,7 @@ _FIELDS = (
     "legal_hold",
     "change",
 )
-_COLUMNS = columns(ObjectVersionRow, *_FIELDS)
+LOCKED_COLUMNS = columns(ObjectVersionRow, *_FIELDS)
 _OF_KEY = "bucket_id = %(bucket_id)s::bigint AND key = %(key)s::text"
 
 LOCK_KEY = statement("SELECT pg_advisory_xact_lock(hashtextextended(%(key)s::text, %(bucket_id)s::bigint))")
@@ -53,13 +53,13 @@ LOCK_BUCKET = statement(
 LOCK_ROWS = statement(
     f"""
     WITH current AS (
-        SELECT {_COLUMNS} FROM {OBJECT_VERSION} WHERE {_OF_KEY} AND is_current FOR UPDATE
+        SELECT {LOCKED_COLUMNS} FROM {OBJECT_VERSION} WHERE {_OF_KEY} AND is_current FOR UPDATE
     )
     , past_null AS (
-        SELECT {_COLUMNS} FROM {OBJECT_VERSION} WHERE {_OF_KEY} AND version_id = '' AND {INDEXED_BY_ID} FOR UPDATE
+        SELECT {LOCKED_COLUMNS} FROM {OBJECT_VERSION} WHERE {_OF_KEY} AND version_id = '' AND {INDEXED_BY_ID} FOR UPDATE
     )
     , named AS (
-        SELECT {_COLUMNS} FROM {OBJECT_VERSION}
+        SELECT {LOCKED_COLUMNS} FROM {OBJECT_VERSION}
         WHERE {_OF_KEY} AND version_id = %(version_id)s::text AND version_id <> '' AND {INDEXED_BY_ID}
         FOR UPDATE
     )

@@ -16,7 +16,6 @@ from dataplane.contracts.checksums import ChecksumType
 from dataplane.contracts.objects import CommitResult, NewVersion, WriteKind
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import (
-    BLOB,
     BUCKET_STATE,
     JOURNAL,
     JOURNAL_SEQUENCE,
@@ -41,7 +40,7 @@ from dataplane.metadata.versions.batch_items import (
     item_parameters,
     unnest_items,
 )
-from dataplane.metadata.versions.blob_refs import new_blobs, release_ctes
+from dataplane.metadata.versions.blob_refs import BLOB_IS_VISIBLE, new_blobs, release_ctes
 from dataplane.telemetry.metrics import DATABASE_PUT
 
 
@@ -77,7 +76,7 @@ def _put_statement(*, with_blobs: bool) -> Statement:
                 released_size = v.size,
                 released_blob_id = v.blob_id
             WHERE v.part_count = 0
-                AND (v.blob_id IS NULL OR EXISTS (SELECT FROM {BLOB} b WHERE b.id = v.blob_id))
+                AND {BLOB_IS_VISIBLE}
             RETURNING v.bucket_id, v.key, v.size, v.etag, v.blob_id, v.change, v.released_size, v.released_blob_id,
                 {returned_details(BATCH_ORIGIN)}
         )

@@ -1,7 +1,8 @@
 """Deletes objects and versions, including delete markers, Object Lock checks and promotion of the next version.
 
 Plain deletes (no conditions, and no version id or the null version) in unversioned buckets are batched. Cases that the
-batch statement cannot handle, and all deletes in versioned buckets, use one transaction per key.
+batch statement cannot handle, and deletes in versioned buckets, use one transaction per key, unless
+`removal_batch.py` takes them.
 """
 
 from __future__ import annotations
@@ -12,12 +13,12 @@ from dataclasses import dataclass, field
 from dataplane.contracts.buckets import BucketRecord, Versioning
 from dataplane.contracts.change_origin import ChangeOrigin, current_origin
 from dataplane.contracts.guards import import_of, original_version_id
-from dataplane.contracts.objects import NULL_VERSION, DeleteItem, DeleteResult
+from dataplane.contracts.objects import NULL_VERSION, DeleteItem, DeleteResult, WriteConditions
 from dataplane.contracts.preconditions import require_match
 from dataplane.errors import NoSuchKey, NoSuchVersion
 from dataplane.metadata.database.arrays import Int8Array, TextArray
 from dataplane.metadata.database.pool import Connection, MetadataPool
-from dataplane.metadata.database.tables import BLOB, BUCKET_STATE, JOURNAL, JOURNAL_SEQUENCE, OBJECT_VERSION, statement
+from dataplane.metadata.database.tables import BUCKET_STATE, JOURNAL, JOURNAL_SEQUENCE, OBJECT_VERSION, statement
 from dataplane.metadata.journal.event_details import (
     BATCH_ORIGIN,
     ORIGIN,
@@ -27,8 +28,8 @@ from dataplane.metadata.journal.event_details import (
 from dataplane.metadata.records.version_ids import is_well_formed
 from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus
 from dataplane.metadata.versions.batch_items import BatchFallback
-from dataplane.metadata.versions.blob_refs import release_ctes
-from dataplane.metadata.versions.commit import plan_version, release_content, write_version
+from dataplane.metadata.versions.blob_refs import BLOB_IS_VISIBLE, release_ctes
+from dataplane.metadata.versions.commit import VersionPlan, plan_version, release_content, write_version
 from dataplane.metadata.versions.key_lock import LockedKey, LockedRow, lock_key
 from dataplane.metadata.versions.preconditions.group_payloads import is_payload_key, require_unreferenced
 from dataplane.metadata.versions.preconditions.guards import require_guards
@@ -47,7 +48,7 @@ DELETE_ROWS = statement(
     )
     , found AS MATERIALIZED (
         SELECT i.place, v.id, v.part_count = 0 AND v.legal_hold IS NOT TRUE AND v.retain_until IS NULL
-            AND (v.blob_id IS NULL OR EXISTS (SELECT FROM {BLOB} b WHERE b.id = v.blob_id)) AS simple
+            AND {BLOB_IS_VISIBLE} AS simple
         FROM unnest(%(bucket_id)s::bigint[], %(key)s::text[]) WITH ORDINALITY AS i (bucket_id, key, place)
         JOIN LATERAL (
             SELECT id, part_count, legal_hold, retain_until, blob_id FROM {OBJECT_VERSION} o
@@ -79,10 +80,10 @@ DELETE_ROWS = statement(
     """
 )
 
-REMOVE_VERSION = statement(
+REMOVE_VERSIONS = statement(
     f"""
     WITH gone AS (
-        DELETE FROM {OBJECT_VERSION} WHERE id = %(row_id)s::bigint
+        DELETE FROM {OBJECT_VERSION} WHERE id = ANY (%(row_ids)s::bigint[])
         RETURNING bucket_id, key, version_id, size, etag, nextval('{JOURNAL_SEQUENCE}') AS change
     )
     INSERT INTO {JOURNAL} (id, bucket_id, size, bytes_delta, versions_delta, kind, key, version_id, etag, details)
@@ -93,11 +94,13 @@ REMOVE_VERSION = statement(
 PROMOTE = statement(
     f"""
     UPDATE {OBJECT_VERSION} SET is_current = true
-    WHERE id = (
-        SELECT id FROM {OBJECT_VERSION}
-        WHERE bucket_id = %(bucket_id)s::bigint AND key = %(key)s::text AND NOT is_current
-        ORDER BY id DESC LIMIT 1
-    )
+    WHERE id = ANY (ARRAY(
+        SELECT (
+            SELECT id FROM {OBJECT_VERSION} WHERE bucket_id = %(bucket_id)s::bigint AND key = i.key AND NOT is_current
+            ORDER BY id DESC LIMIT 1
+        )
+        FROM unnest(%(keys)s::text[]) AS i (key)
+    ))
     """
 )
 
@@ -163,9 +166,7 @@ async def delete_locked(
     """
     unversioned = held.versioning is Versioning.UNVERSIONED
     if item.version_id is None and (not unversioned or import_of(item.conditions) is not None):
-        return await _add_delete_marker(
-            connection, held, item, JournalKind.EXPIRED_MARKER if expired else JournalKind.DELETE_MARKER
-        )
+        return await _add_delete_marker(connection, held, item, expired=expired)
     version_id = NULL_VERSION if item.version_id is None else item.version_id
     row = held.version(version_id)
     await require_guards(connection, held, row, item.conditions)
@@ -177,12 +178,12 @@ async def delete_locked(
     held.require_removable(row, bypass_governance=item.bypass_governance)
     if row.is_current:
         await require_unreferenced(connection, held)
-    await _remove(connection, held, row, JournalKind.EXPIRED if expired else JournalKind.DELETE)
+    await remove_rows(connection, held, [row], [held.key] if row.is_current else [], expired=expired)
     return DeleteResult(item.version_id, delete_marker=row.delete_marker)
 
 
 async def _add_delete_marker(
-    connection: Connection, locked: LockedKey, item: DeleteItem, kind: JournalKind
+    connection: Connection, locked: LockedKey, item: DeleteItem, *, expired: bool
 ) -> DeleteResult:
     """Create a delete marker. If versioning is suspended, it replaces the null version."""
     current = locked.current
@@ -193,10 +194,16 @@ async def _add_delete_marker(
             return _nothing_to_delete(item)
         require_match(item.conditions, etag=current.etag, created=current.created, size=current.size)
     await require_unreferenced(connection, locked)
-    replication = ReplicationStatus.EXCLUDED if kind is JournalKind.EXPIRED_MARKER else None
-    placing = plan_version(locked, kind, {"delete_marker": True, "replication": replication}, item.conditions)
+    placing = plan_marker(locked, item.conditions, expired=expired)
     await write_version(connection, locked, placing)
     return DeleteResult(placing.version_id, delete_marker=True, existed=existed)
+
+
+def plan_marker(held: LockedKey, conditions: WriteConditions, *, expired: bool) -> VersionPlan:
+    """Plan a delete marker. Those that lifecycle rules write are never replicated."""
+    kind = JournalKind.EXPIRED_MARKER if expired else JournalKind.DELETE_MARKER
+    replication = ReplicationStatus.EXCLUDED if expired else None
+    return plan_version(held, kind, {"delete_marker": True, "replication": replication}, conditions)
 
 
 def _nothing_to_delete(item: DeleteItem) -> DeleteResult:
@@ -209,8 +216,13 @@ def _nothing_to_delete(item: DeleteItem) -> DeleteResult:
     return DeleteResult(item.version_id, existed=False)
 
 
-async def _remove(connection: Connection, locked: LockedKey, row: LockedRow, kind: JournalKind) -> None:
-    await connection.execute(REMOVE_VERSION, {"row_id": row.id, "journal_kind": kind.value, **origin_parameter()})
-    await release_content(connection, [row])
-    if row.is_current and locked.versioning is not Versioning.UNVERSIONED:
-        await connection.execute(PROMOTE, {"bucket_id": locked.bucket_id, "key": locked.key})
+async def remove_rows(
+    connection: Connection, held: LockedKey, rows: Sequence[LockedRow], uncovered: Sequence[str], *, expired: bool
+) -> None:
+    """Remove locked versions of the bucket of `held`. `uncovered` has the keys that lose their current version."""
+    kind = JournalKind.EXPIRED if expired else JournalKind.DELETE
+    parameters = {"row_ids": Int8Array([row.id for row in rows]), "journal_kind": kind.value, **origin_parameter()}
+    await connection.execute(REMOVE_VERSIONS, parameters)
+    await release_content(connection, rows)
+    if uncovered and held.versioning is not Versioning.UNVERSIONED:
+        await connection.execute(PROMOTE, {"bucket_id": held.bucket_id, "keys": TextArray(uncovered)})

@@ -191,11 +191,19 @@ async def test_one_blob_may_be_several_parts(store: MetadataStore, regional_url:
     assert_consistent(regional_url)
 
 
-async def test_a_range_or_a_place_has_the_parts_that_it_touches(store: MetadataStore, bucket: BucketRecord) -> None:
+@pytest.mark.parametrize("has_offsets", [True, False])
+@pytest.mark.parametrize("step", [1, 2])
+async def test_a_range_or_a_place_has_the_parts_that_it_touches(
+    store: MetadataStore, bucket: BucketRecord, regional_url: str, step: int, has_offsets: bool
+) -> None:
     upload = await store.create_upload(bucket, "k", ATTRIBUTES)
     sizes = (10, 1, 25, 7)
-    parts = [await store.put_part(bucket, upload.upload_id, make_part(2 * n, size)) for n, size in enumerate(sizes, 1)]
+    parts = [
+        await store.put_part(bucket, upload.upload_id, make_part(step * n, size)) for n, size in enumerate(sizes, 1)
+    ]
     await store.complete_upload(bucket, upload.upload_id, make_joined(bucket, "k", tuple(parts)))
+    if not has_offsets:  # Releases before 0.4.0 stored none.
+        rows(regional_url, "UPDATE version_part SET start = NULL RETURNING number")
     whole = await store.lookup(bucket, "k")
     assert whole is not None
     touched: dict[Portion, list[PartRecord]] = {

@@ -225,7 +225,7 @@ async def test_a_look_at_a_quota_opens_the_latest_partitions_only(store: Metadat
     [(since, now)] = await store.pool.read(SINCE, {})
     query = with_time_bounds(CURRENT_USAGE, since, now, until_now=True).decode().replace("%(bucket_ids)s", "'{1}'")
     plan = "\n".join(line for (line,) in rows(regional_url, f"EXPLAIN {query}"))
-    partitions_read = set(re.findall(r"journal_(?:rest|\d{8}\w*?)(?=_xid)", plan))
+    partitions_read = set(re.findall(r" on (journal_(?:rest|[\d_]+)) ", plan))
     assert 1 <= len(partitions_read) <= 4, plan
 
 
