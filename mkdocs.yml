@@ -132,6 +132,7 @@ nav:
   - Design:
       - design/architecture.md
       - design/request-paths.md
+      - design/data-model.md
       - design/durability.md
       - design/cluster.md
       - design/cluster-failover.md

@@ -2,6 +2,8 @@
 
 This path supports conditions, all versioning states, Object Lock, shared blobs and parts. Plain puts are batched by
 `put_batch.py` and its siblings. `multipart.py` moves in the parts of uploads.
+
+Triggers add to every write. docs/design/data-model.md lists them, with the invariants that all paths must keep.
 """
 
 from __future__ import annotations
