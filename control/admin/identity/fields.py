@@ -14,10 +14,11 @@ from unfold.widgets import UnfoldAdminSelect2MultipleWidget, UnfoldAdminSelect2W
 
 from control.admin.base import ConsoleAdmin
 from control.models import App, IamGroup, IamPolicy, IamRole
-from control.services.iam import identity_policies, managed_policies
+from control.services.iam import identity_policies, managed_policies, minio_policies
 from control.services.iam.aws_policies import AWS_POLICIES
 from control.services.iam.entities import PolicyOwner
 from control.services.origin import AuditOrigin
+from dataplane.access.minio_admin import BUILT_IN_POLICIES
 from dataplane.errors import NoSuchResource
 
 _AWS_PREFIX = "aws/"
@@ -38,10 +39,12 @@ def name_choices(rows: QuerySet[Any]) -> Choices:
 
 
 def policy_choices(tenant_id: int) -> Choices:
-    """Return the tenant's managed policies, followed by the AWS managed policies, most of which have no row."""
+    """Return the tenant's managed policies, followed by the built-in ones of AWS and MinIO, which may have no row."""
+    own = name_choices(IamPolicy.objects.filter(tenant_id=tenant_id))
     return [
-        *name_choices(IamPolicy.objects.filter(tenant_id=tenant_id)),
+        *own,
         *((_AWS_PREFIX + name, f"{name} (of AWS)") for name in sorted(AWS_POLICIES)),
+        *((name, f"{name} (of MinIO)") for name in sorted(BUILT_IN_POLICIES.keys() - dict(own).values())),
     ]
 
 
@@ -51,7 +54,9 @@ def policy_value(policy: IamPolicy | None) -> str:
     return str(policy.pk) if policy.tenant_id is not None else _AWS_PREFIX + policy.name
 
 
-def chosen_policy(owner: PolicyOwner, value: str) -> IamPolicy | None:
+def chosen_policy(owner: PolicyOwner, value: str, origin: AuditOrigin) -> IamPolicy | None:
+    if value in BUILT_IN_POLICIES:
+        return minio_policies.get_attachable(owner.tenant, value, origin=origin)
     if value.startswith(_AWS_PREFIX):
         return managed_policies.get_aws_policy(value.removeprefix(_AWS_PREFIX))
     return IamPolicy.objects.filter(tenant_id=owner.tenant_id, pk=value).first() if value else None
@@ -59,7 +64,7 @@ def chosen_policy(owner: PolicyOwner, value: str) -> IamPolicy | None:
 
 def set_attached_policies(owner: PolicyOwner, values: list[str], origin: AuditOrigin) -> None:
     """Attach the selected managed policies to `owner` and detach all others."""
-    wanted = {policy.pk: policy for value in values if (policy := chosen_policy(owner, value)) is not None}
+    wanted = {policy.pk: policy for value in values if (policy := chosen_policy(owner, value, origin)) is not None}
     present = {policy.pk: policy for policy in owner.policies.all()}
     for pk in present.keys() - wanted.keys():
         identity_policies.detach(owner, present[pk], origin=origin)
@@ -69,7 +74,7 @@ def set_attached_policies(owner: PolicyOwner, values: list[str], origin: AuditOr
 
 def update_boundary(owner: App | IamRole, value: str, origin: AuditOrigin) -> None:
     """Set the owner's permissions boundary. An empty value removes it."""
-    boundary = chosen_policy(owner, value)
+    boundary = chosen_policy(owner, value, origin)
     if boundary != owner.boundary:
         identity_policies.set_boundary(owner, boundary, origin=origin)
 

@@ -80,3 +80,15 @@ def test_one_of_many_apps_is_found_by_its_label_and_only_within_the_tenant(clien
         assert listing.context["cl"].result_count == count
     client.force_login(tenant_admin(other.tenant))
     assert client.get("/admin/autocomplete/", search).json()["results"] == []
+
+
+def test_minios_built_in_policies_are_offered_before_their_first_use(client: Client) -> None:
+    app, other = add_apps(range(2))
+    page = f"control/app/{app.pk}/change/"
+    assert "readwrite (of MinIO)" in text_of(client, page)
+    client.post(f"/admin/{page}", {"enabled": "on", "attached": ["readwrite", "readonly"], "bounded": "readonly"})
+    app.refresh_from_db()
+    assert sorted(policy.name for policy in app.policies.all()) == ["readonly", "readwrite"]
+    assert app.boundary == app.tenant.iam_policies.get(name="readonly")
+    assert "readwrite (of MinIO)" not in text_of(client, page)
+    assert not other.tenant.iam_policies.exists()
