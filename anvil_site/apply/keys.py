@@ -48,6 +48,7 @@ def _apply_key(run: Run, app: App, access_key: str, entry: Entry, fields: dict[s
     elif revocations.is_pruned(key):
         if not has_new_secret:
             raise entry.conflict(f"The key {access_key!r} was pruned. Give it a new secret, or add `enabled: true`.")
+        run.require_restrictions(entry)
         credentials.set_enabled(key, enabled=True, origin=run.origin)
         run.note("update", entry, f"the pruned key {access_key} is enabled")
     else:
@@ -74,7 +75,7 @@ def _apply_secret(run: Run, key: Credential, secret: str, entry: Entry) -> bool:
     """Give the key the secret, and return whether it had another one."""
     holder, key_ring = key_holder(key.access_key, str(key.app)), get_deployment().key_ring
     if credentials.has_secret(key, secret, key_ring=key_ring):
-        run.warn(entry, run.secrets.check_present(holder))
+        run.warn(entry, run.secrets.check_present(holder, secret))
         return False
     run.warn(entry, run.secrets.check_new(entry, holder, secret))
     credentials.reset_secret(key, key_ring=key_ring, origin=run.origin, secret_key=secret)

@@ -11,19 +11,21 @@ from typing import Any
 
 from anvil_site.apply import access_entries, revocations
 from anvil_site.apply.transaction import one_line
-from control.models import App, AuditEntry, Bucket, BucketPhase, Credential, IamPolicy, Tenant
+from control.models import App, AuditEntry, Bucket, BucketPhase, Credential, Tenant
 from control.models.iam.links import IamAppPolicy
 from control.relations import bucket_relations
 from control.services.accounts import bucket_access, credentials, grants
 from control.services.accounts.root_key import is_root_key
 from control.services.buckets import bucket_documents, buckets
-from control.services.iam import entities, identity_policies, minio_policies
+from control.services.iam import entities, identity_policies, managed_policies, minio_policies
 from control.services.origin import AuditOrigin
 from control.services.provisioning import DEFAULT_APP, DEFAULT_TENANT
 from dataplane.access.acl import AclGrant, read_acl, write_acl
 from dataplane.access.minio_admin import statements_of
+from dataplane.access.policy.parse import parse_policy
+from dataplane.access.rules import read_public_access
 from dataplane.contracts.buckets import DocumentKind
-from dataplane.errors import Conflict
+from dataplane.errors import Conflict, MalformedPolicy
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +102,7 @@ def _permissions(app: App, path: str, origin: AuditOrigin) -> Iterator[Access]:
         yield access("access", access_entries.summary(row), row.pk, partial(bucket_access.remove, row, origin=origin))
     for link in IamAppPolicy.objects.filter(app=app).select_related("policy").order_by("pk"):
         if _statements(minio_policies.text_of(app.tenant, name := minio_policies.name_of(link.policy)), "Allow"):
-            yield access("policies", name, link.pk, partial(_detach, app, link.policy, origin))
+            yield access("policies", name, link.pk, partial(_detach, app, link, origin))
     for inline in app.inline_policies.all():
         for statement in _statements(inline.text, "Allow"):
             remove = partial(_remove_inline_statement, app, inline.name, statement, origin)
@@ -109,13 +111,17 @@ def _permissions(app: App, path: str, origin: AuditOrigin) -> Iterator[Access]:
         yield Access(path, f"the membership in the IAM group {group.name}")
 
 
-def _detach(app: App, policy: IamPolicy, origin: AuditOrigin) -> None:
-    can_act = app.credentials.filter(enabled=True).exists() or app.console_users.filter(credential=None).exists()
-    if can_act and _statements(minio_policies.text_of(app.tenant, minio_policies.name_of(policy)), "Deny"):
-        raise Conflict(
-            f"The policy {policy.name!r} also has a Deny, so pruning it could give the app more access. List the app "
-            "with the `policies` that it should keep, or with `policies: []`."
-        )
+def _detach(app: App, link: IamAppPolicy, origin: AuditOrigin) -> None:
+    policy = link.policy
+    if _statements(minio_policies.text_of(app.tenant, minio_policies.name_of(policy)), "Deny"):
+        if app.credentials.filter(enabled=True).exists() or app.console_users.filter(credential=None).exists():
+            raise Conflict(
+                f"The policy {policy.name!r} also has a Deny, so pruning it could give the app more access. List the "
+                "app with the `policies` that it should keep, or with `policies: []`."
+            )
+        # Background work such as replication needs no key, and a disabled key can be enabled again.
+        text, name = managed_policies.text_of(policy), f"pruned-{link.pk}-{policy.name[:100]}"
+        identity_policies.put_inline(app, name, _with_statements(text, _statements(text, "Deny")), origin=origin)
     identity_policies.detach(app, policy, origin=origin)
 
 
@@ -139,8 +145,8 @@ def _of_bucket(bucket: Bucket, path: str, origin: AuditOrigin) -> Iterator[Acces
     if bucket.public_read:
         end = partial(buckets.set_public_access, bucket, allowed=False, origin=origin)
         yield access("public_read", "anonymous reads", None, end)
-    for statement in _statements(documents.get(DocumentKind.POLICY, ""), "Allow"):
-        end = partial(change, DocumentKind.POLICY, partial(_without, statement))
+    for statement, without in _bucket_statements(bucket.name, documents):
+        end = partial(change, DocumentKind.POLICY, without)
         yield access("policy", one_line(statement), statement, end)
     for grant in (each for each in read_acl(documents.get(DocumentKind.ACL, ""), owner) if each.grantee != owner):
         end = partial(change, DocumentKind.ACL, partial(without_grant, grant))
@@ -154,6 +160,35 @@ def _of_bucket(bucket: Bucket, path: str, origin: AuditOrigin) -> Iterator[Acces
         yield Access(path, f"{access_entries.summary(row)} for {access_entries.recipient(row)}")
 
 
+def _bucket_statements(
+    bucket: str, documents: dict[str, str]
+) -> list[tuple[dict[str, Any], Callable[[str | None], str | None]]]:
+    """Return the Allow statements of a bucket's policy, each with the function that removes it from the text.
+
+    RestrictPublicBuckets suspends all statements for other tenants while one is public, so the public ones go last.
+    """
+
+    def is_suspended(text: str) -> bool:
+        try:
+            return is_restricted and parse_policy(text, bucket, accountless=True).is_public
+        except MalformedPolicy:
+            return False
+
+    def without(statement: object, text: str | None) -> str | None:
+        rest = _without(statement, text)
+        if text and rest and is_suspended(text) and not is_suspended(rest) and _statements(rest, "Allow"):
+            raise Conflict(
+                "Without its public statement, RestrictPublicBuckets would no longer limit the rest of this policy, "
+                "which could give other tenants access. List the bucket with the `policy` that it should keep."
+            )
+        return rest
+
+    policy, block = documents.get(DocumentKind.POLICY, ""), documents.get(DocumentKind.PUBLIC_ACCESS_BLOCK)
+    is_restricted = block is not None and read_public_access(block).restrict_public_buckets
+    ordered = sorted(_statements(policy, "Allow"), key=lambda each: is_suspended(_with_statements(policy, [each])))
+    return [(each, partial(without, each)) for each in ordered]
+
+
 def _statements(text: str, effect: str) -> list[dict[str, Any]]:
     """Return a policy's distinct statements with this effect."""
     found = (each for each in (statements_of(text) if text else ()) if each.get("Effect") == effect)
@@ -164,4 +199,8 @@ def _without(statement: object, text: str | None) -> str | None:
     """Return a policy without the statement, or None if it has no other."""
     if text is None or not (others := [each for each in statements_of(text) if each != statement]):
         return None
-    return json.dumps(json.loads(text) | {"Statement": others}, ensure_ascii=False, separators=(",", ":"))
+    return _with_statements(text, others)
+
+
+def _with_statements(text: str, statements: list[dict[str, Any]]) -> str:
+    return json.dumps(json.loads(text.strip()) | {"Statement": statements}, ensure_ascii=False, separators=(",", ":"))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import chain
@@ -27,11 +28,10 @@ class AccessReview:
         self._files = AppliedFile.objects.filter(region=self._region)
         self._records = list(self._files.filter(name__in=file_names))
         self._earlier = {each for file in self._records for each in chain(*file.access.values())}
-        self._other_files = {
-            each: file.name
-            for file in self._files.exclude(name__in=file_names)
-            for each in chain(*file.access.values())
-        }
+        self._other_files: dict[str, set[AppliedFile]] = defaultdict(set)
+        for file in AppliedFile.objects.exclude(region=self._region, name__in=file_names):  # Regions share their apps.
+            for each in chain(*file.access.values()):
+                self._other_files[each].add(file)
         self._earlier_tenants = Q(pk__in=[tenant_id for file in self._records for tenant_id in file.access])
         self._ended = set(self._earlier)
         for tenant in Tenant.objects.filter(self._earlier_tenants):
@@ -58,7 +58,9 @@ class AccessReview:
                     entry, f"The file restores access that was ended since its last run: {access.detail}. {advice}"
                 )
             return access.identifier, access.wording
-        other_file = self._other_files.get(access.identifier)
+        # A file that has dropped the access without pruning it keeps only the identifier.
+        givers = self._other_files[access.identifier] & self._other_files[access.wording]
+        other_file = min((file.name for file in givers), default=None)
         if access.identifier not in self._earlier or (run.prunes and other_file):
             action, source = ("elsewhere", f" (given by {other_file})") if other_file else ("unlisted", "")
             self._report(action, access, source)

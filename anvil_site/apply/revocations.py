@@ -63,8 +63,15 @@ class SecretGuard:
         other = revocations.first()
         return f"The same secret was revoked for {_label(other.subject)}. Choose a new one." if other else ""
 
-    def check_present(self, holder: SecretHolder) -> str:
+    def check_present(self, holder: SecretHolder, secret: str) -> str:
         """Return a warning or "" for a holder that already has the file's secret."""
+        if holder.subject in self._recorded and (
+            own := revoked_secrets.find(secret).filter(subject=holder.subject).first()
+        ):
+            return (
+                f"This secret was revoked for {_label(holder.subject)}{_occasion(own.audit_entry_id)}, but has been "
+                "set again, possibly by a node of an earlier version. Change the secret."
+            )
         if (unknown := self._unknown.get(holder.subject)) is None:
             return ""
         if not unknown.is_set_by_file:
@@ -80,6 +87,11 @@ class SecretGuard:
         """Remember the refused secrets, even after a failed run, so that the next run accepts different ones."""
         for holder, (entry_ids, secret) in self._presumed.items():
             revoked_secrets.attribute(holder, entry_ids, secret)
+
+    @cached_property
+    def _recorded(self) -> set[str]:
+        """The subjects that have a fingerprint. The secrets of the others need not be hashed."""
+        return set(RevokedSecret.objects.exclude(fingerprint="").values_list("subject", flat=True).distinct())
 
     @cached_property
     def _unknown(self) -> dict[str, _UnknownRevocations]:

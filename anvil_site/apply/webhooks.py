@@ -56,7 +56,7 @@ def _apply_destination(
 def _apply_secret(run: Run, webhook: Webhook, entry: Entry, secret: str, action: str) -> None:
     holder, key_ring = webhook_holder(str(webhook)), get_deployment().key_ring
     if secret == webhooks.decrypt_secret(webhook, key_ring=key_ring):
-        run.warn(entry, run.secrets.check_present(holder))
+        run.warn(entry, run.secrets.check_present(holder, secret))
         return
     run.warn(entry, run.secrets.check_new(entry, holder, secret))
     webhooks.reset_secret(webhook, key_ring=key_ring, origin=run.origin, secret=secret)

@@ -110,7 +110,7 @@ def reset_secret(
         row.save(update_fields=["key_id", "service_key_id", "sealed_secret", "rotated_at"])
         row.refresh_from_db(fields=["rotated_at"])
         entry = _record(origin, "credential.reset_secret", row, before=_snapshot(replaced), after=_snapshot(row))
-        record_revocation(replaced, entry)
+        record_revocation(replaced, entry, successor=secret_key)
         publish_invalidation(InvalidationKind.CREDENTIAL, row.access_key)
     return IssuedCredential(row, row.access_key, secret_key)
 
@@ -150,11 +150,13 @@ def delete(credential: Credential, *, origin: AuditOrigin) -> None:
         row.delete()
 
 
-def record_revocation(credential: Credential, entry: AuditEntry) -> None:
+def record_revocation(credential: Credential, entry: AuditEntry, *, successor: str = "") -> None:
     """Remember the secret that the audit entry revokes, so that no configuration file sets it again."""
     if (deployment := get_deployment_or_none()) is not None:
         holder = revoked_secrets.key_holder(credential.access_key, str(credential.app))
-        revoked_secrets.record(holder, entry, lambda: decrypt_secret(credential, key_ring=deployment.key_ring))
+        revoked_secrets.record(
+            holder, entry, lambda: decrypt_secret(credential, key_ring=deployment.key_ring), successor=successor
+        )
 
 
 def decrypt_secret(credential: Credential, *, key_ring: KeyRing) -> str:

@@ -37,13 +37,16 @@ def webhook_holder(label: str) -> SecretHolder:
     return SecretHolder(f"webhook:{label}", label)
 
 
-def record(holder: SecretHolder, entry: AuditEntry, decrypt: Callable[[], str]) -> None:
-    """Remember the secret that an audit entry revokes. One that cannot be decrypted must still be revocable."""
+def record(holder: SecretHolder, entry: AuditEntry, decrypt: Callable[[], str], *, successor: str = "") -> None:
+    """Remember the secret that an audit entry revokes. One that cannot be decrypted must still be revocable.
+
+    A secret that equals its `successor`, as after a repeated `mc admin user add`, is not revoked.
+    """
     try:
         secret = decrypt()
     except (EncryptionKeyMissing, DecryptionError):
         return
-    attribute(holder, [entry.pk], secret)
+    attribute(holder, [entry.pk], None if secret == successor else secret)
 
 
 def attribute(holder: SecretHolder, entry_ids: Iterable[int], secret: str | None) -> None:

@@ -15,7 +15,7 @@ from control.models import AuditEntry, Tenant
 from control.models.tenant import DEFAULT_BUCKET_LIMIT
 from control.naming import validate_name
 from control.services import audit
-from control.services.accounts import limits
+from control.services.accounts import limits, webhooks
 from control.services.accounts.limits import LimitChanges
 from control.services.constraints import violated_constraint
 from control.services.invalidations import InvalidationKind, publish_invalidation
@@ -143,6 +143,8 @@ def delete(tenant: Tenant, *, origin: AuditOrigin) -> None:
             raise InUse("tenant", row.name, f"the console users {admins}")
         before = audit.snapshot(row, *_AUDITED)
         tenant_id = row.pk
+        for webhook in row.webhooks.all():  # A cascade would not record that their secrets are revoked.
+            webhooks.delete(webhook, origin=origin)
         row.delete()
         audit.record(origin, "tenant.delete", tenant.name, tenant=tenant.name, before=before)
         publish_invalidation(InvalidationKind.TENANT, tenant_id)

@@ -494,3 +494,59 @@ def test_the_handlers_of_settings_declare_the_narrow_call_that_a_run_provides() 
     names = {name for each in SETTINGS.values() for name in (f"Get{each.subject}", f"Put{each.subject}", each.removal)}
     handlers = load_handlers([row for row in OPERATIONS if row.name in names])
     assert {handler.__annotations__["call"] for handler in handlers.values()} == {"SettingsCall"}
+
+
+@pytest.mark.long
+def test_pruning_keeps_the_deny_of_an_app_whose_key_is_disabled(operator: Operator) -> None:
+    deny = {"Effect": "Deny", "Action": "s3:CreateBucket", "Resource": "*"}
+    mixed, app = {"mixed": policy(deny, deny | {"Effect": "Allow"})}, app_with("idle", enabled=False)
+    operator.apply(file_of("idle", "idle", policies=mixed, apps={"app": app | {"policies": ["mixed"]}}))
+    operator.apply(file_of("idle", "idle", apps={"app": app}), "--prune")
+    operator.apply(file_of("idle", "idle", apps={"app": app_with("idle", enabled=True)}))
+    assert refusal(operator.s3("idle").create_bucket, Bucket="idle") == (403, "AccessDenied")
+
+
+@pytest.mark.long
+def test_pruning_activates_no_statement_that_a_public_access_block_suspends(operator: Operator) -> None:
+    public = allow_everyone("fenced/*")
+    foreign: dict[str, Any] = public | {"Principal": {"AWS": "arn:aws:iam::default:root"}}
+    bucket = {"policy": policy(public), "public_access_block": {"RestrictPublicBuckets": True}}
+    apps, s3 = {"app": app_with("fenced")}, operator.s3("fenced")
+    operator.apply(file_of("fenced", "fenced", apps=apps, buckets={"fenced": bucket}))
+    s3.put_object(Bucket="fenced", Key="a", Body=b"a")
+    s3.put_bucket_policy(Bucket="fenced", Policy=policy(public, foreign))
+    done = operator.run("apply", "-", "--prune", text=file_of("fenced", "fenced", apps=apps))
+    outsider = operator.s3(operator.node.access_key, operator.node.secret_key)
+    assert status_of(outsider.head_object, Bucket="fenced", Key="a") == 403
+    assert done.returncode == 1 and "RestrictPublicBuckets" in done.stderr
+    operator.apply(file_of("fenced", "fenced", apps=apps, buckets={"fenced": {"policy": policy(public, foreign)}}))
+    assert len(operator.apply(file_of("fenced", "fenced", apps=apps), "--prune")) == 2
+
+
+@pytest.mark.long
+def test_pruning_spares_only_what_a_file_of_any_region_still_gives(operator: Operator) -> None:
+    kept, dropped = ({name: {"grants": EVERYTHING}} for name in ("kept", "dropped"))
+    for name, apps in (("near", kept | dropped), ("far", kept), ("former", dropped), ("former", {})):
+        operator.apply(file_of("trio", name, apps=apps))
+    move = "from control.models import AppliedFile as F; F.objects.filter(name='far').update(region='far')"
+    operator.node.manage("shell", "-c", move)
+    assert operator.apply(file_of("trio", "near"), "--prune") == [("remove", "trio.apps.dropped.grants", "* on *")]
+
+
+@pytest.mark.long
+def test_a_revoked_secret_that_has_returned_is_reported(operator: Operator) -> None:
+    text = file_of("back", apps={name: app_with(name) for name in ("returned", "repeated")})
+    operator.apply(text)
+    operator.admin("apps reset-secret --tenant-name back --app-name returned")
+    for name in ("returned", "repeated"):
+        operator.admin(f"apps reset-secret --tenant-name back --app-name {name} --secret-key-file web.secret")
+    warnings = operator.run("apply", "-", text=text).stderr
+    assert "was revoked for the key 'returned'" in warnings and "repeated" not in warnings
+
+
+@pytest.mark.long
+def test_deleting_a_tenant_revokes_the_secrets_of_its_webhooks(operator: Operator) -> None:
+    text = file_of("left", webhooks={"hook": {"url": operator.receiver.url, "secret": {"env": "UPLOADS_SECRET"}}})
+    operator.apply(text)
+    operator.admin("tenants delete left")
+    assert "was revoked for the webhook 'left/hook'" in operator.run("apply", "-", text=text).stderr
