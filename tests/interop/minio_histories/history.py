@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import re
 import subprocess
 from collections import Counter
 from collections.abc import Iterator
@@ -16,7 +17,14 @@ from tests.interop.minio_histories.deployment import MinioDeployment
 from tests.interop.minio_histories.expectations import Expectations, require_equal, without_headers
 from tests.interop.minio_histories.identity_steps import IdentitySteps
 from tests.interop.minio_histories.object_steps import ObjectSteps
-from tests.interop.minio_histories.observation import UNREADABLE, StoreState, observe, read_volume
+from tests.interop.minio_histories.observation import (
+    UNREADABLE,
+    ObjectName,
+    ServedVersion,
+    StoreState,
+    observe,
+    read_volume,
+)
 from tests.support.minio_style_server import Server
 from tests.support.node_process import PRESENT, READY_SECONDS
 from tests.support.programs.minio_access import admin_session
@@ -25,6 +33,7 @@ from tests.support.s3_node import App
 
 _VARIABLES = ONLY_MINIO | ROOT_KEY | KMS_KEY
 _MINIO_STEPS, _IDENTITY_STEPS, _ANVIL_STEPS = 40, 6, 14
+_NEW_MULTIPART_ETAG = re.compile(r"its ETag is (\w+-\d+) instead of (\w+-\d+)")
 
 
 class MoveHistory:
@@ -36,6 +45,8 @@ class MoveHistory:
         self._minio = MinioDeployment(directory, self._chance)
         self._identities = IdentitySteps(self._chance)
         self._expected = Expectations(self._identities.is_revoked)
+        self._new_etags: set[tuple[str, str]] = set()
+        self._etags_of_minio: dict[object, str] = {}
         self.counts: Counter[str] = Counter()
         self._log("plan", f"{self._minio.volume.drives}, {self._trips} trips, in place: {self._is_in_place}")
 
@@ -107,7 +118,22 @@ class MoveHistory:
             yield server
 
     def _observe(self, server: Server) -> StoreState:
-        return observe(_root_of(server), self._identities.credentials)
+        """Observe Anvil. A decommission gives encrypted uploads ETags that an import cannot keep, and must report."""
+        state = observe(_root_of(server), self._identities.credentials)
+        steps = (self._directory / "steps.log").read_text()
+        if "decommission the first pool" in steps:
+            self._new_etags.update(_NEW_MULTIPART_ETAG.findall(steps + (server.directory / "log").read_text()))
+            for name, versions in state.objects.items():
+                state.objects[name] = tuple(self._with_etag_of_minio(name, each) for each in versions)
+        return state
+
+    def _with_etag_of_minio(self, name: ObjectName, version: ServedVersion) -> ServedVersion:
+        identity = (name, version.write)
+        for original in self._expected.minio.objects.get(name, ()):
+            if original.id == version.id and (version.etag, original.etag) in self._new_etags:
+                self._etags_of_minio[identity] = original.etag
+        etag = self._etags_of_minio.get(identity, version.etag)
+        return version._replace(etag=etag, headers=version.headers.replace(version.etag, etag))
 
     def _command(self, server: Server, *words: str, must_succeed: bool) -> bool:
         """Run `anvil import` on the volume, and return whether it has succeeded."""
