@@ -36,7 +36,7 @@ def read_imports(admin: MinioAdminClient) -> TargetImports:
         reason = error.code if isinstance(error, S3ResponseError) else "invalid response"
         raise RecordUnavailable(
             f"the target keeps no record of imports ({reason}): it is not Anvil, runs an earlier release, or its key "
-            "lacks admin:AttachUserOrGroupPolicy"
+            "lacks admin:AttachUserOrGroupPolicy or is limited by a policy or expiry of its own"
         ) from error
 
 

@@ -124,12 +124,19 @@ def test_the_listed_rights_are_sufficient(s3_node: S3Node, entities: Entities, p
 
 def test_a_limited_key_or_session_cannot_change_identities(entities: Entities, limited_admins: list[App]) -> None:
     changes = [path for path, route in BY_PATH.items() if route.method != "GET" and path != "set-bucket-quota"]
-    changes = [path for path in changes if not path.startswith("anvil/")]
     for caller in limited_admins:
         assert entities.request(caller, "user-info")[0] == 200
         assert {path: entities.request(caller, path)[0] for path in changes} == dict.fromkeys(changes, 403)
         assert refusal(caller.client("iam").create_access_key) == (403, "AccessDenied")
         assert refusal(session_of, app=caller, statement=allow("s3:*")) == (403, "AccessDenied")
+
+
+def test_import_records_need_the_power_to_attach_policies(entities: Entities, limited_admins: list[App]) -> None:
+    denied = add_user(entities.root, allow("admin:*"), allow("iam:Attach*", Effect="Deny"))
+    paths = ["set-user-or-group-policy", *(path for path in BY_PATH if path.startswith("anvil/"))]
+    for caller in (denied, *limited_admins):
+        assert {path: entities.request(caller, path)[0] for path in paths} == dict.fromkeys(paths, 403)
+    assert entities.request(add_user(entities.root, allow("admin:*")), "anvil/import-entries")[0] == 200
 
 
 def test_iam_resources_and_denials_apply(s3_node: S3Node, entities: Entities) -> None:

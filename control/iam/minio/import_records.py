@@ -8,22 +8,23 @@ from control.iam.minio.call import AdminCall
 from control.iam.minio.fields import bad_body
 from control.models.import_record import NAME_LIMIT_CHARACTERS, SOURCE_LIMIT_CHARACTERS
 from control.services import import_records
+from dataplane.access.sessions import require_unlimited
 
 
 def list_imports(call: AdminCall) -> dict[str, Any]:
-    call.require()
+    _authorize(call)
     problems = {record.source: import_records.problem(record) for record in import_records.records_of(call.tenant)}
     return {"tenantCreated": call.tenant.created_at, "problems": problems}
 
 
 def read_entries(call: AdminCall) -> list[tuple[str, str]]:
-    call.require()
+    _authorize(call)
     journal, after = (_checked(name, call.parameter(name)) for name in ("journal", "after"))
     return import_records.read_entries(call.tenant, _source(call), journal, after)
 
 
 def write_entries(call: AdminCall) -> None:
-    call.require()
+    _authorize(call)
     entries = {
         _checked("key", key): _checked("value", value, len(call.body))
         for key, value in (call.fields.document("entries") or {}).items()
@@ -32,7 +33,7 @@ def write_entries(call: AdminCall) -> None:
 
 
 def set_state(call: AdminCall) -> dict[str, str]:
-    call.require()
+    _authorize(call)
     gaps, digest = call.fields.number("gaps"), _checked("digest", call.fields.text("digest"))
     if not 0 <= gaps < 1 << 63:
         raise bad_body(f"The field gaps is {gaps}. It must be a count.")
@@ -42,8 +43,18 @@ def set_state(call: AdminCall) -> dict[str, str]:
 
 
 def accept(call: AdminCall) -> None:
-    call.require()
+    _authorize(call)
     import_records.accept(call.tenant, _source(call), origin=call.origin)
+
+
+def _authorize(call: AdminCall) -> None:
+    """Admit only a caller who can attach policies, and so gains nothing from the record.
+
+    The record names objects of all buckets, and decides which deleted keys and objects a later import brings back.
+    """
+    require_unlimited(call.principal)
+    call.require()
+    call.require("AttachUserPolicy")  # A Deny of the IAM action overrides the MinIO action.
 
 
 def _source(call: AdminCall) -> str:

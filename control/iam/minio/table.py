@@ -170,7 +170,6 @@ _ROUTES: Final = (
     AdminRoute("DELETE", "tier/NAME", tiers.remove_tier, (AdminAction.SET_TIER,), (), status=204),
     AdminRoute("GET", "info", usage.server_info, (AdminAction.SERVER_INFO,), ("GetAccountSummary",)),
     AdminRoute("GET", "datausageinfo", usage.data_usage_info, (AdminAction.DATA_USAGE_INFO,), ("GetAccountSummary",)),
-    # An import's record names objects of all buckets. A caller who may attach policies can already gain access to them.
     *(
         AdminRoute(method, f"anvil/{path}", handler, (AdminAction.ATTACH_POLICY,), (), affects_caches=False)
         for method, path, handler in (
