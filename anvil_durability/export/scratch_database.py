@@ -37,7 +37,8 @@ _SETTINGS: Final = {
 _NEEDED_TABLES: Final = frozenset(
     {
         "control_bucket", "control_encryptionkey", "control_encryptionkeyversion", "control_region", "control_store",
-        "control_tenant", "blob", "bucket_state", "object_version", "pack", "tier", "version_part",
+        "control_importrecord", "control_tenant",
+        "blob", "bucket_state", "object_version", "pack", "tier", "version_part",
     }
 )  # fmt: skip
 

@@ -34,6 +34,7 @@ from anvil_site.node.drives.storage_lock import StorageLock, is_claimed
 from anvil_site.node.start.minio_directories import import_problem
 from anvil_site.node.state.recorded_options import SERVER_KEY, read_recorded_options
 from anvil_site.server_registry import parse_paths
+from control.services import import_records
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.shards.store.identity import IDENTITY_FILE
@@ -66,7 +67,15 @@ def export(
             else _backup(sources[0], backup_time, target.scratch, output)
         )
         with opened as (source, options):
+            _report_imports([store.path for store in stores], request, output)
             Exporter(source, target, request, output).run(KeyRing(*options.secret_keys), options.vault)
+
+
+def _report_imports(stores: Sequence[Path], request: ExportRequest, output: CommandOutput) -> None:
+    """Fail the export if the drives or the opened database show an incomplete import."""
+    problems = [import_problem(stores) if stores else None, *import_records.problems_of_buckets(request.buckets)]
+    for problem in dict.fromkeys(filter(None, problems)):
+        output.left_out(f"Objects that only MinIO's files hold are not exported. {problem}", is_fault=True)
 
 
 def _target_folder(folder: str, sources: Sequence[Path]) -> Path:
@@ -114,8 +123,6 @@ def _drives(
     lock = StorageLock(paths)
     try:
         nodes = survey_nodes(paths)
-        if problem := import_problem(paths):
-            output.left_out(f"Objects that only MinIO's files hold are not exported. {problem}", is_fault=True)
         options = _options_of(nodes)
         select_binaries(options.embedded_database_binaries)
         with open_drives(stores, nodes, options, scratch, output.left_out) as source:

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Final
 
 from django.db import connection, transaction
 from django.db.models import F, Q, QuerySet, Sum
 
-from control.models import ImportRecord, Tenant
+from control.models import Bucket, ImportRecord, Tenant
 from control.services import audit
 from control.services.origin import AuditOrigin
 from dataplane.errors import NoSuchResource, QuotaExceeded
@@ -104,9 +104,20 @@ def problem(record: ImportRecord) -> str:
 
 
 def notices() -> list[str]:
+    return [problem(record) for record in _incomplete()[:_MAX_NOTICES]]
+
+
+def problems_of_buckets(names: Collection[str]) -> list[str]:
+    """Describe the incomplete imports into the tenants that own these buckets, or into all tenants if none is named."""
+    if ImportRecord._meta.db_table not in connection.introspection.table_names():
+        return []  # An export does not migrate an external database of release 0.3.0.
+    owners = Q(tenant__in=Bucket.objects.filter(name__in=names).values("tenant")) if names else Q()
+    return [problem(record) for record in _incomplete().filter(owners)]
+
+
+def _incomplete() -> QuerySet[ImportRecord]:
     incomplete = Q(is_finished=False) | (Q(gaps__gt=0) & ~Q(gaps_digest=F("accepted_digest")))
-    records = ImportRecord.objects.filter(incomplete).select_related("tenant").order_by("pk")
-    return [problem(record) for record in records[:_MAX_NOTICES]]
+    return ImportRecord.objects.filter(incomplete).select_related("tenant").order_by("pk")
 
 
 def _locked(tenant: Tenant, source: str) -> ImportRecord:

@@ -16,6 +16,7 @@ from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABA
 from anvil_durability.maintenance.scratch import copy_database
 from anvil_durability.storage_layout import StorageLayout
 from tests.support.crashes.drive_node import drive_node, flip_byte
+from tests.support.minio_admin import admin
 from tests.support.node_process import PRESENT, READY_SECONDS, node_environment
 from tests.support.packs import wait_until_packed
 from tests.support.programs.minio_volumes import file_states
@@ -169,6 +170,23 @@ def test_an_unfinished_import_fails_the_export(stopped: Stopped, tmp_path: Path)
     result = export(*volumes, tmp_path / "out", "--bucket=local", status=1)
     assert "IMPORT_MINIO" in result.stderr
     assert files_in(tmp_path / "out" / "local") == BODIES
+
+
+@pytest.mark.long
+def test_a_partial_import_fails_the_export_unless_it_was_accepted(tmp_path: Path) -> None:
+    with drive_node(tmp_path, 1, KEY) as node:
+        node.start()
+        node.app.s3().create_bucket(Bucket="arrived")
+        node.app.s3().put_object(Bucket="arrived", Key="file", Body=b"content")
+        for source in ("first-minio", "second-minio"):
+            admin(node.app, "anvil/set-import-state", {"finished": True, "gaps": 2, "digest": "a"}, source=source)
+        admin(node.app, "anvil/accept-import", source="second-minio")
+        node.command("backup", "create", str(tmp_path / "backups"))
+        node.stop()
+        for number, arguments in enumerate(([tmp_path / "backups"], ["--bucket=arrived", *node.paths])):
+            errors = export(*arguments, tmp_path / f"out{number}", status=1).stderr
+            assert "first-minio" in errors and "second-minio" not in errors
+            assert files_in(tmp_path / f"out{number}") == {"arrived/file": b"content"}
 
 
 @pytest.mark.long
