@@ -8,17 +8,17 @@ from typing import Final
 
 from anvil.s3.client import ObjectPath
 from anvil.s3.errors import CommandFailed
-from anvil_cli.minio_import.entities import ENABLED, FINGERPRINT, differing
-from anvil_cli.minio_import.journal import MigrationJournal, open_migration_journal
+from anvil_cli.minio_import.entities import ENABLED, EXPIRATION, FINGERPRINT, EntityName, SourceEntity, differing
+from anvil_cli.minio_import.journal import EntityRecord, MigrationJournal, open_migration_journal
 from anvil_cli.minio_import.migration import configuration_digest
 from anvil_cli.minio_import.removal import VolumeRemoval
 from anvil_cli.minio_import.source import VolumeIdentities
+from anvil_cli.minio_import.target import IdentityTarget
 from anvil_cli.minio_import.volume_files import files_of_key, without_stores
 from anvil_cli.minio_volume.source import MinioVolume
 from anvil_cli.s3_import.journal import ImportJournal
 from anvil_cli.s3_import.journal_set import JournalSet
 from anvil_cli.s3_import.listing import ImportListingEntry, list_versions, source_versions
-from anvil_cli.s3_import.minio_admin import MinioAdminClient
 from anvil_cli.s3_import.report import ImportOutcome, ImportReport
 from anvil_cli.s3_import.stores import S3Store
 from anvil_cli.s3_import.version_reader import content_digest
@@ -50,7 +50,7 @@ def compare_volume(
     with open_migration_journal(journals) as migration:
         report = ImportReport(output, "identities and settings")
         with report.attempt("identities"):
-            _compare_identities(volume, target, migration, report)
+            _compare_identities(volume, IdentityTarget(target), migration, report)
         _compare_settings(volume, buckets, migration, report)
         report.summarize(label="part", is_comparison=True)
         result.lacks_settings = any(map(report.has, _LOSSES))
@@ -69,18 +69,36 @@ def compare_volume(
     return result
 
 
-def _compare_identities(volume: MinioVolume, target: S3Store, journal: MigrationJournal, report: ImportReport) -> None:
-    for name, entity in VolumeIdentities(volume).read(MinioAdminClient(target).credential).entities.items():
+def _compare_identities(
+    volume: MinioVolume, target: IdentityTarget, journal: MigrationJournal, report: ImportReport
+) -> None:
+    entities = VolumeIdentities(volume).read(target.admin.credential).entities
+    for name, entity in entities.items():
         record = journal.records.get(name)
-        if entity.is_expired or (record is None and journal.was_deleted(name, entity.fields)):
-            report.count(ImportOutcome.THERE)
-        elif record is None:
+        if record is None and not (entity.is_expired or journal.was_deleted(name, entity.fields)):
             report.add(ImportOutcome.LEFT_OUT, name, "it was never imported")
-        # A fingerprint depends on the key that runs the command, and a status that both sides changed is not recorded.
-        elif differing(record.imported, entity.fields) - {FINGERPRINT, ENABLED}:
-            report.add(ImportOutcome.LEFT_OUT, name, "it was never imported in this state")
+        elif record is not None and (missing := _missing_changes(name, entity, record, target)):
+            detail = f"it was never imported in this state, which may differ in: {', '.join(sorted(missing))}"
+            report.add(ImportOutcome.LEFT_OUT, name, detail)
         else:
             report.count(ImportOutcome.THERE)
+    for name in sorted(journal.records.keys() - entities.keys()):
+        present = target.read(name) if name.has_key else None
+        if present and present.id == journal.records[name].id and present.fields[ENABLED]:
+            report.add(ImportOutcome.LEFT_OUT, name, "it was deleted at MinIO, but still works at the target")
+
+
+def _missing_changes(name: EntityName, entity: SourceEntity, record: EntityRecord, target: IdentityTarget) -> set[str]:
+    """Return the fields that have changed at MinIO since their import, unless the target has the same change."""
+    changed = differing(record.imported, entity.fields)
+    if not changed or (present := target.read(name)) is None:
+        return set() if entity.is_expired else changed - {FINGERPRINT, ENABLED}
+    if entity.is_expired:
+        changed &= {EXPIRATION} if present.fields[ENABLED] else set()
+    # The fingerprint of an unchanged secret differs too if another key runs this command.
+    if FINGERPRINT in changed and target.accepts(name.name, entity.secret_key):
+        changed.remove(FINGERPRINT)
+    return changed & differing(present.fields, entity.fields)
 
 
 def _compare_settings(volume: MinioVolume, buckets: list[str], journal: MigrationJournal, report: ImportReport) -> None:

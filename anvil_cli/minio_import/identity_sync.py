@@ -67,6 +67,7 @@ class IdentitySync:
         caller = self._target.admin.credential.access_key
         if any(each.has_key and each.name == caller for each in (*self._source, *self._records)):
             raise FatalError(f"the import could disable its own key {caller}; use the target's root key instead")
+        self._journal.add_fingerprint_key(self._target.admin.credential.secret_key)
         if self._options.restore_missing:
             self._journal.forget_deletions()
         for entity in list(self._records):

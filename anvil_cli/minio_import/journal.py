@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 import hashlib
+import hmac
 import json
+import shutil
+import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass, field
+from pathlib import Path
 from typing import Final, NamedTuple
 
 from anvil_cli.minio_import.entities import FINGERPRINT, EntityKind, EntityName, Fields
@@ -22,6 +26,7 @@ _UNFINISHED: Final = "their import was interrupted; run `anvil import minio` aga
 _RECORDED_TABLES: Final[RecordedTables] = {
     "entities": ("kind", "name"),
     "deleted_entities": ("kind", "name"),
+    "fingerprint_keys": ("checksum",),
     "configurations": ("bucket",),
     "gaps": ("name", "detail"),
 }
@@ -31,6 +36,7 @@ _SCHEMA: Final = """
         outcome TEXT, name TEXT, detail TEXT, is_lasting INT, PRIMARY KEY (outcome, name, detail)
     ) WITHOUT ROWID;
     CREATE TABLE IF NOT EXISTS deleted_entities (kind TEXT, name TEXT, fingerprint TEXT, PRIMARY KEY (kind, name));
+    CREATE TABLE IF NOT EXISTS fingerprint_keys (checksum TEXT PRIMARY KEY);
     CREATE TABLE IF NOT EXISTS configurations (bucket TEXT PRIMARY KEY, digest TEXT);
     CREATE TABLE IF NOT EXISTS gaps (name TEXT, detail TEXT, outcome TEXT, part TEXT, PRIMARY KEY (name, detail));
     CREATE TEMP TABLE new_gaps (name TEXT, detail TEXT, outcome TEXT);
@@ -83,6 +89,19 @@ def open_migration_journal(journals: JournalSet) -> Iterator[MigrationJournal]:
         yield MigrationJournal(file, journals)
 
 
+def has_reported_gaps(root: Path) -> bool:
+    """Return whether the last report of a journal below `root` names a gap. Raises `FatalError` or OSError."""
+    for path in root.glob("*/identities.db"):
+        with tempfile.TemporaryDirectory() as folder:  # SQLite would write next to the original.
+            for each in path.parent.glob(f"{path.name}*"):
+                shutil.copyfile(each, Path(folder, each.name))
+            with open_journal_file(Path(folder, path.name), _SCHEMA) as file:
+                _derive_gaps(file)
+                if file.run("SELECT 1 FROM gaps LIMIT 1"):
+                    return True
+    return False
+
+
 def _derive_gaps(file: JournalFile) -> None:
     """Take the gaps from the last report, which is all that release 0.3.0 has recorded."""
     for outcome, name, detail in file.rows("SELECT outcome, name, detail FROM findings"):
@@ -124,8 +143,16 @@ class MigrationJournal:
         self._file.write("REPLACE INTO deleted_entities VALUES (?, ?, ?)", *entity, fingerprint)
         self.forget(entity)
 
+    def add_fingerprint_key(self, key: str) -> None:
+        """Record a short checksum of the key that makes this run's fingerprints."""
+        checksum = hmac.digest(key.encode(), b"import", "sha256").hex()[:6]
+        self._file.write("INSERT OR IGNORE INTO fingerprint_keys VALUES (?)", checksum)
+
     def was_deleted(self, entity: EntityName, fields: Fields) -> bool:
+        """Return whether the entity was deleted at the target, unless it is known to have a new secret key."""
         rows = self._file.run("SELECT fingerprint FROM deleted_entities WHERE kind = ? AND name = ?", *entity)
+        if rows and len(self._file.run("SELECT 1 FROM fingerprint_keys LIMIT 2")) > 1:
+            return True  # The same secret has another fingerprint under another key.
         return rows in ([(None,)], [(fields.get(FINGERPRINT),)])
 
     def forget_deletions(self) -> None:

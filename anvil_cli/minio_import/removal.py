@@ -50,8 +50,8 @@ class VolumeRemoval:
         self._lock = threading.Lock()
         self._keys = 0
         self._database = sqlite3.connect("", check_same_thread=False)
-        self._database.execute("CREATE TABLE files (path TEXT UNIQUE, state TEXT, batch INT)")
-        self._database.execute("CREATE INDEX files_by_batch ON files (batch)")
+        self._database.execute("CREATE TABLE files (path TEXT UNIQUE, state TEXT, key INT)")
+        self._database.execute("CREATE INDEX files_by_key ON files (key)")
 
     def close(self) -> None:
         self._database.close()
@@ -59,12 +59,12 @@ class VolumeRemoval:
     def add(self, files: Sequence[VolumeFile]) -> None:
         """Add all files of one key, from any thread."""
         with self._lock:
-            rows = [(*file, self._keys // _BATCH_KEYS) for file in files]
+            rows = [(*file, self._keys) for file in files]
             self._database.executemany("INSERT OR IGNORE INTO files VALUES (?, ?, ?)", rows)
             self._keys += 1
 
     def resume(self) -> None:
-        """Finish the batch of an interrupted removal, whose keys may have too few files left to be read again."""
+        """Finish the keys that an interrupted removal has partly deleted. The others can be compared again."""
         folders = tuple(f"{drive}/{bucket}/" for drive in self._drives for bucket in self._buckets)
         for drive in self._drives:
             try:
@@ -72,20 +72,23 @@ class VolumeRemoval:
             except (FileNotFoundError, ValueError):
                 continue
             if batch["format"] == _FORMAT and batch["activity"] == self._volume.opened_at_activity:
-                files = map(VolumeFile._make, batch["files"])
-                self._unlink([file for file in files if file.path.startswith(folders) and "/../" not in file.path])
+                for key in batch["keys"]:
+                    listed = map(VolumeFile._make, key)
+                    files = [file for file in listed if file.path.startswith(folders) and "/../" not in file.path]
+                    if any(file_at(file.path) is None for file in files):
+                        self._unlink(files)
 
     def delete_files(self) -> None:
         for drive in self._drives:  # A drive that cannot be written must stop the removal before it begins.
             self._announce(drive, [])
             sync_directory(drive / SYSTEM_DIRECTORY)
-        for batch in range(-(-self._keys // _BATCH_KEYS)):
-            rows = self._database.execute("SELECT path, state FROM files WHERE batch = ?", (batch,))
-            files = list(map(VolumeFile._make, rows))
+        for first in range(0, self._keys, _BATCH_KEYS):
+            keys = [self._files_of(key) for key in range(first, min(first + _BATCH_KEYS, self._keys))]
+            files = [file for key in keys for file in key]
             self._volume.require_unchanged()
             if changed := next((file for file in files if file_at(file.path) != file), None):
                 raise FatalError(f"{changed.path} has changed since it was compared. Stop MinIO, and run this again")
-            self._announce(self._drives[0], files)
+            self._announce(self._drives[0], keys)
             self._unlink(files)
         self._announce(self._drives[0], [])
         self._database.execute("DELETE FROM files")
@@ -127,6 +130,10 @@ class VolumeRemoval:
             sync_directory(drive)
         empty_trash(self._drives, output)
 
+    def _files_of(self, key: int) -> list[VolumeFile]:
+        rows = self._database.execute("SELECT path, state FROM files WHERE key = ?", (key,))
+        return list(map(VolumeFile._make, rows))
+
     def _bucket_paths(self) -> list[str]:
         return [f"{drive}/{bucket}" for bucket in self._buckets for drive in self._drives]
 
@@ -136,8 +143,8 @@ class VolumeRemoval:
         except UnicodeEncodeError:
             return False
 
-    def _announce(self, drive: Path, files: Sequence[VolumeFile]) -> None:
-        batch = {"format": _FORMAT, "activity": self._volume.opened_at_activity, "files": files}
+    def _announce(self, drive: Path, keys: Sequence[Sequence[VolumeFile]]) -> None:
+        batch = {"format": _FORMAT, "activity": self._volume.opened_at_activity, "keys": keys}
         (drive / SYSTEM_DIRECTORY / REMOVAL_FILE).write_text(json.dumps(batch))
 
     def _unlink(self, files: Sequence[VolumeFile]) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import sqlite3
 import uuid
@@ -17,11 +18,13 @@ from django.core.management import CommandError, call_command
 
 from anvil_cli.s3_import import journal_set
 from anvil_cli.s3_import.target_record import RecordUnavailable
-from tests.support.minio_admin import admin, attempt
+from anvil_site.node.start.minio_directories import import_problem
+from tests.support.minio_admin import add_service_account, admin, attempt
 from tests.support.programs.import_command import Importer, content, make_bucket, public_policy
 from tests.support.programs.minio_access import admin_session, rule
 from tests.support.programs.minio_volumes import MIB, Volume, file_states, put_parts
 from tests.support.s3_node import App, S3Node, refusal
+from tests.support.waiting import wait_until
 
 
 @dataclass(frozen=True)
@@ -57,6 +60,9 @@ class Move:
     @property
     def problem(self) -> str:
         return "".join(admin(self.target, "anvil/imports")["problems"].values())
+
+    def with_other_key(self) -> Move:
+        return replace(self, target=add_service_account(self.target))
 
     def lose_journal(self) -> None:
         shutil.rmtree(self.home / "state")
@@ -246,6 +252,75 @@ def test_an_edited_built_in_policy_and_reserved_tags_arrive_and_deleted_keys_do_
     assert s3.get_object_tagging(Bucket=bucket, Key="whole")["TagSet"] == tags
     assert [name for name in admin(move.target, "list-users") if name.startswith("record-")] == ["record-reader"]
     assert not move.problem
+
+
+def test_a_resumed_removal_compares_the_untouched_keys_again(move: Move) -> None:
+    bucket, unlink = move.plain_bucket("a"), Path.unlink
+    move.imports()
+
+    def interrupt(path: Path, **flags: Any) -> None:
+        if path.is_relative_to(move.data):
+            raise PermissionError(13, "Permission denied", str(path))
+        unlink(path, **flags)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(Path, "unlink", interrupt)
+        move.removes(status=1)
+    move.target.s3().delete_object(Bucket=bucket, Key="a")
+    assert "--accept-changes" in move.removes(status=1)
+    assert (move.data / bucket / "a").read_text() == "first"
+
+
+def test_a_removal_names_the_access_that_changed_only_at_minio(move: Move) -> None:
+    changed = ["late-deleted", "late-disabled", "late-enabled", "late-rotated"]
+    with move.volume.minio() as minio, admin_session(minio) as old:
+        for name in (*changed, "late-same", "late-both", "late-here"):
+            old.user(name, "readonly")
+        old.set_status("late-enabled", "disabled")
+        old.group("late-team", "late-same")
+    move.imports()
+    with move.volume.minio() as minio, admin_session(minio) as old, admin_session(move.target) as new:
+        wait_until(lambda: "late-deleted" in old.get("list-users", sealed=True), "MinIO has loaded its users")
+        old.request("DELETE", "remove-user", {"accessKey": "late-deleted"})
+        old.user("late-rotated", secret="another s3cret")
+        old.set_status("late-enabled", "enabled")
+        old.request("PUT", "set-group-status", {"group": "late-team", "status": "disabled"})
+        for side, name in ((old, "late-disabled"), (old, "late-both"), (new, "late-both")):
+            side.set_status(name, "disabled")
+        new.user("late-here", secret="another s3cret")
+    text = move.removes("--accept-changes", status=1)
+    assert sorted(re.findall(r"(late-\w+): left out", text)) == [*changed, "late-team"]
+    move.imports("--delete")
+    move.removes("--dry-run")
+    assert "late-same" not in move.with_other_key().removes("--accept-settings")
+
+
+def test_a_deleted_key_stays_deleted_when_another_key_runs_the_import(move: Move) -> None:
+    with move.volume.minio() as minio, admin_session(minio) as old:
+        old.user("stolen-key")
+    move.imports()
+    admin(move.target, "remove-user", accessKey="stolen-key")
+    stored = move.data / ".minio.sys/config/iam/users/stolen-key"
+    away = stored.rename(move.home / "away")
+    move.imports()
+    away.rename(stored)
+    move.lose_journal()
+    assert "stolen-key: in conflict: it was deleted" in move.with_other_key().imports(status=1)
+    assert "stolen-key" not in admin(move.target, "list-users")
+
+
+@pytest.mark.parametrize(("outcome", "is_partial"), [("FAILED", True), ("CHANGED", False)])
+def test_a_partial_import_by_the_last_release_is_recognized(tmp_path: Path, outcome: str, is_partial: bool) -> None:
+    store = tmp_path / ".anvil"
+    (tmp_path / ".minio.sys").mkdir()
+    (store / "minio_import/source").mkdir(parents=True)
+    (store / "minio-import.finished").write_text("0\n")
+    with closing(sqlite3.connect(store / "minio_import/source/identities.db")) as database, database:
+        database.execute("CREATE TABLE findings (outcome TEXT, name TEXT, detail TEXT, is_lasting INT)")
+        database.execute("INSERT INTO findings VALUES (?, 'bucket/key', 'detail', 0)", (outcome,))
+    before = file_states(tmp_path)
+    assert ("was partial" in str(import_problem([store]))) == is_partial
+    assert file_states(tmp_path) == before
 
 
 def test_the_record_is_read_in_pages_and_refuses_bad_entries(move: Move) -> None:

@@ -77,6 +77,11 @@ def import_problem(stores: Sequence[Path]) -> str | None:
     """Return why stores on a volume of MinIO may lack some of MinIO's data, or None. This only reads files."""
     volumes = [store.parent for store in map(Path.absolute, stores) if store.name == NESTED_STORE]
     state = inspect_volumes(volumes, "true")
+    if state.step is ImportStep.ADOPT and (journal := find_journal(volumes)):
+        from anvil_cli.minio_import.journal import has_reported_gaps  # noqa: PLC0415 - a start must not load it
+
+        if has_reported_gaps(journal):
+            return f"The import of MinIO's data in {volumes[0]} was partial. Start `anvil server` for the details."
     if state.step is not ImportStep.IMPORT:
         return state.marker.problem or None if state.marker else None
     return (
