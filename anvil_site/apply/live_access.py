@@ -79,11 +79,13 @@ def _keys(app: App, path: str, origin: AuditOrigin) -> Iterator[Access]:
         credentials.set_enabled(key, enabled=False, origin=origin)
         revocations.record_deactivation(key, pruned=True)
 
-    for key in (each for each in app.credentials.all() if each.is_usable):
+    # A disabled key stays in the record, so that it can still be pruned after somebody enables it.
+    for key in app.credentials.all():
         if key.service_account:
-            yield Access(path, f"the service account {key}")
+            yield Access(path, f"the service account {key}", is_active=key.is_usable)
         elif not (_is_root(app) and (is_root_key(key) or _is_first_key(key))):
-            yield Access(f"{path}.keys", f"the key {key}", ("key", key.pk), end=partial(disable, key))
+            end = partial(disable, key) if key.is_usable else None
+            yield Access(f"{path}.keys", f"the key {key}", ("key", key.pk), end=end, is_active=key.is_usable)
 
 
 def _is_first_key(key: Credential) -> bool:

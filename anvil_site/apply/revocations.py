@@ -11,11 +11,11 @@ from typing import Final
 from django.db.models import Exists, OuterRef, Q
 
 from anvil_site.apply.source import Entry
-from control.models import App, AppliedDeactivation, AuditEntry, Credential, RevokedSecret, Tenant
+from control.models import App, AppliedDeactivation, AuditEntry, Credential, RevokedSecret, Tenant, Webhook
 from control.services.accounts import revoked_secrets
 from control.services.accounts.revoked_secrets import SecretHolder, key_holder, webhook_holder
 
-Identity = Tenant | App | Credential
+Identity = Tenant | App | Credential | Webhook
 _CREATIONS: Final = ("credential.create", "webhook.create")
 _RESETS: Final = ("credential.reset_secret", "webhook.reset_secret")
 _DELETIONS: Final = ("credential.delete", "webhook.delete", "app.delete")

@@ -36,8 +36,9 @@ def apply_webhook(run: Run, tenant: Tenant, name: str, entry: Entry) -> None:
             _apply_secret(run, webhook, fields["secret"], secret, "update")
     with run.step(entry):
         _apply_destination(run, webhook, fields, url, credential)
-    if (field := fields.get("enabled")) and run.differs(field, webhook.enabled, field.boolean()):
-        webhooks.update(webhook, enabled=field.boolean(), origin=origin)
+    if field := fields.get("enabled"):
+        with run.step(field):
+            run.switch(field, webhook, webhooks.update)
     run.declare("webhook", webhook)
 
 

@@ -550,3 +550,26 @@ def test_deleting_a_tenant_revokes_the_secrets_of_its_webhooks(operator: Operato
     operator.apply(text)
     operator.admin("tenants delete left")
     assert "was revoked for the webhook 'left/hook'" in operator.run("apply", "-", text=text).stderr
+
+
+@pytest.mark.long
+def test_a_key_that_was_disabled_during_a_run_can_still_be_pruned(operator: Operator) -> None:
+    text = file_of("paused", "paused", apps={"app": app_with("paused")})
+    operator.apply(text)
+    operator.admin("credentials disable --client-id paused")
+    operator.apply(text)
+    operator.admin("credentials enable --client-id paused")
+    operator.apply(file_of("paused", "paused", apps={"app": {"grants": EVERYTHING}}), "--prune")
+    assert status_of(operator.s3("paused").list_buckets) == 403
+
+
+@pytest.mark.long
+def test_a_file_enables_only_a_webhook_that_a_file_has_disabled(operator: Operator) -> None:
+    off, on = (
+        file_of("muted", webhooks={"hook": {"url": operator.receiver.url, "enabled": each}}) for each in (False, True)
+    )
+    operator.apply(off)
+    assert operator.apply(on) == [("update", "muted.webhooks.hook.enabled", "false -> true")]
+    operator.admin("webhooks disable --tenant-name muted --webhook-name hook")
+    done = operator.run("apply", "-", text=on)
+    assert done.returncode == 1 and "anvil admin webhooks enable" in done.stderr
