@@ -62,6 +62,9 @@ class ExportFolder:
             pass
         return None
 
+    def is_directory(self, path: str) -> bool:
+        return Path(path).is_dir() and not Path(path).is_symlink()
+
     def state(self, path: str, size: int, nanoseconds: int) -> FileState:
         try:
             status = os.lstat(path)

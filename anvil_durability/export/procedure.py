@@ -155,6 +155,8 @@ class _BucketExport:
         is_usable = not is_also_folder and file_names.is_usable(name, listed)
         is_usable &= not self._request.with_metadata or file_names.has_room_for_metadata(name)
         path = self._folder.path(name) if is_usable else None
+        if path is not None and not name.endswith("/") and self._folder.is_directory(path):
+            path = None  # An earlier export has made it for keys that are gone.
         if is_renamed := path is None:
             path = self._folder.path(name := file_names.substitute_name(self._bucket.name, listed))
         if path is None:

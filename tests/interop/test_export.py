@@ -219,7 +219,7 @@ def test_a_second_run_corrects_metadata_and_names_leftovers_and_other_regions(tm
             s3.create_bucket(Bucket=bucket)
         s3.put_bucket_versioning(Bucket="kept", VersioningConfiguration={"Status": "Enabled"})
         expired = s3.put_object(Bucket="kept", Key="a/tagged")["VersionId"]
-        for key in ("a/tagged", "a/deleted", "a/folder/", "a//odd", "edited", "other//odd"):
+        for key in ("a/tagged", "a/deleted", "a/folder/", "a//odd", "edited", "other//odd", "both", "both/below"):
             s3.put_object(Bucket="kept", Key=key, Tagging="keep=2027")
         s3.put_object(Bucket="dropped", Key="file")
         node.command("backup", "create", str(backups))
@@ -227,7 +227,7 @@ def test_a_second_run_corrects_metadata_and_names_leftovers_and_other_regions(tm
         for key in ("a/tagged", "edited"):
             s3.put_object_tagging(Bucket="kept", Key=key, Tagging={"TagSet": [{"Key": "keep", "Value": "2037"}]})
         s3.delete_object(Bucket="kept", Key="a/tagged", VersionId=expired)
-        for bucket, key in (("kept", "a/deleted"), ("kept", "a//odd"), ("dropped", "file")):
+        for bucket, key in (("kept", "a/deleted"), ("kept", "a//odd"), ("kept", "both/below"), ("dropped", "file")):
             s3.delete_object(Bucket=bucket, Key=key)
         s3.delete_bucket(Bucket="dropped")
         node.command("regions_create", "--name", "far")
@@ -244,7 +244,7 @@ def test_a_second_run_corrects_metadata_and_names_leftovers_and_other_regions(tm
     corrected = "kept/a/tagged.anvil.json"
     assert files_in(folder) == before | {corrected: before[corrected].replace(b'"2027"', b'"2037"')}
     assert export_again("--metadata", "--versions", status=1) == {
-        **dict.fromkeys(("kept/a/deleted", "dropped/file", version), "leftover"),
+        **dict.fromkeys(("kept/a/deleted", "kept/both/below", "dropped/file", version), "leftover"),
         **dict.fromkeys(("kept/edited", "abroad"), "failed"),
     }
     assert "mine" in edited.read_text()
