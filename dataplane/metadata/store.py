@@ -12,6 +12,7 @@ import asyncio
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from datetime import datetime
+from itertools import islice
 from typing import TypeVar
 from uuid import UUID
 
@@ -274,8 +275,9 @@ class MetadataStore:
         outcomes: dict[int, DeleteResult | DomainError] = {}
         for start in range(0, len(items), DELETE_CONCURRENCY):
             batch = dict(enumerate(items[start : start + DELETE_CONCURRENCY], start))
-            if len(batch) > 1:
-                outcomes |= await self._delete_versions(bucket, batch)
+            for first in range(0, len(batch), removal_batch.BATCH_SIZE):
+                part = dict(islice(batch.items(), first, first + removal_batch.BATCH_SIZE))
+                outcomes |= await self._delete_versions(bucket, part)
             rest = [place for place in batch if place not in outcomes]
             outcomes |= zip(rest, await asyncio.gather(*(self._delete(bucket, batch[at]) for at in rest)), strict=True)
         return [outcomes[place] for place in range(len(items))]
@@ -286,7 +288,7 @@ class MetadataStore:
         """Perform the plain deletes of a versioned bucket together, and return the outcomes of those handled."""
         is_versioned = bucket.id in self._versioned_buckets or any(item.version_id for item in items.values())
         plain = {place: item for place, item in items.items() if is_versioned and removal_batch.is_plain(item)}
-        if not plain:
+        if len(plain) < 2:
             return {}
         try:
             return await self._transaction(

@@ -34,6 +34,7 @@ from dataplane.lifecycle.rules import (
 from dataplane.metadata.listings.inventory import Inventory, InventoryCursor, UploadCursor
 from dataplane.metadata.uploads.upload_cleanup import UploadCleanup
 from dataplane.metadata.versions.expiry import ExpiryRows, LifecycleChange, LifecycleOutcome, ScannedVersion
+from dataplane.metadata.versions.removal_batch import BATCH_SIZE
 from dataplane.replication.rules import ReplicationConfig
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
@@ -43,8 +44,6 @@ logger = logging.getLogger("dataplane.jobs.cleanup.lifecycle")
 NAME = "lifecycle"
 PAGE_SIZE = 1000
 """The number of versions per page. Without bodies, a page takes a few hundred kilobytes."""
-BATCH_SIZE = 250
-"""The number of changes per transaction, which locks their keys for a few tens of milliseconds."""
 POLL_SECONDS = 60.0
 PASSES_PER_DAY = 24
 """The number of passes per day.

@@ -22,6 +22,8 @@ from dataplane.metadata.versions.key_lock import LOCK_BUCKET, LOCKED_COLUMNS, Lo
 from dataplane.metadata.versions.preconditions.group_payloads import is_payload_key
 from dataplane.metadata.versions.removal import plan_marker, remove_rows
 
+BATCH_SIZE = 128
+"""The most deletes per transaction. Each takes one of PostgreSQL's 64 locks per connection, which sessions share."""
 MAX_PARTS = 100
 """Versions with more parts are removed singly, which bounds the size of a transaction."""
 
