@@ -155,7 +155,8 @@ class _BucketComparison:
         elif copy is not None and record is not None and record.matches_target(copy) and not has_content:
             raise CommandFailed("its copy has other content, although it has not been replaced")
         else:
-            self.report.add(ImportOutcome.KEPT, listed, "it was changed or deleted at the target after its import")
+            detail = "it was changed or deleted at the target after its import; that state stays, and not MinIO's copy"
+            self.report.add(ImportOutcome.KEPT, listed, detail)
         return True
 
     def _has_same_content(self, listed: ImportListingEntry, copy: ImportListingEntry) -> bool:

@@ -99,7 +99,8 @@ def problem(record: ImportRecord) -> str:
         return ""
     return (
         f"The import from MinIO into the tenant {record.tenant.name} is incomplete: {state}. Run `anvil import minio` "
-        f"again for the details, or accept the partial import with `anvil import accept {shlex.quote(record.source)}`."
+        "again with the same source for the details, or accept the partial import with "
+        f"`anvil import accept {shlex.quote(record.source)}`."
     )
 
 
