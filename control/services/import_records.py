@@ -105,7 +105,10 @@ def problem(record: ImportRecord) -> str:
 
 
 def notices() -> list[str]:
-    return [problem(record) for record in _incomplete()[:_MAX_NOTICES]]
+    found = [problem(record) for record in _incomplete()[: _MAX_NOTICES + 1]]
+    if len(found) > _MAX_NOTICES:
+        found[-1] = "Further imports from MinIO are incomplete. They are named once these are complete or accepted."
+    return found
 
 
 def problems_of_buckets(names: Collection[str]) -> list[str]:
