@@ -24,6 +24,9 @@ CORRECTIONS: dict[str, str] = {
     r"^option ANVIL_SECRET_ENCRYPTION_\w+: kind was (.+), is \1 or (ID:)?Vault ciphertext$": (
         "every value that was accepted still is"
     ),
+    r"^option IMPORT_MINIO: kind was false\W+true\W+partial, is false\W+true\W+objects\W+partial$": (
+        "every value that was accepted still is"
+    ),
     r"^option DATABASE_POOL_SIZE: default was `8`, is not set$": (
         "a value that is set means the same; without one, only a cluster's node with over four workers has fewer"
     ),
