@@ -165,6 +165,7 @@ nav:
           - decisions/direct-statements.md
           - decisions/native-modules.md
           - decisions/large-transfers.md
+          - decisions/fair-scheduling.md
           - decisions/drives-and-memory.md
           - decisions/wide-stripes.md
           - decisions/compression.md

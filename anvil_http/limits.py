@@ -132,6 +132,10 @@ class ListenerLimits:
     """The maximum size of a gRPC message in either direction. The native API streams objects in far smaller ones."""
     grpc_calls: int = 256
     """The maximum number of in-flight calls per worker. Further calls fail with RESOURCE_EXHAUSTED."""
+    grpc_object_calls: int = 2048
+    """The same for calls that read, write or list objects. They are counted separately, because the application shares
+    its own, lower limit fairly among tenants.
+    """
     grpc_watches: int = 1024
     """The maximum number of open watches per worker, which are counted separately from other calls."""
     grpc_partial_bytes: int = 32 * MIB

@@ -52,6 +52,8 @@ class Body(Protocol):
     committed. The consumer feeds every byte, in order, to each of `digests` (in threads if `parallel`) and then calls
     `finish()`. That checks all values that the client declared, and raises `BadDigest`, `ChecksumMismatch` or
     `IncompleteBody`.
+
+    A body that comes from a client may also have `memory`, a `TransferMemory` to release while the client is slow.
     """
 
     @property

@@ -18,6 +18,7 @@ from typing import Any
 
 from starlette.types import Receive, Send
 
+from dataplane.contracts.connection import FLOW_CONTROL
 from dataplane.runtime.tracebacks import drop_tracebacks
 from dataplane.telemetry import metrics
 from dataplane.telemetry.current_client import current_client
@@ -133,6 +134,7 @@ class S3Gateway:
         current_client.set(partial(audited_address, request, self._settings.trusted_proxies))
         context = RequestContext(request_id, request)
         inflight = self._inflight.enter()
+        inflight.flow_control = scope.get("state", {}).get(FLOW_CONTROL)
         outcome = RequestOutcome()
         stream = RequestStream(receive, inflight.touch)
         stream.finished = not may_have_body(request)

@@ -1,6 +1,6 @@
 """Runs the steps of an S3 request. Their order is defined only here:
 
-    headers -> address -> operation -> caller -> bucket -> permission -> memory -> handler
+    headers -> address -> operation -> caller -> bucket -> turn -> permission -> memory -> handler
 
 The body is not read, and `100 Continue` is not sent, until the handler needs the body.
 """
@@ -13,8 +13,10 @@ from typing import Final
 from dataplane.access.actions import OBJECT_ACL, OBJECT_DELETE, OBJECT_WRITE
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import DomainError
+from dataplane.runtime.fairness.loop_turns import in_turns
 from s3gateway.admission.inflight import InflightRequest
 from s3gateway.admission.memory import body_memory
+from s3gateway.admission.request_cost import COSTLY_OPERATIONS, request_kind
 from s3gateway.auth.authenticate import Authenticator
 from s3gateway.authorization.bucket_lookup import (
     EXPECTED_OWNER,
@@ -46,7 +48,7 @@ from s3gateway.operations.handlers import Handler, load_handlers
 from s3gateway.regions.relay_header import RELAY_HEADER
 from s3gateway.routing.addressing import AddressParser, check_key
 from s3gateway.routing.router import COPY_SOURCE, Router
-from s3gateway.routing.spec import Operation, ResourceScope, SupportLevel
+from s3gateway.routing.spec import BodyKind, Operation, ResourceScope, SupportLevel
 from s3gateway.routing.table import OPERATIONS
 from s3gateway.s3_control import control_request_bucket, is_control_request
 from s3gateway.services import GatewayServices
@@ -121,13 +123,16 @@ class Pipeline:
             )
             principal = context.principal
             if principal is not None:
-                flight.assign_tenant(principal.tenant_id, principal.tenant_name, principal.rates)
+                flight.assign_caller(principal)
             if request.headers is not headers and COPY_SOURCE in request.headers:
                 # A presigned URL can carry the copy source header in its query, so route the request again.
                 operation = context.operation = self._router.match(request, operation.scope)
             if operation.needs_bucket:
                 await self._find_bucket(call, operation)
-            return await self._serve(call, operation)
+            is_costly = operation.name in COSTLY_OPERATIONS
+            await flight.schedule(request_kind(operation.name, context.bucket_name, request), is_costly=is_costly)
+            serving = self._serve(call, operation)
+            return await (in_turns(serving) if is_costly else serving)
         except RemoteRegionError as error:
             relay = self._services.relay
             if relay is None or context.request.relayed:
@@ -181,7 +186,10 @@ class Pipeline:
         if not call.stream.finished and (
             count := body_memory(call.request, operation.body, call.context.bucket, self._settings)
         ):
-            await call.hold(count)
+            if operation.body is BodyKind.STREAM:
+                await call.flight.reserve_transfer(count, is_upload=True)
+            else:
+                await call.hold(count)
         call.bind_change_origin()
         response = await self._handlers[operation.name](call)
         call.authorization.after_handler()

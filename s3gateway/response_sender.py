@@ -12,6 +12,7 @@ from typing import Any
 
 from starlette.types import Send
 
+from dataplane.objects.download import MAX_PIECE_BYTES, Download
 from s3gateway.accounting import RequestOutcome
 from s3gateway.admission.inflight import InflightRequest
 from s3gateway.http.request import S3Request
@@ -92,7 +93,8 @@ class ResponseSender:
         """Stream the body, waiting for the client to consume earlier pieces. The last piece ends the response."""
         outcome = self._outcome
         last: Piece = b""
-        largest = sent = 0
+        # A download's small pieces wait behind whatever the socket has buffered.
+        largest, sent = MAX_PIECE_BYTES if isinstance(body, Download) else 0, 0
         try:
             async for piece in body:
                 size = len(piece)

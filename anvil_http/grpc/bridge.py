@@ -48,6 +48,15 @@ _WATCH_METHODS = frozenset(
     }
 )
 """The watch methods, which run until they are cancelled and do not count as in-flight work."""
+_OBJECT_METHODS = frozenset(
+    {
+        b"/anvil.v1.ObjectService/GetObject",
+        b"/anvil.v1.ObjectService/HeadObject",
+        b"/anvil.v1.ObjectService/ListObjects",
+        b"/anvil.v1.ObjectService/PutObject",
+        b"/anvil.v1.UploadService/UploadPart",
+    }
+)
 
 
 class GrpcBridge:
@@ -58,7 +67,8 @@ class GrpcBridge:
         self._servicers = servicers
         self._limits = limits
         self._calls: set[_ProxiedCall | DirectCall] = set()
-        """The in-flight calls, excluding watches."""
+        """The in-flight calls, excluding watches and `_OBJECT_METHODS`."""
+        self._object_calls: set[_ProxiedCall | DirectCall] = set()
         self._watches: set[_ProxiedCall | DirectCall] = set()
         self._partial = PartialMessageBudget(limits.grpc_partial_bytes)
 
@@ -76,6 +86,8 @@ class GrpcBridge:
         if head.raw_path in _WATCH_METHODS:
             calls, limit = self._watches, self._limits.grpc_watches
             stream.mark_long_lived()
+        elif head.raw_path in _OBJECT_METHODS:
+            calls, limit = self._object_calls, self._limits.grpc_object_calls
         try:
             if len(calls) >= limit:
                 raise grpc_wire.GrpcStatusError(

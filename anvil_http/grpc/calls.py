@@ -25,6 +25,7 @@ from anvil_http.http2.hpack_encoder import encode_literals
 from anvil_http.http2.request_head import REQUEST_ID, RequestHead
 from anvil_http.http2.streams import COPY_THRESHOLD_BYTES, Http2Stream
 from anvil_http.limits import ListenerLimits
+from dataplane.contracts.connection import FlowControl
 from dataplane.native.zero_copy import ZeroCopyMessage, accepts_buffers
 
 logger = logging.getLogger("anvil_http.grpc.calls")
@@ -91,6 +92,7 @@ class DirectCallContext:
     def __init__(self, call: DirectCall, metadata: Sequence[tuple[str, str | bytes]], kept: dict[str, Any]) -> None:
         self._call = call
         self.write = call.send
+        self.flow_control = call.flow_control
         self._metadata = metadata
         self.kept = kept
         """A cache of values that servicers derive from the metadata.
@@ -205,6 +207,7 @@ class DirectCall:
         self, stream: Http2Stream, method: GrpcMethod, limits: ListenerLimits, partial: PartialMessageBudget
     ) -> None:
         self._stream = stream
+        self.flow_control: FlowControl = stream
         self._method = method
         metadata = method.metadata
         self._limits = limits

@@ -14,6 +14,11 @@ class PartialMessageBudget:
         self._limit_bytes = limit_bytes
         self._held_bytes = 0
 
+    @property
+    def is_scarce(self) -> bool:
+        """Whether uploads should pass on their data without waiting for the end of each message."""
+        return self._held_bytes > self._limit_bytes // 4
+
     def change(self, count: int) -> None:
         self._held_bytes += count
         if count > 0 and self._held_bytes > self._limit_bytes:
@@ -63,6 +68,9 @@ class RequestMessages:
                 reader = self._reader = grpc_wire.MessageReader(self._limit_bytes, compression_declared=declared)
             for piece in pieces:
                 self._ready += reader.feed(piece)
+            del pieces, piece
+            if self._in_pieces and self._partial.is_scarce:
+                self._ready += reader.take_partial_body()
             self._ready.reverse()
             if reader.held_bytes != self._held_bytes:
                 change, self._held_bytes = reader.held_bytes - self._held_bytes, reader.held_bytes

@@ -19,9 +19,12 @@ from uvicorn.server import ServerState
 from anvil_http.abort import abort_connection, was_reset
 from anvil_http.connection_stats import ConnectionStats
 from anvil_http.http1.cycle import Http1Cycle
+from anvil_http.http1.flow_control import Http1FlowControl
 from anvil_http.http1.upgrades import SWITCHING_PROTOCOLS, UpgradeHandler, UpgradeProtocol
 from anvil_http.http2.request_head import is_valid_host
 from anvil_http.limits import ListenerLimits
+from anvil_http.send_buffer import SendBuffer, blocked_bytes
+from dataplane.contracts.connection import FLOW_CONTROL
 
 logger = logging.getLogger("anvil_http.http1.protocol")
 
@@ -101,6 +104,7 @@ class Http1Protocol(HttpToolsProtocol):
         super().connection_made(transport)
         self._census.joined("http1")
         transport.set_write_buffer_limits(high=self.limits.write_buffer_bytes)
+        self._flow_control = Http1FlowControl(SendBuffer(transport, self.limits.write_buffer_bytes))
         self._tick_timer = self.loop.call_at(self.limits.next_tick(self.loop.time()), self._tick)
 
     def connection_lost(self, exc: Exception | None) -> None:
@@ -164,7 +168,7 @@ class Http1Protocol(HttpToolsProtocol):
         now = self.loop.time()
         limits = self.limits
         self._tick_timer = self.loop.call_at(limits.next_tick(now), self._tick)
-        unsent_bytes = self.transport.get_write_buffer_size()
+        unsent_bytes = blocked_bytes(self.transport)
         if unsent_bytes != self._unsent_bytes or not unsent_bytes:
             self._unsent_bytes = unsent_bytes
             self._drained_at = now
@@ -411,7 +415,7 @@ class Http1Protocol(HttpToolsProtocol):
             "headers": self.headers,
             "client": self.client,
             "server": self.server,
-            "state": self.app_state.copy(),
+            "state": {**self.app_state, FLOW_CONTROL: self._flow_control},
         }
 
     def on_body(self, body: bytes) -> None:
@@ -423,8 +427,9 @@ class Http1Protocol(HttpToolsProtocol):
             self._drop(len(body))
             return
         cycle.feed(body)
+        reads_ahead = cycle.body_requested and self._flow_control.reads_ahead
         if cycle.buffered_bytes > (
-            self.limits.request_buffer_bytes if cycle.body_requested else self.limits.initial_buffer_bytes
+            self.limits.request_buffer_bytes if reads_ahead else self.limits.initial_buffer_bytes
         ):
             self.flow.pause_reading()
 
@@ -448,6 +453,7 @@ class Http1Protocol(HttpToolsProtocol):
 
     def on_response_complete(self) -> None:
         self.server_state.total_requests += 1
+        self._flow_control.reads_ahead = True
         self._received_at = self.loop.time()
         if self.transport.is_closing():
             return

@@ -10,6 +10,7 @@ from urllib.parse import quote
 
 from anvil_http.http2.receive_buffer import should_retain
 from dataplane.native import client_metadata as client
+from dataplane.native.zero_copy import split_body_message
 
 Metadata = list[tuple[str, str | bytes]]
 Headers = list[tuple[bytes, bytes]]
@@ -182,6 +183,7 @@ class MessageReader:
         self._limit_bytes = limit_bytes
         self._compression_declared = compression_declared
         self._held: list[memoryview | bytearray] = []
+        self._can_split = True
         self._size = 0
         """The number of buffered bytes."""
         self._needed_bytes = 0
@@ -223,6 +225,18 @@ class MessageReader:
         if position < end:
             self._hold(view[position:])
         return messages
+
+    def take_partial_body(self) -> list[Message]:
+        """Return what has arrived of an upload's incomplete message as a message of its own, if that is possible."""
+        if self._size < LARGE_MESSAGE_BYTES or not self._can_split:
+            return []
+        split = split_body_message(b"".join(self._held)[PREFIX_BYTES:], self._needed_bytes - PREFIX_BYTES)
+        if split is None:
+            self._can_split = self._needed_bytes - self._size < PREFIX_BYTES  # Otherwise, the layout is unusual.
+            return []
+        message, rest, length = split
+        self._held.clear()
+        return [message, *self.feed(message_prefix(length) + rest)]
 
     def _flag_error(self, flag: int) -> GrpcStatusError:
         """Return the status that gRPC's compression specification gives a message with this flag."""

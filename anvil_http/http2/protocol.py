@@ -52,7 +52,8 @@ from anvil_http.http2.request_head import MalformedRequest, OversizedRequest, ch
 from anvil_http.http2.streams import Http2Stream
 from anvil_http.http2.write_scheduler import WriteScheduler
 from anvil_http.limits import ListenerLimits
-from dataplane.contracts.connection import TLS_VERSION
+from anvil_http.send_buffer import blocked_bytes
+from dataplane.contracts.connection import FLOW_CONTROL, TLS_VERSION
 
 logger = logging.getLogger("anvil_http.http2.protocol")
 
@@ -418,7 +419,11 @@ class Http2Protocol(asyncio.Protocol):
             else:
                 self._grpc_only = False
                 scope = request_scope(
-                    stream, self._client, self._server, self._app_state.copy(), self._config.root_path
+                    stream,
+                    self._client,
+                    self._server,
+                    {**self._app_state, FLOW_CONTROL: stream},
+                    self._config.root_path,
                 )
                 await AsgiExchange(stream, scope, self._state.default_headers).run(self._choose_app())
         finally:
@@ -467,7 +472,7 @@ class Http2Protocol(asyncio.Protocol):
         """Enforce the timeouts. Inactivity counts only while the server is waiting for the peer."""
         now, limits = self.now(), self.limits
         self._tick_timer = self.loop.call_at(limits.next_tick(now), self._tick)
-        unsent_bytes = self._transport.get_write_buffer_size()
+        unsent_bytes = blocked_bytes(self._transport)
         if unsent_bytes != self._unsent_bytes or not unsent_bytes:
             self._unsent_bytes = unsent_bytes
             self._drained_at = now
@@ -482,7 +487,9 @@ class Http2Protocol(asyncio.Protocol):
             return
         for stream in list(self._streams.values()):
             limit = limits.stall_seconds if stream.unsent else limits.body_stall_seconds
-            waits = stream.awaiting_body or stream.unsent
+            # A stream that waits only for the socket is covered by the connection's timeout.
+            is_behind_socket = unsent_bytes and self.connection.send_window(stream.id) > 0
+            waits = stream.awaiting_body or (stream.unsent and not is_behind_socket)
             if waits and not stream.gone and now - stream.last_activity_seconds > limit:
                 self._stats.refused("timeout")
                 stream.abandon(ErrorCodes.CANCEL)
@@ -490,7 +497,9 @@ class Http2Protocol(asyncio.Protocol):
             if now - max(self._idle_since, self._received_at) > limits.idle_seconds:
                 self.shutdown()
         elif self._pinged_at is not None:
-            if now - self._pinged_at > limits.ping_seconds:
+            if unsent_bytes:  # The PING may be queued behind data that the peer is still reading.
+                self._pinged_at = now
+            elif now - self._pinged_at > limits.ping_seconds:
                 self._abort("no answer to PING")
         elif now - self._received_at > limits.ping_seconds:
             self._pinged_at = now

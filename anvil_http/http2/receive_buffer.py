@@ -88,10 +88,20 @@ class StreamWindow:
         return increment
 
     def widen(self, max_bytes: int) -> int:
-        """Enlarge the window to `max_bytes` and return the increment to send. The window never shrinks."""
+        """Enlarge the window to `max_bytes` and return the increment to send."""
         increment = max(0, max_bytes - self._max_bytes)
+        withheld = min(increment, max(0, -self._consumed_bytes))
+        self._max_bytes += withheld
+        self._consumed_bytes += withheld
+        increment -= withheld
         self.grow(increment)
         return increment
+
+    def narrow(self, max_bytes: int) -> None:
+        """Shrink the window to `max_bytes` by withholding updates until the peer has used the difference."""
+        excess = max(0, self._max_bytes - max_bytes)
+        self._max_bytes -= excess
+        self._consumed_bytes -= excess
 
     def grow(self, count: int) -> None:
         self._max_bytes += count

@@ -217,6 +217,26 @@ class Http2Stream:
         if self._changed is not None:
             self._changed.set()
 
+    # `dataplane.contracts.connection.FlowControl`
+
+    def send_room(self) -> int:
+        """Return the room for a payload, leaving enough for the prefix that `write_with_head` puts before it."""
+        return max(0, self._owner.write_scheduler.room(self) - COPY_THRESHOLD_BYTES)
+
+    def limit_send_buffer(self, socket_bytes: int) -> None:
+        self._owner.write_scheduler.send_buffer.limit(socket_bytes)
+
+    def allow_read_ahead(self, is_allowed: bool) -> None:
+        """Set the size to which the receive window is replenished. What was already granted cannot be taken back."""
+        limits = self._owner.limits
+        if self.request_ended or not self._read_started:
+            return
+        if is_allowed:
+            self._connection.widen(self.id, limits.stream_window_bytes)
+            self._send_control()
+        elif (state := self._connection.streams.get(self.id)) is not None:
+            state.window.narrow(limits.initial_buffer_bytes)
+
     # Response
 
     def send_continue(self) -> None:

@@ -12,6 +12,7 @@ from typing import Protocol
 
 from anvil_http.http2.connection import Buffers, ServerConnection
 from anvil_http.limits import ListenerLimits
+from anvil_http.send_buffer import SendBuffer
 
 FLUSH_BYTES = 256 * 1024
 """The amount of buffered output that triggers a flush before the end of the event loop iteration."""
@@ -41,6 +42,7 @@ class WriteScheduler:
         limits: ListenerLimits,
     ) -> None:
         self._transport = transport
+        self.send_buffer = SendBuffer(transport, limits.write_buffer_bytes)
         self._connection = connection
         self._loop = loop
         self._quantum_bytes = limits.quantum_bytes
@@ -92,6 +94,12 @@ class WriteScheduler:
         if self._buffered_bytes >= FLUSH_BYTES:
             self.flush()
         return not self._paused and size <= self._connection.send_window(stream.id)
+
+    def room(self, stream: WritableStream) -> int:
+        """Return how much of a stream's data would reach the socket without waiting."""
+        if self._queue or self._paused or stream.unsent:
+            return 0
+        return min(self._connection.send_window(stream.id), self.send_buffer.room() - self._buffered_bytes)
 
     def send_large(self, stream: WritableStream, head: bytes, data: memoryview) -> None:
         """Buffer a short prefix and a large payload, without copying the payload. The caller must flush them."""

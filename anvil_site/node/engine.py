@@ -137,6 +137,7 @@ async def _open_engine(
         envelope,
         _object_settings(options),
         exclude_old_nodes=partial(_exclude_old_nodes, options.region, FORMATS_OF_0_2),
+        spool_drives=own_stores.spool_drive,
         require_space=_space_check(options, node, own_stores),
         quotas=QuotaEnforcer(UsageRows(metadata.pool), buckets_of or tenant_buckets_lookup(options.region)),
     )

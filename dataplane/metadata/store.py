@@ -36,9 +36,10 @@ from dataplane.contracts.objects import (
 )
 from dataplane.contracts.pages import ObjectPage, PartPage, UploadPage, UsagePage, VersionPage
 from dataplane.contracts.storage import BlobRecord
-from dataplane.errors import DomainError, InvalidKey, OperationAborted, Overloaded
+from dataplane.errors import DomainError, InvalidKey, OperationAborted
 from dataplane.metadata.buckets import bucket_rows
 from dataplane.metadata.database.batcher import DEFAULT_LIMITS, Batcher, BatchLimits
+from dataplane.metadata.database.connection_slots import TransactionSlots
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.replica import DatabaseReader, ReplicaReader
 from dataplane.metadata.database.standby_reads import StandbyReader
@@ -65,6 +66,7 @@ from dataplane.metadata.versions.batch_items import BatchFallback, identity, wei
 from dataplane.metadata.versions.preconditions import guards
 from dataplane.metadata.versions.updates import acls, object_lock, restore, tagging
 from dataplane.ports import Portion
+from dataplane.runtime.budget import ByteBudget
 from dataplane.telemetry import metrics
 
 Result = TypeVar("Result")
@@ -73,13 +75,9 @@ Result = TypeVar("Result")
 VERSIONED_CACHE_SIZE = 4096
 """The size of the cache of buckets known to be versioned. A miss costs one wasted statement."""
 
-TRANSACTION_POOL_DIVISOR = 2
-"""The divisor of the pool size that limits single-key transactions, so that they cannot starve batches."""
-
 UNBATCHED_BYTES = 16 << 20
 """The size from which a put gets its own transaction, which can be repeated if it meets a failed primary."""
 
-MAX_WAITING_TRANSACTIONS = 2048
 DELETE_CONCURRENCY = 256
 """The maximum number of items of one delete request that are processed concurrently."""
 
@@ -142,14 +140,14 @@ class MetadataStore:
         self._lookups: Batcher[KeyLookup, ObjectVersion | None] = Batcher(
             "lookups", lambda batch: lookup.current_batch(self._current, batch), limits=limits
         )
+        self._bulk_deletes = ByteBudget("keys to be deleted", 4 * DELETE_CONCURRENCY)
         self._deletes: Batcher[removal.PlainDelete, bool | BatchFallback] = Batcher(
             "deletes",
             lambda batch: removal.delete_batch(self._pool, batch),
             identity=removal.identity,
             limits=limits,
         )
-        self._transaction_slots = asyncio.Semaphore(max(1, pool_size // TRANSACTION_POOL_DIVISOR))
-        self._waiting = 0
+        self._transaction_slots = TransactionSlots(pool_size)
         self._versioned_buckets: OrderedDict[int, None] = OrderedDict()
 
     async def open(self) -> None:
@@ -279,7 +277,13 @@ class MetadataStore:
                 part = dict(islice(batch.items(), first, first + removal_batch.BATCH_SIZE))
                 outcomes |= await self._delete_versions(bucket, part)
             rest = [place for place in batch if place not in outcomes]
-            outcomes |= zip(rest, await asyncio.gather(*(self._delete(bucket, batch[at]) for at in rest)), strict=True)
+            # Large requests must not fill the queues that single deletes need.
+            taken = await self._bulk_deletes.take(len(rest)) if len(rest) > 1 else 0
+            try:
+                deleted = await asyncio.gather(*(self._delete(bucket, batch[at]) for at in rest))
+            finally:
+                self._bulk_deletes.give(taken)
+            outcomes |= zip(rest, deleted, strict=True)
         return [outcomes[place] for place in range(len(items))]
 
     async def _delete_versions(
@@ -536,14 +540,8 @@ class MetadataStore:
         what: str,
         timed_as: Histogram = metrics.DATABASE_OTHER,
     ) -> Result:
-        if self._waiting >= MAX_WAITING_TRANSACTIONS:
-            raise Overloaded("the queue of metadata transactions")
-        self._waiting += 1
-        try:
-            async with self._transaction_slots:
-                return await self._pool.transaction(work, what=what, timed_as=timed_as)
-        finally:
-            self._waiting -= 1
+        async with self._transaction_slots.hold():
+            return await self._pool.transaction(work, what=what, timed_as=timed_as)
 
     async def _cache_versioning(self, bucket: BucketRecord, outcome: object) -> None:
         """Cache that a bucket is versioned if the batch for unversioned buckets rejected a write for that reason.

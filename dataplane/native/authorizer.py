@@ -14,13 +14,16 @@ from typing import NamedTuple, Protocol
 
 from dataplane.access.policy.patterns import ConditionLookup
 from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.connection import FlowControl
 from dataplane.contracts.objects import DeleteItem, DeleteResult, ObjectAttributes, ObjectVersion, UploadRecord
 from dataplane.contracts.pages import ObjectPage
 from dataplane.contracts.principals import Principal
 from dataplane.contracts.seals import ObjectSeal
 from dataplane.errors import DomainError
+from dataplane.objects.download import Download
 from dataplane.personaldb.shared_group import SharedGroup
 from dataplane.ports import ObjectLister, Slice
+from dataplane.runtime.transfer_memory import TransferMemory
 from dataplane.search.query import SearchQuery
 from dataplane.search.service import SearchPage, SearchService
 
@@ -157,12 +160,12 @@ class AuthorizedCall(Protocol):
         """Wait for `count` bytes of the worker's memory and reserve them until the call ends. Raises `Overloaded`."""
         ...
 
-    async def reserve_for_write(self, size: int | None) -> None:
+    async def reserve_for_write(self, size: int | None, flow: FlowControl | None = None) -> TransferMemory | None:
         """Reserve memory for receiving a body of `size` bytes, or of unknown size if it is None."""
         ...
 
-    async def reserve_for_read(self, version: ObjectVersion, length: int) -> None:
-        """Reserve memory for sending `length` bytes of an object."""
+    async def download(self, version: ObjectVersion, start: int, stop: int, flow: FlowControl | None) -> Download:
+        """Reserve memory and begin to read a non-empty range for the client. The result must be closed."""
         ...
 
     def received(self, count: int) -> Awaitable[None]:

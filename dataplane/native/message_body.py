@@ -12,17 +12,24 @@ from typing import Any, Final, Protocol
 
 from dataplane.checksums import Md5Digest, RunningDigest, new_digest
 from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm
+from dataplane.contracts.connection import FlowControl
 from dataplane.errors import BadDigest, EntityTooLarge, IncompleteBody, InvalidArgument
 from dataplane.native.object_messages import MAX_PIECE_BYTES
 from dataplane.native.zero_copy import data_buffers
 from dataplane.objects.settings import MAX_PART_BYTES
 from dataplane.ports import Digest
+from dataplane.runtime.transfer_memory import TransferMemory
 
 SHA256_BYTES: Final = 32
 
 
 class ReceiveThrottle(Protocol):
     def received(self, count: int) -> Awaitable[None]: ...
+
+
+def flow_control_of(context: Any) -> FlowControl | None:
+    """Return the flow control of a call. Only Anvil's server has it."""
+    return getattr(context, "flow_control", None)
 
 
 async def read_first_message(requests: AsyncIterator[Any]) -> Any:
@@ -56,6 +63,8 @@ class MessageBody:
         if size is not None and size > MAX_PART_BYTES:
             raise EntityTooLarge(size, MAX_PART_BYTES)
         self._first = first
+        self.length = sum(map(len, data_buffers(first))) if size is None and first.last else size
+        self.memory: TransferMemory | None = None
         self._rest = rest
         self._pace = pace
         self._size = size
@@ -70,17 +79,11 @@ class MessageBody:
         self.checksum: Checksum | None = None
 
     @property
-    def length(self) -> int | None:
-        if self._size is None and self._first.last:
-            return sum(map(len, data_buffers(self._first)))
-        return self._size
-
-    @property
     def digests(self) -> Sequence[Digest]:
         return [self._md5, *self._running.values()]
 
     async def pieces(self) -> AsyncIterator[bytes]:
-        message, ended = self._first, False
+        message, self._first, ended = self._first, None, False
         while message is not None:
             parts = data_buffers(message)
             size = sum(map(len, parts))
@@ -93,9 +96,11 @@ class MessageBody:
                 await self._pace.received(size)
                 for part in parts:
                     yield part
+                    del part
             if message.last:
                 ended = True
                 break
+            del message, parts  # The next message may take long.
             message = await anext(self._rest, None)
             if message is not None and message.HasField("header"):
                 raise InvalidArgument("header", "", "only the first message has one")

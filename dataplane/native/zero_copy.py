@@ -20,6 +20,8 @@ _FIELDS = {"header": 1, "data": 2, "last": 3}
 _ENDS = (b"", b"\x18\x01")
 """The byte sequences that may follow the data field: nothing, or `last` set to true."""
 _END_BYTES = 2
+_MAX_SPLIT_BYTES = 1 << 20
+"""The most data that a valid message has. Larger ones stay whole, so that they are still rejected."""
 RawMessage = bytes | memoryview | tuple[memoryview, ...]
 """A serialized message as it was received, possibly in several buffers."""
 _TAKES_PIECES = "takes_pieces"
@@ -115,6 +117,25 @@ def _read_piece(pieces: tuple[memoryview, ...], decode: Callable[[RawMessage], A
     parts = [view[start:], *pieces[1:]]
     parts[-1] = parts[-1][: len(parts[-1]) - trailing]
     return ZeroCopyChunk(tuple(parts), trailing > 0, header)
+
+
+def split_body_message(received: bytes, length: int) -> tuple[bytes, bytes, int] | None:
+    """Turn the `received` beginning of a body message of `length` bytes into a message of its own.
+
+    Return that message, the bytes with which the rest must begin to be a message too, and the length of the latter.
+    Return None unless the beginning ends inside the `data` field of a message with the usual layout.
+    """
+    view, begin = memoryview(received), 0
+    if len(view) > _VARINT_BYTES and view[0] == _HEADER_KEY:
+        _, begin = _length_delimited(view, 0)
+    if begin + _VARINT_BYTES >= len(view) or view[begin] != _DATA_KEY:
+        return None
+    start, end = _length_delimited(view, begin)
+    if end <= len(view) or length - end not in (0, _END_BYTES) or end - start > _MAX_SPLIT_BYTES:
+        return None
+    first = b"".join((view[:begin], _key_and_length(_FIELDS["data"], len(view) - start), view[start:]))
+    rest = _key_and_length(_FIELDS["data"], end - len(view))
+    return first, rest, len(rest) + length - len(view)
 
 
 def _length_delimited(view: memoryview, offset: int) -> tuple[int, int]:

@@ -22,6 +22,7 @@ from dataplane.objects.compression.blocks import encode_first_block, may_shrink
 from dataplane.objects.compression.writer import CompressingWriter
 from dataplane.objects.digests import ContentHash, DigestFeed
 from dataplane.objects.settings import ObjectSettings
+from dataplane.objects.upload_spool import ChooseDrive, UploadReceiver
 from dataplane.ports import Body, BodyDigests, Digest
 from dataplane.runtime.bulk import bulk_turn
 from dataplane.runtime.piece_buffer import PieceBuffer
@@ -51,8 +52,14 @@ class Ingest:
     """Receives and stores request bodies. Each process has one instance."""
 
     def __init__(
-        self, shards: ShardWriter, envelope: Envelope, digest_pool: Executor, settings: ObjectSettings
+        self,
+        shards: ShardWriter,
+        envelope: Envelope,
+        digest_pool: Executor,
+        settings: ObjectSettings,
+        spool_drives: ChooseDrive | None,
     ) -> None:
+        self._spool_drives = spool_drives
         self._shards = shards
         self._envelope = envelope
         self._digest_pool = digest_pool
@@ -79,13 +86,9 @@ class Ingest:
         Raises the body's errors, `StorageFull` or `QuorumNotReached`, and then leaves no shards behind.
         """
         limit = min(self._settings.inline_bytes, self._segment_bytes) if inline else -1
-        buffer = PieceBuffer()
-        source = body.pieces()
-        async for piece in source:
-            buffer.add(piece)
-            if buffer.size > limit:
-                break
-        if buffer.size <= limit:
+        receiver = UploadReceiver(body.pieces(), getattr(body, "memory", None), self._spool_drives)
+        buffer = receiver.buffer
+        if not await receiver.fill(limit + 1):
             return self._store_inline(body, buffer.pop_all(), key, compress)
         # AES-GCM already authenticates an encrypted blob. A hash of SSE-C or SSE-KMS plaintext would let an attacker
         # confirm a guess of it.
@@ -96,11 +99,11 @@ class Ingest:
         shards = self._shards.begin(body.length, key, profile, storage_class)
         writer = CompressingWriter(shards, self._digest_pool, content_hash) if compress else shards
         intake = _SegmentWriter(body, writer, feed, content_hash, key, buffer=buffer)
+        if isinstance(writer, CompressingWriter):
+            receiver.pending_output = writer.pending_output
         try:
-            await intake.write_full_segments()
-            async for piece in source:
-                buffer.add(piece)
-                await intake.write_full_segments()
+            while await receiver.fill(intake.needed_bytes):
+                await intake.write_segment()
             return await intake.finish()
         except BaseException:
             await intake.discard()
@@ -150,14 +153,14 @@ class _SegmentWriter:
         """The bytes that have left the buffer."""
         self._declared_length = body.length or 0
 
-    async def write_full_segments(self) -> None:
-        """Write each full segment of the buffer once more data has arrived or is announced to follow it."""
-        buffer = self._buffer
-        while buffer.size > self._segment_bytes or (
-            buffer.size == self._segment_bytes and self._size + buffer.size < self._declared_length
-        ):
-            await self._write(buffer.pop(self._segment_bytes), last=False)
-            await bulk_turn()
+    @property
+    def needed_bytes(self) -> int:
+        """The size at which the buffer has a full segment, and more data has arrived or is announced to follow it."""
+        return self._segment_bytes + (self._size + self._segment_bytes >= self._declared_length)
+
+    async def write_segment(self) -> None:
+        await self._write(self._buffer.pop(self._segment_bytes), last=False)
+        await bulk_turn()
 
     async def finish(self) -> StoredBody:
         if self._buffer.size:

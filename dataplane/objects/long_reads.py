@@ -44,5 +44,6 @@ class LongReadTracker:
         self._seen = set(self._reads)
         blobs = [part.blob for version in long for part in version.parts]
         blobs += [version.blob for version in long if version.blob is not None]
+        blobs += [version.packed.pack for version in long if version.packed is not None]
         if blobs:
             await self._postpone_removal({blob.shards_id for blob in blobs})

@@ -5,12 +5,15 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, Collection, Sequence
 
 from dataplane.contracts.buckets import BucketRecord, BucketState
+from dataplane.contracts.connection import FlowControl
 from dataplane.contracts.objects import ObjectVersion
 from dataplane.contracts.pages import ObjectPage, UsagePage, VersionPage
 from dataplane.errors import NoSuchBucket
+from dataplane.objects.download import Download
 from dataplane.objects.get import GetService
 from dataplane.objects.metadata_port import MetadataPort
 from dataplane.ports import Portion
+from dataplane.runtime.transfer_memory import TransferMemory
 
 
 class ObjectReader:
@@ -42,6 +45,12 @@ class ObjectReader:
         that the next is decrypted into warm memory. Raises `ObjectDamaged` or `EncryptionKeyMissing`.
         """
         return self._reading.read(version, start, stop)
+
+    def download(
+        self, version: ObjectVersion, wanted: range, memory: TransferMemory, flow: FlowControl | None
+    ) -> Download:
+        """Return a stream like `read` for a client, which releases `memory` while that client is not reading."""
+        return Download(self.read, self._reading.under_way, version, wanted, memory=memory, flow=flow)
 
     @property
     def is_reading(self) -> bool:

@@ -41,6 +41,7 @@ from dataplane.objects.reread import StoredDataReader
 from dataplane.objects.results import PutResult
 from dataplane.objects.settings import ObjectSettings
 from dataplane.objects.sse import SealService, decrypt_part_checksums
+from dataplane.objects.upload_spool import ChooseDrive
 from dataplane.ports import Body
 from dataplane.runtime.bulk import bulk_threads
 from dataplane.shards.reading.reader import ShardReader
@@ -63,6 +64,7 @@ class ObjectStore(ObjectReader):
         require_space: Callable[[], Awaitable[None]] | None = None,
         quotas: QuotaEnforcer | None = None,
         exclude_old_nodes: ExcludeOldNodes | None = None,
+        spool_drives: ChooseDrive | None = None,
     ) -> None:
         """Create the engine. `require_space` raises `StorageFull` if the database is full. Deletes do not call it."""
         settings = settings or ObjectSettings()
@@ -74,7 +76,7 @@ class ObjectStore(ObjectReader):
         self._committer = Committer()
         self.seals = SealService(envelope.object_keys)
         reread = StoredDataReader(self._reading, self._digest_pool)
-        ingest = Ingest(writer, envelope, self._digest_pool, settings)
+        ingest = Ingest(writer, envelope, self._digest_pool, settings, spool_drives)
         policy = CompressionPolicy(settings.compression, exclude_old_nodes)
         self._put_service = PutService(metadata, ingest, self._committer, reread, settings, compression=policy)
         self._multipart = MultipartService(

@@ -1,21 +1,22 @@
 """A shared memory budget with a bounded wait queue, for use on a single event loop.
 
-Requests are served in order, so small ones cannot starve a large one. Each party, such as a tenant, has its own queue
-and the parties take turns, so a light user does not wait behind another's whole backlog. Requests are rejected if the
-queue is too long or the wait times out.
+Requests are served in fair order (`FairQueue`), so a light user does not wait behind another's whole backlog, and small
+requests cannot starve a large one. Requests are rejected if the queue is too long or the wait times out.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections import deque
+from collections import Counter
 from collections.abc import Hashable
 from typing import Final
 
 from dataplane.errors import Overloaded
+from dataplane.runtime.fairness.fair_queue import FairQueue
+from dataplane.runtime.fairness.requester import current_requester
 
 SLOTS_PER_FREE_SLOT: Final = 7
-"""The number of queue slots that one party may occupy for each slot that remains free."""
+"""The number of queue slots that one app may occupy for each slot that remains free."""
 
 
 class ByteBudget:
@@ -24,7 +25,16 @@ class ByteBudget:
     Call `await take(n)` before using memory, and pass its result to `give` afterwards.
     """
 
-    __slots__ = ("_max_waiting", "_name", "_queues", "_total_bytes", "_wait_seconds", "used_bytes")
+    __slots__ = (
+        "__weakref__",
+        "_max_waiting",
+        "_name",
+        "_queue",
+        "_slots",
+        "_total_bytes",
+        "_wait_seconds",
+        "used_bytes",
+    )
 
     def __init__(
         self, what: str, total_bytes: int, *, max_waiting: int | None = None, wait_seconds: float | None = None
@@ -40,8 +50,9 @@ class ByteBudget:
         self._total_bytes = total_bytes
         self._max_waiting = max_waiting
         self._wait_seconds = wait_seconds
-        self._queues: dict[Hashable, deque[tuple[int, asyncio.Future[None]]]] = {}
-        """The non-empty wait queues by party, in the order in which they will be served."""
+        self._queue: FairQueue[tuple[int, asyncio.Future[None]]] = FairQueue()
+        self._slots: Counter[Hashable] = Counter()
+        """The number of waiters of each app that count towards `max_waiting`."""
         self.used_bytes = 0
 
     @property
@@ -50,7 +61,12 @@ class ByteBudget:
 
     @property
     def waiting(self) -> int:
-        return sum(map(len, self._queues.values()))
+        return len(self._queue)
+
+    @property
+    def has_other_waiters(self) -> bool:
+        """Whether a flow other than the caller's is waiting."""
+        return len(self._queue) > self._queue.count(current_requester.get().flow)
 
     def try_take(self, count: int) -> int:
         """Reserve bytes without waiting and return the amount, or 0 if they do not fit or others are waiting.
@@ -58,63 +74,61 @@ class ByteBudget:
         A request larger than the budget reserves the whole budget.
         """
         count = min(count, self._total_bytes)
-        if self._queues or self.used_bytes + count > self._total_bytes:
+        if self._queue or self.used_bytes + count > self._total_bytes:
             return 0
         self.used_bytes += count
         return count
 
-    async def take(self, count: int, party: Hashable = None) -> int:
-        """Wait to reserve bytes and return the amount.
+    async def take(self, count: int, *, needs_slot: bool = True) -> int:
+        """Wait to reserve bytes and return the amount. Raises `Overloaded` if the queue is full or the wait times out.
 
-        Raises `Overloaded` if the queue is full or the wait times out.
+        A caller that holds no memory while it waits can pass `needs_slot=False` to be exempt from the queue's limit.
         """
         taken = self.try_take(count)
         if taken or not count:
             return taken
-        queue = self._queues.get(party, ())
-        if self._max_waiting is not None and len(queue) >= SLOTS_PER_FREE_SLOT * (self._max_waiting - self.waiting):
+        if self._max_waiting is None or not needs_slot:
+            return await self._wait(count, self._wait_seconds)
+        app = current_requester.get().flow[:2]
+        if self._slots[app] >= SLOTS_PER_FREE_SLOT * (self._max_waiting - self._slots.total()):
             raise Overloaded(f"the line for {self._name}")
-        return await self._wait(min(count, self._total_bytes), party)
+        self._slots[app] += 1
+        try:
+            return await self._wait(count, self._wait_seconds)
+        finally:
+            self._slots[app] -= 1
+            if not self._slots[app]:
+                del self._slots[app]
+
+    async def take_again(self, count: int, *, is_urgent: bool) -> int:
+        """Reserve bytes for work that has begun and must not be rejected. Urgent work goes first within its flow."""
+        return self.try_take(count) or await self._wait(count, None, rank=-is_urgent)
 
     def give(self, count: int) -> None:
         self.used_bytes -= count
         self._wake_waiters()
 
-    async def _wait(self, count: int, party: Hashable) -> int:
+    async def _wait(self, count: int, timeout_seconds: float | None, rank: int = 0) -> int:
+        count = min(count, self._total_bytes)
         waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self._queues.setdefault(party, deque()).append((count, waiter))
+        entry = self._queue.push(current_requester.get().flow, (count, waiter), rank)
         try:
-            async with asyncio.timeout(self._wait_seconds):
+            async with asyncio.timeout(timeout_seconds):
                 await waiter
         except BaseException as error:
             if waiter.done() and not waiter.cancelled():
                 self.give(count)  # The reservation was granted at the same time.
             else:
-                waiter.cancel()
-                self._remove_waiter(party, waiter)
+                self._queue.discard(entry)
                 self._wake_waiters()  # This waiter may have blocked smaller ones.
             if isinstance(error, TimeoutError):
                 raise Overloaded(f"the line for {self._name}") from None
             raise
         return count
 
-    def _remove_waiter(self, party: Hashable, waiter: asyncio.Future[None]) -> None:
-        left = deque(entry for entry in self._queues.get(party, ()) if entry[1] is not waiter)
-        if left:
-            self._queues[party] = left
-        else:
-            self._queues.pop(party, None)
-
     def _wake_waiters(self) -> None:
-        while self._queues:
-            party, queue = next(iter(self._queues.items()))
-            count, waiter = queue[0]
-            if self.used_bytes + count > self._total_bytes:
-                return
-            queue.popleft()
-            del self._queues[party]
-            if queue:
-                self._queues[party] = queue  # Move this party to the back.
+        while self._queue and self.used_bytes + self._queue.peek().item[0] <= self._total_bytes:
+            count, waiter = self._queue.pop().item
             if not waiter.done():
                 self.used_bytes += count
                 waiter.set_result(None)

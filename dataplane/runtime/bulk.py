@@ -10,8 +10,10 @@ import asyncio
 import contextlib
 import os
 import time
-from collections import deque
 from concurrent.futures import ThreadPoolExecutor
+
+from dataplane.runtime.fairness.fair_queue import FairQueue
+from dataplane.runtime.fairness.requester import current_requester
 
 BULK_BYTES = 256 << 10
 """The size from which a piece counts as bulk data. Its MD5 takes 0.3 ms, and a handoff to a thread about 0.05 ms."""
@@ -22,7 +24,7 @@ FREE_ITERATIONS = 3
 SECONDS_PER_EXTRA_TURN = 0.002
 """The CPU time of other work that earns transfers one more turn, so that a flood of requests cannot starve them."""
 
-_queues: dict[asyncio.AbstractEventLoop, deque[asyncio.Future[None]]] = {}
+_queues: dict[asyncio.AbstractEventLoop, FairQueue[asyncio.Future[None]]] = {}
 """The waiting transfers of each event loop that is handing out turns."""
 
 
@@ -40,10 +42,10 @@ def bulk_turn() -> asyncio.Future[None]:
     """Wait for the right to use the event loop for about one segment, until the caller next awaits something."""
     loop = asyncio.get_running_loop()
     if loop not in _queues:
-        _queues[loop] = deque()
+        _queues[loop] = FairQueue()
         loop.call_soon(_admit, loop, 0, time.thread_time())
     turn = loop.create_future()
-    _queues[loop].append(turn)
+    _queues[loop].push(current_requester.get().flow, turn)
     return turn
 
 
@@ -53,7 +55,7 @@ def _admit(loop: asyncio.AbstractEventLoop, iterations_left: int, paused_at: flo
         return
     queue, turns = _queues[loop], 1 + int((time.thread_time() - paused_at) / SECONDS_PER_EXTRA_TURN)
     while queue and turns:
-        if not (turn := queue.popleft()).cancelled():
+        if not (turn := queue.pop().item).cancelled():
             turn.set_result(None)
             turns -= 1
     loop.call_soon(_pause, loop)  # This runs directly after the admitted steps.

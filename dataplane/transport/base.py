@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Protocol
 from uuid import UUID
 
@@ -165,6 +166,9 @@ class StoreFiles(Protocol):
     def open(self, blob_id: UUID, index: int) -> OpenShard:
         """Open a shard for reading. `ShardMissing` is raised only if the store itself is present."""
         ...
+
+    @property
+    def temporary_directory(self) -> Path: ...
 
     def path_of(self, blob_id: UUID, index: int) -> str:
         """Return the path of a shard's file, whether or not it exists. This never blocks."""

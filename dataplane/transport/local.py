@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import secrets
 import threading
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
@@ -15,6 +16,7 @@ from concurrent.futures import wait
 from contextlib import closing
 from dataclasses import dataclass, replace
 from functools import partial
+from pathlib import Path
 from typing import TypeVar
 from uuid import UUID
 
@@ -158,6 +160,13 @@ class LocalTransport:
             for record in working
             if record.number not in self._hanging and not self._executors[record.number].writes_hang
         ] or working
+
+    async def spool_drive(self) -> tuple[DriveExecutor, Path]:
+        """Return the executor and the temporary directory of a random writable store. Raises `StoreFailed`."""
+        if not (stores := await self.writable(1)):
+            raise StoreFailed("this node has no writable store")
+        number = secrets.choice(stores).number
+        return self._executors[number], self._files[number].temporary_directory
 
     def apply_store_states(self, conditions: Mapping[int, StoreCondition]) -> None:
         """Apply the store states from the control plane. Failed deletes on removed stores are then ignored."""

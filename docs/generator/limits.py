@@ -140,10 +140,11 @@ def _s3() -> Rows:
 def _memory() -> Rows:
     select = QueryLimits()
     query = f"{_size(select.memory_bytes)} for the engine and {select.cpu_seconds} s of CPU time"
-    busy = f"waits up to {S3.admission_timeout_seconds:g} s in a queue of {S3.max_waiting_transfers}, then 503 SlowDown"
+    busy = f"waits up to {S3.admission_timeout_seconds:g} s, then 503 SlowDown"
     return [
         (f"bodies in transfer, of more than {_size(S3.small_body_bytes)} each", _option("TRANSFER_MEMORY"), busy),
         ("of these: transfers of up to a segment", f"1/{SMALL_SHARE} of that memory", "the same"),
+        ("requests waiting for that memory, except downloads", str(S3.max_waiting_transfers), "503 SlowDown"),
         ("segments being written, with all their copies", _size(WriteSettings().max_bytes_in_flight), "uploads wait"),
         ("segments held for a batch", _size(WriteSettings().max_batched_bytes), "one segment at a time"),
         ("segments waiting for a hash", _size(MAX_BACKLOG_BYTES), "one segment for each upload"),
@@ -198,7 +199,8 @@ def _connections() -> Rows:
             "503 SlowDown",
         ),
         ("streams of an HTTP/2 connection", str(LISTENER.max_streams), "the stream is refused; clients retry"),
-        ("gRPC calls in progress", str(LISTENER.grpc_calls), EXHAUSTED),
+        ("gRPC calls that get, put or list objects", f"{LISTENER.grpc_object_calls:,}", EXHAUSTED),
+        ("other gRPC calls in progress", str(LISTENER.grpc_calls), EXHAUSTED),
         ("connections to the console", str(MAX_CONSOLE_CONNECTIONS), "dropped"),
         (
             "request line and headers; headers of an S3 request",

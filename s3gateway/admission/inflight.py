@@ -12,20 +12,28 @@ from __future__ import annotations
 
 import asyncio
 import enum
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from dataclasses import dataclass
 from time import monotonic
+from weakref import WeakValueDictionary
 
+from dataplane.contracts.connection import FlowControl
+from dataplane.contracts.principals import Principal
 from dataplane.contracts.tenant_limits import RateLimits
 from dataplane.errors import Overloaded
 from dataplane.runtime.budget import ByteBudget
+from dataplane.runtime.fairness.loop_turns import LoopTurns, loop_turns
+from dataplane.runtime.fairness.requester import Requester, current_requester
 from dataplane.runtime.token_bucket import TokenBucket
+from dataplane.runtime.transfer_memory import TransferBudget, TransferMemory
 from dataplane.telemetry import metrics
 from s3gateway.admission.tenant_share import TenantLimiter, TenantLimiters
 from s3gateway.http.stream import RequestStream
 
 SWEEP_SECONDS = 1.0
 """The interval between sweeps, and thus the maximum delay in noticing a stalled or abandoned request."""
+BUSY_REQUESTS = 16
+"""The number of requests in flight above which an app's cheap requests start in turns, if other apps are active."""
 SMALL_SHARE = 8
 """Transfers of at most one segment have 1/`SMALL_SHARE` of the memory reserved for them."""
 
@@ -74,13 +82,16 @@ class InflightRequest:
         "_window",
         "ending",
         "expires_at",
+        "flow_control",
         "held",
+        "requester",
         "sending",
         "sending_last",
         "slot_released",
         "stream",
         "task",
         "traffic",
+        "transfer",
         "watcher",
     )  # fmt: skip
 
@@ -90,6 +101,10 @@ class InflightRequest:
         self._limits = registry.limits
         self.held: list[tuple[ByteBudget, int]] | None = None
         """The request's memory reservations, as (budget, bytes) pairs."""
+        self.transfer: TransferMemory | None = None
+        """The reservation for streaming an object, which is released while the client is slow."""
+        self.flow_control: FlowControl | None = None
+        self.requester = Requester()
         self._window = (0.0, 0)
         self.expires_at = monotonic() + registry.limits.work_seconds
         self.stream: RequestStream | None = None
@@ -128,8 +143,30 @@ class InflightRequest:
         if size and limits.floor_bytes_per_second:
             self.expires_at += size / limits.floor_bytes_per_second
 
+    def identify(self, principal: Principal) -> None:
+        """Queue the request's work under its tenant, app and access key, without applying the tenant's limits."""
+        self.requester.flow = (principal.tenant_id, principal.app_id, principal.credential_id)
+
+    def assign_caller(self, principal: Principal) -> None:
+        """Identify the caller and apply its tenant's limits. Raises `Overloaded`."""
+        self.identify(principal)
+        self.assign_tenant(principal.tenant_id, principal.tenant_name, principal.rates)
+
+    async def schedule(self, kind: Hashable, *, is_costly: bool) -> None:
+        """Classify the request once its caller is known. The rest of a costly request must run `in_turns`."""
+        requester, registry = self.requester, self._registry
+        tenant, app, key = requester.flow
+        requester.flow, requester.is_costly = (tenant, app, (key, kind)), is_costly
+        has_company = registry.note_active((tenant, app))
+        if is_costly:
+            return
+        if has_company and self.traffic is not None and self.traffic.apps[app] > BUSY_REQUESTS:
+            await registry.turns.wait(requester.flow)
+        registry.turns.begin_cheap(self)
+
     def assign_tenant(self, tenant_id: int, name: str, rates: RateLimits | None) -> None:
         """Apply a tenant's limits as soon as the tenant is known. Raises `Overloaded` if it is over a limit."""
+        self.requester.flow = (tenant_id, *self.requester.flow[1:])
         self._registry.admit(self, tenant_id, name, rates)
         if self.traffic is not None and self.traffic.upload is not None and self.stream is not None:
             self.stream.pace = self.throttle_upload
@@ -138,7 +175,7 @@ class InflightRequest:
         """Release the request's worker and tenant slots. Streams of bucket events use this, having their own limit."""
         self._registry.release_slot(self)
         if self.traffic is not None:
-            self.traffic.in_flight -= 1
+            self.traffic.leave(self.requester.flow[1])
             self.traffic = None
 
     async def throttle_upload(self, size: int) -> None:
@@ -161,7 +198,29 @@ class InflightRequest:
 
     async def hold(self, count: int) -> None:
         """Reserve `count` bytes of the worker's memory until the request ends. Raises `Overloaded`."""
-        await self._registry.reserve_memory(self, count)
+        registry = self._registry
+        if self.held is None:
+            self.held = []
+        budget = registry.budget_for(count)
+        if not self.held:
+            share = registry.share_of(self.requester.flow[:2], budget)
+            self.held.append((share, await _reserve(share, count)))
+        self.held.append((budget, await _reserve(budget, count)))
+
+    async def reserve_transfer(self, count: int, *, is_upload: bool) -> TransferMemory:
+        """Reserve memory for streaming an object from or to the client. Raises `Overloaded`."""
+        self.end_transfer()
+        budget = self._registry.budget_for(count)
+        self.transfer = TransferMemory(budget, await _reserve(budget, count, needs_slot=is_upload))
+        if is_upload and self.flow_control is not None:
+            self.transfer.on_change = self.flow_control.allow_read_ahead
+        return self.transfer
+
+    def end_transfer(self) -> None:
+        if self.transfer is not None:
+            self.transfer.on_change = None
+            self.transfer.release()
+            self.transfer = None
 
     def is_below_min_rate(self) -> bool:
         """Return whether the client sent below the minimum rate while the server waited for it. Call once per sweep."""
@@ -188,10 +247,15 @@ class InflightRequests:
         self.limits = limits
         small_bytes = limits.memory_bytes // SMALL_SHARE
         bounds = {"max_waiting": limits.waiting, "wait_seconds": limits.wait_seconds}
-        self._small = ByteBudget("transfer memory", small_bytes, **bounds)  # type: ignore[arg-type]
-        self._large = ByteBudget("transfer memory", limits.memory_bytes - small_bytes, **bounds)  # type: ignore[arg-type]
+        self._small = TransferBudget("transfer memory", small_bytes, **bounds)  # type: ignore[arg-type]
+        self._large = TransferBudget("transfer memory", limits.memory_bytes - small_bytes, **bounds)  # type: ignore[arg-type]
+        self._shares: WeakValueDictionary[Hashable, ByteBudget] = WeakValueDictionary()
         self._requests: set[InflightRequest] = set()
         self._released_slots = 0
+        self._last_app: Hashable = None
+        self._shared_until = 0.0
+        self.turns = LoopTurns()
+        """The scheduler, which is replaced with that of the event loop when a request enters."""
         self._tenants = TenantLimiters(limits.workers)
         self._loop: asyncio.AbstractEventLoop | None = None
         self._timer: asyncio.TimerHandle | None = None
@@ -207,7 +271,7 @@ class InflightRequests:
 
     @property
     def waiting(self) -> int:
-        return self._small.waiting + self._large.waiting
+        return self._small.waiting + self._large.waiting + sum(share.waiting for share in self._shares.values())
 
     @property
     def full(self) -> bool:
@@ -229,10 +293,19 @@ class InflightRequests:
         loop = self._loop
         if loop is None or self._timer is None:
             loop = self._loop = task.get_loop()
+            self.turns = loop_turns()
             self._schedule(loop)
         inflight = InflightRequest(task, self)
         self._requests.add(inflight)
+        current_requester.set(inflight.requester)
         return inflight
+
+    def note_active(self, app: Hashable) -> bool:
+        """Record a request of an app, and return whether several apps have recently used the worker."""
+        now = monotonic()
+        if app != self._last_app:
+            self._last_app, self._shared_until = app, now + SWEEP_SECONDS
+        return now < self._shared_until
 
     def untracked(self) -> InflightRequest:
         """Return an `InflightRequest` that occupies no request slot and is exempt from the periodic timeout check."""
@@ -242,7 +315,7 @@ class InflightRequests:
 
     def admit(self, flight: InflightRequest, tenant_id: int, name: str, rates: RateLimits | None) -> None:
         try:
-            flight.traffic = self._tenants.admit(tenant_id, name, rates, self._free + 1)
+            flight.traffic = self._tenants.admit(tenant_id, name, rates, self._free + 1, flight.requester.flow[1])
         except Overloaded:
             self.release_slot(flight)
             raise
@@ -254,9 +327,12 @@ class InflightRequests:
 
     def leave(self, inflight: InflightRequest) -> None:
         self._requests.discard(inflight)
+        self.turns.end_cheap(inflight)
+        inflight.requester.is_costly = False  # Tasks that the request has started may outlive it.
         self._released_slots -= inflight.slot_released
         if inflight.traffic is not None:
-            inflight.traffic.in_flight -= 1
+            inflight.traffic.leave(inflight.requester.flow[1])
+        inflight.end_transfer()
         if inflight.held is not None:
             for budget, count in inflight.held:
                 budget.give(count)
@@ -264,24 +340,19 @@ class InflightRequests:
         if inflight.watcher is not None:
             inflight.watcher.cancel()
         # Break the reference cycle with the stream, which would keep both alive until garbage collection.
-        inflight.stream = None
+        inflight.stream = inflight.flow_control = None
 
-    async def reserve_memory(self, inflight: InflightRequest, count: int) -> None:
-        """Reserve memory for a request. Raises `Overloaded` if the queue is full or the wait times out."""
-        budget = self._small if count <= self.limits.segment_bytes else self._large
-        taken = budget.try_take(count)
-        if not taken:
-            began = monotonic()
-            try:
-                taken = await budget.take(count, inflight.traffic)
-            except Overloaded:
-                metrics.S3_REFUSALS_MEMORY.inc()
-                raise
-            finally:
-                metrics.S3_ADMISSION_SECONDS.observe(monotonic() - began)
-        if inflight.held is None:
-            inflight.held = []
-        inflight.held.append((budget, taken))
+    def budget_for(self, count: int) -> TransferBudget:
+        return self._small if count <= self.limits.segment_bytes else self._large
+
+    def share_of(self, app: Hashable, budget: ByteBudget) -> ByteBudget:
+        """Return the part of a budget that an app may fill with reservations that last until their requests end."""
+        if (share := self._shares.get((app, budget))) is None:
+            limits, total_bytes = self.limits, budget.total_bytes - budget.total_bytes // 4
+            share = self._shares[app, budget] = ByteBudget(
+                "transfer memory", total_bytes, max_waiting=limits.waiting, wait_seconds=limits.wait_seconds
+            )
+        return share
 
     def _schedule(self, loop: asyncio.AbstractEventLoop) -> None:
         self._sweep_due_at = monotonic() + SWEEP_SECONDS
@@ -307,6 +378,20 @@ class InflightRequests:
         self._timer = None
         if self._requests:  # The timer runs only while requests are in flight, so an idle worker does not wake up.
             self._schedule(self._loop)
+
+
+async def _reserve(budget: ByteBudget, count: int, *, needs_slot: bool = True) -> int:
+    """Reserve memory and record any wait. Raises `Overloaded` if the queue is full or the wait times out."""
+    if taken := budget.try_take(count):
+        return taken
+    began = monotonic()
+    try:
+        return await budget.take(count, needs_slot=needs_slot)
+    except Overloaded:
+        metrics.S3_REFUSALS_MEMORY.inc()
+        raise
+    finally:
+        metrics.S3_ADMISSION_SECONDS.observe(monotonic() - began)
 
 
 def _cancel(inflight: InflightRequest, ending: CancelReason) -> None:

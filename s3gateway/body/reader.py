@@ -14,6 +14,7 @@ from dataplane.checksums import Md5Digest, RunningDigest, Sha256Digest, new_dige
 from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm
 from dataplane.errors import EntityTooLarge
 from dataplane.ports import Digest
+from dataplane.runtime.transfer_memory import TransferMemory
 from s3gateway.auth.payload import UNSIGNED, PayloadAuthentication, PayloadKind
 from s3gateway.body.aws_chunked import ChunkedDecoder, ChunkSignatures
 from s3gateway.body.checksums import (
@@ -45,7 +46,7 @@ class RequestBody:
 
     __slots__ = (
         "_announced", "_checksum", "_content_md5", "_decoder", "_delimited", "_digests", "_ended", "_max_bytes", "_md5",
-        "_payload", "_received", "_running", "_sha256", "_signatures", "_stored", "_stream", "length",
+        "_payload", "_received", "_running", "_sha256", "_signatures", "_stored", "_stream", "length", "memory",
     )  # fmt: skip
 
     def __init__(
@@ -63,6 +64,7 @@ class RequestBody:
         self._stream = stream
         self._delimited = delimited
         self.length = length
+        self.memory: TransferMemory | None = None
         self._max_bytes = max_bytes
         self._payload = payload
         self._decoder = decoder
@@ -170,6 +172,7 @@ class RequestBody:
                 if self._received > limit:
                     raise EntityTooLarge(self._received, limit) if length is None else self._wrong_length()
                 yield piece
+                del piece  # The next read may take long.
             if length is not None and self._received != length:
                 raise self._wrong_length()
         else:
@@ -181,6 +184,8 @@ class RequestBody:
                     piece = b"".join(plain)
                     self._received += len(piece)
                     yield piece
+                    del piece
+                del wire, plain
             decoder.close()
         self._ended = True
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncGenerator, AsyncIterator
 
 Headers = list[tuple[bytes, bytes]]
 Piece = bytes | memoryview
@@ -31,6 +31,28 @@ class Response:
         self.headers: Headers = [] if headers is None else headers
         self.body = body
         self.content_length = content_length
+
+
+class PrefetchedIterator:
+    """An async iterator that yields a prefetched first piece and then the rest of a generator."""
+
+    __slots__ = ("_first", "_rest")
+
+    def __init__(self, first: Piece, rest: AsyncGenerator[Piece, None]) -> None:
+        self._first: Piece | None = first
+        self._rest = rest
+
+    def __aiter__(self) -> AsyncIterator[Piece]:
+        return self
+
+    async def __anext__(self) -> Piece:
+        if self._first is not None:
+            first, self._first = self._first, None
+            return first
+        return await anext(self._rest)
+
+    async def aclose(self) -> None:
+        await self._rest.aclose()
 
 
 def xml_response(document: bytes, status: int = 200, headers: Headers | None = None) -> Response:

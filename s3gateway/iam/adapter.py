@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import hashlib
 import logging
-from typing import Final
+from collections.abc import Mapping
+from typing import Any, Final
 
 from dataplane.contracts.identity import ExternalCaller
 from dataplane.errors import DomainError, Unavailable
 from dataplane.ports import AccountCall, Accounts
+from dataplane.runtime.budget import ByteBudget
+from dataplane.runtime.fairness.loop_turns import in_turns
 from s3gateway.admission.body_buffer import read_full_body
 from s3gateway.admission.inflight import InflightRequest
 from s3gateway.auth.authenticate import Authenticator
@@ -28,6 +31,9 @@ logger = logging.getLogger("s3gateway.iam.adapter")
 
 MAX_BODY_BYTES: Final = 256 * KIB
 """The maximum size of a request body. It allows for an encoded policy of 6,144 characters plus whitespace."""
+CONCURRENT_CALLS: Final = 2
+"""The number of signed calls that run at once. Their threads compete with the event loop for the GIL."""
+MAX_WAITING_CALLS: Final = 512
 _OPERATIONS: Final = {name: Operation(name.upper(), "POST", ResourceScope.SERVICE, "") for name in ("iam", "sts")}
 """The placeholder operations that represent IAM and STS requests in metrics and the access log."""
 
@@ -39,6 +45,7 @@ class AccountAdapter:
         self._accounts = accounts
         self._authenticator = authenticator
         self._settings = settings
+        self._slots = ByteBudget("IAM and STS calls", CONCURRENT_CALLS, max_waiting=MAX_WAITING_CALLS)
 
     async def handle(
         self, service: str, context: RequestContext, stream: RequestStream, now_seconds: float, flight: InflightRequest
@@ -62,7 +69,10 @@ class AccountAdapter:
             )
             values = request_values(context.request, principal, self._settings, now_seconds)
             call = AccountCall(service, parameters, principal, values, now_seconds, context.request_id, caller)
-            result = await self._accounts.handle(call)
+            if principal is not None:
+                flight.identify(principal)
+            await flight.schedule(parameters.get("Action"), is_costly=True)
+            result = await in_turns(self._perform(call))
             if service == "sts" and result is not None:
                 report_sts_success(context, caller, parameters, result, self._settings.accountless_tenant)
             document = result_document(service, parameters["Action"], result, context.request_id)
@@ -75,3 +85,12 @@ class AccountAdapter:
                 report_sts_failure(context, caller, parameters, code)
             document = error_document(service, code, message, status, context.request_id)
             return Response(status, [(b"content-type", b"text/xml")], document)
+
+    async def _perform(self, call: AccountCall) -> Mapping[str, Any] | None:
+        if call.principal is None or call.parameters.get("Action", "").startswith("AssumeRoleWith"):
+            return await self._accounts.handle(call)  # It may wait for an identity provider, and has its own limit.
+        taken = await self._slots.take(1)
+        try:
+            return await self._accounts.handle(call)
+        finally:
+            self._slots.give(taken)

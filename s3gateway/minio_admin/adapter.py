@@ -130,7 +130,7 @@ class MinioAdminAdapter:
     ) -> MinioAdminRequest:
         request = context.request
         principal = context.principal = credential.principal
-        flight.assign_tenant(principal.tenant_id, principal.tenant_name, principal.rates)
+        flight.assign_caller(principal)
         return MinioAdminRequest(
             method=request.method,
             route=_split_path(request)[1],

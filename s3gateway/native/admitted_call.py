@@ -8,16 +8,19 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.connection import FlowControl
 from dataplane.contracts.objects import DeleteItem, DeleteResult, ObjectAttributes, ObjectVersion, UploadRecord
 from dataplane.contracts.pages import ObjectPage
 from dataplane.contracts.seals import ObjectSeal
 from dataplane.errors import AccessDenied, CustomerKeyNeeded, DomainError, InvalidArgument, NoSuchUpload, WrongRegion
 from dataplane.native.authorizer import PlannedCopy
+from dataplane.objects.download import Download
 from dataplane.personaldb.shared_group import SharedGroup
 from dataplane.ports import Slice
+from dataplane.runtime.transfer_memory import TransferMemory
 from dataplane.search.query import SearchQuery
 from dataplane.search.service import SearchPage, SearchService
-from s3gateway.admission.memory import response_memory, stream_memory
+from s3gateway.admission.memory import stream_memory
 from s3gateway.authorization.context import RequestContext
 from s3gateway.native.errors import raise_domain_error, to_domain_error, translate_errors
 from s3gateway.operations.buckets import delete_bucket, usable_buckets
@@ -201,13 +204,14 @@ class AdmittedCall:
     async def hold(self, count: int) -> None:
         await self._call.hold(count)
 
-    async def reserve_for_write(self, size: int | None) -> None:
-        if count := stream_memory(size, self._call.context.bucket, self._call.settings):
-            await self._call.hold(count)
+    async def reserve_for_write(self, size: int | None, flow: FlowControl | None = None) -> TransferMemory | None:
+        count = stream_memory(size, self._call.context.bucket, self._call.settings)
+        self._call.flight.flow_control = flow
+        return await self._call.flight.reserve_transfer(count, is_upload=True) if count else None
 
-    async def reserve_for_read(self, version: ObjectVersion, length: int) -> None:
-        if version.inline is None:
-            await self._call.hold(response_memory(version, length, self._call.settings))
+    async def download(self, version: ObjectVersion, start: int, stop: int, flow: FlowControl | None) -> Download:
+        self._call.flight.flow_control = flow
+        return await self._call.download(version, start, stop)
 
     async def received(self, count: int) -> None:
         self.received_bytes += count

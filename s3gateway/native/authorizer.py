@@ -19,10 +19,12 @@ from dataplane.access.policy.patterns import ConditionLookup
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.errors import DomainError, InvalidArgument, Overloaded
 from dataplane.native.authorizer import AccessRequest, NativeCaller, WatchScope
+from dataplane.runtime.fairness.loop_turns import end_step
 from dataplane.telemetry import metrics
 from s3gateway.access_logs.lines import is_change
 from s3gateway.accounting import RequestOutcome
 from s3gateway.admission.inflight import CancelReason, InflightRequest, InflightRequests
+from s3gateway.admission.request_cost import COSTLY_OPERATIONS, request_kind
 from s3gateway.authorization.condition_values import request_values
 from s3gateway.authorization.context import RequestContext
 from s3gateway.http.client_address import audited_address
@@ -172,8 +174,11 @@ class _Admission:
                 metrics.S3_REFUSALS_REQUESTS.inc()
                 raise Overloaded("The number of requests that this node serves at once")
             principal = wanted.caller.principal
-            flight.assign_tenant(principal.tenant_id, principal.tenant_name, principal.rates)
+            flight.assign_caller(principal)
             try:
+                kind = request_kind(wanted.operation, wanted.bucket, call.request)
+                await flight.schedule(kind, is_costly=wanted.operation in COSTLY_OPERATIONS)
+                await end_step()
                 await authorizer.allow(call)
             except Exception as error:
                 raise_domain_error(call, error)

@@ -12,8 +12,10 @@ from dataplane.contracts.buckets import BucketRecord, DocumentKind
 from dataplane.contracts.change_origin import ChangeOrigin, current_origin
 from dataplane.contracts.objects import ObjectVersion
 from dataplane.errors import MarkerNotAllowed, NoSuchKey
+from dataplane.objects.download import Download
 from dataplane.ports import Portion
 from s3gateway.admission.inflight import InflightRequest
+from s3gateway.admission.memory import response_memory
 from s3gateway.authorization.bucket_lookup import find_bucket
 from s3gateway.authorization.context import RequestContext
 from s3gateway.authorization.stages import Authorization
@@ -115,6 +117,7 @@ class Call:
         body = self._body
         if body is None:
             body = self._body = open_body(self.stream, self.request, self.context.payload, self.settings)
+            body.memory = self.flight.transfer
         return body
 
     def bind_change_origin(self) -> Token[ChangeOrigin | None]:
@@ -155,6 +158,16 @@ class Call:
     async def hold(self, count: int) -> None:
         """Reserve `count` bytes of the worker's memory until the request ends. Raises `Overloaded`."""
         await self.flight.hold(count)
+
+    async def download(self, version: ObjectVersion, start: int, stop: int) -> Download:
+        """Reserve memory and begin to read a non-empty range for the client. Raises `Overloaded` or a read's errors."""
+        flight = self.flight
+        memory = await flight.reserve_transfer(response_memory(version, stop - start, self.settings), is_upload=False)
+        download = self.objects.download(version, range(start, stop), memory, flight.flow_control)
+        if flight.traffic is not None and flight.traffic.download is not None:
+            download.rate_allowance = flight.traffic.download_allowance
+        await download.start()
+        return download
 
     async def find_object(self, *, with_content: bool = False, wanted: Portion | None = None) -> ObjectVersion:
         """Look up the object version that the request names, and authorize access to it.

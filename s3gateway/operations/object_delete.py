@@ -11,6 +11,7 @@ from dataplane.contracts.buckets import DocumentKind, Versioning
 from dataplane.contracts.minio_differences import MinioDifference
 from dataplane.contracts.objects import DeleteItem, DeleteResult
 from dataplane.errors import DomainError, NoSuchVersion
+from dataplane.runtime.fairness.loop_turns import end_step
 from s3gateway.authorization.condition_values import ExtraValues
 from s3gateway.authorization.stages import ResourceAccess
 from s3gateway.error_map import to_s3_error
@@ -67,7 +68,9 @@ async def delete_objects(call: Call) -> Response:
     if not call.body.has_integrity_check:
         raise S3Error("InvalidRequest", "Missing required header for this request: Content-MD5 OR x-amz-checksum-*")
     request = parse_delete(await call.xml_body(_MAX_DELETE_BYTES))
+    await end_step()
     refused = await refused_deletions(call, request.items)
+    await end_step()
     allowed = [
         replace(item, bypass_governance=bypasses_governance(call, item.key))
         for position, item in enumerate(request.items)

@@ -6,7 +6,7 @@ the engine has already decrypted and verified.
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, AsyncIterator, Mapping
+from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Final
 
@@ -21,7 +21,7 @@ from s3gateway.http.headers import Header, etag_header, http_date, parse_http_da
 from s3gateway.http.preconditions import check_read, parse_etags, read_conditions
 from s3gateway.http.ranges import as_slice, content_range, parse_range
 from s3gateway.http.request import QueryParams, S3Request, header_text
-from s3gateway.http.response import Piece, Response
+from s3gateway.http.response import Response
 from s3gateway.operations.bucket_lifecycle import expiration_headers
 from s3gateway.operations.bucket_replication import replication_headers
 from s3gateway.operations.call import Call
@@ -104,12 +104,10 @@ async def _respond(call: Call, *, with_body: bool) -> Response:
         return Response(status, headers, data if status == 200 else data[start:stop])
     if start == stop:
         return Response(status, headers)
-    await call.hold(response_memory(version, stop - start, call.settings))
-    pieces = call.objects.read(version, start, stop)
     if version.packed is not None and version.size <= UNSTREAMED_BYTES:
-        return Response(status, headers, b"".join([piece async for piece in pieces]))
-    # Read the first piece now, so that an unreadable object still gets an error status.
-    return Response(status, headers, PrefetchedIterator(await anext(pieces), pieces), stop - start)
+        await call.flight.reserve_transfer(response_memory(version, stop - start, call.settings), is_upload=False)
+        return Response(status, headers, b"".join([piece async for piece in call.objects.read(version, start, stop)]))
+    return Response(status, headers, await call.download(version, start, stop), stop - start)
 
 
 async def _find(call: Call, *, with_body: bool, part_number: str | None) -> ObjectVersion:
@@ -139,28 +137,6 @@ def _requested_portion(headers: Mapping[bytes, bytes], part_number: str | None) 
         return _as_number(part_number)
     range_header = headers.get(b"range")
     return None if range_header is None or b"if-range" in headers else as_slice(header_text(range_header))
-
-
-class PrefetchedIterator:
-    """An async iterator that yields a prefetched first piece and then the rest of a generator."""
-
-    __slots__ = ("_first", "_rest")
-
-    def __init__(self, first: Piece, rest: AsyncGenerator[Piece, None]) -> None:
-        self._first: Piece | None = first
-        self._rest = rest
-
-    def __aiter__(self) -> AsyncIterator[Piece]:
-        return self
-
-    async def __anext__(self) -> Piece:
-        if self._first is not None:
-            first, self._first = self._first, None
-            return first
-        return await anext(self._rest)
-
-    async def aclose(self) -> None:
-        await self._rest.aclose()
 
 
 def _checksum_requested(request: S3Request) -> bool:

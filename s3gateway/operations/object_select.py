@@ -13,9 +13,8 @@ from s3gateway.accounting import log_fields
 from s3gateway.admission.memory import response_memory
 from s3gateway.error_map import to_s3_error
 from s3gateway.http.errors import S3Error
-from s3gateway.http.response import Response
+from s3gateway.http.response import PrefetchedIterator, Response
 from s3gateway.operations.call import Call
-from s3gateway.operations.object_read import PrefetchedIterator
 from s3gateway.operations.object_restore import require_restored
 from s3gateway.operations.sse import unseal_version
 from s3gateway.select import event_stream

@@ -83,6 +83,7 @@ async def post_object(call: Call) -> Response:
         attributes = replace(attributes, tags=tags)
     attributes = await admit_object(call, headers, attributes, size=None)
     body = open_file(form, headers, call.settings)
+    body.memory = call.flight.transfer
     body.expect_object()
     conditions = write_conditions(call.request.headers)
     result = await call.objects.put(call.bucket, key, body, attributes, conditions, kind=WriteKind.FORM)

@@ -78,7 +78,7 @@ class CatalogAdapter:
         context.operation, context.logged_as = route.operation, f"REST.{request.method}.ICEBERG"
         body = await _read_body(call, MAX_REQUEST_BYTES)
         principal = context.principal = await self._authenticator.authenticate(request, body, now_seconds)
-        call.flight.assign_tenant(principal.tenant_id, principal.tenant_name, principal.rates)
+        call.flight.assign_caller(principal)
         context.bucket = await _find_bucket(call, path.get("prefix") or request.query.get("warehouse"))
         context.bucket_name = context.bucket.name
         is_small = len(body) <= call.settings.small_body_bytes

@@ -21,6 +21,7 @@ from dataplane.contracts.principals import Principal
 from dataplane.contracts.tenant_limits import Quota, Quotas
 from dataplane.errors import DomainError, InvalidArgument, InvalidCredential, Unavailable
 from dataplane.objects.store import ObjectStore
+from dataplane.runtime.fairness.loop_turns import in_turns
 from dataplane.search.vectors.store import VectorStore
 from dataplane.usage.quotas import NO_RESERVATION, QuotaReservation
 from s3gateway.admission.body_buffer import read_full_body
@@ -113,12 +114,13 @@ class VectorAdapter:
         if principal is None:
             raise InvalidCredential("")
         context.principal = principal
-        flight.assign_tenant(principal.tenant_id, principal.tenant_name, principal.rates)
+        flight.assign_caller(principal)
         values = request_values(request, principal, self._settings, now_seconds)
         parameters = VectorParameters({**await _parse(body), **_url_parameters(request)})
         region, reserve_quota = self._settings.region, partial(self._reserve_quota, principal)
         call = VectorCall(f"{SERVICE}:{name}", parameters, principal, values, region, self._store, reserve_quota)
-        return await OPERATIONS[name](call)
+        await flight.schedule(name, is_costly=True)
+        return await in_turns(OPERATIONS[name](call))
 
     def _reserve_quota(self, principal: Principal, size: int) -> QuotaReservation:
         if principal.quota_bytes is None:

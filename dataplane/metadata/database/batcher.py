@@ -1,18 +1,19 @@
 """Micro-batching: items that arrive while a statement is running are sent together in the next one.
 
 An idle batcher sends an item immediately. A failed batch is retried item by item, so that one bad request does not fail
-the others.
+the others. If more items wait than fit in a batch, tenants and apps take turns.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections import deque
 from collections.abc import Awaitable, Callable, Hashable, Sequence
 from dataclasses import dataclass
 from typing import Generic, TypeVar, cast
 
 from dataplane.errors import Overloaded, Unavailable
+from dataplane.runtime.fairness.fair_queue import Entry, FairQueue
+from dataplane.runtime.fairness.requester import NO_REQUESTER, current_requester
 from dataplane.telemetry import tracing
 
 Item = TypeVar("Item")
@@ -57,7 +58,7 @@ class Batcher(Generic[Item, Outcome]):
         self._identity = identity
         self._weight_bytes = weight_bytes
         self._limits = limits
-        self._queue: deque[tuple[Item, int, asyncio.Future[Outcome], float]] = deque()
+        self._queue: FairQueue[tuple[Item, int, asyncio.Future[Outcome], float]] = FairQueue()
         self._queued_bytes = 0
         self._senders: set[asyncio.Task[None]] = set()
 
@@ -72,7 +73,7 @@ class Batcher(Generic[Item, Outcome]):
             raise Overloaded(f"the queue of {self._name}")
         loop = asyncio.get_running_loop()
         future: asyncio.Future[Outcome] = loop.create_future()
-        self._queue.append((item, weight, future, loop.time()))
+        self._queue.push(current_requester.get().flow, (item, weight, future, loop.time()))
         self._queued_bytes += weight
         tracing.tracer.trace_future(self._title, future)
         if len(self._senders) < limits.flights:
@@ -88,6 +89,7 @@ class Batcher(Generic[Item, Outcome]):
 
     async def _send_batches(self) -> None:
         tracing.tracer.leave()
+        current_requester.set(NO_REQUESTER)  # A batch does not belong to the request that started its task.
         try:
             while self._queue:
                 batch = self._next_batch()
@@ -103,15 +105,15 @@ class Batcher(Generic[Item, Outcome]):
         batch: list[tuple[Item, asyncio.Future[Outcome]]] = []
         size_bytes = 0
         seen: set[Hashable] = set()
-        later: list[tuple[Item, int, asyncio.Future[Outcome], float]] = []
+        later: list[Entry[tuple[Item, int, asyncio.Future[Outcome], float]]] = []
         queue = self._queue
         stale_before = asyncio.get_running_loop().time() - limits.queue_seconds
         while queue and len(batch) < limits.batch_items:
-            entry = queue[0]
-            item, weight, future, submitted_at = entry
+            entry = queue.pop()
+            item, weight, future, submitted_at = entry.item
             if batch and size_bytes + weight > limits.batch_bytes:
+                later.append(entry)
                 break
-            queue.popleft()
             if submitted_at < stale_before and not future.done():
                 future.set_exception(Overloaded(f"the queue of {self._name}"))
             if future.done():
@@ -126,7 +128,7 @@ class Batcher(Generic[Item, Outcome]):
             self._queued_bytes -= weight
             size_bytes += weight
             batch.append((item, future))
-        queue.extendleft(reversed(later))
+        queue.restore(later)
         return batch
 
     async def _send(self, batch: list[tuple[Item, asyncio.Future[Outcome]]]) -> None:

@@ -26,6 +26,7 @@ from psycopg_pool import AsyncConnectionPool, PoolClosed, PoolTimeout, TooManyRe
 from dataplane.errors import DomainError, InvalidArgument, MetadataUnavailable, OperationAborted, Overloaded
 from dataplane.metadata.database import session_settings
 from dataplane.metadata.database.arrays import register_types
+from dataplane.metadata.database.connection_slots import ConnectionSlots
 from dataplane.metadata.database.direct_statements import DirectStatements
 from dataplane.metadata.database.failover_connection import is_closed_by_server
 from dataplane.metadata.database.slow_queries import SlowQueryThreshold, format_query, log_slow_query
@@ -39,6 +40,7 @@ from dataplane.metadata.database.timeout_connection import (
     is_connection_lost,
 )
 from dataplane.runtime.failpoints import hit
+from dataplane.runtime.fairness.requester import Requester
 from dataplane.telemetry import metrics, tracing
 
 logger = logging.getLogger("dataplane.metadata.database.pool")
@@ -53,6 +55,8 @@ MAX_ATTEMPTS = 5
 WAIT_SECONDS = 10.0
 """The maximum time to wait for a free connection. At most `MAX_WAITING` callers can wait."""
 MAX_WAITING = 4096
+MIN_CONNECT_SECONDS = 0.1
+"""The time that remains for getting a connection, however long the caller has waited for its turn."""
 STATEMENT_SECONDS = 30.0
 LOCK_SECONDS = 10.0
 
@@ -78,6 +82,8 @@ class Connection(AsyncTimeoutConnection):
 
     direct: DirectStatements | None = None
     """The cursorless statement executor, set only if the connection has a dedicated session."""
+    holder: Requester | None = None
+    """The holder of the connection's slot while it is in use."""
 
 
 _FAILURES = (psycopg.Error, PoolTimeout, PoolClosed, TooManyRequests, UnicodeEncodeError)
@@ -118,12 +124,12 @@ class MetadataPool:
             "idle_in_transaction_session_timeout": session_settings.IDLE_TRANSACTION_TIMEOUT,
         }
         self._settings = {"names": list(settings), "values": list(settings.values()), "in_transaction": True, "pid": 0}
+        self._slots = ConnectionSlots(size, MAX_WAITING)
         self._wait_policy = PoolWaitPolicy()
         self._pool: AsyncConnectionPool[Connection] = AsyncConnectionPool(
             dsn,
             min_size=1 if idle_seconds else min(2, size),
             max_size=size,
-            max_waiting=MAX_WAITING,
             timeout=wait_seconds,
             max_idle=idle_seconds or MAX_IDLE_SECONDS,
             reconnect_timeout=RECONNECT_SECONDS,
@@ -184,24 +190,36 @@ class MetadataPool:
             _raise_domain_error(error)
 
     async def _take(self) -> Connection:
-        """Return a connection that is not known to be closed. A write on a closed one would have no known outcome."""
+        """Wait for the caller's turn and return a connection."""
         self._used.set()
-        connection = self._idle.pop() if self._idle else await self._take_from_pool()
+        deadline = perf_counter() + self._pool.timeout
+        holder = self._slots.try_take() or await self._slots.wait(self._pool.timeout)
+        try:
+            connection = await self._take_open(deadline)
+        except BaseException:
+            self._slots.give(holder)
+            raise
+        connection.holder = holder
+        return connection
+
+    async def _take_open(self, deadline: float) -> Connection:
+        """Return a connection that is not known to be closed. A write on a closed one would have no known outcome."""
+        connection = self._idle.pop() if self._idle else await self._take_from_pool(deadline)
         if not is_closed_by_server(connection):
             return connection
         try:
             await self._drain(connection)
         finally:
             await self._release(connection)
-        return await self._take_from_pool()
+        return await self._take_from_pool(deadline)
 
-    async def _take_from_pool(self) -> Connection:
+    async def _take_from_pool(self, deadline: float) -> Connection:
         task = asyncio.current_task()
         assert task is not None
         cancellations = task.cancelling()
         self._waiters += 1
         try:
-            connection = await self._pool.getconn()
+            connection = await self._pool.getconn(max(deadline - perf_counter(), MIN_CONNECT_SECONDS))
         finally:
             self._waiters -= 1
         # psycopg's pool uses `asyncio.wait_for`, which in Python 3.11 drops a cancellation that comes with the result.
@@ -216,16 +234,21 @@ class MetadataPool:
         The return runs in a shielded task. If it were cancelled halfway while others are waiting, the pool would lose
         the connection permanently, and disconnecting clients would gradually exhaust it.
         """
+        holder, connection.holder = connection.holder, None
         if (
             not self._waiters
             and connection.generation == self._generation
             and connection.pgconn.transaction_status == TransactionStatus.IDLE
         ):
             self._idle.append(connection)
+            if holder is not None:
+                self._slots.give(holder)
             return
         returning = asyncio.create_task(self._return(connection))
         self._returning.add(returning)
         returning.add_done_callback(self._returning.discard)
+        if holder is not None:
+            returning.add_done_callback(lambda _: self._slots.give(holder))
         await asyncio.shield(returning)
 
     async def _return(self, connection: Connection) -> None:
@@ -429,10 +452,10 @@ class MetadataPool:
                 self._used.clear()
                 await self._return_idle()
                 stats = self._pool.get_stats()
-                idle = stats["pool_available"]
-                self._measure(idle, stats["pool_size"] - idle, stats["pool_max"], stats["requests_waiting"])
+                idle, waiting = stats["pool_available"], stats["requests_waiting"] + self._slots.waiting
+                self._measure(idle, stats["pool_size"] - idle, stats["pool_max"], waiting)
                 await asyncio.sleep(SAMPLE_EVERY_SECONDS)
-                if stats["pool_size"] == idle and not stats["requests_waiting"]:
+                if stats["pool_size"] == idle and not waiting:
                     with suppress(TimeoutError):
                         async with asyncio.timeout(SAMPLE_IDLE_SECONDS):
                             await self._used.wait()

@@ -11,6 +11,7 @@ from dataplane.native.object_messages import decode_page_token, encode_page_toke
 from dataplane.native.v1 import buckets_pb2 as messages
 from dataplane.native.v1 import buckets_pb2_grpc
 from dataplane.objects.store import ObjectStore
+from dataplane.runtime.fairness.loop_turns import takes_turns
 
 
 class BucketServicer(buckets_pb2_grpc.BucketServiceServicer):
@@ -38,6 +39,7 @@ class BucketServicer(buckets_pb2_grpc.BucketServiceServicer):
             state = await self._objects.bucket_state(admitted.bucket)
             return _message(admitted.bucket, versioning=state.versioning is Versioning.ENABLED)
 
+    @takes_turns
     async def ListBuckets(self, request: messages.ListBucketsRequest, context: Any) -> messages.ListBucketsResponse:
         caller = await self._callers.caller(context)
         size, after = page_size_of(request.page_size), decode_page_token(request.page_token)

@@ -14,11 +14,12 @@ from dataplane.native import object_messages as values
 from dataplane.native.authentication import CallAuthenticator
 from dataplane.native.authorizer import AccessRequest, AuthorizedCall, Authorizer
 from dataplane.native.changes import change_number
-from dataplane.native.message_body import MessageBody, read_first_message
+from dataplane.native.message_body import MessageBody, flow_control_of, read_first_message
 from dataplane.native.v1 import objects_pb2 as messages
 from dataplane.native.v1 import objects_pb2_grpc
 from dataplane.native.zero_copy import ZERO_COPY_MIN_BYTES, zero_copy_message
 from dataplane.objects.store import ObjectStore
+from dataplane.runtime.fairness.loop_turns import takes_turns
 
 MAX_BATCH: Final = 1000
 """The maximum number of keys in a batch call."""
@@ -51,7 +52,8 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
             attributes = await admitted.new_attributes(body.length)
             if token is not None and (former := await self._objects.previous_put(admitted.bucket, token)) is not None:
                 return values.put_message(former, await change_number(admitted))
-            await admitted.reserve_for_write(body.length)
+            del first  # Its data must not stay in memory for the whole upload.
+            body.memory = await admitted.reserve_for_write(body.length, flow_control_of(context))
             try:
                 result = await self._objects.put(admitted.bucket, header.key, body, attributes, guards)
             except PutBefore as done:  # A concurrent attempt finished first.
@@ -88,6 +90,7 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
                 raise outcome
             return _deleted(outcome, await change_number(admitted))
 
+    @takes_turns
     async def DeleteObjects(
         self, request: messages.DeleteObjectsRequest, context: Any
     ) -> messages.DeleteObjectsResponse:
@@ -148,16 +151,15 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
                 await write_last(first)
                 return
             left, rest = stop - start, first.SerializeToString()
-            await admitted.reserve_for_read(version, left)
-            async with aclosing(self._objects.read(version, start, stop)) as pieces:
+            async with aclosing(await admitted.download(version, start, stop, flow_control_of(context))) as pieces:
                 async for piece in pieces:
-                    for part in (piece,) if len(piece) <= values.MAX_PIECE_BYTES else _split(piece):
-                        left -= len(part)
-                        await admitted.sending(len(part))
-                        await (context.write if left else write_last)(zero_copy_message(rest, _DATA, part))
-                        rest = b""
-                    del piece, part  # Free the buffers before the next read.
+                    left -= len(piece)
+                    await admitted.sending(len(piece))
+                    await (context.write if left else write_last)(zero_copy_message(rest, _DATA, piece))
+                    rest = b""
+                    del piece  # Free the buffers before the next read.
 
+    @takes_turns
     async def ListObjects(self, request: messages.ListObjectsRequest, context: Any) -> messages.ListObjectsResponse:
         caller = await self._callers.caller(context)
         size = values.page_size_of(request.page_size)
@@ -210,12 +212,6 @@ class ObjectServicer(objects_pb2_grpc.ObjectServiceServicer):
     async def _data_of(self, version: ObjectVersion) -> bytes:
         async with aclosing(self._objects.read(version, 0, version.size)) as pieces:
             return b"".join([piece async for piece in pieces])
-
-
-def _split(piece: bytes | memoryview) -> list[memoryview]:
-    """Split a buffer into views that each fit in one message."""
-    max_bytes = values.MAX_PIECE_BYTES
-    return [memoryview(piece)[place : place + max_bytes] for place in range(0, len(piece), max_bytes)]
 
 
 def _deleted(outcome: DeleteResult, change: str = "") -> messages.DeleteObjectResponse:

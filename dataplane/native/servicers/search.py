@@ -13,6 +13,7 @@ from dataplane.native.authorizer import AccessRequest, Authorizer, NativeCaller
 from dataplane.native.object_messages import decode_page_token, describe_object, encode_page_token, page_size_of
 from dataplane.native.v1 import search_pb2 as messages
 from dataplane.native.v1 import search_pb2_grpc
+from dataplane.runtime.fairness.loop_turns import takes_turns
 from dataplane.search.model.definition import IndexDefinition, parse_definition
 from dataplane.search.model.languages import DEFAULT_LANGUAGE
 from dataplane.search.model.object_fields import hit_document
@@ -25,6 +26,7 @@ class SearchServicer(search_pb2_grpc.SearchServiceServicer):
         self._callers = callers
         self._authorizer = authorizer
 
+    @takes_turns
     async def Search(self, request: messages.SearchRequest, context: Any) -> messages.SearchResponse:
         if (size := request.ByteSize()) > MAX_QUERY_BYTES:
             raise InvalidArgument("message", f"{size} bytes", f"a search has at most {MAX_QUERY_BYTES}")

@@ -13,7 +13,7 @@ from dataplane.native import object_messages as values
 from dataplane.native.authentication import CallAuthenticator
 from dataplane.native.authorizer import AccessRequest, Authorizer
 from dataplane.native.changes import change_number
-from dataplane.native.message_body import MessageBody, read_first_message
+from dataplane.native.message_body import MessageBody, flow_control_of, read_first_message
 from dataplane.native.v1 import objects_pb2, uploads_pb2_grpc
 from dataplane.native.v1 import uploads_pb2 as messages
 from dataplane.objects.store import ObjectStore
@@ -51,7 +51,8 @@ class UploadServicer(uploads_pb2_grpc.UploadServiceServicer):
                 raise NoSuchUpload(header.upload_id)
             algorithm = upload.checksum_algorithm or ChecksumAlgorithm.CRC64NVME
             body = MessageBody(first, requests, admitted, kept=algorithm)
-            await admitted.reserve_for_write(body.length)
+            del first  # Its data must not stay in memory for the whole upload.
+            body.memory = await admitted.reserve_for_write(body.length, flow_control_of(context))
             part = await self._objects.upload_part(
                 admitted.bucket, header.key, header.upload_id, header.number, body, seal
             )

@@ -56,6 +56,13 @@ class CompressingWriter:
             await self._writer.write(stored, last=last and not output.size)
             self._written_at = time.monotonic()
 
+    async def pending_output(self) -> PieceBuffer:
+        """Finish the block that is being compressed, and return the buffer of data that has not been passed on."""
+        if self._pending is not None:
+            self._add_block(await self._pending)
+            self._pending = None
+        return self._output
+
     async def wait_for_send(self) -> None:
         await self._writer.wait_for_send()
         await self._feed.drain()

@@ -170,6 +170,10 @@ class StoreDirectory:
         with self._verify_store_if_missing(), self._translate_errors("open", f"{blob_id}.{index}"):
             return ShardFile(self, blob_id, index)
 
+    @property
+    def temporary_directory(self) -> Path:
+        return self._path / TEMPORARY_DIRECTORY
+
     def path_of(self, blob_id: UUID, index: int) -> str:
         """Return the path of a shard's file, whether or not it exists. This never blocks."""
         return shard_path(str(self._path), blob_id, index)

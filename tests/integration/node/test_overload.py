@@ -133,22 +133,20 @@ def assert_slow_down(reply: Reply) -> None:
     assert reply.headers["retry-after"] == "1"
 
 
-def test_uploads_beyond_the_memory_are_told_to_slow_down(start_node: StartNode) -> None:
-    """Seven of eight MiB are for large transfers: five uploads of a segment and a bit."""
+def test_documents_beyond_an_apps_memory_are_told_to_slow_down(start_node: StartNode) -> None:
+    """A document keeps four times its size reserved until its request ends."""
     node = start_node(environ={"WORKERS": "1", "TRANSFER_MEMORY": "8MiB"})
     target = prepared(node, "scarce")
-    with uploads_begun(target, 5) as begun:
-        wait_until(lambda: metric(node, "anvil_s3_transfer_memory_bytes") >= 5 * MIB, "five uploads to have memory")
-        with upload_begun(target, "one-too-many") as refused:
-            refused.socket.settimeout(30)
-            assert_slow_down(refused.reply())
+    head = target.head("PUT", "", query={"tagging": ""}, body_bytes=MIB, body_sha256=UNSIGNED)
+    with RawHttp1(target.port) as admitted, RawHttp1(target.port) as refused:
+        admitted.send(head)
+        wait_for_metric(node, "anvil_s3_transfer_memory_bytes", 4 * MIB)
+        refused.send(head[:-2] + b"Expect: 100-continue\r\n\r\n")
+        assert_slow_down(refused.reply())
         wait_for_metric(node, "anvil_s3_overload_refusals_total", 1, reason="memory")
         wait_for_metric(node, "anvil_s3_admission_seconds_count", 1)
-        assert target.call("PUT", "small", body=bytes(MIB // 2))[0] == 200, "small transfers have memory of their own"
-        assert len(target.call("GET", "small")[1]) == MIB // 2
-        for client in begun:
-            client.send(bytes(32 * MIB - 100_000))
-            assert client.reply().status == 200
+        assert target.call("PUT", "object", body=bytes(2 * MIB))[0] == 200
+        assert len(target.call("GET", "object")[1]) == 2 * MIB
     wait_until(lambda: metric(node, "anvil_s3_transfer_memory_bytes") == 0, "all of it to be given back")
 
 

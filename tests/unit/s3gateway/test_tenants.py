@@ -30,13 +30,19 @@ class House:
         return True
 
     def let_out(self, tenant: int) -> None:
-        self.inside[tenant].pop().in_flight -= 1
+        self.inside[tenant].pop().leave(None)
 
     def flood(self, tenants: Sequence[int]) -> list[int]:
         """Who has how many places once nobody more gets in."""
         while sum(self.let_in(tenant) for tenant in tenants):
             pass
         return [len(self.inside[tenant]) for tenant in tenants]
+
+
+def test_a_busy_app_leaves_slots_to_the_other_apps_of_its_tenant() -> None:
+    house = House()
+    free = PLACES - house.flood([1])[0]
+    assert house.tenants.admit(1, "t1", None, free, "quiet").apps["quiet"] == 1
 
 
 def test_one_alone_has_nearly_all_and_leaves_room() -> None:

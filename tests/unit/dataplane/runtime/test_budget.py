@@ -8,6 +8,7 @@ import pytest
 
 from dataplane.errors import Overloaded
 from dataplane.runtime.budget import ByteBudget
+from tests.support.requesters import start_as
 
 
 async def settle() -> None:
@@ -121,13 +122,13 @@ async def test_parties_take_turns() -> None:
     served: list[str] = []
 
     async def ask(party: str) -> None:
-        await budget.take(10, party)
+        await budget.take(10)
         served.append(party)
         budget.give(10)
 
-    many = [asyncio.create_task(ask("many")) for _ in range(5)]
+    many = [start_as("many", ask("many")) for _ in range(5)]
     await asyncio.sleep(0)
-    one = asyncio.create_task(ask("one"))
+    one = start_as("one", ask("one"))
     await asyncio.sleep(0)
     budget.give(10)
     await asyncio.gather(*many, one)
@@ -137,10 +138,10 @@ async def test_parties_take_turns() -> None:
 async def test_no_party_fills_the_line() -> None:
     budget = ByteBudget("tests", 10, max_waiting=16)
     await budget.take(10)
-    waiting = [asyncio.create_task(budget.take(1, "many")) for _ in range(20)]
+    waiting = [start_as("many", budget.take(1)) for _ in range(20)]
     await asyncio.sleep(0)
     assert budget.waiting == 14
-    waiting.append(asyncio.create_task(budget.take(1, "one")))
+    waiting.append(start_as("one", budget.take(1)))
     await asyncio.sleep(0)
     assert budget.waiting == 15
     for task in waiting:

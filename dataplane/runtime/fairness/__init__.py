@@ -1,0 +1,1 @@
+"""Lets tenants and their apps take turns for the resources of a worker. See docs/decisions/fair-scheduling.md."""

@@ -1,0 +1,53 @@
+"""Downloads give up their memory for others and continue at the right byte."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+from contextlib import aclosing
+
+import pytest
+
+from dataplane.contracts.objects import ObjectVersion
+from dataplane.objects.download import Download
+from dataplane.runtime import transfer_memory
+from dataplane.runtime.transfer_memory import TransferBudget, TransferMemory
+from tests.integration.engine.test_packing import MIB, Site, site
+
+__all__ = ["site"]
+
+
+async def begin(site: Site, version: ObjectVersion, budget: TransferBudget, start: int = 0) -> Download:
+    memory = TransferMemory(budget, await budget.take(budget.total_bytes))
+    return site.objects.download(version, range(start, version.size), memory, None)
+
+
+@pytest.mark.parametrize("size", [200_000, MIB + 100_000])
+async def test_a_download_can_be_suspended_after_every_piece(site: Site, size: int) -> None:
+    await site.fill(8, size)
+    await site.pack()
+    version, budget = await site.objects.open(site.bucket, "00"), TransferBudget("tests", MIB, wait_seconds=30)
+    assert (version.packed is not None) == (size < MIB)
+    received, sizes = b"", random.Random(1)
+    async with aclosing(await begin(site, version, budget, start=7)) as download:
+        download.rate_allowance = lambda: sizes.randrange(65_536)
+        async for piece in download:
+            received += piece
+            budget.give(await budget.take(MIB))
+            assert site.objects.is_reading, "the shards stay protected from deletion"
+    assert received == site.contents["00"][7:]
+    assert not site.objects.is_reading
+
+
+async def test_a_fast_download_lets_others_have_a_turn(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(transfer_memory, "TURN_SECONDS", 0)
+    await site.put("large", 5 * MIB)
+    budget = TransferBudget("tests", MIB)
+
+    async def take_turn() -> None:
+        budget.give(await budget.take(MIB))
+
+    async with aclosing(await begin(site, await site.objects.open(site.bucket, "large"), budget)) as download:
+        other = asyncio.create_task(take_turn())
+        assert b"".join([piece async for piece in download]) == site.contents["large"]
+        assert other.done()
