@@ -16,6 +16,7 @@ from pathlib import Path
 
 from anvil_durability.child_process import adopting_orphans
 from anvil_durability.cluster.database.agent import DatabaseAgent
+from anvil_durability.cluster.database.configuration import PLANNED_NODES, ServerSizes
 from anvil_durability.maintenance import cluster_upgrade, shard_inventory
 from anvil_durability.storage_layout import StorageLayout
 from anvil_site.observability import logs
@@ -33,12 +34,11 @@ def main() -> None:
     with adopting_orphans():
         agent = DatabaseAgent(
             layout,
-            given["settings"],
+            ServerSizes(given["settings"], given.get("min_free_bytes", 0), given.get("planned_nodes", PLANNED_NODES)),
             is_standalone=given["is_standalone"],
             stores=stores,
             queries={**queries, shard_inventory.QUERY: lambda: shard_inventory.list_shards(stores)},
             hold_reason=hold_reason,
-            min_free_bytes=given.get("min_free_bytes", 0),
             workers=given.get("workers", 1),
         )
         status = agent.run(socket.socket(fileno=given["listener"]))

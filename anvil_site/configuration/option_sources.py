@@ -72,7 +72,8 @@ def options_from(environ: Mapping[str, str], flags: Mapping[str, Any]) -> Option
     for option in OPTIONS:
         text, source = _lookup(option, sources, problems)
         if option.name == "workers" and text.lower() == "auto":
-            text = str(resources.workers)
+            urls = (_lookup(each, sources, [])[0] for each in OPTIONS if "GLOBAL_DATABASE_URL" in each.variables)
+            text = str(resources.workers(has_embedded_database=not any(urls)))
         if not text:
             values[option.name] = () if option.kind.many else None
             continue

@@ -13,7 +13,12 @@ from dataplane.runtime.control_group import ControlGroup
 MIB: Final = 1 << 20
 RESOURCES_VARIABLE: Final = "ANVIL_INTERNAL_RESOURCES"
 """The variable in which a node passes its resources to its processes. They must agree even if a limit changes."""
-_MAX_DEFAULT_WORKERS: Final = 8
+_ONE_PER_CORE_WORKERS: Final = 8
+_MAX_DEFAULT_WORKERS: Final = 16
+_USUAL_BUFFER_BYTES: Final = 256 * MIB
+_MAX_BUFFER_BYTES: Final = 8192 * MIB
+"""Without huge pages, every connection needs page tables of up to a 500th of `shared_buffers`."""
+_LARGE_FROM_BYTES: Final = 8192 * MIB
 _OTHER_PROCESSES_BYTES: Final = 200 * MIB
 """The memory of the supervisor, the steward and PostgreSQL's processes."""
 _IDLE_WORKER_BYTES: Final = 80 * MIB
@@ -45,21 +50,29 @@ class Resources:
     def is_small(self) -> bool:
         return 0 < self.memory_bytes < SMALL_BELOW_BYTES
 
+    def workers(self, *, has_embedded_database: bool) -> int:
+        """Return the value of WORKERS=auto.
+
+        A large machine leaves half of its cores to the database. More than eight workers need more connections, which
+        an external server may not allow.
+        """
+        by_cores = min(self.cores, _ONE_PER_CORE_WORKERS)
+        if has_embedded_database and self._usable_bytes >= _LARGE_FROM_BYTES:
+            by_cores = max(by_cores, min(self.cores // 2, _MAX_DEFAULT_WORKERS))
+        return min(by_cores, max(1, self._for_workers // _BUSY_WORKER_BYTES)) if self.memory_bytes else by_cores
+
     @property
-    def workers(self) -> int:
-        """The value of WORKERS=auto."""
-        by_memory = max(1, self._for_workers // _BUSY_WORKER_BYTES) if self.memory_bytes else self.cores
-        return min(self.cores, by_memory, _MAX_DEFAULT_WORKERS)
+    def planned_nodes(self) -> int:
+        """The number of nodes for which the cluster's database reserves connections at a time, which takes memory."""
+        return 16 if self._usable_bytes >= _LARGE_FROM_BYTES and self.cores >= 4 else 6
 
     @property
     def database_settings(self) -> dict[str, str]:
-        """The settings of the embedded PostgreSQL that differ from its defaults."""
-        if not self.memory_bytes:
-            return {}
+        """The settings of the embedded PostgreSQL that depend on the machine."""
         if self.is_small:
             return dict(_SMALL_DATABASE_SETTINGS)
-        size = f"{self._shared_buffers // MIB}MB"
-        return {"shared_buffers": size, "maintenance_work_mem": f"{min(64, self._shared_buffers // MIB)}MB"}
+        size = self._shared_buffers // MIB
+        return {"shared_buffers": f"{size}MB", "maintenance_work_mem": f"{max(min(64, size), size // 8)}MB"}
 
     def transfer_memory(self, workers: int, default_bytes: int, least_bytes: int) -> int:
         """Return TRANSFER_MEMORY. Half of a worker's share remains for its other work, commands and the page cache."""
@@ -72,8 +85,7 @@ class Resources:
         """Return the most memory that a worker may fill with cached buckets, keys and parsed documents."""
         if self.is_small:
             return 12 * MIB // workers
-        memory_bytes = self.memory_bytes or os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
-        return min(memory_bytes // 16 // workers, 256 * MIB)
+        return min(self._usable_bytes // 16 // workers, 256 * MIB)
 
     def needed_bytes(self, workers: int) -> int:
         """Return an estimate of the memory of an idle node."""
@@ -82,8 +94,16 @@ class Resources:
         return _OTHER_PROCESSES_BYTES + self._shared_buffers + workers * _IDLE_WORKER_BYTES
 
     @property
+    def _usable_bytes(self) -> int:
+        return self.memory_bytes or os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
+
+    @property
     def _shared_buffers(self) -> int:
-        return min(max(self.memory_bytes // 16, 16 * MIB), 256 * MIB)
+        if 0 < self.memory_bytes < 16 * _USUAL_BUFFER_BYTES:
+            return max(self.memory_bytes // 16, 16 * MIB)
+        # The cores count too, because a container that has only a CPU limit shares the machine's memory with others.
+        share = min(self._usable_bytes // 32, self.cores * _USUAL_BUFFER_BYTES, _MAX_BUFFER_BYTES)
+        return max(share, _USUAL_BUFFER_BYTES)
 
     @property
     def _for_workers(self) -> int:

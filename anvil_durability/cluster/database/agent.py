@@ -21,6 +21,7 @@ import psycopg
 
 from anvil_durability.cluster.database.agent_process import REOPEN_STATUS
 from anvil_durability.cluster.database.clients import ServiceError
+from anvil_durability.cluster.database.configuration import ServerSizes
 from anvil_durability.cluster.database.copies import LocalCopies, WalEnd, newest_copy
 from anvil_durability.cluster.database.report import AgentReport, find_primary, is_database_full, summarize
 from anvil_durability.cluster.database.requirements import missing_programs
@@ -51,7 +52,7 @@ logger = logging.getLogger("anvil_durability.cluster.database.agent")
 
 _ROUND_SECONDS = 1.0
 _REAP_SECONDS = 0.2
-_MAX_FORWARDERS = 8
+_MAX_FORWARDERS = 16
 _PUBLISH_SECONDS = 5.0
 _REPORTED_FAILURES = 20
 """The number of consecutive failed rounds that is logged. Shorter series are normal during starts and elections."""
@@ -67,23 +68,21 @@ class DatabaseAgent:
     def __init__(
         self,
         layout: StorageLayout,
-        settings: Mapping[str, str],
+        sizes: ServerSizes,
         *,
         is_standalone: bool,
         stores: Sequence[Path],
-        min_free_bytes: int,
         workers: int,
         queries: Mapping[str, Query],
         hold_reason: str,
     ) -> None:
         """Create the agent. With a `hold_reason`, it reports that problem and runs neither etcd nor Patroni."""
         self._stores = stores
-        self._min_free_bytes = min_free_bytes
         self._is_full = False
         self._has_asked_others = False
         self._copies = LocalCopies()
         self._layout = layout
-        self._settings = settings
+        self._sizes = sizes
         self._is_standalone = is_standalone
         self._files = DatabaseFiles(layout)
         self._record = require_membership(layout)
@@ -172,7 +171,7 @@ class DatabaseAgent:
         if self._is_full:
             yield (
                 f"The database's drive at {self._layout.root} is nearly full, which can stop all writes. It needs at "
-                f"least {self._min_free_bytes >> 20} MiB of free space."
+                f"least {self._sizes.min_free_bytes >> 20} MiB of free space."
             )
         if (rival := self._rival()) is not None:
             yield (
@@ -203,6 +202,7 @@ class DatabaseAgent:
             is_full=self._is_full,
             tls_digest=tls.digest if host is None or host.has_loaded(tls) else "",
             postgres_version=self._postgres_version,
+            connection_limit=host.connection_limit if host else 0,
             store=copies.store,
             mirror_store=copies.mirror_store,
             mirror_position=copies.mirror_position,
@@ -235,7 +235,7 @@ class DatabaseAgent:
     def _round(self) -> None:
         self._record, self._state = require_membership(self._layout), DatabaseState.load(self._layout)
         self._has_copy = self._files.control_file.exists()
-        self._is_full = self._has_copy and free_bytes(self._layout.root) < self._min_free_bytes
+        self._is_full = self._has_copy and free_bytes(self._layout.root) < self._sizes.min_free_bytes
         self._copies = LocalCopies.read(self._layout)
         self._tls.reload()
         watched = [*self._hosts, *self._record.database_members, *self._state.former_hosts]
@@ -274,7 +274,7 @@ class DatabaseAgent:
             from anvil_durability.cluster.database.host import DatabaseHost  # noqa: PLC0415 - needs the extra `cluster`
 
             self._host = DatabaseHost(
-                self._layout, self._record, self._state.scope, self._tls, self._settings, gate=self._gate
+                self._layout, self._record, self._state.scope, self._tls, self._sizes, gate=self._gate
             )
             self._host.failover.start(self._router.poll_now)
             self._router.on_change = self._host.failover.check_now
@@ -282,7 +282,7 @@ class DatabaseAgent:
             is_replaced = primary is not None and len(primary.synchronous) >= 2
             self._host.retire(delete=is_replaced and self._record.role == Role.STORAGE)
         elif primary is None or not primary.is_standalone:
-            self._host.keep_running(self._record, self._hosts, primary)
+            self._host.keep_running(self._record, self._hosts, primary, self._router.reports)
         if not self._host.gate.term():
             self._host.view = AgentReport()
         if not self._host.gate.is_open():

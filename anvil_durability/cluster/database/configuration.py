@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import dataclasses
 import secrets
 import shlex
 from collections.abc import Mapping, Sequence
@@ -14,20 +15,41 @@ from anvil_durability.cluster.membership import Member, MembershipRecord
 from anvil_durability.databases.binaries import find_binaries
 from anvil_durability.databases.postgres import SERVER_SETTINGS, known_settings
 
-_PLANNED_NODES = 6
-"""Connections are reserved in steps of this many nodes, because raising the limit requires a restart."""
+PLANNED_NODES = 6
+_LARGE_NODE_CONNECTIONS = 256
+"""This covers a node with the most workers that WORKERS=auto chooses."""
 _WAIT_FOR_DELETION = 'touch "$0"; while [ -e "$0" ]; do sleep 0.02; done'
 _API_PASSWORD = secrets.token_hex()
 PATRONI_AUTHORIZATION = "Basic " + base64.b64encode(f"anvil:{_API_PASSWORD}".encode()).decode()
 """Patroni cannot revoke certificates, so it accepts changes only from the agent process that has started it."""
 
 
+@dataclasses.dataclass(frozen=True, slots=True)
+class ServerSizes:
+    """The values that the supervisor derives from the machine and the options."""
+
+    settings: Mapping[str, str]
+    """PostgreSQL's settings. Their `max_connections` is the need of this node alone."""
+    min_free_bytes: int = 0
+    planned_nodes: int = PLANNED_NODES
+    """Connections are reserved in steps of this many nodes, because raising the limit requires a restart."""
+
+
 def shared_settings(
-    current: Mapping[str, Any], record: MembershipRecord, node_connections: int, *, standbys: int = 0, voters: int = 1
+    current: Mapping[str, Any],
+    record: MembershipRecord,
+    node_connections: int,
+    *,
+    standbys: int = 0,
+    voters: int = 1,
+    planned_nodes: int = PLANNED_NODES,
+    used_connections: int = 0,
 ) -> dict[str, Any]:
     """Return the settings for etcd. Strict mode and the connection limit are never lowered."""
-    nodes = -(-record.member_count // _PLANNED_NODES) * _PLANNED_NODES
+    nodes = -(-record.member_count // planned_nodes) * planned_nodes
     connections = current.get("postgresql", {}).get("parameters", {}).get("max_connections", 0)
+    if used_connections > 0.9 * connections:  # Other nodes have more workers than this one.
+        node_connections = max(node_connections, _LARGE_NODE_CONNECTIONS)
     if connections < record.member_count * node_connections:
         connections = nodes * node_connections
     return {

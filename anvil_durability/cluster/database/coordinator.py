@@ -18,6 +18,7 @@ from anvil_durability.cluster.membership import Member, MembershipRecord
 logger = logging.getLogger("anvil_durability.cluster.database.coordinator")
 
 _SERVER = b"SELECT (pg_current_wal_flush_lsn() - '0/0')::bigint, current_setting('max_connections')::int"
+_USED_CONNECTIONS = b"SELECT count(*) FROM pg_stat_get_backend_idset()"
 _STANDBYS = b"""
     SELECT application_name, greatest(pg_current_wal_flush_lsn() - flush_lsn, 0)::bigint, sync_state <> 'async'
     FROM pg_stat_replication WHERE state = 'streaming' AND flush_lsn IS NOT NULL
@@ -38,6 +39,8 @@ class Coordinator:
     session: LocalSession
     gate: GateState
     node_connections: int
+    planned_nodes: int
+    used_connections: int = 0
     window: LagWindow = dataclasses.field(default_factory=LagWindow)
     members: list[EtcdMember] = dataclasses.field(default_factory=list)
     """etcd's members at the start of this round."""
@@ -54,13 +57,24 @@ class Coordinator:
         voters = [member.name for member in self.members if not member.is_learner]
         # Strict mode would close the gate until Patroni has named a synchronous standby.
         usable = len(standbys) if any(is_synchronous for _, _, is_synchronous in standbys) else 0
-        settings = shared_settings(current, record, self.node_connections, standbys=usable, voters=len(voters))
+        settings = shared_settings(
+            current,
+            record,
+            self.node_connections,
+            standbys=usable,
+            voters=len(voters),
+            planned_nodes=self.planned_nodes,
+            used_connections=self.used_connections,
+        )
         if settings != current:
             self.etcd.put_document("config", settings)
         confirmed = (sync.get("sync_standby") or "").split(",")
         problems = []
-        if limit < settings["postgresql"]["parameters"]["max_connections"]:
-            problems.append("The cluster needs more connections. Restart the database nodes in turn, the primary last.")
+        if limit < (wanted := settings["postgresql"]["parameters"]["max_connections"]):
+            problems.append(
+                f"The cluster needs more connections: {wanted} instead of {limit}. The database servers restart in "
+                "turn by themselves, once all of them replicate and run this version of Anvil."
+            )
         report = AgentReport(
             hosts=hosts,
             problems=problems,
@@ -68,6 +82,7 @@ class Coordinator:
             voters=voters,
             lag_bytes={name: lag for name, lag, _ in standbys},
             synchronous=[name for name, _, is_synchronous in standbys if is_synchronous and name in confirmed],
+            wanted_connections=wanted,
             position=position,
             recent_position=self.window.advance(now, position),
         )
@@ -82,6 +97,7 @@ class Coordinator:
 
     def maintain(self, record: MembershipRecord, report: AgentReport, reachable: Collection[Member]) -> None:
         self.session.query(_DROP_LOST_SLOTS)
+        [(self.used_connections,)] = self.session.query(_USED_CONNECTIONS)
         wanted = record.database_members
         if record.node not in wanted and is_handover_complete(wanted, record.node, report):
             self._switch_over(record.node, wanted[0])

@@ -15,7 +15,12 @@ import psycopg
 
 from anvil_durability.cluster.certificates import revocation_list
 from anvil_durability.cluster.database.clients import EtcdClient, HttpsClient, ServiceError
-from anvil_durability.cluster.database.configuration import PATRONI_AUTHORIZATION, node_configuration, shared_settings
+from anvil_durability.cluster.database.configuration import (
+    PATRONI_AUTHORIZATION,
+    ServerSizes,
+    node_configuration,
+    shared_settings,
+)
 from anvil_durability.cluster.database.coordinator import Coordinator
 from anvil_durability.cluster.database.etcd import EtcdServer, delete_member_data
 from anvil_durability.cluster.database.failover import Failover
@@ -26,6 +31,7 @@ from anvil_durability.cluster.database.report import AgentReport
 from anvil_durability.cluster.database.routing.gate_state import GateState
 from anvil_durability.cluster.database.routing.tunnel import TlsContexts
 from anvil_durability.cluster.database.state import DatabaseFiles
+from anvil_durability.cluster.database.upkeep.restarts import RestartTurn, connection_limit
 from anvil_durability.cluster.membership import ClusterFiles, Member, MembershipRecord, TlsFiles
 from anvil_durability.cluster.revocations import Revocations
 from anvil_durability.durable_files import write_private
@@ -50,7 +56,7 @@ class DatabaseHost:
         record: MembershipRecord,
         scope: str,
         tls: TlsContexts,
-        settings: Mapping[str, str],
+        sizes: ServerSizes,
         *,
         gate: GateState,
     ) -> None:
@@ -60,7 +66,9 @@ class DatabaseHost:
         self._cluster_files = ClusterFiles(layout)
         self._files = files
         self._scope = scope
-        self._settings = settings
+        self._sizes = sizes
+        self.connection_limit = 0
+        self._restart_turn = RestartTurn(node)
         self._hosts: tuple[Member, ...] = ()
         self._first_etcd = node
         self._tls_files = self._loaded_by_patroni = TlsFiles()
@@ -88,7 +96,8 @@ class DatabaseHost:
             HttpsClient(tls, node.address, node.patroni_port, _SWITCHOVER_SECONDS),
             LocalSession(files.sockets),
             self.gate,
-            int(settings["max_connections"]),
+            int(sizes.settings["max_connections"]),
+            sizes.planned_nodes,
         )
         self._coordinator.patroni.headers["Authorization"] = PATRONI_AUTHORIZATION
 
@@ -103,15 +112,27 @@ class DatabaseHost:
     def reap(self) -> None:
         self._patroni.reap()
 
-    def keep_running(self, record: MembershipRecord, hosts: tuple[Member, ...], primary: AgentReport | None) -> None:
+    def keep_running(
+        self,
+        record: MembershipRecord,
+        hosts: tuple[Member, ...],
+        primary: AgentReport | None,
+        reports: Mapping[Member, AgentReport],
+    ) -> None:
         """Run etcd and Patroni. `primary` is the primary's report. Raises OSError or `ServiceError`."""
         self._hosts, self.gate.is_suspended, name = hosts, False, record.node.name
         self._copy_certificate()
         self._etcd.keep_running()
         self._etcd.follow_authorities(hosts)
         if self._etcd.is_founding:
-            self._client.put_document("config", shared_settings({}, record, self._coordinator.node_connections))
+            connections, nodes = self._coordinator.node_connections, self._sizes.planned_nodes
+            self._client.put_document("config", shared_settings({}, record, connections, planned_nodes=nodes))
             self._etcd.finish_founding()
+        self.connection_limit = connection_limit(self._files.data)
+        if self._restart_turn.is_due(reports, primary, time.monotonic()):
+            logger.info("Restarting the database server", extra={"reason": "The cluster needs more connections."})
+            self._stop_server(gracefully=True)
+            return
         is_member = self._etcd.is_member
         is_streaming = primary is not None and name in primary.lag_bytes
         # Patroni exits if its first etcd server is unreachable, and keeps using it otherwise. It should be the local
@@ -126,7 +147,7 @@ class DatabaseHost:
             self._patroni.needs_restart = self._first_etcd == record.node
         if (inputs := (record, hosts, self._first_etcd, is_member)) != self._configured_for:
             self._configuration = node_configuration(
-                self._files, record, self._scope, hosts, self._settings, etcd=self._first_etcd, may_lead=is_member
+                self._files, record, self._scope, hosts, self._sizes.settings, etcd=self._first_etcd, may_lead=is_member
             )
             self._configured_for = inputs
         self._patroni.keep_running(
@@ -160,12 +181,16 @@ class DatabaseHost:
 
     def stop(self, *, gracefully: bool) -> None:
         """Stop the services. After a graceful stop of the primary, a standby takes over at once."""
+        self._stop_server(gracefully=gracefully)
+        self._etcd.program.stop(_ETCD_STOP_SECONDS * gracefully)
+
+    def _stop_server(self, *, gracefully: bool) -> None:
         deadline = time.monotonic() + _PATRONI_STOP_SECONDS * gracefully
         if gracefully and self.gate.is_open() and self.view.is_strict:
             self._hand_over(deadline)
         self.gate.is_suspended = True
         self._patroni.stop(max(0.0, deadline - time.monotonic()))
-        self._etcd.program.stop(_ETCD_STOP_SECONDS * gracefully)
+        self.gate.open_until = 0.0  # The grant must not apply to the next server.
 
     def retire(self, *, delete: bool) -> None:
         """Stop the services after the role has moved, and optionally delete the local copy."""

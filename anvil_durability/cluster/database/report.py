@@ -38,6 +38,8 @@ class AgentReport:
     """Whether the node answers reads, because no primary does."""
     tls_digest: str = ""
     """The digest of the TLS files that the tunnel, etcd and Patroni all use, or "" while they differ."""
+    connection_limit: int = 0
+    """The `max_connections` of the node's server, or 0 if it is unknown."""
     # Only the primary reports the remaining fields.
     term: int = 0
     """A number that grows with each election, or 0 for a standalone database and for version 0.1."""
@@ -46,6 +48,7 @@ class AgentReport:
     lag_bytes: Mapping[str, int] = dataclasses.field(default_factory=dict)
     """The lag of each streaming standby."""
     synchronous: Sequence[str] = ()
+    wanted_connections: int = 0
     position: int = 0
     recent_position: int = 0
     """The WAL position that a standby or mirror must have reached to count as a copy."""

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 import logging
+import os
 import socket
 from functools import partial
 from pathlib import Path
@@ -30,6 +31,7 @@ from anvil_durability.node_state.node_files import set_aside
 from anvil_durability.node_state.record import REPLICATED, STANDALONE, NodeRecord
 from anvil_durability.node_state.survey import StorageSurvey
 from anvil_durability.storage_layout import StorageError, StorageLayout
+from anvil_site.configuration.resources import usable_resources
 from anvil_site.node.cluster.member_stores import is_replicated
 from anvil_site.node.drives.reserved_space import max_wal_size, reserved_bytes
 from anvil_site.node.state.node_storage import NodeStorage, StorageFailure
@@ -146,6 +148,7 @@ class MemberStorage(NodeStorage):
             "stores": [str(store.path) for store in self.stores],
             "min_free_bytes": reserved_bytes(self.layout.root) // 2,
             "workers": self._options.workers,
+            "planned_nodes": usable_resources(os.environ).planned_nodes,
             "old_binaries": str(self._options.embedded_database_old_binaries or ""),
             "is_standalone": self.database is not None,
             "listener": self._listener.fileno(),

@@ -6,11 +6,16 @@ from pathlib import Path
 
 import pytest
 
-from anvil_site.configuration.option_sources import load_options
-from anvil_site.configuration.resources import MIB, RESOURCES_VARIABLE
+from anvil_site.configuration.option_sources import SECRETS_OPTIONAL_VARIABLE, load_options
+from anvil_site.configuration.resources import MIB, RESOURCES_VARIABLE, Resources
 from dataplane.runtime.control_group import ControlGroup
 
 UNLIMITED_V1 = "9223372036854771712"
+EXTERNAL_DATABASE = {
+    "GLOBAL_DATABASE_URL": "postgresql:///global",
+    "REGIONAL_DATABASE_URL": "postgresql:///regional",
+    SECRETS_OPTIONAL_VARIABLE: "1",
+}
 
 
 @pytest.mark.parametrize(
@@ -58,6 +63,10 @@ def test_limits_are_read(tmp_path: Path, groups: str, files: dict[str, str], exp
     ("cores", "memory_mib", "given", "expected"),
     [
         (16, 0, {}, (8, 256)),
+        (24, 65536, {}, (12, 256)),
+        (128, 262144, {}, (16, 256)),
+        (128, 262144, EXTERNAL_DATABASE, (8, 256)),
+        (128, 1024, {}, (2, 150)),
         (8, 512, {}, (1, 100)),
         (8, 320, {}, (1, 12)),
         (8, 1024, {}, (2, 150)),
@@ -70,3 +79,20 @@ def test_limits_are_read(tmp_path: Path, groups: str, files: dict[str, str], exp
 def test_workers_and_buffers(cores: int, memory_mib: int, given: dict[str, str], expected: tuple[int, int]) -> None:
     options = load_options({RESOURCES_VARIABLE: f"{cores},{memory_mib * MIB}", **given})
     assert (options.workers, options.transfer_memory_bytes // MIB) == expected
+
+
+@pytest.mark.parametrize(
+    ("cores", "memory_mib", "expected"),
+    [
+        (32, 384, ("8MB", 6)),
+        (32, 512, ("32MB", 6)),
+        (4, 4096, ("256MB", 6)),
+        (8, 32768, ("1024MB", 16)),
+        (2, 262144, ("512MB", 6)),
+        (32, 262144, ("8192MB", 16)),
+        (128, 1048576, ("8192MB", 16)),
+    ],
+)
+def test_the_database_grows_with_the_machine(cores: int, memory_mib: int, expected: tuple[str, int]) -> None:
+    resources = Resources(cores, memory_mib * MIB)
+    assert (resources.database_settings["shared_buffers"], resources.planned_nodes) == expected

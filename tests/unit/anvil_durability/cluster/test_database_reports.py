@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from anvil_durability.cluster.database.configuration import shared_settings
 from anvil_durability.cluster.database.report import AgentReport, find_primary, next_hosts, summarize
+from anvil_durability.cluster.database.upkeep.restarts import next_to_restart
 from anvil_durability.cluster.membership import Member, MembershipRecord
 
 A, B, C, D = (Member(name, f"{name}.example", 7443) for name in "abcd")
@@ -57,3 +58,27 @@ def test_strict_mode_starts_with_the_second_standby_and_outlasts_it() -> None:
 
 def test_a_report_of_a_later_version_is_understood() -> None:
     assert AgentReport.decode(b'{"added": 1, ' + HEALTHY.encode()[1:]).hosts == (A, B, C)
+
+
+def test_the_connection_limit_is_raised_only_when_the_cluster_needs_it() -> None:
+    def limit(current: int, members: int, used: int = 0) -> int:
+        record = MembershipRecord("cluster", A, (A, B, C), "127.0.0.1", member_count=members)
+        before = {"postgresql": {"parameters": {"max_connections": current}}}
+        after = shared_settings(before, record, 128, planned_nodes=16, used_connections=used)
+        return int(after["postgresql"]["parameters"]["max_connections"])
+
+    assert limit(768, 6) == 768
+    assert limit(0, 2) == limit(768, 7) == limit(2048, 16) == limit(2048, 3) == 2048
+    assert limit(2048, 16, used=2000) == limit(4096, 16, used=4096) == 4096
+
+
+def test_servers_restart_in_turn_and_only_while_all_replicate() -> None:
+    def turn(a: int, b: int, c: int, synchronous: str = "bc") -> Member | None:
+        primary = replace(HEALTHY, connection_limit=a, wanted_connections=200, synchronous=list(synchronous))
+        reports = {C: AgentReport(connection_limit=c), B: AgentReport(connection_limit=b), A: primary}
+        return next_to_restart(reports, primary)
+
+    assert [turn(100, 100, 100), turn(100, 200, 100), turn(100, 200, 200), turn(200, 200, 200)] == [B, C, A, None]
+    assert turn(100, 200, 100, synchronous="c") is None
+    assert turn(100, 200, 0) is None, "a node of an earlier version would stop replaying"
+    assert turn(200, 200, 100, synchronous="c") == C

@@ -1,0 +1,1 @@
+"""The decisions with which a database node repairs and adjusts itself without an operator."""
