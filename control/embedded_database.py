@@ -87,6 +87,8 @@ class ClusterDatabase:
     """The expiry of the `node` and `authority` certificates, if they are readable."""
     copy_stores: Sequence[str] = ()
     """The IDs of the stores that hold a recent copy of the database: the primary, standbys and mirrors."""
+    reached: Sequence[str] = ()
+    """The names of the database nodes that this node or another one reaches."""
 
     @property
     def summary(self) -> str:

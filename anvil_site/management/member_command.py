@@ -116,7 +116,7 @@ class MemberCommand(ServeCommand, ABC):
         self, layout: StorageLayout, options: Options, flags: Flags, peers: Sequence[addresses.Endpoint] = ()
     ) -> Candidate:
         """Describe this machine, after checking that a node can start on it."""
-        from anvil_durability.cluster.database.requirements import missing_programs
+        from anvil_durability.cluster.database.requirements import obstacles_to_joining
         from anvil_durability.cluster.enrollment import Candidate
         from anvil_site.cluster.shared_options import option_digests
 
@@ -137,7 +137,7 @@ class MemberCommand(ServeCommand, ABC):
         member = Member(flags["name"] or addresses.default_name(), address, listen.port)
         remembered = remembered_flags(flags, options)
         lacks_tls = options.tls_required and options.tls_directory is None
-        return Candidate(layout, member, listen_host, remembered, digests, " ".join(missing_programs()), lacks_tls)
+        return Candidate(layout, member, listen_host, remembered, digests, " ".join(obstacles_to_joining()), lacks_tls)
 
     def _prepare(self, flags: Flags) -> None:
         from anvil_durability.drive_calls import START_TIMEOUT_SECONDS

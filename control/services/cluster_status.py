@@ -6,7 +6,7 @@ The report combines the node and store rows, this node's view of the membership,
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 
 from control.deployment import get_deployment
@@ -128,7 +128,8 @@ class ClusterStatus:
     @property
     def troubles(self) -> list[str]:
         """The messages that describe the cluster's problems. A drain or rebalance is not a problem."""
-        found = [_member_problem(node) for node in self.nodes]
+        reached = self.cluster_database.reached if self.cluster_database is not None else ()
+        found = [_member_problem(node, reached) for node in self.nodes]
         reported = {
             store.number for node, trouble in zip(self.nodes, found, strict=True) if trouble for store in node.stores
         }
@@ -211,7 +212,7 @@ def status() -> ClusterStatus:
         repair,
         repair.redundancy,
         get_deployment().database(),
-        get_deployment().cluster_database(),
+        _without_removal_of_running(get_deployment().cluster_database(), found),
         stripes,
         protection(stripes.policy, lost, count),
         clock_skew.offsets(),
@@ -268,7 +269,19 @@ def still_running_message(name: str) -> str:
     return f"The node {name} was removed and still runs: stop it."
 
 
-def _member_problem(node: NodeStatus) -> str:
+def _without_removal_of_running(
+    database: ClusterDatabase | None, found: Sequence[NodeStatus]
+) -> ClusterDatabase | None:
+    """Correct the advice of the database agent, which does not know that gossip still reaches a node."""
+    if database is None or not (problems := database.problems):
+        return database
+    for name in (name_of(node.row) for node in found if node.member in ("alive", "apart")):
+        removal = f"Start it, or run `anvil cluster remove {name}` if it is lost."
+        problems = [text.replace(removal, "The node runs, so check its log and its firewall.") for text in problems]
+    return replace(database, problems=problems)
+
+
+def _member_problem(node: NodeStatus, reached: Sequence[str]) -> str:
     label = node.label
     if node.state == "removed":
         return still_running_message(label)
@@ -282,5 +295,7 @@ def _member_problem(node: NodeStatus) -> str:
             f"The node {label} is running but unreachable from this one at {where}: allow UDP and TCP in both "
             "directions, and give both the same CLUSTER_SECRET."
         )
+    if reached and name_of(node.row) in reached:
+        return f"The node {label} does not answer, but its database agent runs: check its log and the network."
     reason = "has not been seen" if node.member == "unknown" else "was stopped" if node.member == "left" else "is dead"
     return f"The node {label} {reason}: start it, or drain and remove it."

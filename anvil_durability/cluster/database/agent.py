@@ -203,6 +203,10 @@ class DatabaseAgent:
             tls_digest=tls.digest if host is None or host.has_loaded(tls) else "",
             postgres_version=self._postgres_version,
             connection_limit=host.connection_limit if host else 0,
+            size_bytes=host.size_bytes if host else 0,
+            is_damaged=host is not None and bool(host.replacement.damage),
+            reaches=sorted(member.name for member in self._router.reports),
+            follows=followed.name if (followed := self._router.primary) else "",
             store=copies.store,
             mirror_store=copies.mirror_store,
             mirror_position=copies.mirror_position,
@@ -282,6 +286,7 @@ class DatabaseAgent:
             is_replaced = primary is not None and len(primary.synchronous) >= 2
             self._host.retire(delete=is_replaced and self._record.role == Role.STORAGE)
         elif primary is None or not primary.is_standalone:
+            self._host.replacement.note_scrub(self._copies.damage)
             self._host.keep_running(self._record, self._hosts, primary, self._router.reports)
         if not self._host.gate.term():
             self._host.view = AgentReport()

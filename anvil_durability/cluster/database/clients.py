@@ -157,6 +157,15 @@ class EtcdClient:
         self._get("leader")
         return self._server
 
+    def leader_name(self) -> str:
+        """Return the name of Patroni's leader, or "" if there is none."""
+        return self._get("leader")[0]
+
+    def versions(self) -> tuple[str, str]:
+        """Return the versions of the cluster and of the server."""
+        found = json.loads(self._connection().call("/version"))
+        return found["etcdcluster"], found["etcdserver"]
+
     def get_document(self, name: str) -> dict[str, Any]:
         return dict(json.loads(self._get(name)[0] or "{}"))
 
@@ -223,10 +232,13 @@ class EtcdClient:
             raise
 
     def _call(self, path: str, **document: object) -> dict[str, Any]:
+        return dict(json.loads(self._connection().call(f"/v3/{path}", document)))
+
+    def _connection(self) -> HttpsClient:
         if (server := self._server) not in self._clients:
             self._clients[server] = HttpsClient(self._tls, server.address, server.etcd_client_port)
         self._clients[server].timeout_seconds = self.timeout_seconds
-        return dict(json.loads(self._clients[server].call(f"/v3/{path}", document)))
+        return self._clients[server]
 
 
 def _members(response: dict[str, Any]) -> list[EtcdMember]:

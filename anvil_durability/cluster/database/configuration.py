@@ -18,6 +18,8 @@ from anvil_durability.databases.postgres import SERVER_SETTINGS, known_settings
 PLANNED_NODES = 6
 _LARGE_NODE_CONNECTIONS = 256
 """This covers a node with the most workers that WORKERS=auto chooses."""
+_SLOT_SECONDS = 7 * 24 * 3600
+"""The time for which WAL is kept for an absent node. `max_slot_wal_keep_size` protects the drives meanwhile."""
 _WAIT_FOR_DELETION = 'touch "$0"; while [ -e "$0" ]; do sleep 0.02; done'
 _API_PASSWORD = secrets.token_hex()
 PATRONI_AUTHORIZATION = "Basic " + base64.b64encode(f"anvil:{_API_PASSWORD}".encode()).decode()
@@ -62,6 +64,7 @@ def shared_settings(
         "synchronous_mode": "quorum",
         "synchronous_mode_strict": bool(current.get("synchronous_mode_strict")) or standbys >= 2,
         "synchronous_node_count": max(1, (voters - 1) // 2),
+        "member_slots_ttl": _SLOT_SECONDS,
         "check_timeline": True,
         # The quorum protects acknowledged commits. Unacknowledged WAL on a lost primary must not prevent a failover.
         "maximum_lag_on_failover": 1 << 50,
@@ -120,7 +123,6 @@ def node_configuration(
                 **known_settings(SERVER_SETTINGS),
                 **settings,
                 "unix_socket_directories": str(files.sockets),
-                "max_slot_wal_keep_size": settings["max_wal_size"],
                 "client_connection_check_interval": "2s",  # This ends abandoned queries, but not a wait for a standby.
                 "restart_after_crash": "off",
                 "wal_sender_timeout": "10s",

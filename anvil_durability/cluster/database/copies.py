@@ -29,6 +29,8 @@ class LocalCopies:
     mirror_store: str = ""
     mirror_position: int = 0
     problems: Sequence[str] = ()
+    damage: str = ""
+    """The damage that a scrub has found in the database."""
 
     @classmethod
     def read(cls, layout: StorageLayout) -> LocalCopies:

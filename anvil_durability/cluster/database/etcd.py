@@ -1,17 +1,16 @@
 """Runs this node's etcd server and keeps it a member of the cluster.
 
 A node joins as a learner, which does not count towards the quorum, and is promoted when it has caught up. A member
-that has lost its log must never vote under its old ID, so it removes that ID and joins again.
+that has lost its log must never vote under its old ID, so it removes that ID and joins again. A member that
+merely fails to start keeps its vote and its log, because the quorum may need them.
 """
 
 from __future__ import annotations
 
 import json
 import logging
-import platform
 import shutil
 import signal
-import subprocess
 import time
 from collections.abc import Sequence
 
@@ -19,19 +18,23 @@ from anvil_durability.cluster.addresses import format_endpoint
 from anvil_durability.cluster.certificates import split_pem
 from anvil_durability.cluster.database.clients import EtcdClient, EtcdMember, EtcdValue, ServiceError, peer_url
 from anvil_durability.cluster.database.program import Program
+from anvil_durability.cluster.database.requirements import etcd_environment, etcd_output
 from anvil_durability.cluster.database.state import DatabaseFiles
+from anvil_durability.cluster.database.upkeep.etcd_versions import VersionCheck
+from anvil_durability.cluster.database.upkeep.evidence import etcd_error, needs_new_member
 from anvil_durability.cluster.membership import Member, MembershipRecord
 from anvil_durability.durable_files import write_private
 from dataplane.shards.store.durable_directory import sync_directory
 
 logger = logging.getLogger("anvil_durability.cluster.database.etcd")
 
-_HELP_SECONDS = 30.0
 _RESTART_KEY = "/etcd-restart"
 _TURN_SECONDS = 4.0
 """The time within which a node that has written the restart key must stop its server. The others wait that long."""
-_MAX_FAILURES = 5
-"""The number of failed starts after which the local data is considered damaged."""
+_CONFIRMATIONS = 3
+"""The number of consecutive exits that must report damage before the member is replaced."""
+_PROVEN_SECONDS = 3600.0
+"""The time for which a replaced member must run before it may be replaced again."""
 
 
 def prepare_first_member(files: DatabaseFiles, node: Member) -> None:
@@ -42,6 +45,7 @@ def prepare_first_member(files: DatabaseFiles, node: Member) -> None:
 
 def delete_member_data(files: DatabaseFiles) -> None:
     files.etcd_identity.unlink(missing_ok=True)
+    files.etcd_versions.unlink(missing_ok=True)
     sync_directory(files.directory)
     if files.etcd.exists():
         shutil.rmtree(files.etcd)
@@ -59,21 +63,7 @@ def skip_san_flag(program: str) -> str:
     etcd 3.4 and 3.5 know only the name with the prefix `experimental-`, and 3.7 only the one without. Raises OSError.
     """
     name = "peer-skip-client-san-verification"
-    try:
-        usage = subprocess.run(  # noqa: S603 - the etcd that this node runs
-            [program, "--help"], capture_output=True, env=_environment(), timeout=_HELP_SECONDS, check=False
-        )
-    except subprocess.TimeoutExpired as error:
-        raise TimeoutError(f"`{program} --help` did not finish within {_HELP_SECONDS:g} s") from error
-    return name if f"--{name}".encode() in usage.stdout + usage.stderr else f"experimental-{name}"
-
-
-def _environment() -> dict[str, str]:
-    # With more threads, Go's scheduler wakes another one for each message, which costs more than the message itself.
-    environment = {"GOMAXPROCS": "1"}
-    if platform.machine() == "aarch64":
-        environment["ETCD_UNSUPPORTED_ARCH"] = "arm64"  # etcd 3.4 starts on ARM only with this variable.
-    return environment
+    return name if f"--{name}" in etcd_output(program, "--help") else f"experimental-{name}"
 
 
 class EtcdServer:
@@ -87,6 +77,19 @@ class EtcdServer:
         """The authorities with which the server was started."""
         self._last_turn = 0, float("-inf")
         """The revision of the restart key, and the monotonic time at which this node first saw it."""
+        self._versions = VersionCheck(record.node, files, client)
+        self._error = ""
+        self._damaged_exits = 0
+        self._was_replaced = False
+
+    @property
+    def problems(self) -> list[str]:
+        problem = self.program.problem
+        if problem and self._error:
+            problem += f" Its last error: {self._error[:300]}."
+        if problem and self._was_replaced and self._damaged_exits:
+            problem += " Its data was already replaced once. Check the drive, and restart the node to try again."
+        return [problem, self._versions.problem]
 
     @property
     def is_founding(self) -> bool:
@@ -97,10 +100,16 @@ class EtcdServer:
         identity = self._identity()
         return bool(identity) and (bool(identity["initial_cluster"]) or any(self._files.etcd.glob("member/wal/*.wal")))
 
-    def keep_running(self) -> None:
-        self.program.has_exited()
-        if self.program.is_due and self.is_member:
-            self.program.start(self._command(), _environment())
+    def keep_running(self, hosts: Sequence[Member]) -> None:
+        if self.program.has_exited():
+            self._error = etcd_error(self.program.new_output())
+            self._damaged_exits = self._damaged_exits + 1 if needs_new_member(self._error) else 0
+        elif self.program.pid is not None and not self.program.failures:
+            self._damaged_exits = 0
+            self._was_replaced &= self.program.uptime_seconds < _PROVEN_SECONDS
+            self._versions.record()
+        if self.program.is_due and self.is_member and self._versions.may_start(hosts):
+            self.program.start(self._command(), etcd_environment())
             self._authorities = set(split_pem(self._files.ca_certificate.read_bytes()))
 
     def trusts(self, authorities: bytes) -> bool:
@@ -120,7 +129,7 @@ class EtcdServer:
             return
         logger.info("Restarting etcd, because the certificate authorities have changed")
         self.program.stop(0)  # A graceful stop would keep clients waiting, instead of sending them to another server.
-        self.keep_running()
+        self.keep_running(hosts)
 
     def _prepare_restart(self, hosts: Sequence[Member]) -> bool:
         """Take the turn to restart if all other voters work, and give up the leadership. Raises `ServiceError`."""
@@ -147,13 +156,15 @@ class EtcdServer:
     def finish_founding(self) -> None:
         _write_identity(self._files, self._client.members()[0].id, "")
 
-    def join(self) -> None:
+    def join(self, hosts: Sequence[Member]) -> None:
         """Take the next step towards being a voter. Raises `ServiceError`, also if etcd has no quorum."""
         url, identity = peer_url(self._record.node), self._identity()
         listed = next((member for member in self._client.members() if member.peer_url == url), None)
-        is_intact = self.is_member and self.program.failures < _MAX_FAILURES
-        if listed is None or listed.id != identity.get("id") or not is_intact:
-            self._join_as_learner(listed)
+        is_damaged = self._damaged_exits >= _CONFIRMATIONS and not self._was_replaced
+        if listed is None or listed.id != identity.get("id") or not self.is_member or is_damaged:
+            if self._versions.may_start(hosts):
+                self._join_as_learner(listed)
+                self.keep_running(hosts)
         elif listed.is_learner and listed.name:
             _write_identity(self._files, listed.id, "")
             self._client.promote(listed)
@@ -165,11 +176,13 @@ class EtcdServer:
         if previous is not None:
             self._client.remove(previous)
         delete_member_data(self._files)
+        if self._damaged_exits >= _CONFIRMATIONS:
+            logger.error("This node joins etcd again, because its data is unusable", extra={"reason": self._error})
+            self._was_replaced, self._damaged_exits = True, 0
         members = self._client.add_learner(node)
         own = next(member for member in members if member.peer_url == peer_url(node))
         peers = (f"{node.name if each == own else each.name or each.id}={each.peer_url}" for each in members)
         _write_identity(self._files, own.id, ",".join(peers))
-        self.keep_running()
 
     def _identity(self) -> dict[str, str]:
         try:

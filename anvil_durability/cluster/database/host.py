@@ -31,6 +31,8 @@ from anvil_durability.cluster.database.report import AgentReport
 from anvil_durability.cluster.database.routing.gate_state import GateState
 from anvil_durability.cluster.database.routing.tunnel import TlsContexts
 from anvil_durability.cluster.database.state import DatabaseFiles
+from anvil_durability.cluster.database.upkeep import space
+from anvil_durability.cluster.database.upkeep.replacement import CopyReplacement
 from anvil_durability.cluster.database.upkeep.restarts import RestartTurn, connection_limit
 from anvil_durability.cluster.membership import ClusterFiles, Member, MembershipRecord, TlsFiles
 from anvil_durability.cluster.revocations import Revocations
@@ -44,6 +46,7 @@ _ETCD_STOP_SECONDS = 3.0
 _SWITCHOVER_SECONDS = 30.0
 _MAINTENANCE_SECONDS = 5.0
 _DEFRAGMENT_SECONDS = 3600.0
+_MEASURE_SECONDS = 30.0
 _CHECKPOINT_SECONDS = 5.0
 _ELECTION_SECONDS = 3.0
 _ETCD_START_SECONDS = 5.0
@@ -67,7 +70,8 @@ class DatabaseHost:
         self._files = files
         self._scope = scope
         self._sizes = sizes
-        self.connection_limit = 0
+        self.connection_limit = self.size_bytes = 0
+        self._retained_wal, self._measure_at = sizes.settings["max_wal_size"], 0.0
         self._restart_turn = RestartTurn(node)
         self._hosts: tuple[Member, ...] = ()
         self._first_etcd = node
@@ -90,6 +94,7 @@ class DatabaseHost:
         self._etcd = EtcdServer(files, record, scope, self._client)
         self._patroni_api = HttpsClient(tls, node.address, node.patroni_port, 3.0)
         self._patroni = PatroniServer(files, self._patroni_api, self._etcd.program)
+        self.replacement = CopyReplacement(node, files, self._patroni, self._client, sizes.min_free_bytes)
         self._coordinator = Coordinator(
             self._client,
             self._local_client,
@@ -103,7 +108,7 @@ class DatabaseHost:
 
     @property
     def problems(self) -> list[str]:
-        return [program.problem for program in (self._etcd.program, self._patroni.program) if program.problem]
+        return list(filter(None, (*self._etcd.problems, self._patroni.program.problem, *self.replacement.problems)))
 
     def has_loaded(self, tls: TlsFiles) -> bool:
         """Return whether etcd and Patroni use these files, as far as they run. This does not touch a drive."""
@@ -122,15 +127,17 @@ class DatabaseHost:
         """Run etcd and Patroni. `primary` is the primary's report. Raises OSError or `ServiceError`."""
         self._hosts, self.gate.is_suspended, name = hosts, False, record.node.name
         self._copy_certificate()
-        self._etcd.keep_running()
+        self._etcd.keep_running(hosts)
         self._etcd.follow_authorities(hosts)
         if self._etcd.is_founding:
             connections, nodes = self._coordinator.node_connections, self._sizes.planned_nodes
             self._client.put_document("config", shared_settings({}, record, connections, planned_nodes=nodes))
             self._etcd.finish_founding()
-        self.connection_limit = connection_limit(self._files.data)
+        self._measure()
+        self.replacement.step(hosts, reports, primary)
         if self._restart_turn.is_due(reports, primary, time.monotonic()):
-            logger.info("Restarting the database server", extra={"reason": "The cluster needs more connections."})
+            reason = self.replacement.damage or "the cluster needs more connections"
+            logger.info("Restarting the database server", extra={"reason": reason})
             self._stop_server(gracefully=True)
             return
         is_member = self._etcd.is_member
@@ -145,21 +152,18 @@ class DatabaseHost:
         elif self._first_etcd != record.node and primary is not None and is_streaming and name in primary.voters:
             self._first_etcd = self._client.find_working_server()
             self._patroni.needs_restart = self._first_etcd == record.node
-        if (inputs := (record, hosts, self._first_etcd, is_member)) != self._configured_for:
+        if (inputs := (record, hosts, self._first_etcd, is_member, self._retained_wal)) != self._configured_for:
+            settings = {**self._sizes.settings, "max_slot_wal_keep_size": self._retained_wal}
             self._configuration = node_configuration(
-                self._files, record, self._scope, hosts, self._sizes.settings, etcd=self._first_etcd, may_lead=is_member
+                self._files, record, self._scope, hosts, settings, etcd=self._first_etcd, may_lead=is_member
             )
             self._configured_for = inputs
-        self._patroni.keep_running(
-            self._configuration,
-            is_behind=primary is not None and bool(primary.voters) and not is_streaming and not self.gate.term(),
-        )
-        if is_streaming and self._files.outdated_data.exists():
-            shutil.rmtree(self._files.outdated_data)
+        if not self.replacement.lacks_room:
+            self._patroni.keep_running(self._configuration)
         # Two voters are less available than one, so etcd grows only when three nodes have the database.
         is_voter = is_member and not self._etcd.program.failures and (primary is None or name in primary.voters)
         if not is_voter and record.node in record.database_members and self._is_strict(primary):
-            self._etcd.join()
+            self._etcd.join(hosts)
         if is_voter and primary is not None and time.monotonic() >= self._defragment_at:
             self._defragment_at = time.monotonic() + _DEFRAGMENT_SECONDS
             self._local_client.defragment_if_needed()
@@ -199,8 +203,20 @@ class DatabaseHost:
         if delete and self._files.data.exists():
             delete_member_data(self._files)
             self._files.control_file.unlink(missing_ok=True)
+            shutil.rmtree(self._files.outdated_data, ignore_errors=True)
             shutil.rmtree(self._files.data)
             logger.info("Deleted the local copy of the database, because other nodes have taken over its role")
+
+    def _measure(self) -> None:
+        """Update the figures for the node's report, and the amount of WAL that it keeps for the others."""
+        data, sizes = self._files.data, self._sizes
+        self.connection_limit = connection_limit(data)
+        if time.monotonic() >= self._measure_at and self._files.control_file.exists():
+            self._measure_at = time.monotonic() + _MEASURE_SECONDS
+            self.size_bytes = space.directory_bytes(data / "base")
+            room_bytes = space.room_for_wal(data, sizes.min_free_bytes)
+            self._retained_wal = space.retained_wal(sizes.settings["max_wal_size"], self.size_bytes, room_bytes)
+            self._patroni.needs_reload |= space.remove_stored_limit(data)
 
     def _hand_over(self, deadline: float) -> None:
         """Stop the primary's server with little left to flush, and start the election as soon as it has exited."""

@@ -9,7 +9,7 @@ from typing import Any
 
 import psycopg
 
-from anvil_durability.cluster.database.state import DatabaseFiles, primary_url
+from anvil_durability.cluster.database.state import MANUAL, DatabaseFiles, primary_url
 from anvil_durability.databases.mirrors import wal
 from anvil_durability.databases.mirrors.directory import BaseBackup, MirrorDirectory
 from anvil_durability.databases.mirrors.primary import SLOT_PREFIX, PrimaryServer, SlotProgress, WalProgress
@@ -39,7 +39,11 @@ class ReplicatedServer(PrimaryServer):
     position would then confirm commits that no other machine has, and `pg_receivewal` reports one if it has a slot.
     """
 
-    damage_advice = "Stop the node and move its directory `postgres` away. It then copies the database again."
+    damage_advice = (
+        "The node replaces its copy by itself once a majority of the database nodes have current, intact copies. With "
+        f"fewer than three nodes, see {MANUAL}."
+    )
+    is_replicated = True
 
     def __init__(self, files: DatabaseFiles, lineage: str) -> None:
         super().__init__(EmbeddedPostgres(files.directory))

@@ -43,7 +43,8 @@ class NodeMirrors:
         if self._running is not None:
             self._sync_newest(self._running.positions())
             problems = self._running.lasting_problems()
-        copies = LocalCopies(self._store_ids[self._layout.root], *self._synced, problems)
+        damage = self._running.damage if self._running is not None else ""
+        copies = LocalCopies(self._store_ids[self._layout.root], *self._synced, problems, damage)
         if copies != self._published:
             call_on_drive(self._layout.root, lambda _: copies.write(self._layout))
             self._published = copies

@@ -8,7 +8,6 @@ import json
 import logging
 import os
 import re
-import shutil
 import signal
 import sys
 import threading
@@ -30,10 +29,7 @@ logger = logging.getLogger("anvil_durability.cluster.database.patroni")
 _REAP_SECONDS = 0.2
 _CHECK_SECONDS = 5.0
 _MAX_FAILED_CHECKS = 5
-_MAX_STALLED_CHECKS = 18
-"""The number of checks without progress after which a standby that cannot stream is copied again."""
-_WORKING = re.compile(r"/pg_basebackup |/pg_rewind | --single |walreceiver +streaming")
-"""The command lines of processes that bring a standby up to date."""
+_COPYING = re.compile(r"/pg_basebackup |/pg_rewind ")
 _PYTHON_VARIABLES = ("PYTHONPATH", "PYTHONPYCACHEPREFIX", "LD_LIBRARY_PATH")
 
 
@@ -51,7 +47,7 @@ class PatroniServer:
         self._configuration: Mapping[str, Any] = {}
         self._has_responded = False
         self._check_at = 0.0
-        self._failed_checks = self._stalled_checks = 0
+        self._failed_checks = 0
         self._last_segment = ""
         threading.Thread(target=self._reap_adopted, name="reaper", daemon=True).start()
 
@@ -70,8 +66,8 @@ class PatroniServer:
                     continue
             time.sleep(_REAP_SECONDS)
 
-    def keep_running(self, configuration: Mapping[str, Any], *, is_behind: bool) -> None:
-        """Start or reload Patroni. `is_behind` means that another node is primary and this one does not stream."""
+    def keep_running(self, configuration: Mapping[str, Any]) -> None:
+        """Start or reload Patroni."""
         if configuration != self._configuration:
             write_private(self._files.patroni_configuration, json.dumps(configuration).encode(), inherit_owner=True)
             self._configuration, self.needs_reload = configuration, True
@@ -84,7 +80,6 @@ class PatroniServer:
         elif self.program.pid is not None and time.monotonic() >= self._check_at:
             self._check_at = time.monotonic() + _CHECK_SECONDS
             self._check_liveness()
-            self._check_progress(is_behind=is_behind)
         if self.needs_reload and self._has_responded:  # Before that, Patroni may not have a handler for the signal.
             self.program.send(signal.SIGHUP)
             self.needs_reload = False
@@ -154,30 +149,18 @@ class PatroniServer:
         else:
             self._has_responded, self._failed_checks = True, 0
 
-    def _check_progress(self, *, is_behind: bool) -> None:
-        """Replace a copy that is damaged or incomplete, or that needs WAL which the primary no longer has."""
-        if not is_behind or not self._has_responded or not self._files.data.exists() or self._is_catching_up():
-            self._stalled_checks = 0
-            return
-        self._stalled_checks += 1
-        if self._stalled_checks >= (_MAX_STALLED_CHECKS if self._files.control_file.exists() else 3):
-            logger.error("The local copy of the database cannot follow the primary and is copied again")
-            self.stop(0)
-            if self._files.control_file.exists():  # Keep a complete copy until its replacement streams.
-                shutil.rmtree(self._files.outdated_data, ignore_errors=True)
-                self._files.data.rename(self._files.outdated_data)
-            else:
-                shutil.rmtree(self._files.data)
-            self._stalled_checks, self._last_segment = 0, ""
+    def forget_progress(self) -> None:
+        self._last_segment = ""
 
-    def _is_catching_up(self) -> bool:
+    def is_catching_up(self) -> bool:
+        """Return whether the database is being copied or rewound, or has replayed new WAL since the last call."""
         titles = ""
         for process in self._descendants():
             with contextlib.suppress(psutil.Error):
                 titles += " ".join(process.cmdline()) + "\n"
         previous = self._last_segment
         self._last_segment = max([previous, *re.findall(r"recovering ([0-9A-F]{24})", titles)])
-        return self._last_segment != previous or bool(_WORKING.search(titles))
+        return self._last_segment != previous or bool(_COPYING.search(titles))
 
     def _descendants(self) -> list[psutil.Process]:
         """Return the processes of Patroni and PostgreSQL. Unlike the forwarders, they have left the agent's session."""

@@ -20,6 +20,7 @@ logger = logging.getLogger("anvil_durability.cluster.database.program")
 _BACKOFF = Backoff(first_seconds=0.5, factor=2.0, max_seconds=10.0)
 _HEALTHY_AFTER_SECONDS = 30.0
 _LOG_LIMIT_BYTES = 4 << 20
+_OUTPUT_BYTES = 256 << 10
 
 
 class Program(SupervisedProcess):
@@ -28,27 +29,29 @@ class Program(SupervisedProcess):
     def __init__(self, name: str, directory: Path, death_signal: signal.Signals) -> None:
         super().__init__(_BACKOFF, _HEALTHY_AFTER_SECONDS)
         self._name = name
-        self._log = directory / f"{name.lower()}.log"
+        self.log = directory / f"{name.lower()}.log"
         self._death_signal = death_signal
+        self._read_bytes: int | None = None
 
     @property
     def problem(self) -> str:
-        return f"{self._name} exits repeatedly; see {self._log}." if self.failures > 1 else ""
+        return f"{self._name} exits repeatedly; see {self.log}." if self.failures > 1 else ""
 
     def start(self, command: Sequence[str], environment: Mapping[str, str], inherited: Sequence[int] = ()) -> None:
         account, needed = (
             unprivileged_account(),
-            (self._log, Path(command[0]), Path(sys.prefix, "lib"), find_binaries()),
+            (self.log, Path(command[0]), Path(sys.prefix, "lib"), find_binaries()),
         )
         search = account is not None and not all(can_traverse(path, account) for path in needed)
-        with open(self._log, "ab", opener=_open_private) as log:
+        with open(self.log, "ab", opener=_open_private) as log:
+            self._read_bytes = log.tell()
             self._process = start_process(
                 command,
                 {**program_environment(), **environment},
                 self._death_signal,
                 account=account,
                 search_all_paths=search,
-                directory=self._log.parent,
+                directory=self.log.parent,
                 inherited=inherited,
                 stdout=log,
                 stderr=log,
@@ -56,10 +59,19 @@ class Program(SupervisedProcess):
         self._record_start()
         logger.info("Process started", extra={"child": self._name, "child_pid": self.pid})
 
+    def new_output(self) -> str:
+        """Return the end of what the process has logged since its start or the last call. Raises OSError."""
+        with contextlib.suppress(FileNotFoundError), open(self.log, "rb", opener=_open_private) as log:
+            size = log.seek(0, os.SEEK_END)
+            log.seek(size if self._read_bytes is None else max(self._read_bytes, size - _OUTPUT_BYTES))
+            output, self._read_bytes = log.read(), log.tell()
+            return output.decode(errors="replace")
+        return ""
+
     def has_exited(self) -> bool:
         """Return whether the process has exited since the last call, and schedule its restart if so."""
         if (status := self.exited()) is not None:
-            extra = {"child": self._name, "status": status, "path": str(self._log)}
+            extra = {"child": self._name, "status": status, "path": str(self.log)}
             logger.error("Database process exited", extra=extra)
         elif self.pid is not None:
             with contextlib.suppress(OSError):
@@ -73,12 +85,13 @@ class Program(SupervisedProcess):
 
     def _rotate_log(self) -> None:
         """Copy and truncate the log, because the process keeps it open."""
-        if self._log.stat().st_size > _LOG_LIMIT_BYTES:
-            with open(self._log, "r+b", opener=_open_private) as log:
+        if self.log.stat().st_size > _LOG_LIMIT_BYTES:
+            with open(self.log, "r+b", opener=_open_private) as log:
                 log.seek(-_LOG_LIMIT_BYTES, os.SEEK_END)
                 tail = log.read(_LOG_LIMIT_BYTES)
                 log.truncate(0)
-            with open(self._log.with_suffix(".log.1"), "wb", opener=_open_private) as previous:
+            self._read_bytes = 0
+            with open(self.log.with_suffix(".log.1"), "wb", opener=_open_private) as previous:
                 previous.write(tail)
 
 

@@ -40,6 +40,14 @@ class AgentReport:
     """The digest of the TLS files that the tunnel, etcd and Patroni all use, or "" while they differ."""
     connection_limit: int = 0
     """The `max_connections` of the node's server, or 0 if it is unknown."""
+    size_bytes: int = 0
+    """The size of the node's copy without its WAL, or 0 if it is unknown."""
+    is_damaged: bool = False
+    """Whether a scrub has found damage in the node's copy."""
+    reaches: Sequence[str] = ()
+    """The database nodes that respond to this one."""
+    follows: str = ""
+    """The primary that this node reaches."""
     # Only the primary reports the remaining fields.
     term: int = 0
     """A number that grows with each election, or 0 for a standalone database and for version 0.1."""
@@ -75,6 +83,17 @@ def find_primary(reports: Mapping[Member, AgentReport], generation: int) -> Memb
 def is_handover_complete(wanted: Sequence[Member], primary: Member, report: AgentReport) -> bool:
     """Return whether all wanted database nodes vote and have a synchronous copy."""
     return all(host.name in report.voters and (host == primary or host.name in report.synchronous) for host in wanted)
+
+
+def is_dispensable(node: Member, reports: Mapping[Member, AgentReport], primary: AgentReport | None) -> bool:
+    """Return whether a majority of the database nodes, not counting `node`, have current copies without damage."""
+    if primary is None or not primary.recent_position:
+        return False
+    allowed_lag = primary.position - primary.recent_position
+    current = {name for name in primary.synchronous if primary.lag_bytes[name] <= allowed_lag}
+    others = {host: reports[host] for host in primary.hosts if host != node and host in reports}
+    intact = [host for host, report in others.items() if report.has_copy and not report.is_damaged]
+    return sum(others[host].is_primary or host.name in current for host in intact) > len(primary.hosts) // 2
 
 
 def next_hosts(
@@ -117,7 +136,7 @@ def summarize(
     )
     working = sum(member.is_voter and (member.role == "primary" or member.is_synchronous) for member in members)
     tolerated = max(0, working - len(view.voters) // 2 - 1) if view.is_strict else 0
-    problems = [problem for member in members if (problem := _member_problem(member, view))]
+    problems = [problem for member in members if (problem := _member_problem(member, view, reports))]
     problems += [f"{host.name}: {text}" for host in hosts if host in reports for text in reports[host].problems]
     problems += [
         f"{host.name} has the programs of PostgreSQL {report.postgres_version}, but the primary runs version "
@@ -139,6 +158,7 @@ def summarize(
         limits,
         tuple(problems),
         _copy_stores(reports, primary),
+        tuple(host.name for host in hosts if host in reports or _witnesses(host.name, reports)),
     )
 
 
@@ -160,27 +180,53 @@ def _copy_stores(reports: Mapping[Member, AgentReport], primary: Member | None) 
 
 
 def _no_primary_problem(hosts: Sequence[Member], reports: Mapping[Member, AgentReport]) -> str:
+    responding = {host.name for host in reports}
+    for host in hosts:
+        if host in reports and (name := reports[host].follows) and name not in responding:
+            return f"This node cannot reach the database's primary {name}, but {host.name} can."
     if starting := next((host for host, report in reports.items() if report.elects_alone), None):
         return f"The database has no primary, because it has not started on {starting.name} yet."
+    # The nodes that this one does not reach may have a primary, unless a majority says otherwise.
+    is_certain = sum(host in reports and bool(reports[host].reaches) for host in hosts) > len(hosts) // 2
+    finding = "The database has no primary" if is_certain else "This node reaches no primary of the database"
     emptied = [host.name for host in hosts if host in reports and not reports[host].has_copy]
     if emptied and sum(host in reports and reports[host].has_copy for host in hosts) <= len(hosts) // 2:
         return (
-            f"The database has no primary, and it is missing from {', '.join(emptied)}. If drives were lost, start "
+            f"{finding}, and its copy is missing from {', '.join(emptied)}. If drives were lost, start "
             f"all database nodes that still work, and run `anvil cluster recover` for advice; see {MANUAL}."
         )
-    return f"The database has no primary. It needs a majority of its nodes; see {MANUAL}."
+    if not is_certain:
+        return f"{finding}. Check this node's network, and start the database nodes that are stopped; see {MANUAL}."
+    return f"{finding}. It needs a majority of its nodes; see {MANUAL}."
 
 
-def _member_problem(member: DatabaseMemberStatus, view: AgentReport) -> str:
-    if member.role == "unreachable":
+def _witnesses(name: str, reports: Mapping[Member, AgentReport]) -> list[str]:
+    """Return the nodes that reach the named one."""
+    return sorted(host.name for host, report in reports.items() if name in (*report.reaches, *report.lag_bytes))
+
+
+def _unreachable_problem(name: str, view: AgentReport, reports: Mapping[Member, AgentReport]) -> str:
+    if witnesses := _witnesses(name, reports):
         return (
-            f"The database node {member.name} does not respond. Start it, or run `anvil cluster remove {member.name}` "
-            "if it is lost."
+            f"The database node {name} does not respond to this node, but {', '.join(witnesses)} can reach it. Check "
+            f"the network between this node and {name}."
         )
+    # Without a primary, this node may be the one that is cut off, and a removal is impossible anyway.
+    if not view.is_primary:
+        return f"The database node {name} does not respond. Check that it runs, and the network between the nodes."
+    return f"The database node {name} does not respond. Start it, or run `anvil cluster remove {name}` if it is lost."
+
+
+def _member_problem(member: DatabaseMemberStatus, view: AgentReport, reports: Mapping[Member, AgentReport]) -> str:
+    if member.role == "unreachable":
+        return _unreachable_problem(member.name, view, reports)
     if view.is_primary and member.role == "starting":
         return f"The database node {member.name} is not replicating yet: it is starting or copying the database."
     if view.is_strict and not member.is_voter:
-        return f"The database node {member.name} does not vote in etcd yet."
+        problem = f"The database node {member.name} does not vote in etcd yet."
+        if absent := sorted(set(view.voters) - {host.name for host in reports} - set(view.reaches)):
+            problem += f" It waits for {', '.join(absent)}, because etcd may admit no member while a voter is down."
+        return problem
     return ""
 
 

@@ -98,6 +98,7 @@ class DatabaseFiles:
         self.outdated_data = self.directory / "data.outdated"
         self.etcd = self.directory / "etcd"
         self.etcd_identity = self.directory / "etcd.json"
+        self.etcd_versions = self.directory / "etcd-versions.json"
         self.patroni_configuration = self.directory / "patroni.json"
         self.promotion_request = self.directory / "promotion.request"
         """A marker that Patroni creates before a promotion. It continues when the agent has deleted it."""

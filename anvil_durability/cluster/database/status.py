@@ -46,6 +46,8 @@ class ClusterDatabaseStatus:
     """Sentences about current faults."""
     copy_stores: tuple[str, ...] = ()
     """The IDs of the stores that hold a recent copy of the database: the primary, standbys and mirrors."""
+    reached: tuple[str, ...] = ()
+    """The names of the database nodes that this node or another one reaches."""
 
     @property
     def standbys(self) -> tuple[DatabaseMemberStatus, ...]:
@@ -83,4 +85,5 @@ def read_cluster_database_status(layout: StorageLayout) -> ClusterDatabaseStatus
         tuple(found["not_survived"]),
         tuple(found["problems"]),
         tuple(found.get("copy_stores", ())),
+        tuple(found.get("reached", ())),
     )

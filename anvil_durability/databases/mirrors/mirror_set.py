@@ -105,6 +105,7 @@ class MirrorSet:
         self._target_count = upkeep.placement.wanted_mirrors(layout.root) if upkeep else len(current)
         self._mirrors = [Mirror(files, primary, is_current=True) for files in current]
         self._check = PrimaryCheck(primary)
+        self._is_checked = bool(self._target_count) or primary.is_replicated
         self._log = WalActivity(layout.postgres)
         self._polled_at = float("-inf")
         self._is_configured = False
@@ -128,6 +129,10 @@ class MirrorSet:
 
     def start(self) -> None:
         self._thread.start()
+
+    @property
+    def damage(self) -> str:
+        return self._check.damage
 
     def current(self) -> list[MirrorDirectory]:
         return [mirror.files for mirror in self._mirrors if mirror.is_current]
@@ -213,7 +218,7 @@ class MirrorSet:
             self._maintain(upkeep, progress)
 
     def _is_idle(self) -> bool:
-        if not self._target_count and not self._mirrors and self._slots_are_clean:
+        if not self._is_checked and not self._mirrors and self._slots_are_clean:
             self._primary.close()
             self._delete_unused()
             return True
@@ -224,7 +229,7 @@ class MirrorSet:
         if self._target_count and not self._is_configured:
             self._primary.limit_retained_wal(upkeep.retained_wal_bytes)
             self._is_configured = True
-        if self._target_count:
+        if self._is_checked:
             self._check.run(progress.checksum_failures, upkeep.scrub_interval_seconds)
         for mirror in self._mirrors:
             self._promote(mirror)

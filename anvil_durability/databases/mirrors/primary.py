@@ -96,6 +96,8 @@ class PrimaryServer:
     """
 
     damage_advice = "See the node's log. If a restart does not repair it, restore a backup."
+    is_replicated = False
+    """Whether other nodes have copies. The database is then checked for damage even without a mirror."""
 
     def __init__(self, server: EmbeddedPostgres) -> None:
         self._server = server

@@ -50,6 +50,7 @@ def read_cluster_database(layout: StorageLayout) -> ClusterDatabase | None:
         problems=problems,
         certificate_expiries=expiries,
         copy_stores=status.copy_stores,
+        reached=status.reached,
     )
 
 

@@ -129,7 +129,7 @@ def test_a_removed_node_is_found_until_it_stops(
 
 def test_commands_on_a_refused_node_give_the_reason(files: list[ClusterFiles], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("anvil_durability.cluster.renewal._TIMEOUT_SECONDS", 60)
-    with pytest.raises(StorageError, match="has no primary"):
+    with pytest.raises(StorageError, match="reaches no primary"):
         find_router(files[3].layout)
     cluster_members.remove_member("node-2", origin=ORIGIN)
     rotate(files[0])

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import json
+import os
 import signal
 import socket
 import subprocess
@@ -27,7 +28,13 @@ from tests.support.programs.local_cluster import PORTS_APART, free_port_block
 from tests.support.waiting import wait_until
 
 _SETTINGS = {"max_connections": "20", "shared_buffers": "16MB", "min_wal_size": "32MB", "max_wal_size": "64MB"}
-_AGENT = [sys.executable, "-m", "anvil_site.cluster.database"]
+_WITH_FREQUENT_CHECKS = """
+from anvil_durability.cluster.database.upkeep import replacement
+from anvil_site.cluster import database
+replacement._CHECK_SECONDS = 2.0
+database.main()
+"""
+_AGENT = [sys.executable, "-c", _WITH_FREQUENT_CHECKS]
 
 
 def eventually(condition: Callable[[], Any], what: str) -> Any:
@@ -46,6 +53,7 @@ class DatabaseNode:
         self.files = DatabaseFiles(self.layout)
         self.log = directory / f"{self.name}.log"
         self.process: subprocess.Popen[bytes] | None = None
+        self.environment = dict(os.environ)
         for path in (self.layout.run, self.layout.logs):
             path.mkdir(parents=True, exist_ok=True)
         EmbeddedPostgres(self.layout.postgres).make_directories()
@@ -68,7 +76,7 @@ class DatabaseNode:
             given = {"store": str(self.layout.root), "settings": _SETTINGS, "listener": port.fileno(), **arguments}
             given |= {"is_standalone": False, "log_level": "INFO", "log_format": "text"}
             self.process = subprocess.Popen(
-                [*_AGENT, json.dumps(given)], pass_fds=[port.fileno()], stdout=log, stderr=log
+                [*_AGENT, json.dumps(given)], env=self.environment, pass_fds=[port.fileno()], stdout=log, stderr=log
             )
 
     def stop(self) -> None:

@@ -28,7 +28,10 @@ from anvil_durability.cluster.database.state import (
 )
 from anvil_durability.cluster.membership import Member
 
-NO_PRIMARY = f"The cluster's database has no primary. Start a majority of the database nodes, or see {MANUAL}."
+NO_PRIMARY = (
+    "This node reaches no primary of the cluster's database. Check its network, start a majority of the database "
+    f"nodes, or see {MANUAL}."
+)
 _SEARCH_SECONDS = 0.1
 _CANCEL_REQUEST = struct.pack("!I", 80877102)
 _MAX_STARTUP_BYTES = 10000

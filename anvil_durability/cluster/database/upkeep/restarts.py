@@ -1,6 +1,7 @@
 """Restarts the database's servers one after the other when the cluster needs a higher connection limit.
 
 The standbys go first, because a standby stops replaying the WAL of a primary that has a higher limit than its own.
+A damaged primary restarts too, which makes it a standby that can replace its copy.
 """
 
 from __future__ import annotations
@@ -9,7 +10,7 @@ import re
 from collections.abc import Mapping
 from pathlib import Path
 
-from anvil_durability.cluster.database.report import AgentReport
+from anvil_durability.cluster.database.report import AgentReport, is_dispensable
 from anvil_durability.cluster.membership import Member
 
 _SETTLE_SECONDS = 10.0
@@ -32,6 +33,8 @@ def next_to_restart(reports: Mapping[Member, AgentReport], primary: AgentReport)
     for host, report in standbys.items():
         if host.name in primary.lag_bytes and 0 < report.connection_limit < primary.connection_limit:
             return host  # It has stopped replaying, so it must not wait for the others.
+    if primary.is_damaged:
+        return next((host for host in hosts if host not in standbys and is_dispensable(host, reports, primary)), None)
     if sum(host.name in primary.synchronous for host in standbys) < len(primary.hosts) - 1:
         return None
     if not all(report.connection_limit for report in hosts.values()):

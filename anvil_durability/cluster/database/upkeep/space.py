@@ -1,0 +1,51 @@
+"""Measures a node's copy of the database, and limits the WAL that it keeps for absent standbys."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+from pathlib import Path
+
+from anvil_durability.drive_calls import free_bytes
+from anvil_durability.durable_files import write_private
+
+_UNITS = {"B": 1, "kB": 1 << 10, "": 1 << 20, "MB": 1 << 20, "GB": 1 << 30, "TB": 1 << 40}
+_STORED_LIMIT = re.compile(rb"^max_slot_wal_keep_size\b.*\n", re.MULTILINE)
+
+
+def directory_bytes(directory: Path) -> int:
+    """Return the size of the files below a directory, which may be absent or changing. Raises OSError."""
+    total = 0
+    for parent, _, names in os.walk(directory):
+        for name in names:
+            with contextlib.suppress(FileNotFoundError):
+                total += os.lstat(f"{parent}/{name}").st_size
+    return total
+
+
+def room_for_wal(data: Path, min_free_bytes: int) -> int:
+    """Return the size to which the WAL could grow before the drive counts as full. Raises OSError."""
+    return free_bytes(data.parent) + directory_bytes(data / "pg_wal") - min_free_bytes
+
+
+def retained_wal(max_wal_size: str, database_bytes: int, room_bytes: int) -> str:
+    """Return `max_slot_wal_keep_size`, which is never below `max_wal_size`.
+
+    A larger database takes longer to copy, so more WAL arrives meanwhile. A power of two rarely needs a reload.
+    """
+    limit_bytes = 1 << max(min(2 * database_bytes, room_bytes // 2), 1).bit_length() - 1
+    least = re.fullmatch(r"(\d+(?:\.\d+)?)([kMGT]?B|)", max_wal_size)
+    return f"{limit_bytes >> 20}MB" if least and limit_bytes > float(least[1]) * _UNITS[least[2]] else max_wal_size
+
+
+def remove_stored_limit(data: Path) -> bool:
+    """Remove the limit that a standalone database has stored for its mirrors, because it overrides Patroni's.
+
+    Return whether there was one. Raises OSError.
+    """
+    path = data / "postgresql.auto.conf"
+    content, count = _STORED_LIMIT.subn(b"", path.read_bytes() if path.exists() else b"")
+    if count:
+        write_private(path, content, inherit_owner=True)
+    return bool(count)
