@@ -4,19 +4,23 @@ from __future__ import annotations
 
 import logging
 import re
+import time
 from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from types import SimpleNamespace
 
 import psycopg
 import pytest
 from django.contrib.postgres.operations import AddIndexConcurrently
 from django.core.management import call_command
-from django.db import connections, migrations, models
+from django.db import connections, migrations, models, transaction
 from django.db.migrations.loader import MigrationLoader
 from django.db.migrations.operations.base import Operation
 
 from anvil_durability.databases import lock_waits
 from anvil_durability.databases.migrate import migrate
+from anvil_durability.databases.postgres import EmbeddedPostgres
 from tests.support.postgres import Databases, django_connected_to
 from tests.support.waiting import wait_until
 from tests.upgrade.checkout import released_paths_or_skip, releases
@@ -166,3 +170,39 @@ def test_requests_do_not_queue_behind_a_migration_that_waits_for_a_backup(
         backup.rollback()
         assert migrating.result() == ["regional"]
         request.execute("SELECT replication FROM object_version")
+
+
+@pytest.mark.long
+def test_a_migration_names_a_vacuum_that_does_not_yield_and_stops_requesting_its_lock(
+    tmp_path: Path, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    server = EmbeddedPostgres(tmp_path, settings={"fsync": "off", "shared_buffers": "16MB", "autovacuum_naptime": "1s"})
+    server.start()
+    request.addfinalizer(server.stop)
+    databases, events = Databases(server.url("postgres"), server.url("postgres")), []
+
+    def alter() -> None:
+        events.append("attempt")
+        with transaction.atomic("regional"), connections["regional"].cursor() as cursor:
+            cursor.execute("ALTER TABLE aged ADD COLUMN added int")
+
+    def pause(_seconds: float) -> None:
+        if "to prevent wraparound" in getattr(caplog.records[-1], "reason", ""):
+            events.append("pause")
+        if events.count("pause") >= 3:
+            session.execute(b"SELECT pg_cancel_backend(pid) " + vacuum)
+        assert events.count("attempt") < 10
+
+    vacuum = b"FROM pg_stat_activity WHERE query LIKE 'autovacuum:%aged (to prevent wraparound)'"
+    monkeypatch.setattr(lock_waits, "time", SimpleNamespace(sleep=pause, monotonic=time.monotonic))
+    caplog.set_level(logging.WARNING, lock_waits.__name__)
+    with django_connected_to(databases), psycopg.connect(databases.regional_url, autocommit=True) as session:
+        session.execute(
+            "CREATE TABLE aged WITH (autovacuum_enabled = off, autovacuum_freeze_max_age = 100000, fillfactor = 10, "
+            "autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1) AS SELECT generate_series(1, 50000)"
+        )
+        session.execute("DO $$ BEGIN FOR i IN 0..100001 LOOP PERFORM pg_current_xact_id(); COMMIT; END LOOP; END $$")
+        wait_until(lambda: session.execute(b"SELECT " + vacuum).rowcount, "autovacuum has begun", pause_seconds=0.5)
+        lock_waits.retry_on_lock_timeout("regional", alter)
+        session.execute("SELECT added FROM aged LIMIT 1")
+    assert events[events.index("pause") :][:3] == ["pause"] * 3
