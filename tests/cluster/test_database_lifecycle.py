@@ -16,17 +16,19 @@ from pathlib import Path
 from typing import Any
 
 import psutil
+import psycopg
 import pytest
 from botocore.exceptions import BotoCoreError, ClientError
 
 from anvil_durability.cluster.certificates import CertificateAuthority, load_key
 from anvil_durability.cluster.database.requirements import missing_programs
 from anvil_durability.cluster.database.routing.tunnel import TlsContexts
+from anvil_durability.cluster.database.state import DatabaseFiles
 from anvil_durability.cluster.database.status import ClusterDatabaseStatus, read_cluster_database_status
 from anvil_durability.cluster.membership import ClusterFiles, require_membership
 from anvil_durability.databases.binaries import MAJOR_VERSION, OPTION, find_old_binaries
 from anvil_durability.databases.mirrors.status import read_database_status
-from anvil_durability.databases.postgres import data_version
+from anvil_durability.databases.postgres import data_version, socket_url
 from anvil_durability.durable_files import write_private
 from anvil_durability.node_state.primary_store import find_layout
 from tests.faults.kill_cases import REPLICATION_POINTS
@@ -381,6 +383,24 @@ def test_a_recovery_lists_the_unreadable_objects_beforehand(cluster: Cluster) ->
     second.start("serve")
     eventually(lambda: "no primary" in "".join(second.status.problems), "the second node waits")
     assert preview() == [lost | {"state": "lost"}]
+
+
+def test_a_node_without_a_mirror_replaces_a_copy_with_a_damaged_page(cluster: Cluster) -> None:
+    cluster.form()
+    second = cluster.nodes[1]
+    files = DatabaseFiles(find_layout(second.stores))
+    table = "information_schema.sql_features"  # Nothing has read it into the buffers.
+    with psycopg.connect(socket_url(files.sockets, "postgres"), autocommit=True) as session:
+        [(path,)] = session.execute("SELECT pg_relation_filepath(%s)", [table])
+        intact = (files.data / path).read_bytes()
+        (files.data / path).write_bytes(intact[:4096] + b"damage" + intact[4102:])
+        with pytest.raises(psycopg.errors.DataCorrupted):
+            session.execute(f"TABLE {table}".encode())
+    eventually(lambda: "is copied again" in second.log.read_text(), "the node gives up its copy")
+    eventually(lambda: files.control_file.exists() and not second.status.problems, "the new copy replicates")
+    eventually(lambda: not files.outdated_data.exists(), "the damaged copy is deleted")
+    assert (files.data / path).read_bytes() == intact
+    cluster.check(second)
 
 
 def check_renewal(node: Node) -> None:

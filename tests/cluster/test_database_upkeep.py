@@ -169,6 +169,7 @@ def test_the_wal_for_an_absent_standby_grows_with_the_database(nodes: list[Datab
     node.start()
     settle(nodes)
     large.unlink()
+    eventually(lambda: primary.query("SHOW max_slot_wal_keep_size") == "64MB", "the limit shrinks again")
     assert replacements(node) == before
 
 
@@ -183,5 +184,21 @@ def test_the_old_copy_returns_if_the_primary_is_lost_during_the_copying(nodes: l
     other.start()
     eventually(lambda: node.status.standbys, "the two nodes have a primary and a standby")
     assert "Returning to the outdated copy" in node.log.read_text()
+    primary.start()
+    settle(nodes)
+
+
+def test_an_outdated_standby_is_copied_from_a_primary_that_cannot_serve_without_it(nodes: list[DatabaseNode]) -> None:
+    primary, node, other = settle(nodes)
+    before = replacements(node)
+    node.stop()
+    write_segments(primary, 20)
+    position = primary.query("SELECT pg_current_wal_flush_lsn()")
+    eventually(lambda: other.query(f"SELECT pg_last_wal_replay_lsn() >= '{position}'"), "the other standby is current")
+    other.query("CHECKPOINT")
+    primary.stop()
+    node.start()
+    eventually(lambda: node.status.primary == other.name and node.status.standbys, "the two nodes serve")
+    assert replacements(node) == before + 1
     primary.start()
     settle(nodes)

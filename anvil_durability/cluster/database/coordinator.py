@@ -23,10 +23,6 @@ _STANDBYS = b"""
     SELECT application_name, greatest(pg_current_wal_flush_lsn() - flush_lsn, 0)::bigint, sync_state <> 'async'
     FROM pg_stat_replication WHERE state = 'streaming' AND flush_lsn IS NOT NULL
     """
-# Patroni creates the slots again.
-_DROP_LOST_SLOTS = b"""
-    SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE wal_status = 'lost' AND NOT active
-    """
 
 
 @dataclasses.dataclass(slots=True)
@@ -96,7 +92,6 @@ class Coordinator:
                 logger.info("Removed a former database node from etcd", extra={"member": member.name})
 
     def maintain(self, record: MembershipRecord, report: AgentReport, reachable: Collection[Member]) -> None:
-        self.session.query(_DROP_LOST_SLOTS)
         [(self.used_connections,)] = self.session.query(_USED_CONNECTIONS)
         wanted = record.database_members
         if record.node not in wanted and is_handover_complete(wanted, record.node, report):

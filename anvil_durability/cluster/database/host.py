@@ -72,6 +72,7 @@ class DatabaseHost:
         self._sizes = sizes
         self.connection_limit = self.size_bytes = 0
         self._retained_wal, self._measure_at = sizes.settings["max_wal_size"], 0.0
+        self._lost_slots = space.LostSlots(files.sockets)
         self._restart_turn = RestartTurn(node)
         self._hosts: tuple[Member, ...] = ()
         self._first_etcd = node
@@ -134,6 +135,7 @@ class DatabaseHost:
             self._client.put_document("config", shared_settings({}, record, connections, planned_nodes=nodes))
             self._etcd.finish_founding()
         self._measure()
+        self._lost_slots.drop_if_due()
         self.replacement.step(hosts, reports, primary)
         if self._restart_turn.is_due(reports, primary, time.monotonic()):
             reason = self.replacement.damage or "the cluster needs more connections"

@@ -22,9 +22,10 @@ _ENVIRONMENT = re.compile(
 _SERVER_ERROR = re.compile(r"^\S+ \S+ UTC \[\d+\] ((?:FATAL|PANIC): .*|LOG: +new timeline .*)$", re.MULTILINE)
 _REFUSED_CLIENT = re.compile(r"the database system is|terminating |connection to client lost")
 _DIVERGED = re.compile(r"forked off current|is not a child of this server|does not contain minimum recovery point")
+_WAL_REMOVED = re.compile(r"from WAL stream: ERROR: requested WAL segment \w+ has already been removed")
+_FROM_PRIMARY = re.compile(r"WAL stream|primary server")
 _UNUSABLE_COPY = re.compile(
-    r"from WAL stream: ERROR: +requested WAL segment \w+ has already been removed"
-    r"|^PANIC:|invalid page in block|incorrect checksum|(contains invalid data|invalid data in file)"
+    r"^PANIC:|invalid page in block|incorrect checksum|contains invalid data|invalid data in file"
     r"|could not (locate|find) .*checkpoint record|could not access status of transaction|could not read (block|file)"
     r"|^FATAL: +could not open (file|directory) \"(base|global|pg_\w+)[/\"]|required WAL directory"
     r"|is not a valid data directory"
@@ -56,8 +57,13 @@ def copy_defect(files: DatabaseFiles, errors: list[str]) -> str:
         return ""  # The programs of another version take intact files for damaged.
     if files.control_file.stat().st_size != _CONTROL_FILE_BYTES or _has_wrong_checksum(files):
         return "its file pg_control is damaged"
-    defects = (each for each in reversed(errors) if _UNUSABLE_COPY.search(each) or is_divergence(each))
-    return next((each for each in defects if not _ENVIRONMENT.search(each)), "")
+    return next(filter(_is_defect, reversed(errors)), "")
+
+
+def _is_defect(error: str) -> bool:
+    if _FROM_PRIMARY.search(error):  # Damage that the primary reports is its own.
+        return bool(_WAL_REMOVED.search(error))
+    return is_divergence(error) or bool(_UNUSABLE_COPY.search(error) and not _ENVIRONMENT.search(error))
 
 
 def _has_wrong_checksum(files: DatabaseFiles) -> bool:

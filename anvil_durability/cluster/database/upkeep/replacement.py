@@ -89,7 +89,9 @@ class CopyReplacement:
             self._stalled_checks += 1
             self._confirmations += bool(defect)
             self._last_error = errors[-1] if errors else self._last_error
-        if is_current:
+        if not has_copy:
+            self.damage = ""
+        elif is_current:
             self._attempts = 0
             _delete(files.outdated_data)
         is_stalled = self._stalled_checks >= _STALLED_CHECKS

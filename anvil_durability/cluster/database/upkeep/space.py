@@ -5,13 +5,23 @@ from __future__ import annotations
 import contextlib
 import os
 import re
+import time
+from concurrent.futures import Future
 from pathlib import Path
 
+import psycopg
+
+from anvil_durability.cluster.database.gate import LocalSession
 from anvil_durability.drive_calls import free_bytes
 from anvil_durability.durable_files import write_private
+from dataplane.runtime.drive_thread import start_drive_call
 
 _UNITS = {"B": 1, "kB": 1 << 10, "": 1 << 20, "MB": 1 << 20, "GB": 1 << 30, "TB": 1 << 40}
 _STORED_LIMIT = re.compile(rb"^max_slot_wal_keep_size\b.*\n", re.MULTILINE)
+_DROP_SECONDS = 5.0
+_DROP_LOST_SLOTS = b"""
+    SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE wal_status = 'lost' AND NOT active
+    """
 
 
 def directory_bytes(directory: Path) -> int:
@@ -49,3 +59,24 @@ def remove_stored_limit(data: Path) -> bool:
     if count:
         write_private(path, content, inherit_owner=True)
     return bool(count)
+
+
+class LostSlots:
+    """Drops the slots that have exceeded the limit, because no standby can use them. Patroni creates them again.
+
+    Every node does this, since a new primary cannot begin to serve while its only standby has a lost slot.
+    """
+
+    def __init__(self, sockets: Path) -> None:
+        self._session = LocalSession(sockets)
+        self._call: Future[None] | None = None
+        self._drop_at = 0.0
+
+    def drop_if_due(self) -> None:
+        if time.monotonic() >= self._drop_at and (self._call is None or self._call.done()):
+            self._drop_at = time.monotonic() + _DROP_SECONDS
+            self._call = start_drive_call("lost-slots", self._drop)
+
+    def _drop(self) -> None:
+        with contextlib.suppress(psycopg.Error):  # The server may be stopped.
+            self._session.query(_DROP_LOST_SLOTS)

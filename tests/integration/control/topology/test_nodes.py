@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import json
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 from uuid import uuid4
@@ -13,8 +14,11 @@ import pytest
 from django.core.management import call_command
 from django.core.management.base import CommandError
 
+from anvil_durability.cluster.database.report import AgentReport, summarize
+from anvil_durability.cluster.membership import Member
 from control import deployment
 from control.deployment import RegionalServices
+from control.embedded_database import ClusterDatabase
 from control.management.cluster_rows import cluster_document
 from control.management.commands import nodes_drain
 from control.models import AuditEntry, Node, Region, Store
@@ -416,3 +420,16 @@ def test_a_pod_retires_its_predecessor_but_not_a_running_namesake(
     pods.retire_predecessors("node-new", (), origin=origin)
     assert Node.objects.get(pk=earlier.pk).state == "removed"
     assert node_lifecycle.get_node(earlier.hostname) == successor
+
+
+def test_status_suggests_a_removal_only_if_neither_gossip_nor_the_database_reaches_the_node(
+    make_nodes: MakeNodes, members: dict[str, str]
+) -> None:
+    make_nodes(4)
+    members |= {"node-1": "alive", "node-2": "alive", "node-3": "dead", "node-4": "dead"}
+    hosts = [Member(f"anvil{number}", "127.0.0.1", number) for number in range(1, 5)]
+    seen = summarize(hosts, hosts, {hosts[0]: AgentReport(is_primary=True, reaches=["anvil3"])}, 0)
+    database = ClusterDatabase(seen.primary, seen.members, True, 0, (), seen.problems, {}, reached=seen.reached)
+    deployment.install(replace(deployment.get_deployment(), cluster_database=lambda: database))
+    removals = [text for text in cluster_status.status().troubles if "remove" in text]
+    assert removals and all("anvil4" in text for text in removals)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from anvil_durability.cluster.database.configuration import shared_settings
-from anvil_durability.cluster.database.report import AgentReport, find_primary, next_hosts, summarize
+from anvil_durability.cluster.database.report import AgentReport, find_primary, is_dispensable, next_hosts, summarize
 from anvil_durability.cluster.database.upkeep.restarts import next_to_restart
 from anvil_durability.cluster.membership import Member, MembershipRecord
 
@@ -82,3 +82,35 @@ def test_servers_restart_in_turn_and_only_while_all_replicate() -> None:
     assert turn(100, 200, 100, synchronous="c") is None
     assert turn(100, 200, 0) is None, "a node of an earlier version would stop replaying"
     assert turn(200, 200, 100, synchronous="c") == C
+
+
+def problems(reports: dict[Member, AgentReport], hosts: tuple[Member, ...] = (A, B, C)) -> str:
+    decoded = {host: AgentReport.decode(report.encode()) for host, report in reports.items()}
+    return " ".join(summarize(hosts, hosts, decoded, 0).problems)
+
+
+def test_a_cut_link_is_not_taken_for_a_lost_node() -> None:
+    cut_off, between = AgentReport(has_copy=True, reaches="bc"), AgentReport(has_copy=True, reaches="abc", follows="a")
+    primary = replace(HEALTHY, lag_bytes={"c": 0}, synchronous=["c"], reaches="ac")
+    at_standby, at_primary = problems({B: cut_off, C: between}), problems({A: primary, C: between})
+    assert "cannot reach the database's primary a, but c can" in at_standby
+    assert "b does not respond to this node, but c can reach it" in at_primary
+    alone, beside_old_version = problems({B: cut_off}), problems({B: cut_off, C: AgentReport(has_copy=True)})
+    for text in (at_standby, at_primary, alone, beside_old_version, problems({A: HEALTHY}), problems({})):
+        assert "remove" not in text and "has no primary" not in text
+    assert "has no primary" in problems({B: cut_off, C: cut_off})
+    assert "anvil cluster remove b" in problems({A: primary, C: replace(between, reaches="ac")})
+
+
+def test_the_voter_that_blocks_a_join_is_named() -> None:
+    primary = replace(HEALTHY, voters=list("abd"))
+    text = problems({A: primary, B: AgentReport(), C: AgentReport()}, (A, B, C, D))
+    assert "c does not vote in etcd yet. It waits for d" in text and "anvil cluster remove d" in text
+
+
+def test_a_copy_is_dispensable_only_beside_a_current_and_intact_majority() -> None:
+    primary, intact = replace(HEALTHY, has_copy=True, position=100, recent_position=90), AgentReport(has_copy=True)
+    assert is_dispensable(B, {A: primary, C: intact}, primary)
+    assert not is_dispensable(B, {A: primary, B: intact}, primary)
+    assert not is_dispensable(B, {A: primary, C: replace(intact, is_damaged=True)}, primary)
+    assert not is_dispensable(B, {A: primary, C: intact}, replace(primary, lag_bytes={"b": 0, "c": 11}))
