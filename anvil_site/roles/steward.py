@@ -68,6 +68,7 @@ from anvil_site.roles.pod_succession import succession_job
 from control.deployment import get_deployment
 from control.services.buckets import outbox
 from control.services.repair.repair import retry_now
+from control.services.topology import database_health
 from dataplane.jobs.scans.passes import PassRunner
 from dataplane.jobs.steward_jobs import node_periodic_jobs, region_periodic_jobs, steward_tasks
 from dataplane.jobs.verify.recheck import LostVersionRecheck
@@ -193,6 +194,9 @@ def _admin_jobs(
     layout = find_layout(options.storage_paths)
     return [
         PeriodicJob("outbox", process_outbox, OUTBOX_INTERVAL_SECONDS, IDLE_INTERVAL_SECONDS),
+        PeriodicJob(
+            "database-health", partial(in_thread, database_health.update_metrics), database_health.INTERVAL_SECONDS
+        ),
         ScheduledBackups(backup_source(options), node.node_id).periodic_job(),
         RepairProgressReporter(options.region).periodic_job(),
         UsageReport(UsageRows(pool), options.region, layout.metrics).periodic_job(),

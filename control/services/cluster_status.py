@@ -19,7 +19,14 @@ from control.services.repair.redundancy import Redundancy
 from control.services.repair.repair_pause import RepairPauseInfo
 from control.services.repair.repair_status import RepairStatus, StoreStatus
 from control.services.repair.repair_totals import RepairTotals
-from control.services.topology import clock_skew, drive_performance, secret_rotation, shard_counts, striping
+from control.services.topology import (
+    clock_skew,
+    database_health,
+    drive_performance,
+    secret_rotation,
+    shard_counts,
+    striping,
+)
 from control.services.topology.capacity import Capacity, total_capacity
 from control.services.topology.node_names import name_of
 from control.services.topology.shard_counts import ShardCount
@@ -115,6 +122,7 @@ class ClusterStatus:
     """The messages about slow drives and incomplete imports, which do not endanger data."""
     tier_problems: Sequence[str] = ()
     lost_objects_problem: str = ""
+    database_problems: Sequence[str] = ()
 
     @property
     def stores(self) -> Mapping[str, Sequence[int]]:
@@ -141,7 +149,7 @@ class ClusterStatus:
             found += self.database.problems
         if self.cluster_database is not None:
             found += self.cluster_database.problems
-        found += [*self.striping.problems, *self.tier_problems, self.lost_objects_problem]
+        found += [*self.database_problems, *self.striping.problems, *self.tier_problems, self.lost_objects_problem]
         found.append(self.secret_rotation_problem)
         measured = [node for node in self.nodes if node.row.node_id in self.clock_offsets]
         found.append(clock_skew.problem({node.label: self.clock_offsets[node.row.node_id] for node in measured}))
@@ -220,6 +228,7 @@ def status() -> ClusterStatus:
         [*drive_performance.slow_notices(region), *import_records.notices()],
         tiers.problems(),
         lost_objects.problem(),
+        database_health.measure().problems,
     )
 
 

@@ -460,6 +460,19 @@ PERSONALDB_LAG_SECONDS = _gauge(
     mode="livemostrecent",
 )
 
+DATABASE_UNFROZEN_AGE = _gauge(
+    "anvil_database_unfrozen_age",
+    "Age of PostgreSQL's oldest unfrozen `transaction` or `multixact` ID. Writes stop at about 2.1 billion.",
+    ("kind",),
+    mode="livemax",
+)
+
+DATABASE_CHECKSUM_FAILURES = _gauge(
+    "anvil_database_checksum_failures",
+    "Reads of damaged pages on the primary, in the databases that had one within the last day.",
+    mode="livemax",
+)
+
 JOURNAL_HELD_SECONDS = _gauge(
     "anvil_journal_held_seconds",
     "Age of the oldest open write transaction in the regional database, looked at every 15 s: notifications, usage and "

@@ -186,6 +186,16 @@ groups:
         annotations:
           summary: "Background work loses its leases: the regional database answers too slowly, or a machine stands still."
           runbook: docs/operate/troubleshoot.md#tasks-pile-up
+      - alert: AnvilDatabaseWraparound
+        expr: max by (job, kind) (anvil_database_unfrozen_age) > 1000000000
+        annotations:
+          summary: "PostgreSQL has not frozen a billion {{ $labels.kind }} IDs, and stops all writes at twice that. Find out what blocks vacuum."
+          runbook: docs/operate/monitor.md#wraparound-and-damaged-pages
+      - alert: AnvilDatabaseDamaged
+        expr: max by (job) (anvil_database_checksum_failures) > 0
+        annotations:
+          summary: "PostgreSQL has read a damaged page. Check the drive of the database."
+          runbook: docs/operate/monitor.md#wraparound-and-damaged-pages
       - alert: AnvilJournalHeld
         expr: max(anvil_journal_held_seconds) > 300
         annotations:

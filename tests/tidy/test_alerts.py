@@ -45,6 +45,8 @@ FIRING = {
     "AnvilJobNotDone": ['anvil_job_last_done_timestamp_seconds{exported_job="journal"} -20000'],
     "AnvilBackupFailed": ['anvil_backup_schedules{state="failed"} 1'],
     "AnvilLeasesLost": ["anvil_leases_lost_total{} 0+9"],
+    "AnvilDatabaseWraparound": ['anvil_database_unfrozen_age{kind="multixact"} 1000000001'],
+    "AnvilDatabaseDamaged": ["anvil_database_checksum_failures{} 1"],
     "AnvilJournalHeld": ["anvil_journal_held_seconds{} 301"],
     "AnvilJournalUnread": ["anvil_journal_drops_deferred_total{} 0+1"],
     "AnvilScrubFoundDamage": ['anvil_scrub_damaged_shards{store="3"} 1'],

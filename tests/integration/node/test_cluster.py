@@ -69,6 +69,7 @@ def test_nodes_find_each_other_and_notice_who_goes(start_member: StartMember) ->
         wait_until(lambda node=node: members_check(node)["detail"] == "3 members", "all are known")
     assert states(first) == dict.fromkeys(ids, "alive")
     wait_until(lambda: b'done_timestamp_seconds{job="measure-clock"}' in first.get("/metrics")[1], "a measurement")
+    wait_until(lambda: b'unfrozen_age{kind="multixact"}' in first.get("/metrics")[1], "the database is measured")
     assert b"\nanvil_clock_offset_seconds " in first.get("/metrics")[1]
     assert "rack-2" in first.command("cluster_status", check=False).stdout
 
