@@ -58,8 +58,10 @@ def allow_replication(primary: DatabaseNode, *, is_allowed: bool) -> None:
 
 
 def write_segments(primary: DatabaseNode, count: int) -> None:
+    lagging = "SELECT count(*) FROM pg_stat_replication WHERE pg_current_wal_lsn() - flush_lsn > 16 << 20"
     for _ in range(count):
         primary.query("SELECT pg_logical_emit_message(false, 'test', ''), pg_switch_wal()")
+        eventually(lambda: not primary.query(lagging), "the connected standbys keep up")
     primary.query("CHECKPOINT")
 
 
