@@ -72,7 +72,7 @@ from dataplane.telemetry import metrics
 Result = TypeVar("Result")
 
 
-VERSIONED_CACHE_SIZE = 4096
+VERSIONED_CACHE_SIZE = 50_000
 """The size of the cache of buckets known to be versioned. A miss costs one wasted statement."""
 
 UNBATCHED_BYTES = 16 << 20

@@ -2,14 +2,16 @@
 
 The database has the exact current usage. Each worker caches it and refreshes it after a few seconds, or sooner if the
 worker has admitted an eighth of the remaining quota. Concurrent workers therefore exceed a quota by little more than
-their in-flight writes. A write is never rejected because of cached usage, so a client can write again immediately after
-a delete.
+their in-flight writes. Far below the quota, the usage is cached for longer.
+
+A write is never rejected because of cached usage, so a client can write again immediately after a delete.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from itertools import islice
 from types import TracebackType
 from typing import Final, Protocol
 
@@ -20,11 +22,15 @@ from dataplane.ports import Body, BodyDigests, Digest
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 
 USAGE_CACHE_SECONDS: Final = 5.0
-"""The maximum age of the cached usage, which includes other workers' writes."""
+"""The maximum age of the cached usage near the quota. The usage includes other workers' writes."""
+MAX_USAGE_CACHE_SECONDS: Final = 300.0
+PEAK_BYTES_PER_SECOND: Final = 4 << 30
+PEAK_OBJECTS_PER_SECOND: Final = 100_000
+"""The usage stays cached for as long as writes at these rates could not have reached the quota."""
 HEADROOM_DIVISOR: Final = 8
 """A worker may use 1/`HEADROOM_DIVISOR` of the remaining quota before it must refresh the usage."""
-MAX_CACHED_ACCOUNTS: Final = 10_000
-"""The number of accounts that a worker caches before it evicts the idle ones."""
+MAX_CACHED_ACCOUNTS: Final = 25_000
+"""The number of accounts that a worker caches before it evicts the idle ones among the oldest tenth."""
 
 BucketsOf = Callable[[int], Awaitable[Sequence[int]]]
 
@@ -59,9 +65,7 @@ class _Account:
 
         Raises `StorageQuotaExceeded`, but only based on usage that was queried after this call began.
         """
-        if self._clock.monotonic() - self._fetched_at >= USAGE_CACHE_SECONDS or not self._surely_fits(
-            quota, objects, size
-        ):
+        if not (self._is_recent(quota) and self._surely_fits(quota, objects, size)):
             await self._refresh()
         used = self._cached_usage.bytes + self._done_bytes + self._pending_bytes
         if quota.bytes is not None and size and used + size > quota.bytes:
@@ -78,6 +82,14 @@ class _Account:
         if written:
             self._done_bytes += size
             self._done_objects += objects
+
+    def _is_recent(self, quota: Quota) -> bool:
+        age, usage = self._clock.monotonic() - self._fetched_at, self._cached_usage
+        return age < USAGE_CACHE_SECONDS or (
+            age < MAX_USAGE_CACHE_SECONDS
+            and (quota.bytes is None or usage.bytes + age * PEAK_BYTES_PER_SECOND < quota.bytes)
+            and (quota.objects is None or usage.objects + age * PEAK_OBJECTS_PER_SECOND < quota.objects)
+        )
 
     def _surely_fits(self, quota: Quota, objects: int, size: int) -> bool:
         taken = self._done_bytes + self._pending_bytes + size
@@ -204,7 +216,9 @@ class QuotaEnforcer:
         account = self._accounts.get((kind, number))
         if account is None:
             if len(self._accounts) >= MAX_CACHED_ACCOUNTS:
-                self._accounts = {key: cached for key, cached in self._accounts.items() if not cached.idle}
+                for key in list(islice(self._accounts, MAX_CACHED_ACCOUNTS // 10)):
+                    if self._accounts[key].idle:
+                        del self._accounts[key]
             account = _Account(f"the {kind} {name!r}", lambda: fetch_usage(number), self._clock)
             self._accounts[kind, number] = account
         return account

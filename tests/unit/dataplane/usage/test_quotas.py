@@ -76,6 +76,23 @@ async def test_far_from_the_quota_one_look_serves_many_writes(region: Region) ->
     assert len(region.looks) == 2
 
 
+@pytest.mark.parametrize(
+    ("quota", "seconds"), [(Quota(400 << 30), 100), (Quota(400 << 30, 2_000_000), 20), (Quota(1 << 50), 300)]
+)
+async def test_the_usage_is_reloaded_when_others_could_have_reached_the_quota(
+    region: Region, quota: Quota, seconds: int
+) -> None:
+    bucket = with_quota(tenant=quota)
+    await region.write(bucket, 1)
+    region.seconds += seconds - 1
+    await region.write(bucket, 1)
+    assert len(region.looks) == 1
+    region.seconds += 1
+    region.held_bytes = quota.bytes or 0
+    with pytest.raises(StorageQuotaExceeded):
+        await region.write(bucket, 1)
+
+
 async def test_the_last_byte_fits_and_one_more_does_not(region: Region) -> None:
     bucket = with_quota(1000)
     for _ in range(10):
