@@ -7,6 +7,7 @@ percentiles.
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from heapq import nlargest
 from typing import Any, Final, NamedTuple
@@ -153,13 +154,15 @@ class TrafficCounter:
         """Return and reset the counts, keyed by subject: the region, the node, tenants, buckets and clients."""
         tallies, self._tallies = self._tallies, {}
         sums = self.clients.take()
+        tenants: defaultdict[int, RequestTotals] = defaultdict(RequestTotals)
         for owner, tally in tallies.values():
-            subjects = [REGION, node_subject(node_id)]
-            if owner.tenant_id:
-                subjects.append(tenant_subject(owner.tenant_id))
+            tenants[owner.tenant_id].add(tally)
             if owner.bucket_id:
-                subjects.append(bucket_subject(owner.bucket_id))
-            for subject in subjects:
+                sums[bucket_subject(owner.bucket_id)] = tally
+        for tenant_id, tally in tenants.items():
+            if tenant_id:
+                sums[tenant_subject(tenant_id)] = tally
+            for subject in (REGION, node_subject(node_id)):
                 sums.setdefault(subject, RequestTotals()).add(tally)
         return sums
 

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from anvil_site.node.features.monitoring.statistics import ROWS_PER_WRITE, TrafficWriter
 from dataplane.contracts.buckets import BucketRecord
+from dataplane.errors import MetadataUnavailable
 from dataplane.metadata.statistics.statistics_rows import StatisticsRows
 from dataplane.metadata.store import MetadataStore
 from dataplane.telemetry.traffic import REGION, RequestTotals, bucket_subject, percentile, tenant_subject
@@ -46,6 +49,26 @@ async def test_workers_that_write_at_once_add_up(
         assert rows(regional_url, SUMS, [subject]) == [(20, 10, 1000)]
         [(latencies,)] = rows(regional_url, LATENCIES, [subject])
         assert latencies == [0, 0, 0, 10, 0, 0, 0, 0, 0, 10]
+
+
+async def test_an_interrupted_flush_counts_each_request_once(store: MetadataStore, regional_url: str) -> None:
+    class FailingOnce(StatisticsRows):
+        calls = 0
+
+        async def add(self, sums: Mapping[tuple[datetime, str], RequestTotals]) -> None:
+            self.calls += 1
+            if self.calls == 2:
+                raise MetadataUnavailable("the primary has failed")
+            await super().add(sums)
+
+    writer, count = TrafficWriter(FailingOnce(store.pool), "node"), 3 * ROWS_PER_WRITE
+    for number in range(count):
+        writer.traffic.count(None, 9_870_000 + number, "200", 0.1, received_bytes=0, sent_bytes=0)
+    query = "SELECT count(*), max(requests) FROM statistics WHERE starts_with(subject, %s)"
+    await writer.write()
+    assert 0 < rows(regional_url, query, ["tenant/987"])[0][0] <= ROWS_PER_WRITE
+    await writer.write()
+    assert rows(regional_url, query, ["tenant/987"]) == [(count, 1)]
 
 
 async def test_years_of_requests_leave_few_rows_and_lose_none(statistics: StatisticsRows, regional_url: str) -> None:

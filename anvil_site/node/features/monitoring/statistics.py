@@ -28,6 +28,8 @@ logger = logging.getLogger("anvil_site.node.features.monitoring.statistics")
 FIRST_WRITE_DELAY_SECONDS: Final = 5.0
 """The delay before statistics are written for the first request after an idle period."""
 WRITE_INTERVAL_SECONDS: Final = 60.0
+ROWS_PER_WRITE: Final = 500
+"""All workers update the same rows, so each transaction may lock only a few of them."""
 MAX_BUFFERED_ROWS: Final = 50_000
 """The maximum number of rows buffered while the database is unavailable (about 20 MB)."""
 
@@ -78,10 +80,13 @@ class TrafficWriter:
         now = self._clock.now()
         for subject, sums in self.traffic.take(self._node_id).items():
             self._unwritten.setdefault((interval_start(now, REQUEST_MINUTES), subject), RequestTotals()).add(sums)
-        if not self._unwritten:
-            return
+        keys = sorted(self._unwritten)
         try:
-            await self._rows.add(self._unwritten)
+            for start in range(0, len(keys), ROWS_PER_WRITE):
+                batch = {key: self._unwritten[key] for key in keys[start : start + ROWS_PER_WRITE]}
+                await self._rows.add(batch)
+                for key in batch:
+                    del self._unwritten[key]
         except DomainError as error:
             if len(self._unwritten) <= MAX_BUFFERED_ROWS:
                 self._has_traffic.set()
