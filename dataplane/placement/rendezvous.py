@@ -19,8 +19,18 @@ _DRAW_BITS = 53
 
 def draw(blob_id: bytes, name: str) -> float:
     """Return an exponential variate with mean 1 that depends only on the blob and the name."""
-    digest = hashlib.blake2b(blob_id + name.encode(), digest_size=8).digest()
-    return -math.log(((int.from_bytes(digest, "big") >> (64 - _DRAW_BITS)) + 0.5) / (1 << _DRAW_BITS))
+    return draw_all(blob_id, (name,))[name]
+
+
+def draw_all(blob_id: bytes, names: Iterable[str]) -> dict[str, float]:
+    """Return `draw` for each name. Copying the hash's state is faster than creating it."""
+    prefix, draws = hashlib.blake2b(blob_id, digest_size=8), {}
+    shift, scale = 64 - _DRAW_BITS, float(1 << _DRAW_BITS)
+    for name in names:
+        state = prefix.copy()
+        state.update(name.encode())
+        draws[name] = -math.log(((int.from_bytes(state.digest()) >> shift) + 0.5) / scale)
+    return draws
 
 
 def score(blob_id: bytes, store: StoreRecord) -> float:

@@ -7,15 +7,22 @@ step is proportional to weight, as far as the caps allow.
 from __future__ import annotations
 
 import math
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 
 from dataplane.contracts.storage import ErasureProfile, StoreRecord
-from dataplane.placement.rendezvous import draw
+from dataplane.placement.rendezvous import draw, draw_all
 from dataplane.placement.shares import fair_shares, round_shares
 
-_Node = list[StoreRecord]
+
+class _Node(list[StoreRecord]):
+    @cached_property
+    def weight(self) -> float:
+        return sum(store.weight for store in self)
+
+
 _Cell = list[_Node]
 
 
@@ -26,11 +33,24 @@ class Topology:
         self.stores = [store for store in stores if not store.read_only and store.weight > 0]
         cells: dict[str, dict[str, _Node]] = {}
         for store in self.stores:
-            cells.setdefault(store.cell, {}).setdefault(store.node_id, []).append(store)
+            cells.setdefault(store.cell, {}).setdefault(store.node_id, _Node()).append(store)
         self.cells = [list(nodes.values()) for nodes in cells.values()]
         self.nodes = [node for cell in self.cells for node in cell]
         self.domains = len(self.nodes) if len(self.nodes) > 1 else len(self.stores)
         """The number of nodes or, on a single node, of stores."""
+
+    @classmethod
+    def cached(cls, stores: list[StoreRecord]) -> Topology:
+        """Return a shared topology. The available stores rarely change from one write to the next."""
+        for known, topology in tuple(_RECENT_TOPOLOGIES):
+            if known == stores:
+                return topology
+        topology = cls(stores)
+        _RECENT_TOPOLOGIES.appendleft((list(stores), topology))
+        return topology
+
+
+_RECENT_TOPOLOGIES: deque[tuple[list[StoreRecord], Topology]] = deque(maxlen=4)
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,7 +86,7 @@ class Stripe:
 
     def place(self, key: bytes, topology: Topology) -> list[StoreRecord]:
         """Return the store of each shard. The result depends only on the arguments, and the stripe must fit."""
-        draws = {store.id: draw(key, store.id) for store in topology.stores}
+        draws = draw_all(key, [store.id for store in topology.stores])
         chosen = topology.stores
         if len(chosen) > self.profile.shards:
             chosen = []
@@ -106,17 +126,17 @@ class Stripe:
         return [min(self.node_cap, len(node)) for node in cell]
 
     def _cell_shares(self, topology: Topology) -> list[float]:
-        weights = [sum(map(_weight, cell)) for cell in topology.cells]
+        weights = [sum(node.weight for node in cell) for cell in topology.cells]
         return fair_shares(self.profile.shards, weights, list(map(self._cell_limit, topology.cells)))
 
     def _node_shares(self, cell: _Cell, count: float) -> list[float]:
-        return fair_shares(count, list(map(_weight, cell)), self._node_limits(cell))
+        return fair_shares(count, [node.weight for node in cell], self._node_limits(cell))
 
     def _node_draw(self, key: bytes, node: _Node, draws: dict[str, float]) -> float:
         if self.node_cap > 1:
             return draw(key, f"node/{node[0].node_id}")
         # Version 0.1 ranked a node by its best store. Doing the same leaves its shards in place on equal nodes.
-        return _weight(node) * min(draws[store.id] / store.weight for store in node)
+        return node.weight * min(draws[store.id] / store.weight for store in node)
 
 
 def _pick_stores(node: _Node, count: int, draws: dict[str, float]) -> list[StoreRecord]:
@@ -128,7 +148,3 @@ def _pick_stores(node: _Node, count: int, draws: dict[str, float]) -> list[Store
 
 def _store_shares(node: _Node, count: float) -> list[float]:
     return fair_shares(count, [store.weight for store in node], [1] * len(node))
-
-
-def _weight(node: _Node) -> float:
-    return sum(store.weight for store in node)

@@ -63,15 +63,15 @@ async def choose_stores(
         )
     if avoided and node_count(store for store in live if store.number not in avoided) < max(2, needed_nodes):
         avoided = ()
-    available, is_full = Topology([store for store in live if store.number not in avoided]), False
+    available, is_full = Topology.cached([store for store in live if store.number not in avoided]), False
     policy = transport.policy.for_class(storage_class)
     if policy.drive_type:
-        of_class = Topology(store for store in available.stores if store.number in policy.numbers)
+        of_class = Topology.cached([store for store in available.stores if store.number in policy.numbers])
         for stripe in _stripes_of_class(policy, of_class, floor, wanted or settings.wanted_profile):
             needed_bytes = shard_bytes(size, stripe.profile, settings)
             found = await transport.writable(needed_bytes, keep_headroom=settings.keep_headroom)
-            with_space = Topology(
-                each for each in found if each.number in policy.numbers and each.number not in avoided
+            with_space = Topology.cached(
+                [each for each in found if each.number in policy.numbers and each.number not in avoided]
             )
             if stripe.fits(with_space):
                 return with_space, stripe
