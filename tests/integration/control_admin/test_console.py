@@ -66,6 +66,15 @@ def test_nobody_is_shown_the_tokens_of_others(client: Client, viewer_client: Cli
         assert reader.get("/admin/authtoken/tokenproxy/").status_code == 404
 
 
+def test_a_region_with_buckets_cannot_be_deleted_and_does_not_list_them(client: Client) -> None:
+    region, tenant = Region.objects.get(), tenants.create("acme", origin=ORIGIN)
+    Bucket.objects.bulk_create(Bucket(name=f"photos-{number}", tenant=tenant, region=region) for number in range(3))
+    text = client.post(reverse("admin:control_region_delete", args=[region.pk]), {"post": "yes"}).content.decode()
+    assert "Buckets: 3" in text
+    assert "photos-0" not in text
+    assert Region.objects.exists()
+
+
 def test_bare_address_leads_to_the_console(client: Client) -> None:
     assert client.get("/", follow=True).redirect_chain == [("/admin/", 302)]
 
