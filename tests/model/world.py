@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from tests.model.clients import TIER, Client, draw_operation
+from tests.model.clients import KEYS, TIER, Client, draw_operation
 from tests.model.deployment import WAIT_SECONDS, Deployment
 from tests.model.observation import call, list_uploads, observe
 from tests.model.reference import (
@@ -28,6 +28,7 @@ from tests.model.reference import (
     lost_in,
     require,
 )
+from tests.model.second_tenant import SecondTenant
 from tests.support.iceberg import Catalog
 from tests.support.programs.faulty_proxy import FaultyProxy
 from tests.support.programs.other_stores import OtherStore
@@ -105,6 +106,7 @@ class World:
         for bucket in (VERSIONED, REPLICATED):
             call(self.app, "PUT", f"/{bucket}", "versioning", versioning)
         call(self.app, "PUT", f"/{REPLICATED}", "replication", _REPLICATION)
+        self._second_tenant = SecondTenant(self.deployment, denied_key=f"0/{KEYS[0]}")
         if not self.deployment.is_concurrent:
             self.deployment.command("admin", "buckets", "set-profile", "--bucket", LAKE, "--profile", "2+2")
         began = time.time()
@@ -148,6 +150,7 @@ class World:
     def check(self, *, accept_losses: bool = False) -> None:
         """Require that all reads and listings equal the model."""
         self.model.compare(observe(self.app), accept_losses=accept_losses)
+        self._second_tenant.check(self.app, self.model.state)
         self._check_uploads()
 
     def go_back(self, earliest: float, latest: float, *, is_intact: bool) -> None:
