@@ -31,6 +31,7 @@ PROOFS = {
         _pytest("model/power_loss", "model/database_conversions", stop_early=True),
     ),
     "speed": Proof("Require the README's ratios to MinIO, on a quiet machine", _pytest("performance/speed")),
+    "growth": Proof("Count statements and rows beside ten times as many tenants", _pytest("performance/growth")),
     "small-node": Proof(
         "Use a node that the kernel limits to 384 MiB", "-m pytest -q tests/integration/node/test_small_node.py"
     ),

@@ -10,6 +10,7 @@ Examples:
     make bench PEERS=minio,minio-encrypted,garage,seaweedfs ARGS="--quick"
     make bench PEERS=minio-encrypted ARGS="--quick --no-node --production --before ../previous"
     make bench PEERS=minio ARGS="--hard-drives"
+    make bench PEERS=minio,garage ARGS="--tenants 1000"
 
 Standalone servers take turns. Clusters of different products or sizes run one after another, so that the background
 work of one does not slow the others.
@@ -29,7 +30,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from benchmarks.bench import comparison, guarantees, hard_drives, listing, production, report
+from benchmarks.bench import comparison, guarantees, hard_drives, listing, production, report, tenants
 from benchmarks.bench.cells import MIXED_OPERATIONS, OPERATIONS, Bench, Body, Cell, Limits, Turn
 from benchmarks.bench.loadgen import Driver, binary
 from benchmarks.bench.peers import HELP as PEERS_HELP
@@ -104,6 +105,8 @@ def arguments() -> argparse.ArgumentParser:
     clusters.add_argument(
         "--hard-drives", action="store_true", help="instead, a fixed load on six throttled drives (needs root)"
     )
+    clusters.add_argument("--tenants", type=int, help="instead, small requests of so many tenants with 20 buckets each")
+    parser.add_argument("--fill-seconds", type=float, default=60, help="with --tenants: a peer's time to add buckets")
     parser.add_argument("--idle-seconds", type=float, default=120, help="with --hard-drives; 0 omits the idle row")
     parser.add_argument("--workers", type=int, default=2, help="worker processes of the started node (default 2)")
     parser.add_argument("--directory", type=Path, help="where its data lives (default: a temporary directory)")
@@ -252,14 +255,17 @@ def measure_groups(options: argparse.Namespace, wanted: NodeSpec) -> bool:
     return all(outcomes) and not any(map(report.failures, results.cells))
 
 
-def measure_hard_drives(options: argparse.Namespace) -> bool:
+def measure_fixed_load(options: argparse.Namespace) -> bool:
     versions = {"anvil": PRESENT} | ({"anvil before": options.before} if options.before else {})
     with (
         tempfile.TemporaryDirectory(prefix="anvil-bench-", dir=options.directory) as directory,
         tempfile.TemporaryDirectory(dir=ram()) as scratch,
     ):
         Path(directory).chmod(0o755)
-        table = hard_drives.measure(versions, options.peers, Path(directory), Path(scratch), options.idle_seconds)
+        if options.tenants:
+            table = tenants.measure(versions, options.peers, Path(directory), options.tenants, options.fill_seconds)
+        else:
+            table = hard_drives.measure(versions, options.peers, Path(directory), Path(scratch), options.idle_seconds)
     print("\n".join(table))
     if options.output:
         options.output.write_text("\n".join([f"    {shown_command(sys.argv[1:])}", "", *table, ""]))
@@ -281,6 +287,8 @@ def main() -> int:
     for name in ("seconds", "rounds", "total_seconds", "workers", "most_requests"):
         if (value := getattr(options, name)) <= 0:
             parser.error(f"--{name.replace('_', '-')} must be greater than 0, but is {value:g}")
+    if options.tenants is not None and options.tenants < 2:
+        parser.error(f"--tenants must be at least 2, but is {options.tenants}")
     if options.output and not options.output.parent.is_dir():
         parser.error(f"--output: the directory {options.output.parent} does not exist; create it first")
     if options.hard_drives and (refusal := hard_drives.refusal(options.peers)):
@@ -288,7 +296,8 @@ def main() -> int:
     wanted = NodeSpec(stores, options.workers, options.nodes, options.peers, options.before, options.production)
     try:
         with termination_as_interrupt():
-            succeeded = measure_hard_drives(options) if options.hard_drives else measure_groups(options, wanted)
+            is_fixed = options.hard_drives or options.tenants
+            succeeded = measure_fixed_load(options) if is_fixed else measure_groups(options, wanted)
         return 0 if succeeded else 1
     except (TargetRefused, NodeFailed, PeerMissing) as problem:
         print(f"bench: {problem}", file=sys.stderr)
