@@ -117,7 +117,9 @@ def node_configuration(
             "authentication": {"superuser": {"username": "anvil"}, "replication": {"username": "anvil"}},
             "pg_hba": ["local all all trust", "local replication all trust"],
             "pre_promote": shlex.join(["/bin/sh", "-c", _WAIT_FOR_DELETION, str(files.promotion_request)]),
-            "basebackup": {"checkpoint": "fast"},
+            # With a slot, pg_basebackup reports a flush position, which confirms commits while no standby is named.
+            # The slot that Patroni keeps for this node retains the WAL instead.
+            "basebackup": [{"checkpoint": "fast"}, "no-slot"],
             "remove_data_directory_on_rewind_failure": True,
             "parameters": {
                 **known_settings(SERVER_SETTINGS),

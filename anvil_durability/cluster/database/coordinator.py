@@ -18,11 +18,19 @@ from anvil_durability.cluster.membership import Member, MembershipRecord
 logger = logging.getLogger("anvil_durability.cluster.database.coordinator")
 
 _SERVER = b"SELECT (pg_current_wal_flush_lsn() - '0/0')::bigint, current_setting('max_connections')::int"
-_USED_CONNECTIONS = b"SELECT count(*) FROM pg_stat_get_backend_idset()"
+_USED_CONNECTIONS = b"""
+    SELECT count(*) FROM pg_stat_activity
+    WHERE backend_type = 'client backend' AND wait_event IS DISTINCT FROM 'SyncRep'
+    """
 _STANDBYS = b"""
     SELECT application_name, greatest(pg_current_wal_flush_lsn() - flush_lsn, 0)::bigint, sync_state <> 'async'
     FROM pg_stat_replication WHERE state = 'streaming' AND flush_lsn IS NOT NULL
     """
+
+
+def count_used_connections(session: LocalSession) -> int:
+    """Count the clients' sessions, except commits that wait for a standby, which pile up during an outage."""
+    return int(session.query(_USED_CONNECTIONS)[0][0])
 
 
 @dataclasses.dataclass(slots=True)
@@ -92,7 +100,7 @@ class Coordinator:
                 logger.info("Removed a former database node from etcd", extra={"member": member.name})
 
     def maintain(self, record: MembershipRecord, report: AgentReport, reachable: Collection[Member]) -> None:
-        [(self.used_connections,)] = self.session.query(_USED_CONNECTIONS)
+        self.used_connections = count_used_connections(self.session)
         wanted = record.database_members
         if record.node not in wanted and is_handover_complete(wanted, record.node, report):
             self._switch_over(record.node, wanted[0])
