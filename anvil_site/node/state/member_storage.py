@@ -120,7 +120,8 @@ class MemberStorage(NodeStorage):
         record = record and record.changed(database="", mirrors={})
         layout, step = self.layout, _step(self.layout)
         files = DatabaseFiles(layout)
-        if step in (PendingStep.DISCARD, PendingStep.CREATE) and (files.data.exists() or files.etcd_identity.exists()):
+        remains = (files.data, files.outdated_data, files.etcd_identity)
+        if step in (PendingStep.DISCARD, PendingStep.CREATE) and any(path.exists() for path in remains):
             set_aside(layout.root, [layout.postgres])
         if step in (PendingStep.DISCARD, PendingStep.CREATE):
             call_on_drives(survey.records, _set_mirrors_aside)

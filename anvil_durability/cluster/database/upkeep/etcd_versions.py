@@ -29,7 +29,7 @@ def version_conflict(installed: Version, cluster: Version, previous: Version) ->
         reason, wanted = f"is older than the cluster's version {major}.{minor}", f"{major}.{minor}"
     elif installed[:2] > (major, minor + 1):
         reason, wanted = f"skips a minor version after the cluster's {major}.{minor}", f"{major}.{minor + 1}"
-    elif installed >= (3, 6) and (3, 5) <= previous < _BEFORE_3_6:
+    elif cluster < (3, 6) <= installed and (3, 5) <= previous < _BEFORE_3_6:
         reason, wanted = f"cannot safely follow {format_version(previous)}", "3.5.26 or a later 3.5"
     else:
         return ""

@@ -34,13 +34,25 @@ def next_to_restart(reports: Mapping[Member, AgentReport], primary: AgentReport)
         if host.name in primary.lag_bytes and 0 < report.connection_limit < primary.connection_limit:
             return host  # It has stopped replaying, so it must not wait for the others.
     if primary.is_damaged:
-        return next((host for host in hosts if host not in standbys and is_dispensable(host, reports, primary)), None)
+        return next((host for host in hosts if host not in standbys and _has_successor(host, hosts, primary)), None)
     if sum(host.name in primary.synchronous for host in standbys) < len(primary.hosts) - 1:
         return None
     if not all(report.connection_limit for report in hosts.values()):
         return None  # Version 0.3 neither reports its limit nor restarts.
     waiting = [host for host, report in hosts.items() if report.connection_limit < primary.wanted_connections]
     return min(waiting, key=lambda host: host not in standbys, default=None)
+
+
+def _has_successor(node: Member, hosts: Mapping[Member, AgentReport], primary: AgentReport) -> bool:
+    """Return whether an intact standby can take over from the damaged primary `node`.
+
+    The primary must not wait for a running node that needs a new copy, because it cannot deliver one.
+    """
+    if is_dispensable(node, hosts, primary):
+        return True
+    others = [host for host, report in hosts.items() if host != node and not report.is_damaged]
+    electable = sum(host.name in primary.synchronous and host.name in primary.voters for host in others)
+    return primary.is_strict and len(others) == len(primary.hosts) - 1 and electable >= max(1, len(primary.hosts) // 2)
 
 
 class RestartTurn:

@@ -84,6 +84,16 @@ def test_servers_restart_in_turn_and_only_while_all_replicate() -> None:
     assert turn(200, 200, 100, synchronous="c") == C
 
 
+def test_a_damaged_primary_does_not_wait_for_a_node_that_needs_its_copy() -> None:
+    primary = replace(HEALTHY, is_damaged=True, lag_bytes={"c": 0}, synchronous=["c"], position=9, recent_position=9)
+    empty, intact = AgentReport(has_copy=False), AgentReport(has_copy=True)
+    assert next_to_restart({A: primary, B: empty, C: intact}, primary) == A
+    assert next_to_restart({A: primary, C: intact}, primary) is None
+    assert next_to_restart({A: primary, B: empty, C: replace(intact, is_damaged=True)}, primary) is None
+    for unready in (replace(primary, synchronous=[]), replace(primary, voters=["a"])):
+        assert next_to_restart({A: unready, B: empty, C: intact}, unready) is None
+
+
 def problems(reports: dict[Member, AgentReport], hosts: tuple[Member, ...] = (A, B, C)) -> str:
     decoded = {host: AgentReport.decode(report.encode()) for host, report in reports.items()}
     return " ".join(summarize(hosts, hosts, decoded, 0).problems)
