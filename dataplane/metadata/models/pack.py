@@ -60,6 +60,8 @@ class StagedVersionRow(models.Model):
     size = models.IntegerField()
     is_inline = models.BooleanField()
     storage_class = models.TextField()
+    is_deferred = models.BooleanField(null=True)
+    """True while the body waits for more data in its bucket, False if it must not wait, and null before a decision."""
 
     class Meta:
         db_table = "staged_version"
