@@ -254,11 +254,12 @@ class Options(SignInOptions):
         "Objects up to this size are written into their metadata row in one commit, and packed later.",
         unit="bytes",
     )
-    pack_after_seconds: float = _option(
+    pack_after_seconds: float | None = _option(
         "PACK_AFTER_SECONDS",
         kinds.seconds(0, 86400),
-        "300",
-        "How long small objects wait to be packed. 0 switches packing off. Set the same value on all nodes.",
+        "",
+        "How long small objects wait to be packed. By default, they wait five minutes, and longer in buckets with "
+        "less than 1 MiB of them. 0 switches packing off. Set the same value on all nodes.",
         unit="seconds",
     )
     segment_bytes: int = _option(

@@ -15,8 +15,18 @@ MIN_LIVE_PERCENT: Final = 70
 MAX_GARBAGE_DAYS: Final = 30
 """A pack of this age is compacted if it holds any deleted body."""
 MAX_STAGED_BYTES: Final = 4 << 30
-MAX_STAGED_BODIES: Final = 250_000
+MAX_STAGED_BODIES: Final = 1_000_000
 """The limits of the bodies that wait in the database. Beyond either, clients get `SlowDown`."""
+DEFAULT_WAIT_SECONDS: Final = 300.0
+MIN_PACK_BYTES: Final = 1 << 20
+"""By default, a bucket's bodies are deferred, which leaves them in their rows, until they reach this size."""
+MIN_DAILY_PACK_BYTES: Final = 64 << 10
+"""After a day, they only have to exceed this size, above which a single object gets shards too."""
+MAX_DEFERRED_BYTES: Final = 256 << 20
+MAX_DEFERRED_BODIES: Final = 100_000
+"""The limits of all deferred bodies, which every metadata snapshot includes."""
+PACK_LEASES: Final = 16
+"""The number of nodes that can pack at the same time, and of those that can compact."""
 MAX_HEADROOM_BYTES: Final = 8 << 30
 """The most space on a store that new data leaves free for compaction."""
 

@@ -30,6 +30,9 @@ CORRECTIONS: dict[str, str] = {
     r"^option DATABASE_POOL_SIZE: default was `8`, is not set$": (
         "a value that is set means the same; without one, only a cluster's node with over four workers has fewer"
     ),
+    r"^option PACK_AFTER_SECONDS: default was `300`, is not set$": (
+        "a value that is set means the same; without one, only quiet buckets wait longer, which no client can see"
+    ),
     r"^option REPAIR_BYTES_PER_SECOND: default was `64MiB`, is not set$": (
         "a value that is set means the same; without one, repairs yield to clients and may use at least the old rate"
     ),

@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import logging
+import time
+from contextlib import suppress
+from functools import partial
 from collections.abc import Awaitable, Callable, Sequence
 from itertools import groupby
 
@@ -11,7 +14,8 @@ from dataplane.jobs.packing.packer import PackSettings
 from dataplane.metadata.packs.garbage import GarbageRows, Pack
 from dataplane.runtime.failpoints import hit
 from dataplane.tasks.lease_state import HeldLease
-from dataplane.tasks.leased import LeaseManager
+from dataplane.tasks.leased import LeaseLostError, LeaseManager
+from dataplane.jobs.packing.leases import by_lease
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 
@@ -20,6 +24,8 @@ logger = logging.getLogger("dataplane.jobs.packing.compaction")
 NAME = "compaction"
 MAX_GRACE_SECONDS = 60.0
 """The time for which a retired blob can still be shared by a copy that looked it up before it was packed."""
+OVERLAP_SECONDS = 120.0
+"""How far a search for small packs overlaps the previous one, which may have missed an uncommitted pack."""
 
 SnapshotPeriod = Callable[[], Awaitable[tuple[float, float]]]
 """Returns two Unix times that enclose the instants of all metadata snapshots that are kept or being written."""
@@ -27,32 +33,48 @@ SnapshotPeriod = Callable[[], Awaitable[tuple[float, float]]]
 
 class Compactor:
     def __init__(
-        self, garbage: GarbageRows, writer: PackWriter, snapshot_period: SnapshotPeriod, settings: PackSettings
+        self, garbage: GarbageRows, writer: PackWriter, keeper: LeaseManager, snapshot_period: SnapshotPeriod, settings: PackSettings
     ) -> None:
         self._garbage = garbage
         self._writer = writer.using_headroom()
         self._snapshot_period = snapshot_period
         self._settings = settings
+        self._keeper = keeper
+        self._released = 0
+        self._finished_at: float | None = None
+        """When this process last found nothing to compact. Older small packs need not be read again."""
 
-    def periodic_jobs(self, keeper: LeaseManager) -> list[PeriodicJob]:
+    def periodic_jobs(self) -> list[PeriodicJob]:
         every_seconds = self._settings.rest_seconds
         return [
-            keeper.periodic(NAME, self.run, every_seconds, is_due=self._is_due),
+            PeriodicJob(NAME, self.run, every_seconds),
             PeriodicJob("retired-blobs", self.release_retired, every_seconds),
         ]
 
-    async def _is_due(self) -> bool:
-        garbage = self._garbage
-        return await garbage.has_uncounted() or bool(await garbage.worth_compacting(self._settings.after_seconds))
+    async def run(self) -> None:
+        """Give the buckets turns until no pack is worth compacting. The leases only avoid duplicate work."""
+        released = None
+        while released != self._released:
+            released = self._released
+            with suppress(LeaseLostError):  # The new holder continues.
+                if await self._garbage.has_uncounted():
+                    await self._keeper.run(NAME, lambda _lease: self._garbage.count())
+                for lease, bucket_ids in by_lease(NAME, await self._due_buckets(), int):
+                    await self._keeper.run(lease, partial(self._compact_buckets, bucket_ids))
 
-    async def run(self, _lease: HeldLease | None = None) -> None:
-        """Compact until no pack is worth it. The lease only avoids duplicate work."""
-        while True:
-            await self._garbage.count()
-            packs = await self._garbage.worth_compacting(self._settings.after_seconds)
-            groups = groupby(packs, lambda pack: (pack.bucket_id, pack.storage_class))
-            if not sum([await self._compact(list(group)) for _, group in groups]):
-                return
+    async def _due_buckets(self) -> list[int]:
+        now = time.time()  # Unlike a monotonic clock, this also covers a suspension or a step of the clock.
+        recent_seconds = None if self._finished_at is None else abs(now - self._finished_at) + OVERLAP_SECONDS
+        bucket_ids = await self._garbage.buckets_to_compact(self._settings.after_seconds, recent_seconds)
+        if not bucket_ids:
+            self._finished_at = now
+        return bucket_ids
+
+    async def _compact_buckets(self, bucket_ids: Sequence[int], _lease: HeldLease) -> None:
+        for bucket_id in bucket_ids:
+            packs = await self._garbage.worth_compacting(bucket_id, self._settings.after_seconds)
+            for _, group in groupby(packs, lambda pack: pack.storage_class):
+                self._released += await self._compact(list(group))
 
     async def release_retired(self) -> None:
         """Release the previous locations of moved bodies, unless a recovery from a snapshot would need them."""

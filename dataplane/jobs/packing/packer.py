@@ -1,16 +1,21 @@
 """Decides when waiting objects are packed, and slows their writers if too many wait.
 
-The buckets are divided among several leases, so that nodes pack different buckets at the same time.
+The buckets are divided among several leases, so that nodes pack different buckets at the same time. A bucket with
+a long queue is divided among all of them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
+import asyncio
+from itertools import chain
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 
-from dataplane.contracts.packs import MAX_STAGED_BODIES, MAX_STAGED_BYTES, PACK_BYTES
+from dataplane.contracts.packs import MAX_STAGED_BODIES, MAX_STAGED_BYTES, PACK_BYTES, PACK_LEASES
+from dataplane.jobs.packing.deferral import Deferral, can_defer
+from dataplane.jobs.packing.leases import by_lease
 from dataplane.jobs.packing.pack_writer import PackWriter, split_rows
 from dataplane.metadata.packs.garbage import GarbageRows
 from dataplane.metadata.packs.staging import StagedGroup, StagingRows
@@ -20,10 +25,15 @@ from dataplane.tasks.registry import IDLE_INTERVAL_SECONDS, PeriodicJob
 from dataplane.telemetry import metrics
 
 NAME = "packing"
-LEASES = 16
+GROUPS_PER_TURN = 16
+"""The number of groups that are packed under one lease before the next lease has its turn."""
 PACKS_PER_TURN = 8
 """The number of packs that one group gets before the others have their turn."""
 BACKFILL_PAGES = 4
+BACKFILL_MAX_BLOBS = 250_000
+POLLED_ROWS_PER_SECOND = 100_000
+POLLED_GROUPS_PER_SECOND = 2000
+"""Every node polls the backlog. These rates lengthen the interval while it is long."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,6 +42,8 @@ class PackSettings:
     """The value of PACK_AFTER_SECONDS."""
     pack_bytes: int = PACK_BYTES
     max_staged_bytes: int = MAX_STAGED_BYTES
+    defers: bool = False
+    """Whether quiet buckets may wait longer, which they do unless PACK_AFTER_SECONDS is set."""
 
     @property
     def retry_seconds(self) -> float:
@@ -61,6 +73,7 @@ class Packer:
         keeper: LeaseManager,
         *,
         nodes: NodeVersions,
+        deferral: Deferral,
         settings: PackSettings,
     ) -> None:
         self._staging = staging
@@ -69,6 +82,8 @@ class Packer:
         self._keeper = keeper
         self._nodes = nodes
         self._settings = settings
+        self._deferral = deferral
+        self._pause_seconds = 0.0
         self._handled = 0
         """The number of versions that this process has taken off the queue."""
 
@@ -82,65 +97,113 @@ class Packer:
 
     async def limit_backlog(self) -> None:
         """At the limit, slow the buckets with at least an average share of the backlog. Otherwise slow none."""
-        groups = await self._staging.groups(is_inline=True)
-        metrics.PACK_BACKLOG.set(fill := self._fill_ratio(groups))
-        large = {each.bucket_id for each in groups if self._fill_ratio([each]) * len(groups) >= 1}
-        await self._staging.slow_buckets(sorted(large) if fill >= 1 else [])
+        count, size = await self._staging.backlog()
+        metrics.PACK_BACKLOG.set(fill := self._fill_ratio(count, size))
+        large = self._largest(await self._staging.inline_groups()) if fill >= 1 else ()
+        await self._staging.slow_buckets(sorted({each.bucket_id for each in large}))
+        if not large:
+            await asyncio.sleep(count / POLLED_ROWS_PER_SECOND)
 
     async def run(self) -> None:
         """Pack until nothing more is due."""
         while await self._round():
             pass
+        await asyncio.sleep(self._pause_seconds)
 
     async def _round(self) -> bool:
-        """Give each due group a turn, and return whether anything advanced."""
+        """Give each lease with due groups a turn, and return whether anything advanced."""
         state = await self._staging.state()
         if state is None:
             if await self._nodes.find_old():
                 return False
             await self._staging.start()
             return True
-        inline, in_blobs = await self._staging.groups(is_inline=True), await self._staging.groups(is_inline=False)
-        is_urgent, handled = self._fill_ratio(inline) >= 0.5, self._handled
-        for group in inline if is_urgent else [*inline, *in_blobs]:
-            if is_urgent or await self._is_due(group):
-                if await self._nodes.exclude_old():
-                    await self._staging.stop()
-                    return False
-                with suppress(LeaseLostError):  # The new holder continues.
-                    await self._keeper.run(f"{NAME}/{group.bucket_id % LEASES}", partial(self._pack, group))
-        has_advanced = self._handled > handled
+        settings, handled = self._settings, self._handled
+        inline = await self._staging.inline_groups()
+        count = sum(each.count for each in inline)
+        self._pause_seconds = max(count / POLLED_ROWS_PER_SECOND, len(inline) / POLLED_GROUPS_PER_SECOND)
+        fill = self._fill_ratio(count, sum(each.size for each in inline))
+        is_urgent = fill >= 0.5
+        due, quiet = self._select(inline, is_urgent=is_urgent)
+        has_advanced = await self._deferral.review(quiet, is_enabled=settings.defers)
+        if not is_urgent:  # Blobs always wait, so that short-lived ones are not written twice.
+            due += await self._staging.blob_groups(settings.after_seconds)
+        if due and not await self._pack_due(due, is_urgent=is_urgent):
+            await self._staging.stop()
+            return False
         # The delay lets the transactions end that wrote versions before the trigger began to stage them.
-        if state.needs_backfill and state.running_seconds >= self._settings.after_seconds:
-            has_advanced |= await self._backfill(inline, in_blobs)
-        return has_advanced
+        if state.needs_backfill and state.running_seconds >= settings.after_seconds:
+            has_advanced |= await self._backfill(fill)
+        return has_advanced or self._handled > handled
 
-    async def _backfill(self, inline: Sequence[StagedGroup], in_blobs: Sequence[StagedGroup]) -> bool:
+    def _select(self, inline: Sequence[StagedGroup], *, is_urgent: bool) -> tuple[list[StagedGroup], list[StagedGroup]]:
+        """Return the groups to pack now, and those that have waited their time but may be deferred."""
+        early = self._largest(inline) if is_urgent else ()
+        due: list[StagedGroup] = []
+        quiet: list[StagedGroup] = []
+        for group in inline:
+            if group in early or group.size >= self._settings.pack_bytes:
+                due.append(group)
+            elif group.waited_seconds >= self._settings.after_seconds:
+                (quiet if self._settings.defers and can_defer(group) else due).append(group)
+        return due, quiet
+
+    async def _backfill(self, fill: float) -> bool:
         """Stage some older versions if the queue is short, so that they never slow clients."""
-        if self._fill_ratio(inline) >= 0.25 or sum(each.count for each in in_blobs) >= MAX_STAGED_BODIES:
+        if fill >= 0.25 or await self._staging.count_in_blobs(BACKFILL_MAX_BLOBS) >= BACKFILL_MAX_BLOBS:
             return False
         pages = 0
         while pages < BACKFILL_PAGES and await self._staging.backfill():
             pages += 1
         return pages > 0
 
-    def _fill_ratio(self, groups: Sequence[StagedGroup]) -> float:
-        size, count = sum(each.size for each in groups), sum(each.count for each in groups)
+    def _fill_ratio(self, count: int, size: int) -> float:
         return max(size / self._settings.max_staged_bytes, count / MAX_STAGED_BODIES)
 
-    async def _is_due(self, group: StagedGroup) -> bool:
-        """Return whether to pack a group. Blobs always wait, so that short-lived ones are not written twice."""
-        is_full = group.is_inline and group.size >= self._settings.pack_bytes
-        if not is_full and group.waited_seconds < self._settings.after_seconds:
-            return False
-        spare_bytes = 0 if group.is_inline else await self._garbage.retired_bytes()
-        return await self._writer.has_room(group.bucket_id, group.storage_class, PACK_BYTES + spare_bytes)
+    def _largest(self, groups: Sequence[StagedGroup]) -> set[StagedGroup]:
+        """Return the groups with at least an average share of the backlog."""
+        fill = self._fill_ratio(sum(each.count for each in groups), sum(each.size for each in groups))
+        return {each for each in groups if self._fill_ratio(each.count * len(groups), each.size * len(groups)) >= fill}
 
-    async def _pack(self, group: StagedGroup, _lease: HeldLease) -> None:
+    async def _pack_due(self, due: Sequence[StagedGroup], *, is_urgent: bool) -> bool:
+        """Take each lease once for its groups. Return False if a node cannot read packs."""
+        slices = chain.from_iterable(map(self._slices, due))
+        for lease, groups in by_lease(NAME, slices, lambda group: group.bucket_id + (group.slice or 0)):
+            if chosen := await self._choose(groups, is_urgent=is_urgent):
+                if await self._nodes.exclude_old():
+                    return False
+                with suppress(LeaseLostError):  # The new holder continues.
+                    await self._keeper.run(lease, partial(self._pack, chosen))
+        return True
+
+    def _slices(self, group: StagedGroup) -> Iterator[StagedGroup]:
+        if group.size < PACK_LEASES * self._settings.pack_bytes:
+            yield group
+        else:
+            yield from (replace(group, slice=number) for number in range(PACK_LEASES))
+
+    async def _choose(self, groups: Sequence[StagedGroup], *, is_urgent: bool) -> list[StagedGroup]:
+        """Return the groups for one turn. The oldest and the largest alternate, so that neither kind starves."""
+        oldest = sorted(groups, key=lambda each: -each.waited_seconds)
+        largest = sorted(groups, key=lambda each: -each.size)
+        spare_bytes = 0 if all(each.is_inline for each in groups) else await self._garbage.retired_bytes()
+        chosen: list[StagedGroup] = []
+        for group in dict.fromkeys(chain.from_iterable(zip(oldest, largest, strict=True))):
+            needed_bytes = PACK_BYTES + (0 if group.is_inline else spare_bytes)
+            if is_urgent or await self._writer.has_room(group.bucket_id, group.storage_class, needed_bytes):
+                chosen.append(group)
+                spare_bytes += 0 if group.is_inline else min(group.size, PACKS_PER_TURN * PACK_BYTES)
+            if len(chosen) == GROUPS_PER_TURN:
+                break
+        return chosen
+
+    async def _pack(self, groups: Sequence[StagedGroup], _lease: HeldLease) -> None:
         pack_bytes = self._settings.pack_bytes
-        for _ in range(max(1, min(PACKS_PER_TURN, group.size // pack_bytes))):
-            rows = next(split_rows(await self._staging.oldest(group), pack_bytes), [])
-            outcome = await self._writer.write(group.bucket_id, group.storage_class, rows)
-            await self._staging.remove(group, outcome.unsuitable)
-            await self._staging.postpone(group, outcome.unreadable, self._settings.retry_seconds)
-            self._handled += outcome.moved + len(outcome.unsuitable)
+        for group in groups:
+            packs = max(1, min(PACKS_PER_TURN, group.size // pack_bytes)) if group.slice is None else 1
+            for _ in range(packs):
+                rows = next(split_rows(await self._staging.oldest(group), pack_bytes), [])
+                outcome = await self._writer.write(group.bucket_id, group.storage_class, rows)
+                await self._staging.remove(group, outcome.unsuitable)
+                await self._staging.postpone(group, outcome.unreadable, self._settings.retry_seconds)
+                self._handled += outcome.moved + len(outcome.unsuitable)

@@ -36,19 +36,51 @@ COUNT_GARBAGE = statement(
     """
 )
 
-_CANDIDATE = f"SELECT id, bucket_id, storage_class FROM {PACK}"
-_IS_IDLE = "idle_since <= now() - make_interval(secs => %(idle_seconds)s::float8)"
+_IDLE_UNTIL = "now() - make_interval(secs => %(idle_seconds)s::float8)"
+# In this form, the condition cannot make the planner prefer an index by age to one by bucket.
+_IS_IDLE = f"(idle_since <= {_IDLE_UNTIL}) IS TRUE"
+_SPARSE = f"{PACK} WHERE live_bytes < size * {MIN_LIVE_PERCENT} / 100 AND {_IS_IDLE}"
+_SMALL = f"{PACK} WHERE size < {SMALL_PACK_BYTES}"
+_OVERDUE = f"""(
+    SELECT * FROM {PACK} WHERE live_bytes < size AND idle_since < now() - interval '{MAX_GARBAGE_DAYS} days'
+    ORDER BY idle_since LIMIT {CANDIDATES}
+) overdue"""
+
+BUCKETS_TO_COMPACT = statement(
+    f"""
+    WITH RECURSIVE sparse (bucket) AS (
+        (SELECT bucket_id FROM {_SPARSE} ORDER BY bucket_id LIMIT 1)
+        UNION ALL
+        SELECT (SELECT bucket_id FROM {_SPARSE} AND bucket_id > bucket ORDER BY bucket_id LIMIT 1)
+        FROM sparse WHERE bucket IS NOT NULL
+    )
+    , recent (bucket, class) AS MATERIALIZED (
+        SELECT DISTINCT bucket_id, storage_class FROM (
+            SELECT bucket_id, storage_class FROM {_SMALL} AND idle_since <= {_IDLE_UNTIL}
+                AND idle_since >= coalesce({_IDLE_UNTIL} - %(recent_seconds)s::float8 * interval '1 s', '-infinity')
+            ORDER BY idle_since
+        ) found
+    )
+    SELECT bucket FROM sparse WHERE bucket IS NOT NULL
+    UNION SELECT bucket_id FROM {_OVERDUE}
+    UNION SELECT bucket FROM recent WHERE (
+        SELECT true FROM {_SMALL} AND bucket_id = bucket AND storage_class BETWEEN class AND class AND {_IS_IDLE}
+        ORDER BY storage_class OFFSET {MERGED_PACKS - 1} LIMIT 1
+    )
+    """
+)
+
+# Here and above, a range of one value with an ORDER BY selects the index even in a plan for an empty table.
 WORTH_COMPACTING = statement(
     f"""
-    ({_CANDIDATE} WHERE live_bytes < size * {MIN_LIVE_PERCENT} / 100 AND {_IS_IDLE}
-        ORDER BY idle_since LIMIT {CANDIDATES})
+    (SELECT id, bucket_id, storage_class FROM {_SPARSE}
+        AND bucket_id BETWEEN %(bucket_id)s::bigint AND %(bucket_id)s::bigint ORDER BY bucket_id LIMIT {CANDIDATES})
     UNION
-    ({_CANDIDATE} WHERE live_bytes < size AND idle_since < now() - interval '{MAX_GARBAGE_DAYS} days'
-        ORDER BY idle_since LIMIT {CANDIDATES})
+    SELECT id, bucket_id, storage_class FROM {_OVERDUE} WHERE bucket_id = %(bucket_id)s::bigint
     UNION
-    (SELECT unnest(array_agg(id)), bucket_id, storage_class FROM {PACK} WHERE size < {SMALL_PACK_BYTES} AND {_IS_IDLE}
-        GROUP BY bucket_id, storage_class HAVING count(*) >= {MERGED_PACKS} LIMIT {CANDIDATES})
-    ORDER BY bucket_id, storage_class, id
+    (SELECT unnest(array_agg(id)), bucket_id, storage_class FROM {_SMALL} AND bucket_id = %(bucket_id)s::bigint
+        AND {_IS_IDLE} GROUP BY bucket_id, storage_class HAVING count(*) >= {MERGED_PACKS} LIMIT {CANDIDATES})
+    ORDER BY storage_class, id
     """
 )
 
@@ -117,9 +149,18 @@ class GarbageRows:
         while (await self._pool.fetch(COUNT_GARBAGE, {}))[0][0] == GARBAGE_ROWS:
             pass
 
-    async def worth_compacting(self, idle_seconds: float) -> list[Pack]:
-        """Return some packs that are sparse, old or small, ordered by bucket and storage class."""
-        return [Pack(*row) for row in await self._pool.read(WORTH_COMPACTING, {"idle_seconds": idle_seconds})]
+    async def buckets_to_compact(self, idle_seconds: float, recent_seconds: float | None) -> list[int]:
+        """Return the IDs of buckets with packs that are worth compacting.
+
+        With `recent_seconds`, a bucket's small packs count only if one of them became idle within that time.
+        """
+        parameters = {"idle_seconds": idle_seconds, "recent_seconds": recent_seconds}
+        return [bucket_id for (bucket_id,) in await self._pool.read(BUCKETS_TO_COMPACT, parameters)]
+
+    async def worth_compacting(self, bucket_id: int, idle_seconds: float) -> list[Pack]:
+        """Return some of a bucket's packs that are sparse, old or small, ordered by storage class."""
+        parameters = {"bucket_id": bucket_id, "idle_seconds": idle_seconds}
+        return [Pack(*row) for row in await self._pool.read(WORTH_COMPACTING, parameters)]
 
     async def versions_in(self, pack_id: UUID) -> list[tuple[int, int]]:
         """Return the row IDs and sizes of the versions in a pack."""

@@ -10,6 +10,8 @@ from anvil_site.node.engine import Engine
 from anvil_site.node.features.storage.past_states import recoverable_period
 from control.models import Bucket
 from control.services.topology.node_versions import exclude_old_nodes, old_nodes
+from dataplane.contracts.packs import DEFAULT_WAIT_SECONDS
+from dataplane.jobs.packing.deferral import Deferral
 from dataplane.contracts.storage import ErasureProfile
 from dataplane.erasure.profile import parse_profile
 from dataplane.jobs.packing.compaction import Compactor
@@ -29,16 +31,25 @@ def packing_jobs(options: Options, engine: Engine, keeper: LeaseManager) -> list
     async def wanted_profile(bucket_id: int, storage_class: str) -> ErasureProfile | None:
         return class_profiles.get(storage_class) or await in_thread(_bucket_profile, bucket_id)
 
+    def capacity_bytes() -> int:
+        return sum(max(0, store.total_bytes) for store in engine.stores.conditions().values())
+
     staging, garbage = StagingRows(pool), GarbageRows(pool)
     writer = PackWriter(PackMoves(pool), engine.shard_reader, lambda: engine.shard_writer.settings, wanted_profile)
-    settings = PackSettings(options.pack_after_seconds or LONG_IDLE_INTERVAL_SECONDS)
-    compaction = Compactor(garbage, writer, partial(recoverable_period, options, pool), settings).periodic_jobs(keeper)
-    if not options.pack_after_seconds:
+    if options.pack_after_seconds is None:
+        settings = PackSettings(DEFAULT_WAIT_SECONDS, defers=True)
+    else:
+        settings = PackSettings(options.pack_after_seconds or LONG_IDLE_INTERVAL_SECONDS)
+    snapshot_period = partial(recoverable_period, options, pool)
+    compaction = Compactor(garbage, writer, keeper, snapshot_period, settings).periodic_jobs()
+    if options.pack_after_seconds == 0:
         return [*compaction, PeriodicJob(NAME, staging.stop, LONG_IDLE_INTERVAL_SECONDS)]
     nodes = NodeVersions(
         partial(in_thread, old_nodes, options.region), partial(in_thread, exclude_old_nodes, options.region)
     )
-    return [*compaction, *Packer(staging, garbage, writer, keeper, nodes=nodes, settings=settings).periodic_jobs()]
+    deferral = Deferral(staging, capacity_bytes)
+    packer = Packer(staging, garbage, writer, keeper, nodes=nodes, deferral=deferral, settings=settings)
+    return [*compaction, *packer.periodic_jobs()]
 
 
 def _bucket_profile(bucket_id: int) -> ErasureProfile | None:
