@@ -43,7 +43,7 @@ from anvil_site.node.features.access.accounts import provider_check_jobs
 from anvil_site.node.features.access.relations import relation_writers_job
 from anvil_site.node.features.access.server_keys import server_key_jobs
 from anvil_site.node.features.buckets.access_logs import access_log_job
-from anvil_site.node.features.buckets.lifecycle import lifecycle_job
+from anvil_site.node.features.buckets.lifecycle import lifecycle_job, lifecycle_task
 from anvil_site.node.features.buckets.notifications import open_notification_jobs
 from anvil_site.node.features.buckets.replication import remote_destinations, replication_jobs
 from anvil_site.node.features.monitoring.log_delivery import NodeLogShipper
@@ -137,7 +137,7 @@ async def open_steward(
         event_jobs, other_tasks = _event_jobs(options, engine, delegation.delegates, keeper, stack)
         uploads, journal = UploadCleanup(pool), _journal(options, pool)
         window = recovery_window(options, pool)
-        other_tasks += tiering_tasks(options, engine, repairs.throttle)
+        other_tasks += [*tiering_tasks(options, engine, repairs.throttle), lifecycle_task(options, pool)]
         tasks = steward_tasks(deletion_handler(options, engine, window), uploads, repairs.blobs, *other_tasks)
         periodic = [
             *membership_jobs,

@@ -400,10 +400,10 @@ def bucket_ids_of(tenant_id: int, region: str) -> list[int]:
     return load_bucket_ids([str(tenant_id)], region)[str(tenant_id)]
 
 
-def first_with_document(
-    region: str, kind: DocumentKind, *, from_id: int, changed_since: datetime | None = None
-) -> tuple[BucketRecord, str] | None:
-    """Return the region's first bucket from ID `from_id` onwards that has this document, with the document's text.
+def documents_of_region(
+    region: str, kind: DocumentKind, from_id: int, changed_since: datetime | None, limit: int
+) -> list[tuple[int, str, str]]:
+    """Return the ID, name and document text of the region's first buckets from `from_id` on that have this document.
 
     This is for background jobs. It runs in the calling thread and bypasses the cache.
     """
@@ -412,8 +412,7 @@ def first_with_document(
     )
     if changed_since is not None:
         documents = documents.filter(changed_at__gte=changed_since)
-    found = documents.select_related("bucket__tenant", "bucket__region").order_by("bucket_id").first()
-    return None if found is None else (bucket_record(found.bucket), found.text)
+    return list(documents.order_by("bucket_id").values_list("bucket_id", "bucket__name", "text")[:limit])
 
 
 def bucket_records_with(kind: DocumentKind, bucket_ids: Collection[int]) -> list[tuple[BucketRecord, str]]:

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Iterable, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from operator import itemgetter
@@ -133,6 +132,14 @@ class Calendar:
             return end.replace(hour=0, minute=0, second=0, microsecond=0) + timedelta(days=1)
         except OverflowError:
             return NEVER
+
+    def latest_start(self, now: datetime, days: Iterable[int | None]) -> datetime | None:
+        """Return the latest time since which one of these numbers of days can have passed, or None."""
+        fewest = min((each for each in days if each is not None), default=None)
+        try:
+            return None if fewest is None else now - timedelta(seconds=fewest * self.day_seconds)
+        except OverflowError:  # Nothing is that old.
+            return None
 
 
 REAL_DAYS = Calendar()
@@ -323,10 +330,11 @@ def prefixes_of_versions(rules: Iterable[LifecycleRule]) -> tuple[str, ...]:
 class Candidates:
     """The kinds of versions for which an action can be due. A scan may skip the keys that have none of them."""
 
-    created_until: datetime | None
+    created_until: datetime | None = None
     """The latest creation time of such a current version, or None if no action depends on its age."""
-    current_markers: bool
-    noncurrent: bool
+    current_markers: bool = False
+    noncurrent_until: datetime | None = None
+    """The latest creation time of such a noncurrent version, or None if there can be none."""
 
 
 def candidates(
@@ -334,20 +342,16 @@ def candidates(
 ) -> Candidates:
     """Return the candidates under one of the `prefixes_of_versions`."""
     rules = [rule for rule in rules if rule.enabled and _prefix(rule).startswith(prefix)]
-    times = []
-    for action in (action for rule in rules for action in (rule.expiration, *rule.transitions) if action):
-        if action.days is not None:
-            with suppress(OverflowError):  # No version is that old.
-                times.append(now - timedelta(seconds=action.days * calendar.day_seconds))
-        elif action.date is not None and action.date <= now:
-            times.append(NEVER)
+    current = [action for rule in rules for action in (rule.expiration, *rule.transitions) if action]
+    past = [action for rule in rules for action in (rule.noncurrent_expiration, *rule.noncurrent_transitions) if action]
+    has_reached_date = any(action.date is not None and action.date <= now for action in current)
     return Candidates(
-        max(times, default=None),
+        NEVER if has_reached_date else calendar.latest_start(now, (action.days for action in current)),
         any(
             rule.delete_marker_days is not None or (rule.expiration and rule.expiration.expired_marker)
             for rule in rules
         ),
-        any(rule.noncurrent_expiration or rule.noncurrent_transitions for rule in rules),
+        calendar.latest_start(now, (action.days for action in past)),
     )
 
 

@@ -12,11 +12,12 @@ from control.services.repair.repair_rate import NAME as REPAIR_RATE
 from control.services.repair.repair_totals import NAME as HEALING_TALLY
 from control.services.topology.clock_skew import NAME as CLOCK_OFFSETS
 from control.services.topology.shard_counts import NAME as HELD_SHARDS
-from dataplane.jobs.cleanup.lifecycle import NAME as LIFECYCLE
+from dataplane.jobs.cleanup.lifecycle.schedule import NAME as LIFECYCLE
 from dataplane.jobs.key_usage import NAME as SERVER_KEY
 from dataplane.jobs.redundancy.move_shards import MOVES
 from dataplane.jobs.scans.pass_names import LOSSES, REBALANCE
 from dataplane.jobs.verify.recheck import RECHECK
+from dataplane.metadata.buckets.lifecycle_queue import COUNTS_LEASE as LIFECYCLE_COUNTS
 from dataplane.metadata.journal.usage_rows import NAME as USAGE
 from dataplane.metadata.redundancy.backup_rows import LEASE_NAME as BACKUP
 from dataplane.metadata.redundancy.client_load_rows import CLIENT_LOAD
@@ -38,6 +39,10 @@ TASKS: Final[Mapping[TaskKind, tuple[str, str]]] = {
         "and not while a download, a backup or a snapshot of a table needs them",
     ),
     TaskKind.DELETE_BUCKET: ("deleting a bucket", "aborts its multipart uploads"),
+    TaskKind.APPLY_LIFECYCLE: (
+        "[lifecycle rules](../use/versioning.md#when-rules-run) that may be due",
+        "applies them to a bucket, or to a range of its keys",
+    ),
     TaskKind.PLACE_BLOB: (
         "a write, transition or restore of an object outside the `STANDARD` class",
         "moves its data to the drives or the [tier](../operate/tiers.md) of its class",
@@ -87,6 +92,7 @@ LEASES: Final = (
     (("forget-uploads",), "deletes the records of completed uploads (`COMPLETED_UPLOAD_SECONDS`)"),
     (("abandoned-uploads",), "aborts abandoned multipart uploads (`ABANDONED_UPLOAD_SECONDS`)"),
     ((LIFECYCLE,), "[lifecycle rules](../use/versioning.md#expire-objects-and-old-versions), each hour"),
+    ((LIFECYCLE_COUNTS,), "stores the counts of the lifecycle pass in progress; no process holds this lease"),
     (
         (NOTIFICATIONS, MINIO_NAME, "access-logs", REPLICATION),
         "[event notifications](../use/notifications.md), [access logs](../use/access-logs.md), "
@@ -96,7 +102,10 @@ LEASES: Final = (
     ((RECHECK,), "verifies the objects again that [`anvil verify`](../operate/repair.md#verify) has found lost"),
     (("storage-classes",), "finds the existing objects of a class that has got drives or a tier"),
     (("tier-scrub",), "checks that the [tiers](../operate/tiers.md) still have their data"),
-    (("packing/N", "compaction"), "[pack small objects](../operate/packs.md), and return the space of deleted ones"),
+    (
+        ("packing/N", "compaction", "compaction/N"),
+        "[pack small objects](../operate/packs.md), and return the space of deleted ones",
+    ),
     ((MOVES, REBALANCE), "move shards off stores that are being removed, and onto new ones"),
     (
         (TEXT_INDEXES, VECTORS),

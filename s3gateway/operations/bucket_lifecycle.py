@@ -1,6 +1,6 @@
 """Handles the lifecycle configuration of a bucket and builds the expiration headers of objects and uploads.
 
-`dataplane/jobs/cleanup/lifecycle.py` applies the rules.
+`dataplane/jobs/cleanup/lifecycle/` applies the rules.
 """
 
 from __future__ import annotations

@@ -104,6 +104,7 @@ def apply_lifecycle(world: World, chance: random.Random) -> None:
     world.deployment.wait(is_applied, f"the lifecycle rule is applied: {rule}")
     call(world.app, "DELETE", f"/{bucket}", "lifecycle")
     world.deployment.wait_for_job("lifecycle")
+    wait_for_tasks(world, "ApplyLifecycle")
     world.model.commit(changes, began)
 
 

@@ -173,7 +173,7 @@ def test_every_due_version_is_a_candidate(some: list[LifecycleRule], subject: Li
         [prefix] = filter(subject.key.startswith, prefixes_of_versions(some))
         wanted = candidates(some, prefix, now)
         if not is_current:
-            assert wanted.noncurrent
+            assert subject.noncurrent_since <= wanted.noncurrent_until
         elif not (subject.delete_marker and wanted.current_markers):
             assert subject.created <= wanted.created_until
 

@@ -5,11 +5,12 @@ from __future__ import annotations
 from typing import Protocol
 
 from dataplane.runtime.backoff import Backoff
-from dataplane.tasks.registry import TaskDefinition, TaskPayload
+from dataplane.tasks.registry import TaskDefinition, TaskPayload, TaskPostponed
 from dataplane.tasks.rules import RetryPolicy
 
 KIND = "DeleteBucket"
 BATCH_SIZE = 100
+BATCHES_PER_TURN = 5
 
 
 class BucketUploads(Protocol):
@@ -29,10 +30,11 @@ class DeleteBucketHandler:
     def task_kind(self) -> TaskDefinition:
         # Retry forever, because giving up would leak the parts' space.
         retry = RetryPolicy(Backoff(first_seconds=2.0), max_attempts=None)
-        # The database does all the work, so more concurrency would only slow down requests.
-        return TaskDefinition(KIND, self.run, retry=retry, concurrency=1, total=2)
+        return TaskDefinition(KIND, self.run, retry=retry, concurrency=1)
 
     async def run(self, payload: TaskPayload) -> None:
-        """Abort all uploads in the bucket given by the payload {"bucket_id": ...}."""
-        while await self._uploads.abort_for_deleted_bucket(int(payload["bucket_id"]), limit=BATCH_SIZE):
-            pass
+        """Abort the uploads of the bucket in the payload {"bucket_id": ...}. Raises `TaskPostponed` after a turn."""
+        for _ in range(BATCHES_PER_TURN):
+            if not await self._uploads.abort_for_deleted_bucket(int(payload["bucket_id"]), limit=BATCH_SIZE):
+                return
+        raise TaskPostponed("the bucket has more uploads, which are aborted in its next turn", 0)

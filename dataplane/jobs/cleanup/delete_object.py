@@ -58,12 +58,12 @@ class DeleteObjectHandler:
         held: HeldBlobs | None = None,
         snapshot_period: SnapshotPeriod | None = None,
         window: RecoveryWindow | None = None,
-        should_yield: Callable[[], Awaitable[bool]] | None = None,
+        should_yield: Callable[[float], Awaitable[bool]] | None = None,
     ) -> None:
         """Create the handler.
 
         `held` returns the unreferenced blobs whose shards are still needed. While `should_yield` is true, a backlog
-        takes only a share of the drives' time.
+        takes only a share of the drives' time. It receives the number of blobs per second that this share deletes.
         """
         self._blobs = blobs
         self._transport = transport
@@ -92,6 +92,7 @@ class DeleteObjectHandler:
 
     async def run_batch(self, payloads: Sequence[TaskPayload]) -> list[Exception | None]:
         """Run several tasks, and return for each the exception that `run` would raise, or None."""
+        batch_began = time.monotonic()
         checked = await self._check_payloads(payloads)
         blobs = await self._blobs.released_blobs([each for each in checked if isinstance(each, UUID)])
         errors: dict[UUID, Exception] = {}
@@ -102,8 +103,11 @@ class DeleteObjectHandler:
             errors |= await self._window.admit_removals([blob.id for blob in blobs if blob.id not in errors])
         began = time.monotonic()
         errors |= await self._remove([blob for blob in blobs if blob.id not in errors])
-        if len(payloads) >= BATCH_TASKS and self._should_yield is not None and await self._should_yield():
-            await asyncio.sleep(min(MAX_PAUSE_SECONDS, (time.monotonic() - began) * (1 / DRIVE_SHARE - 1)))
+        if len(payloads) >= BATCH_TASKS and self._should_yield is not None:
+            seconds = time.monotonic() - began
+            pause_seconds = min(MAX_PAUSE_SECONDS, seconds * (1 / DRIVE_SHARE - 1))
+            if await self._should_yield(len(payloads) / (time.monotonic() - batch_began + pause_seconds)):
+                await asyncio.sleep(pause_seconds)
         return [errors.get(each) if isinstance(each, UUID) else each for each in checked]
 
     async def _check_payloads(self, payloads: Sequence[TaskPayload]) -> list[UUID | Exception]:

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 import logging
 import time
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from functools import partial
-from collections.abc import Awaitable, Callable, Sequence
 from itertools import groupby
 
+from dataplane.jobs.packing.leases import by_lease
 from dataplane.jobs.packing.pack_writer import PackWriter, SizedRow
 from dataplane.jobs.packing.packer import PackSettings
 from dataplane.metadata.packs.garbage import GarbageRows, Pack
 from dataplane.runtime.failpoints import hit
 from dataplane.tasks.lease_state import HeldLease
 from dataplane.tasks.leased import LeaseLostError, LeaseManager
-from dataplane.jobs.packing.leases import by_lease
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 
@@ -33,7 +33,12 @@ SnapshotPeriod = Callable[[], Awaitable[tuple[float, float]]]
 
 class Compactor:
     def __init__(
-        self, garbage: GarbageRows, writer: PackWriter, keeper: LeaseManager, snapshot_period: SnapshotPeriod, settings: PackSettings
+        self,
+        garbage: GarbageRows,
+        writer: PackWriter,
+        keeper: LeaseManager,
+        snapshot_period: SnapshotPeriod,
+        settings: PackSettings,
     ) -> None:
         self._garbage = garbage
         self._writer = writer.using_headroom()

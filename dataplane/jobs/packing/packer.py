@@ -7,11 +7,11 @@ a long queue is divided among all of them.
 from __future__ import annotations
 
 import asyncio
-from itertools import chain
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
+from itertools import chain
 
 from dataplane.contracts.packs import MAX_STAGED_BODIES, MAX_STAGED_BYTES, PACK_BYTES, PACK_LEASES
 from dataplane.jobs.packing.deferral import Deferral, can_defer

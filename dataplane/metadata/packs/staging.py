@@ -7,13 +7,13 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from dataplane.contracts.packs import (
-    MAX_PACKED_BYTES,
     MAX_DEFERRED_BODIES,
+    MAX_PACKED_BYTES,
+    MAX_UNPACKED_BYTES,
     MIN_DAILY_PACK_BYTES,
     MIN_PACK_BYTES,
-    PACK_LEASES,
-    MAX_UNPACKED_BYTES,
     PACK_BYTES,
+    PACK_LEASES,
     PACK_WEIGHT_SQL,
 )
 from dataplane.metadata.database.arrays import Int8Array

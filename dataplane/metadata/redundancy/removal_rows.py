@@ -56,6 +56,21 @@ SHORTEN_WAITS = statement(
 )
 _BATCH_TASKS = 10_000
 
+MAX_LAG_SECONDS = 300
+ARRIVAL_SECONDS = 60
+_DUE = f"SELECT true FROM {TASK} WHERE {_DELETIONS} AND priority = level AND due <= now()"
+FALLING_BEHIND = statement(
+    f"""
+    SELECT CASE WHEN EXISTS (
+        SELECT FROM generate_series(0, {WINDOW_PRIORITY}) level,
+            LATERAL ({_DUE} AND due < now() - make_interval(secs => %(lag_seconds)s::float8) ORDER BY due LIMIT 1) late
+    ) THEN (
+        SELECT count(*) >= %(count)s::bigint FROM generate_series(0, {WINDOW_PRIORITY}) level,
+            LATERAL ({_DUE} AND due > now() - interval '{ARRIVAL_SECONDS} s' ORDER BY due LIMIT %(count)s::bigint) added
+    ) END
+    """
+)
+
 
 class RemovalRows:
     def __init__(self, pool: MetadataPool) -> None:
@@ -65,6 +80,15 @@ class RemovalRows:
         """Return when each blob was released and how long ago that was. Blobs without a task are omitted."""
         rows = await self._pool.read(RELEASE_TIMES, {"keys": TextArray([str(blob_id) for blob_id in blob_ids])})
         return {UUID(key): (released, age_seconds) for key, released, age_seconds in rows}
+
+    async def is_falling_behind(self, grace_seconds: float, blobs_per_second: float) -> bool:
+        """Return whether deletions are minutes late, and new ones still arrive at half this rate or more.
+
+        The half allows for the time that claiming and completing the tasks takes.
+        """
+        count = 1 + int(blobs_per_second * ARRIVAL_SECONDS / 2)
+        parameters = {"lag_seconds": grace_seconds + MAX_LAG_SECONDS, "count": count}
+        return bool((await self._pool.read(FALLING_BEHIND, parameters))[0][0])
 
     async def reached(self) -> float | None:
         rows = await self._pool.read(REACHED, {})

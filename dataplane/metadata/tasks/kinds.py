@@ -77,6 +77,8 @@ class TaskKind(enum.StrEnum):
     """Remove an unreferenced blob's shards and then its row. Payload: `{"blob_id": ...}`."""
     DELETE_BUCKET = "DeleteBucket"
     """Abort the uploads of a deleted bucket. Payload: `{"bucket_id": ...}`."""
+    APPLY_LIFECYCLE = "ApplyLifecycle"
+    """Apply a bucket's lifecycle rules. Payload: `{"bucket": <id>}`, and the position of the scan."""
     REPAIR_BLOB = "RepairBlob"
     """Repair a blob's shards. Payload: `{"blob_id": ..., "shards": {"<index>": "<reason>"}}`."""
     PLACE_BLOB = "PlaceBlob"

@@ -11,6 +11,7 @@ from datetime import datetime
 from functools import partial
 
 from dataplane.metadata.database.arrays import Int8Array
+from dataplane.metadata.database.deadline_guard import write_before
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import BUCKET_STATE, UPLOAD, UPLOAD_PART, statement
 from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
@@ -82,10 +83,10 @@ class UploadCleanup:
             what="an abandoned upload",
         )
 
-    async def abort(self, lease: Lease, upload_row_id: int) -> bool:
-        """Abort an upload for a lifecycle rule. Return False if it has already ended. Raises `LeaseLostError`."""
-        return await write_under_lease(
-            self._pool, lease, partial(_abort, upload_row_id=upload_row_id), what="an upload that a rule aborts"
+    async def abort(self, deadline: datetime, upload_row_id: int) -> bool:
+        """Abort an upload for a lifecycle rule. Return False if it has already ended. Raises `DeadlinePassedError`."""
+        return await write_before(
+            self._pool, deadline, partial(_abort, upload_row_id=upload_row_id), what="an upload that a rule aborts"
         )
 
     async def abort_for_deleted_bucket(self, bucket_id: int, *, limit: int) -> int:

@@ -7,7 +7,7 @@ version as it was scanned, and its transaction checks that again under the key's
 from __future__ import annotations
 
 import enum
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
@@ -18,17 +18,17 @@ from dataplane.contracts.objects import DeleteItem
 from dataplane.errors import ObjectLocked
 from dataplane.lifecycle.rules import Candidates
 from dataplane.metadata.database.arrays import Int8Array, TextArray
+from dataplane.metadata.database.deadline_guard import write_before
 from dataplane.metadata.database.key_locks import LOCK_KEYS
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import OBJECT_VERSION, TASK, columns, statement
 from dataplane.metadata.listings.inventory import PAGE_OF_VERSIONS, InventoryCursor, page_parameters
 from dataplane.metadata.models import ObjectVersionRow
 from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus, TaskKind
-from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
 from dataplane.metadata.tiers.lookups import tier_ids
 from dataplane.metadata.versions.key_lock import LockedRow, lock_key
 from dataplane.metadata.versions.removal import delete_locked
-from dataplane.metadata.versions.removal_batch import delete_many, is_plain
+from dataplane.metadata.versions.removal_batch import delete_many, is_plain, lock_targets
 from dataplane.metadata.versions.updates.row_updates import update_statement
 from dataplane.telemetry.metrics import DATABASE_LIST
 
@@ -96,6 +96,13 @@ FIRST_CURRENT_CANDIDATE = statement(
     """
 )
 
+KEY_AFTER = statement(
+    f"""
+    SELECT key FROM {OBJECT_VERSION} WHERE bucket_id = %(bucket_id)s::bigint AND key >= %(start)s::text AND is_current
+    ORDER BY key OFFSET %(count)s::bigint LIMIT 1
+    """
+)
+
 HAS_NONCURRENT = statement(
     f"""
     SELECT FROM {OBJECT_VERSION}
@@ -104,8 +111,8 @@ HAS_NONCURRENT = statement(
     """
 )
 
-SET_STORAGE_CLASS = update_statement("storage_class = %(storage_class)s::text", JournalKind.STORAGE_CLASS)
-ASSIGN_TIER = update_statement("storage_class = %(storage_class)s::text", JournalKind.TIER_ASSIGNED)
+SET_STORAGE_CLASS = update_statement("storage_class = %(storage_class)s::text", JournalKind.STORAGE_CLASS, many=True)
+ASSIGN_TIER = update_statement("storage_class = %(storage_class)s::text", JournalKind.TIER_ASSIGNED, many=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -162,13 +169,22 @@ class ExpiryRows:
         return await self._pool.now()
 
     async def versions(
-        self, bucket_id: int, *, prefix: str, place: InventoryCursor | None, limit: int, wanted: Candidates
+        self,
+        bucket_id: int,
+        *,
+        prefix: str,
+        place: InventoryCursor | None,
+        limit: int,
+        wanted: Candidates,
+        stop: str | None = None,
     ) -> list[ScannedVersion]:
-        """Return the versions after `place`, by key and then newest first, or an empty list at the end.
+        """Return the versions between `place` and the key `stop`, by key and then newest first, or [] at the end.
 
         Keys without a `wanted` version may be left out, but only with all their versions.
         """
         parameters = page_parameters(bucket_id, prefix, place, limit)
+        if stop is not None:
+            parameters["stop"] = min(stop, parameters["stop"])
         parameters["start"] = await self._skip(parameters, wanted)
         return [
             ScannedVersion(*row) for row in await self._pool.read(SCAN_VERSIONS, parameters, timed_as=DATABASE_LIST)
@@ -177,7 +193,7 @@ class ExpiryRows:
     async def _skip(self, page: dict[str, Any], wanted: Candidates) -> str:
         """Return a key before which the page's range has no candidate."""
         stop: str = page["stop"]
-        if wanted.noncurrent:
+        if wanted.noncurrent_until:
             [(stop,)] = await self._pool.read(FIRST_NONCURRENT_KEY, page) or [(stop,)]
         if wanted.created_until or wanted.current_markers:
             parameters = {
@@ -190,54 +206,75 @@ class ExpiryRows:
             [(stop,)] = await self._pool.read(FIRST_CURRENT_CANDIDATE, parameters) or [(stop,)]
         return stop
 
-    async def change(
-        self, lease: Lease, bucket: BucketRecord, changes: Sequence[LifecycleChange]
-    ) -> list[LifecycleOutcome]:
-        """Apply the changes, the plain expirations first, and return one outcome for each, in order.
+    async def key_after(self, bucket_id: int, start: str, count: int) -> str | None:
+        """Return the key that follows the first `count` keys from `start` on, or None if there is none."""
+        rows = await self._pool.read(KEY_AFTER, {"bucket_id": bucket_id, "start": start, "count": count})
+        return str(rows[0][0]) if rows else None
 
-        Raises NoSuchBucket, OperationAborted or `LeaseLostError`, in which case some changes may have been applied.
+    async def change(
+        self, deadline: datetime, bucket: BucketRecord, changes: Sequence[LifecycleChange]
+    ) -> AsyncIterator[list[tuple[LifecycleChange, LifecycleOutcome]]]:
+        """Apply the changes, the plain expirations first, and yield the outcomes of each committed transaction.
+
+        Raises NoSuchBucket, OperationAborted or `DeadlinePassedError`.
         """
-        outcomes = dict.fromkeys(await self._expire_together(lease, bucket, changes), LifecycleOutcome.DONE)
-        rest = [place for place in range(len(changes)) if place not in outcomes]
+        pool, what = self._pool, f"the bucket {bucket.name!r}"
+        deletions = [change for change in changes if not change.storage_class]
+        expired = await self._expire_together(deadline, bucket, deletions)
+        yield [(deletions[place], LifecycleOutcome.DONE) for place in expired]
+        rest = [change for place, change in enumerate(deletions) if place not in expired]
         for start in range(0, len(rest), SINGLE_CHANGES):
-            places = rest[start : start + SINGLE_CHANGES]
-            outcomes |= zip(places, await self._change_each(lease, bucket, [changes[at] for at in places]), strict=True)
-        return [outcomes[place] for place in range(len(changes))]
+            work = partial(_expire_each, bucket=bucket, changes=rest[start : start + SINGLE_CHANGES])
+            yield await write_before(pool, deadline, work, what=what)
+        if transitions := [change for change in changes if change.storage_class]:
+            work = partial(_transition, bucket=bucket, changes=transitions, tiers=await tier_ids(pool))
+            yield await write_before(pool, deadline, work, what=what)
 
     async def _expire_together(
-        self, lease: Lease, bucket: BucketRecord, changes: Sequence[LifecycleChange]
+        self, deadline: datetime, bucket: BucketRecord, changes: Sequence[LifecycleChange]
     ) -> Collection[int]:
         """Return the places of the changes that one batch has applied."""
         items = {
             place: item
             for place, change in enumerate(changes)
-            if not (change.storage_class or change.purged_with) and is_plain(item := change.delete_item)
+            if not change.purged_with and is_plain(item := change.delete_item)
         }
 
         def is_expected(place: int, row: LockedRow | None) -> bool:
             return row is not None and _is_unchanged(row, changes[place].seen)
 
         work = partial(delete_many, bucket=bucket, items=items, expired=True, is_expected=is_expected)
-        return await write_under_lease(self._pool, lease, work, what=f"the bucket {bucket.name!r}") if items else ()
-
-    async def _change_each(
-        self, lease: Lease, bucket: BucketRecord, changes: Sequence[LifecycleChange]
-    ) -> list[LifecycleOutcome]:
-        tiers = await tier_ids(self._pool) if any(change.storage_class for change in changes) else {}
-
-        async def work(connection: Connection) -> list[LifecycleOutcome]:
-            # Lock the keys in the same order as batched puts do. Locking each one again later costs nothing.
-            keys = [change.seen.key for change in changes]
-            locks = {"bucket_id": Int8Array([bucket.id] * len(keys)), "key": TextArray(keys)}
-            await connection.execute(LOCK_KEYS, locks)
-            return [await _change(connection, bucket, change, tiers) for change in changes]
-
-        return await write_under_lease(self._pool, lease, work, what=f"the bucket {bucket.name!r}")
+        return await write_before(self._pool, deadline, work, what=f"the bucket {bucket.name!r}") if items else ()
 
 
-async def _change(
-    connection: Connection, bucket: BucketRecord, change: LifecycleChange, tiers: Collection[str]
-) -> LifecycleOutcome:
+async def _transition(
+    connection: Connection, bucket: BucketRecord, changes: Sequence[LifecycleChange], tiers: Collection[str]
+) -> list[tuple[LifecycleChange, LifecycleOutcome]]:
+    targets = {place: DeleteItem(change.seen.key, change.seen.version_id) for place, change in enumerate(changes)}
+    _, rows = await lock_targets(connection, bucket, targets)
+    unchanged = {place: changes[place] for place, row in rows.items() if _is_unchanged(row, changes[place].seen)}
+    for storage_class in sorted({change.storage_class for change in unchanged.values()}):
+        row_ids = [change.seen.row_id for change in unchanged.values() if change.storage_class == storage_class]
+        await connection.execute(
+            ASSIGN_TIER if storage_class in tiers else SET_STORAGE_CLASS,
+            {"row_ids": Int8Array(row_ids), "storage_class": storage_class, "origin": None},
+        )
+    return [
+        (change, LifecycleOutcome.DONE if place in unchanged else LifecycleOutcome.CHANGED)
+        for place, change in enumerate(changes)
+    ]
+
+
+async def _expire_each(
+    connection: Connection, bucket: BucketRecord, changes: Sequence[LifecycleChange]
+) -> list[tuple[LifecycleChange, LifecycleOutcome]]:
+    # Lock the keys in the same order as batched puts do. Locking each one again later costs nothing.
+    keys = [change.seen.key for change in changes]
+    await connection.execute(LOCK_KEYS, {"bucket_id": Int8Array([bucket.id] * len(keys)), "key": TextArray(keys)})
+    return [(change, await _expire(connection, bucket, change)) for change in changes]
+
+
+async def _expire(connection: Connection, bucket: BucketRecord, change: LifecycleChange) -> LifecycleOutcome:
     seen = change.seen
     locked = await lock_key(connection, bucket, seen.key, seen.version_id)
     row = locked.version(seen.version_id)
@@ -249,12 +286,6 @@ async def _change(
         of_key = {"bucket_id": bucket.id, "key": seen.key}
         if row.is_current and (await connection.execute(HAS_NONCURRENT, of_key)).rowcount:
             return LifecycleOutcome.LOCKED  # Deleting it would make a version that had to be kept current again.
-    if change.storage_class:
-        await connection.execute(
-            ASSIGN_TIER if change.storage_class in tiers else SET_STORAGE_CLASS,
-            {"row_id": row.id, "storage_class": change.storage_class, "origin": None},
-        )
-        return LifecycleOutcome.DONE
     try:
         await delete_locked(connection, locked, change.delete_item, expired=True)
     except ObjectLocked:

@@ -78,7 +78,7 @@ async def delete_many(
     The effect is that of first adding all delete markers and then removing all versions. An item is left alone unless
     `is_expected` accepts the row that it would hide or remove. Raises NoSuchBucket.
     """
-    state, rows = await _lock(connection, bucket, items)
+    state, rows = await lock_targets(connection, bucket, items)
     markers: dict[str, VersionPlan] = {}
     removed: dict[LockedRow, str] = {}
     results: dict[int, DeleteResult] = {}
@@ -107,7 +107,7 @@ def _is_removable(state: LockedKey, row: LockedRow, item: DeleteItem) -> bool:
     return row.part_count <= MAX_PARTS and not row.is_protected(state.now, bypass_governance=item.bypass_governance)
 
 
-async def _lock(
+async def lock_targets(
     connection: Connection, bucket: BucketRecord, items: dict[int, DeleteItem]
 ) -> tuple[LockedKey, dict[int, LockedRow]]:
     """Lock the keys. Return the bucket's state, and the named or else the current version of each item that has one."""

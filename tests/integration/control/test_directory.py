@@ -11,7 +11,7 @@ import pytest
 from django.db import connections
 
 from control.deployment import RegionalServices
-from control.directory.lookups import DjangoDirectory, first_with_document
+from control.directory.lookups import DjangoDirectory, documents_of_region
 from control.models import AuditEntry, Bucket, Region
 from control.services.accounts import apps, credentials, grants, tenants
 from control.services.accounts.credentials import IssuedCredential
@@ -254,9 +254,11 @@ async def test_background_work_finds_buckets_by_their_documents(
     for bucket in (first, second):
         await directory.put_document(bucket, kind, f"of {bucket.name}", actor="app:acme/uploader")
 
-    async def find(from_id: int, region: str = "us-east-1", **more: datetime) -> tuple[str, str] | None:
-        found = await in_thread(lambda: first_with_document(region, kind, from_id=from_id, **more))
-        return None if found is None else (found[0].name, found[1])
+    async def find(
+        from_id: int, region: str = "us-east-1", changed_since: datetime | None = None
+    ) -> tuple[str, str] | None:
+        found = await in_thread(lambda: documents_of_region(region, kind, from_id, changed_since, 1))
+        return found[-1][1:] if found else None
 
     assert await find(plain.id) == await find(first.id) == ("first", "of first")
     assert await find(first.id + 1) == ("second", "of second")

@@ -15,12 +15,14 @@ import pytest
 from anvil_durability.snapshots.catalog import NO_SNAPSHOTS
 from dataplane.contracts.buckets import Versioning
 from dataplane.contracts.objects import DeleteItem, ObjectAttributes, ObjectVersion, RenameRequest
+from dataplane.contracts.packs import PACK_LEASES
 from dataplane.contracts.seals import CustomerKey
 from dataplane.contracts.storage import ErasureProfile, StoreCondition
 from dataplane.crypto.envelope import Envelope
 from dataplane.errors import NoSuchKey, ObjectDamaged, Overloaded, StorageFull, Unavailable
 from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler
 from dataplane.jobs.packing.compaction import Compactor
+from dataplane.jobs.packing.deferral import Deferral
 from dataplane.jobs.packing.pack_writer import PackWriter
 from dataplane.jobs.packing.packer import NodeVersions, Packer, PackSettings
 from dataplane.jobs.verify.blob_check import BlobVerifier
@@ -47,6 +49,7 @@ from tests.support.waiting import wait_until
 MIB = 1 << 20
 CUSTOMER = CustomerKey(b"c" * 32, "")
 AT_ONCE = PackSettings(after_seconds=0)
+DEFERRING = replace(AT_ONCE, defers=True)
 
 
 class InterruptedMoves(PackMoves):
@@ -82,16 +85,20 @@ class Site:
     async def _snapshots(self) -> tuple[float, float]:
         return self.snapshots
 
-    def packer(self, settings: PackSettings = AT_ONCE) -> Packer:
+    def packer(self, settings: PackSettings = AT_ONCE, capacity_bytes: int = 0) -> Packer:
         keeper, nodes = LeaseManager(self.bench.leases, "steward"), NodeVersions(self._old_nodes, self._old_nodes)
-        return Packer(self.staging, self.garbage, self._writer, keeper, nodes=nodes, settings=settings)
+        deferral = Deferral(self.staging, lambda: capacity_bytes)
+        return Packer(
+            self.staging, self.garbage, self._writer, keeper, nodes=nodes, deferral=deferral, settings=settings
+        )
 
     async def pack(self) -> None:
         await self.packer().run()
 
     async def compact(self) -> None:
         """Compact, and delete the shards that are no longer needed."""
-        compactor = Compactor(self.garbage, self._writer, self._snapshots, AT_ONCE)
+        keeper = LeaseManager(self.bench.leases, "steward")
+        compactor = Compactor(self.garbage, self._writer, keeper, self._snapshots, AT_ONCE)
         await compactor.run()
         await compactor.release_retired()
         handler = DeleteObjectHandler(self.bench.metadata, self.bench.engine.stores.transport)
@@ -198,7 +205,7 @@ async def test_copies_that_share_a_blob_are_not_stored_twice(site: Site) -> None
     await site.objects.copy(site.bucket, await site.open("a"), site.bucket, "b", PLAIN)
     await site.pack()
     assert site.bench.files() == 6
-    assert await site.staging.groups(is_inline=False) == []
+    assert await site.staging.blob_groups(0) == []
 
 
 @pytest.mark.parametrize("size", [20_000, 100_000])
@@ -417,6 +424,84 @@ async def test_a_full_backlog_slows_only_its_cause(site: Site, monkeypatch: pyte
     await packer.run()
     await packer.limit_backlog()
     await site.put("accepted")
+
+
+def age_queue(site: Site, days: int) -> None:
+    assert rows(site.bench.url, "UPDATE staged_version SET since = since - %s * interval '1 day' RETURNING 1", [days])
+
+
+async def test_quiet_buckets_get_no_files_until_they_have_enough_data(site: Site) -> None:
+    for _ in range(20):
+        await site.objects.put(make_bucket(site.bench.url), "a", MemoryBody(bytes(4096)), PLAIN)
+    await site.fill(10, 60_000)
+    await site.packer(DEFERRING).run()
+    assert (site.bench.files(), await site.staging.backlog()) == (0, (0, 0))
+    await site.put("00", 60_000)
+    await site.delete(["01"])
+    await site.check()
+
+    for number in range(9):
+        await site.put(f"later/{number}", 60_000)
+    await site.packer(DEFERRING).run()
+    assert (site.bench.files(), await site.unpacked()) == (6, set())
+    await site.check()
+
+
+@pytest.mark.parametrize(("count", "files"), [(3, 0), (4, 6)])
+async def test_after_a_day_a_quiet_bucket_is_packed_unless_it_is_tiny(site: Site, count: int, files: int) -> None:
+    await site.fill(count)
+    await site.packer(DEFERRING).run()
+    age_queue(site, days=1)
+    await site.packer(DEFERRING).run()
+    assert site.bench.files() == files
+
+
+async def test_the_largest_quiet_bucket_is_packed_when_too_much_is_deferred(site: Site) -> None:
+    await site.fill(4)
+    await site.packer(DEFERRING, capacity_bytes=100_000_000).run()
+    assert site.bench.files() == 0
+    await site.objects.put(make_bucket(site.bench.url), "a", MemoryBody(bytes(30_000)), PLAIN)
+    await site.packer(DEFERRING, capacity_bytes=100_000_000).run()
+    assert (site.bench.files(), await site.unpacked()) == (6, set())
+
+
+async def test_other_classes_are_not_deferred_and_an_explicit_wait_ends_all_deferrals(site: Site) -> None:
+    await site.put("cold", attributes=ObjectAttributes(storage_class="GLACIER_IR"))
+    await site.put("standard")
+    await site.packer(DEFERRING).run()
+    assert await site.unpacked() == {"standard"}
+    await site.pack()
+    assert await site.unpacked() == set()
+
+
+async def test_a_long_backlog_does_not_pack_quiet_buckets_early(site: Site) -> None:
+    await site.fill(5)
+    await site.objects.put(make_bucket(site.bench.url), "a", MemoryBody(bytes(2000)), PLAIN)
+    await site.packer(PackSettings(3600, max_staged_bytes=150_000)).run()
+    assert (site.bench.files(), await site.unpacked()) == (6, set())
+
+
+@pytest.mark.parametrize("size", [5000, 70_000])
+async def test_several_nodes_pack_a_bucket_with_a_long_queue(site: Site, size: int) -> None:
+    for number in range(PACK_LEASES):
+        await site.put(str(number), size)
+        rows(site.bench.url, "SELECT setval('object_version_id_seq', %s)", [256 * (number + 1)])
+    assert await site.bench.leases.acquire(f"packing/{site.bucket.id % PACK_LEASES}", "another node", 60)
+    await site.packer(replace(AT_ONCE, pack_bytes=size)).run()
+    assert await site.unpacked() == {"0"}
+    await site.check()
+
+
+async def test_a_node_compacts_while_another_is_busy_with_another_bucket(site: Site) -> None:
+    busy = site.bucket
+    for bucket in (busy, make_bucket(site.bench.url)):
+        site.bucket = bucket
+        await site.fill(2)
+        await site.pack()
+        await site.delete(site.contents)
+    assert await site.bench.leases.acquire(f"compaction/{busy.id % PACK_LEASES}", "another node", 60)
+    await site.compact()
+    assert rows(site.bench.url, "SELECT bucket_id FROM pack") == [(busy.id,)]
 
 
 def test_vacuum_shrinks_the_table_of_bodies_after_the_last_few_are_gone(databases: Databases) -> None:

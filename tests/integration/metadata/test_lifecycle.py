@@ -11,14 +11,14 @@ import pytest
 
 from dataplane.contracts.buckets import BucketRecord, Versioning
 from dataplane.contracts.objects import DeleteItem, DeleteResult, ObjectAttributes
-from dataplane.jobs.cleanup import lifecycle
-from dataplane.jobs.cleanup.lifecycle import NAME, LifecycleDependencies, LifecycleJob
+from dataplane.jobs.cleanup.lifecycle import bucket_task, scan
+from dataplane.jobs.cleanup.lifecycle.bucket_task import KIND, LifecycleHandler
+from dataplane.jobs.cleanup.lifecycle.scan import LifecycleDependencies
+from dataplane.jobs.cleanup.lifecycle.schedule import NAME, LifecycleJob
 from dataplane.jobs.scans.passes import PassRunner, request_pass
 from dataplane.lifecycle.document import write_configuration
 from dataplane.lifecycle.rules import (
-    NEVER,
     Calendar,
-    Candidates,
     Expiration,
     LifecycleConfig,
     LifecycleRule,
@@ -26,6 +26,8 @@ from dataplane.lifecycle.rules import (
     RuleFilter,
     Transition,
 )
+from dataplane.metadata.buckets import lifecycle_queue
+from dataplane.metadata.buckets.lifecycle_queue import LifecycleQueue
 from dataplane.metadata.listings.inventory import Inventory
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.kinds import JournalKind
@@ -33,11 +35,11 @@ from dataplane.metadata.tasks.lease_rows import LeaseRows
 from dataplane.metadata.tasks.task_rows import TaskRows
 from dataplane.metadata.uploads.upload_cleanup import UploadCleanup
 from dataplane.metadata.versions import expiry
-from dataplane.metadata.versions.expiry import ExpiryRows, LifecycleChange
+from dataplane.metadata.versions.expiry import ExpiryRows
 from dataplane.replication.job import key_task
 from dataplane.replication.rules import ReplicationConfig, ReplicationRule
 from dataplane.runtime import failpoints
-from dataplane.tasks.leased import LeaseLostError, LeaseManager
+from dataplane.tasks.leased import LeaseManager
 from tests.support.metadata import (
     assert_consistent,
     make_bucket,
@@ -45,7 +47,6 @@ from tests.support.metadata import (
     make_part,
     make_sharded,
     rows,
-    take_lease,
 )
 from tests.support.postgres import Databases, django_connected_to
 
@@ -70,16 +71,28 @@ class Rules:
     def put(self, bucket: BucketRecord, *rules: LifecycleRule) -> None:
         self.buckets[bucket.id] = bucket, write_configuration(LifecycleConfig(rules))
 
-    async def first_from(
-        self, bucket_id: int, changed_since: datetime | None = None
-    ) -> tuple[BucketRecord, str] | None:
+    async def page(self, from_id: int, changed_since: datetime | None, limit: int) -> list[tuple[int, str, str]]:
+        return sorted((each.id, each.name, text) for each, text in self.buckets.values() if each.id >= from_id)[:limit]
+
+    async def of_bucket(self, bucket_id: int) -> tuple[BucketRecord, str] | None:
         self.looks += 1
         if self.looks == 2 and self.meanwhile is not None:
             await self.meanwhile()
-        return next((self.buckets[number] for number in sorted(self.buckets) if number >= bucket_id), None)
+        return self.buckets.get(bucket_id)
 
     async def replication(self, bucket_id: int) -> ReplicationConfig | None:
         return self.replications.get(bucket_id)
+
+
+class RunningQueue(LifecycleQueue):
+    """Runs the tasks when the pass asks whether any remain."""
+
+    take_turn: Callable[[], Awaitable[int]]
+
+    async def has_active_tasks(self) -> bool:
+        while await super().has_active_tasks():
+            assert await self.take_turn()
+        return False
 
 
 class Bench:
@@ -87,8 +100,40 @@ class Bench:
         self.store, self.leases, self.url = store, leases, regional_url
         self.rules = Rules()
         pool = store.pool
-        reach = LifecycleDependencies(self.rules, ExpiryRows(pool), Inventory(pool), UploadCleanup(pool), Calendar())
+        self.tasks, self.queue = TaskRows(pool, "test"), RunningQueue(pool)
+        self.queue.take_turn = self.take_turn
+        self.turns: list[int] = []
+        reach = LifecycleDependencies(
+            self.rules, ExpiryRows(pool), Inventory(pool), UploadCleanup(pool), self.queue, Calendar()
+        )
+        self.handler = LifecycleHandler(reach)
         self.job = LifecycleJob(reach, PassRunner(leases, LeaseManager(leases, "test")))
+
+    async def take_turn(self, nodes: int = 1) -> int:
+        """Run up to one task for each node at the same time, and return their number."""
+        tasks = await self.tasks.claim(KIND, nodes, 60)
+        self.turns += [task.payload["bucket"] for task in tasks]
+        try:
+            await asyncio.gather(*(self.handler.run(task.payload) for task in tasks))
+        except OSError:
+            await self.tasks.release(*tasks)
+            raise
+        return sum([await self.tasks.complete(task) for task in tasks])
+
+    async def enqueue(self, bucket: BucketRecord, *rules: LifecycleRule, pass_began: float = 1) -> None:
+        self.rules.put(bucket, *rules)
+        await self.queue.enqueue([bucket_task.bucket_task(bucket.id, pass_began)])
+
+    async def finish(self) -> dict[str, int]:
+        """Run all tasks, and return their counts."""
+        while await self.take_turn():
+            pass
+        return await self.queue.take_counts()
+
+    async def filled_bucket(self, count: int) -> BucketRecord:
+        bucket = make_bucket(self.url)
+        await asyncio.gather(*(self.put(bucket, f"k{number:02}") for number in range(count)))
+        return bucket
 
     async def carry_out(self, bucket: BucketRecord, *rules: LifecycleRule) -> dict[str, int]:
         """One pass; what it counted."""
@@ -125,6 +170,17 @@ async def bench(store: MetadataStore, module_databases: Databases) -> AsyncItera
         await leases.close()
 
 
+@pytest.fixture(autouse=True)
+def long_turns(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(scan, "TURN_SECONDS", 3600)
+
+
+@pytest.fixture
+def short_turns(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(scan, "TURN_SECONDS", 0)
+    monkeypatch.setattr(scan, "PAGE_SIZE", 3)
+
+
 def journal_kinds(bench: Bench, bucket: BucketRecord) -> list[JournalKind]:
     found = rows(bench.url, "SELECT kind FROM journal WHERE bucket_id = %s ORDER BY id", [bucket.id])
     return [JournalKind(kind) for (kind,) in found]
@@ -155,11 +211,13 @@ async def test_objects_expire_and_their_space_comes_back(bench: Bench) -> None:
         (LifecycleRule("never", True, ALL, expiration=Expiration(days=2**31 - 1)), {}),
     ],
 )
+@pytest.mark.usefixtures("short_turns")
 async def test_skipping_young_keys_misses_nothing_that_is_due(
     bench: Bench, monkeypatch: pytest.MonkeyPatch, rule: LifecycleRule, counts: dict[str, int]
 ) -> None:
-    monkeypatch.setattr(lifecycle, "PAGE_SIZE", 2)
+    monkeypatch.setattr(scan, "PAGE_SIZE", 2)
     monkeypatch.setattr(expiry, "MAX_SKIPPED_KEYS", 3)
+    monkeypatch.setattr(lifecycle_queue, "PROBED_ROWS", 5)
     bucket = make_bucket(bench.url, Versioning.ENABLED)
     for key in ("b", "b", "b", "d", "h", "h"):
         await bench.put(bucket, key)
@@ -288,7 +346,7 @@ async def test_an_object_that_is_restored_meanwhile_survives(
     bench: Bench, monkeypatch: pytest.MonkeyPatch, at_once: int
 ) -> None:
     """Its version was a past one below a marker; without the marker it is the object again."""
-    monkeypatch.setattr("dataplane.jobs.cleanup.lifecycle.PAGE_SIZE", at_once)
+    monkeypatch.setattr(scan, "PAGE_SIZE", at_once)
     bucket = make_bucket(bench.url, Versioning.ENABLED)
     await bench.put(bucket, "k")
     [marker] = await bench.store.delete(bucket, [DeleteItem("k")])
@@ -319,10 +377,11 @@ async def test_markers_that_hide_nothing_go(bench: Bench) -> None:
 
 @pytest.mark.parametrize("page_size", [1, 1000])
 @pytest.mark.parametrize(("rule", "purged"), [(PURGE, {"a", "z"}), (PURGE_DELETED, {"deleted"})])
+@pytest.mark.usefixtures("short_turns")
 async def test_the_current_version_decides_whether_all_versions_expire(
     bench: Bench, monkeypatch: pytest.MonkeyPatch, rule: LifecycleRule, purged: set[str], page_size: int
 ) -> None:
-    monkeypatch.setattr("dataplane.jobs.cleanup.lifecycle.PAGE_SIZE", page_size)
+    monkeypatch.setattr(scan, "PAGE_SIZE", page_size)
     bucket = make_bucket(bench.url, Versioning.ENABLED)
     for key in ("a", "b-rewritten", "deleted", "just-deleted", "z") * 2:
         await bench.put(bucket, key)
@@ -349,8 +408,9 @@ async def test_expiring_all_versions_respects_locks_and_concurrent_writes(bench:
     assert [etag for _, etag in await bench.versions(bucket)] == ["marker", "held", "held", "old", "new", "due", "old"]
 
 
+@pytest.mark.usefixtures("short_turns")
 async def test_pages_change_nothing(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dataplane.jobs.cleanup.lifecycle.PAGE_SIZE", 2)
+    monkeypatch.setattr(scan, "PAGE_SIZE", 2)
     bucket = make_bucket(bench.url, Versioning.ENABLED)
     for key in ("a", "b", "c"):
         for number in range(7):
@@ -361,23 +421,82 @@ async def test_pages_change_nothing(bench: Bench, monkeypatch: pytest.MonkeyPatc
     assert [etag for _, etag in await bench.versions(bucket)] == [f"{key}{n}" for key in "abc" for n in (6, 5, 4, 3)]
 
 
-async def test_a_pass_goes_on_after_a_failure(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dataplane.jobs.cleanup.lifecycle.PAGE_SIZE", 3)
-    monkeypatch.setattr("dataplane.jobs.cleanup.lifecycle.BATCH_SIZE", 1)
-    monkeypatch.setattr("dataplane.jobs.scans.passes.SAVE_SECONDS", 0.0)
-    first, second = make_bucket(bench.url), make_bucket(bench.url)
-    for number in range(10):
-        await bench.put(first, f"k{number}")
-        await bench.put(second, f"k{number}")
-    bench.rules.put(first, EXPIRE_ALL)
-    for hit in (8, 7):
-        failing_once = failpoints.on_hit(hit, failpoints.failing(5))
-        with failpoints.armed("metadata.before_commit", failing_once), pytest.raises(OSError, match="Input"):
-            await bench.carry_out(second, EXPIRE_ALL)
-    place = (await bench.leases.read_cursor(NAME))["place"]
-    assert place == f"{second.id}/k2"
-    await bench.job.run()
-    assert (await bench.versions(first), await bench.versions(second)) == ([], [])
+async def test_a_failed_batch_is_counted_as_far_as_it_was_applied(bench: Bench) -> None:
+    bucket = await bench.filled_bucket(12)
+    bench.age(bucket)
+    expire = LifecycleRule("r", True, RuleFilter("k0"), expiration=AT_ONCE)
+    move = LifecycleRule("m", True, RuleFilter(larger_than=1), transitions=(Transition("GLACIER_IR", 1),))
+    await bench.enqueue(bucket, expire, move)
+    with failpoints.armed("metadata.before_commit", failpoints.on_hit(2, failpoints.failing(5))):
+        with pytest.raises(OSError, match="Input"):
+            await bench.handler.run({"bucket": bucket.id})
+    assert await bench.queue.take_counts() == {"object": 10}
+    assert await bench.finish() == {"moved": 2}
+
+
+async def test_buckets_with_nothing_due_get_no_task(bench: Bench) -> None:
+    bucket = make_bucket(bench.url, Versioning.ENABLED)
+    for key in "aab":
+        await bench.put(bucket, key)
+    await bench.store.create_upload(bucket, "upload", PLAIN)
+    rule = LifecycleRule("r", True, ALL, expiration=Expiration(days=1), abort_upload_days=1)
+    assert (await bench.carry_out(bucket, rule, PAST_ONES, PURGE_DELETED), bench.turns) == ({}, [])
+
+
+@pytest.mark.usefixtures("short_turns")
+async def test_a_large_bucket_does_not_delay_a_small_one(bench: Bench) -> None:
+    large, small = await bench.filled_bucket(20), await bench.filled_bucket(1)
+    bench.rules.put(large, EXPIRE_ALL)
+    assert await bench.carry_out(small, EXPIRE_ALL) == {"object": 21}
+    assert small.id in bench.turns[:2]
+    assert bench.turns.count(large.id) > 5
+
+
+@pytest.mark.usefixtures("short_turns")
+async def test_several_nodes_share_a_large_bucket(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name, value in (("BUSY_ACTIONS", 1), ("RANGE_KEYS", 5), ("MAX_RANGES", 3)):
+        monkeypatch.setattr(bucket_task, name, value)
+    bucket = await bench.filled_bucket(60)
+    await bench.store.create_upload(bucket, "k00", PLAIN)
+    bench.age(bucket)
+    rules = [LifecycleRule(n, True, RuleFilter(f"k{n}"), expiration=AT_ONCE, abort_upload_days=1) for n in "01345"]
+    await bench.enqueue(bucket, *rules)
+    most = 0
+    while running := await bench.take_turn(nodes=10):
+        most = max(most, running)
+    assert (most, await bench.finish()) == (4, {"object": 50, "upload": 1})
+    assert [key for key, _ in await bench.versions(bucket)] == [f"k2{number}" for number in range(10)]
+
+
+@pytest.mark.usefixtures("short_turns")
+@pytest.mark.parametrize("cause", ["new rules", "next pass"])
+async def test_an_unfinished_scan_returns_to_the_first_key(bench: Bench, cause: str) -> None:
+    bucket = await bench.filled_bucket(6)
+    await bench.enqueue(bucket, EXPIRE_ALL)
+    if cause == "next pass":
+        bench.rules.meanwhile = lambda: bench.enqueue(bucket, EXPIRE_ALL, pass_began=2)
+    await bench.take_turn()
+    await bench.put(bucket, "a")
+    if cause == "new rules":
+        bench.rules.put(bucket, EXPIRE_ALL, PAST_ONES)
+    assert await bench.finish() == {"object": 7}
+
+
+async def test_unreadable_rules_are_logged_and_stop_nobody_else(bench: Bench, caplog: pytest.LogCaptureFixture) -> None:
+    unreadable, bucket = await bench.filled_bucket(1), await bench.filled_bucket(1)
+    bench.rules.buckets[unreadable.id] = unreadable, "of a newer version"
+    assert await bench.carry_out(bucket, EXPIRE_ALL) == {"object": 1}
+    assert "Lifecycle rules cannot be read" in caplog.text
+
+
+async def test_an_object_that_is_replaced_meanwhile_keeps_its_class(bench: Bench) -> None:
+    bucket = await bench.filled_bucket(2)
+    bench.age(bucket)
+    bench.rules.meanwhile = lambda: bench.put(bucket, "k00")
+    rule = LifecycleRule("r", True, RuleFilter(larger_than=1), transitions=(Transition("GLACIER_IR", 1),))
+    assert await bench.carry_out(bucket, rule) == {"moved": 1, "changed": 1}
+    listed = (await bench.store.list_versions(bucket)).versions
+    assert [each.storage_class for each in listed] == ["STANDARD", "GLACIER_IR"]
 
 
 async def test_rules_that_are_taken_away_meanwhile_are_not_carried_out(bench: Bench) -> None:
@@ -394,18 +513,17 @@ async def test_rules_that_are_taken_away_meanwhile_are_not_carried_out(bench: Be
     assert (await bench.versions(bucket), await bench.versions(other)) == ([("k", "k")], [])
 
 
-async def test_without_the_lease_nothing_is_deleted(bench: Bench) -> None:
-    bucket = make_bucket(bench.url)
-    await bench.put(bucket, "k")
-    versions = ExpiryRows(bench.store.pool)
-    [seen] = await versions.versions(bucket.id, prefix="", place=None, limit=10, wanted=Candidates(NEVER, True, True))
-    lost = take_lease(bench.url, "lost")
-    take_lease(bench.url, "lost")
-    with pytest.raises(LeaseLostError):
-        await versions.change(lost, bucket, [LifecycleChange(seen)])
-    assert await bench.versions(bucket) == [("k", "k")]
+async def test_a_node_that_paused_after_reading_the_rules_deletes_nothing(bench: Bench) -> None:
+    bucket = await bench.filled_bucket(1)
+    await bench.enqueue(bucket, EXPIRE_ALL)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(scan, "RULES_LIFETIME", timedelta(0))
+        await bench.take_turn()
+    assert await bench.versions(bucket) == [("k00", "k00")]
+    assert await bench.finish() == {"object": 1}
 
 
+@pytest.mark.usefixtures("short_turns")
 async def test_uploads_are_aborted_also_while_parts_come(bench: Bench) -> None:
     bucket = make_bucket(bench.url)
     for key in ("tmp/old", "old"):

@@ -53,6 +53,7 @@ NO_WAYS: Final[Mapping[str, tuple[str, ...]]] = {
         "task DeleteTierCopy",
         "lease storage-classes",
         "lease tier-scrub",
+        "lease compaction/N",
         "lease recheck-lost-versions",
         *(
             f"lease {name}"
@@ -64,6 +65,7 @@ NO_WAYS: Final[Mapping[str, tuple[str, ...]]] = {
         *(f"lease {name}" for name in ("journal", "usage", "forget-uploads", "server-key")),
         *(f"lease {name}" for name in ("held-shards", "repair-rate", "healing-tally", "client-load", "clock-offsets")),
         "lease lost-versions",
+        "lease lifecycle-counts",
     ),
 }
 """By reason, the operations and jobs that reach no object."""

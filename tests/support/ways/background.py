@@ -266,7 +266,7 @@ BACKGROUND_WAYS: Final = (
     Way(
         "lifecycle",
         Effect.DELETE,
-        ("lease lifecycle",),
+        ("lease lifecycle", "task ApplyLifecycle"),
         _write_twice,
         order=_expire,
         settled=_lifecycle_is_settled,

@@ -11,6 +11,7 @@ from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler
 from dataplane.jobs.cleanup.recovery_window import RecoveryWindow
 from dataplane.metadata.redundancy.backup_rows import BackupRows
 from dataplane.metadata.redundancy.client_load_rows import ClientLoadRows
+from dataplane.metadata.redundancy.removal_rows import RemovalRows
 
 LOW_SPACE_SHARE = 0.1
 """The share of free space on any store below which deletions do not yield to clients."""
@@ -19,10 +20,12 @@ LOW_SPACE_SHARE = 0.1
 def deletion_handler(options: Options, engine: Engine, window: RecoveryWindow) -> DeleteObjectHandler:
     pool = engine.metadata.pool
 
-    async def should_yield() -> bool:
+    async def should_yield(blobs_per_second: float) -> bool:
         stores = engine.stores.conditions().values()
         is_short = any(0 <= store.free_bytes < LOW_SPACE_SHARE * store.total_bytes for store in stores)
-        return not is_short and await ClientLoadRows(pool).is_busy()
+        if is_short or not await ClientLoadRows(pool).is_busy():
+            return False
+        return not await RemovalRows(pool).is_falling_behind(options.delete_grace_seconds, blobs_per_second)
 
     return DeleteObjectHandler(
         engine.metadata,

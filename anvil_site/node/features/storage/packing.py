@@ -11,10 +11,10 @@ from anvil_site.node.features.storage.past_states import recoverable_period
 from control.models import Bucket
 from control.services.topology.node_versions import exclude_old_nodes, old_nodes
 from dataplane.contracts.packs import DEFAULT_WAIT_SECONDS
-from dataplane.jobs.packing.deferral import Deferral
 from dataplane.contracts.storage import ErasureProfile
 from dataplane.erasure.profile import parse_profile
 from dataplane.jobs.packing.compaction import Compactor
+from dataplane.jobs.packing.deferral import Deferral
 from dataplane.jobs.packing.pack_writer import PackWriter
 from dataplane.jobs.packing.packer import NAME, NodeVersions, Packer, PackSettings
 from dataplane.metadata.packs.garbage import GarbageRows

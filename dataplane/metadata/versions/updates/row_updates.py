@@ -20,18 +20,20 @@ PENDING_AGAIN = f"""
 """
 
 
-def update_statement(assignments: str, kind: JournalKind) -> Statement:
+def update_statement(assignments: str, kind: JournalKind, *, many: bool = False) -> Statement:
     """Return the statement that updates the locked version row `row_id` and records the change in the journal.
 
-    If this kind of change is replicated, the status of a replicated version is reset to pending.
+    If this kind of change is replicated, the status of a replicated version is reset to pending. With `many`, the
+    statement takes the array `row_ids` instead.
     """
+    row_ids = "ANY (%(row_ids)s::bigint[])" if many else "%(row_id)s::bigint"
     if kind in REPLICATED_CHANGES:
         assignments = f"{assignments}, {PENDING_AGAIN}"
     return statement(
         f"""
         WITH changed AS (
             UPDATE {OBJECT_VERSION} SET {assignments}, change = nextval('{JOURNAL_SEQUENCE}')
-            WHERE id = %(row_id)s::bigint
+            WHERE id = {row_ids}
             RETURNING bucket_id, key, version_id, size, etag, change, {returned_details()}
         )
         INSERT INTO {JOURNAL} (id, bucket_id, size, bytes_delta, versions_delta, kind, key, version_id, etag, details)

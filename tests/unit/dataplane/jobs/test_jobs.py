@@ -25,6 +25,7 @@ from dataplane.metadata.journal.journal import Journal
 from dataplane.runtime import failpoints
 from dataplane.tasks.lease_state import HeldLease
 from dataplane.tasks.leased import LeaseManager
+from dataplane.tasks.registry import TaskPostponed
 from tests.support.doubles.memory_metadata import MemoryMetadata
 from tests.support.doubles.memory_tasks import MemoryLeaseRows
 from tests.support.engine import MemoryBody, make_stores, running_engine
@@ -151,9 +152,9 @@ async def test_completed_uploads_are_pruned_in_pages(tmp_path: Path) -> None:
     assert uploads.asked[3:] == [60.0]
 
 
-async def test_uploads_of_a_deleted_bucket_are_aborted_in_pages() -> None:
+async def test_uploads_of_a_deleted_bucket_are_aborted_in_turns() -> None:
     class Uploads:
-        left = {7: 250}
+        left = {7: 750}
 
         async def abort_for_deleted_bucket(self, bucket_id: int, *, limit: int) -> int:
             gone = min(self.left[bucket_id], limit)
@@ -161,6 +162,9 @@ async def test_uploads_of_a_deleted_bucket_are_aborted_in_pages() -> None:
             return gone
 
     uploads = Uploads()
+    with pytest.raises(TaskPostponed):
+        await DeleteBucketHandler(uploads).run({"bucket_id": 7})
+    assert uploads.left == {7: 250}
     await DeleteBucketHandler(uploads).run({"bucket_id": 7})
     assert uploads.left == {7: 0}
 

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 
-import pytest
-
-from dataplane.contracts.buckets import BucketRecord
-from dataplane.jobs.cleanup.lifecycle import LifecycleDependencies, LifecycleJob
+from dataplane.jobs.cleanup.lifecycle.scan import LifecycleDependencies
+from dataplane.jobs.cleanup.lifecycle.schedule import LifecycleJob
 from dataplane.jobs.scans.passes import PassRunner
 from dataplane.lifecycle.rules import Calendar
 from dataplane.tasks.leased import LeaseManager
@@ -19,29 +17,25 @@ START = ManualClock().now() - timedelta(seconds=ManualClock().seconds)
 
 
 class Asked:
-    """`BucketRules`: since when each pass wants rules changed. No bucket has any, or one whose rules are unreadable."""
+    """A region without rules or tasks. It records since when each pass wants the rules to have changed."""
 
-    def __init__(self, text: str = "") -> None:
+    def __init__(self) -> None:
         self.since: list[datetime | None] = []
-        self.text = text
 
-    async def first_from(
-        self, bucket_id: int, changed_since: datetime | None = None
-    ) -> tuple[BucketRecord, str] | None:
+    async def page(self, from_id: int, changed_since: datetime | None, limit: int) -> list[tuple[int, str, str]]:
         self.since.append(changed_since)
-        bucket = BucketRecord(7, "b", 1, "acme", "local", datetime.now(UTC))
-        return (bucket, self.text) if self.text and bucket_id <= bucket.id else None
+        return []
 
-    async def replication(self, bucket_id: int) -> None:
-        return None
+    async def has_active_tasks(self) -> bool:
+        return False
+
+    async def take_counts(self) -> dict[str, int]:
+        return {}
 
 
 def job(asked: Asked, clock: ManualClock, day_seconds: float = 86400.0) -> LifecycleJob:
     rows = MemoryPassRows()
-    nothing_is_reached: None = None
-    reach = LifecycleDependencies(
-        asked, nothing_is_reached, nothing_is_reached, nothing_is_reached, Calendar(day_seconds)
-    )  # type: ignore[arg-type]
+    reach = LifecycleDependencies(asked, None, None, None, asked, Calendar(day_seconds))  # type: ignore[arg-type]
     return LifecycleJob(reach, PassRunner(rows, LeaseManager(rows, "me"), clock=clock))
 
 
@@ -71,8 +65,15 @@ async def test_every_pass_of_a_short_day_is_for_all_rules() -> None:
     assert asked.since == [None] * 3
 
 
-async def test_unreadable_rules_are_said_and_stop_nobody_else(caplog: pytest.LogCaptureFixture) -> None:
-    asked = Asked("of a newer version")
-    await job(asked, ManualClock()).run()
-    assert "Lifecycle rules cannot be read" in caplog.text
-    assert len(asked.since) == 2
+async def test_a_task_that_never_ends_does_not_delay_the_next_pass() -> None:
+    class Busy(Asked):
+        async def has_active_tasks(self) -> bool:
+            clock.seconds += HOUR / 2
+            return True
+
+    asked, clock = Busy(), ManualClock()
+    clock.seconds = 10.5 * HOUR
+    lifecycle = job(asked, clock)
+    await lifecycle.run()
+    await lifecycle.run()
+    assert (len(asked.since), clock.seconds) == (2, 12.5 * HOUR)

@@ -1,4 +1,4 @@
-"""Applies lifecycle rules in a pass over the versions and uploads of every bucket that has them.
+"""Applies lifecycle rules to the versions and uploads of one bucket.
 
 To avoid acting on stale data, the rules are reloaded for every page, and each delete rechecks its version. Locked
 versions are not removed, and versions awaiting replication are not changed at all.
@@ -7,20 +7,20 @@ versions are not removed, and versions awaiting replication are not changed at a
 from __future__ import annotations
 
 import logging
+import time
+from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
 from typing import Protocol
 
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.objects import STORAGE_CLASSES
-from dataplane.errors import NoSuchBucket
-from dataplane.jobs.scans.passes import PassProgress, PassRunner, PassState
 from dataplane.lifecycle.document import UnreadableRulesError, read_configuration
 from dataplane.lifecycle.rules import (
-    DAY_SECONDS,
     Calendar,
     ExpiryAction,
+    LifecycleConfig,
     LifecycleVersion,
     candidates,
     due_action,
@@ -31,33 +31,21 @@ from dataplane.lifecycle.rules import (
     storage_class_due,
     upload_expiry,
 )
+from dataplane.metadata.buckets.lifecycle_queue import LifecycleQueue
 from dataplane.metadata.listings.inventory import Inventory, InventoryCursor, UploadCursor
 from dataplane.metadata.uploads.upload_cleanup import UploadCleanup
 from dataplane.metadata.versions.expiry import ExpiryRows, LifecycleChange, LifecycleOutcome, ScannedVersion
 from dataplane.metadata.versions.removal_batch import BATCH_SIZE
 from dataplane.replication.rules import ReplicationConfig
-from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 
 logger = logging.getLogger("dataplane.jobs.cleanup.lifecycle")
 
-NAME = "lifecycle"
 PAGE_SIZE = 1000
 """The number of versions per page. Without bodies, a page takes a few hundred kilobytes."""
-POLL_SECONDS = 60.0
-PASSES_PER_DAY = 24
-"""The number of passes per day.
-
-Only the first pass after midnight scans every bucket, because that is when actions become due. The others handle rules
-changed since. If the length of a day is shortened, every pass scans every bucket.
-"""
-
-MAX_CLOCK_SKEW = timedelta(minutes=10)
-"""The tolerated clock skew between nodes and databases.
-
-Actions become due at midnight on the database clock. The first daily pass is delayed by this amount, since starting too
-early would postpone them by a day.
-"""
+TURN_SECONDS = 2.0
+RULES_LIFETIME = timedelta(seconds=30)
+"""The time after reading the rules in which the database accepts changes that follow from them."""
 
 MAX_ROW_ID = 2**63 - 1
 """A value greater than any row ID."""
@@ -66,13 +54,15 @@ MAX_ROW_ID = 2**63 - 1
 class LifecycleRuleSource(Protocol):
     """An uncached source of the lifecycle rules of the region's buckets."""
 
-    async def first_from(
-        self, bucket_id: int, changed_since: datetime | None = None
-    ) -> tuple[BucketRecord, str] | None:
-        """Return the first bucket with rules whose ID is at least `bucket_id`, and its stored rules.
+    async def page(self, from_id: int, changed_since: datetime | None, limit: int) -> list[tuple[int, str, str]]:
+        """Return the ID, name and stored rules of the first buckets with rules whose ID is at least `from_id`.
 
         With `changed_since`, only rules changed since that time are considered.
         """
+        ...
+
+    async def of_bucket(self, bucket_id: int) -> tuple[BucketRecord, str] | None:
+        """Return a bucket and its stored rules, or None if it has none or is deleted."""
         ...
 
     async def replication(self, bucket_id: int) -> ReplicationConfig | None:
@@ -88,69 +78,41 @@ class LifecycleDependencies:
     versions: ExpiryRows
     inventory: Inventory
     uploads: UploadCleanup
+    queue: LifecycleQueue
     calendar: Calendar
 
 
-class LifecycleJob:
-    def __init__(self, deps: LifecycleDependencies, passes: PassRunner) -> None:
-        self._deps = deps
-        self._passes = passes
-        self._every_seconds = deps.calendar.day_seconds / PASSES_PER_DAY
+@dataclass(frozen=True, slots=True)
+class ScanPosition:
+    """The rest of a scan. Tasks store these fields by name."""
 
-    def periodic_job(self) -> PeriodicJob:
-        return PeriodicJob(NAME, self.run, min(POLL_SECONDS, max(1.0, self._every_seconds)))
+    key: str = ""
+    """The first key that is not finished."""
+    stop: str | None = None
+    """The key before which the scan ends. Only a scan without one continues with the uploads."""
+    upload_id: str | None = None
+    """The last finished upload of `key`, or None while the scan is at the versions."""
 
-    async def run(self) -> None:
-        """Start a pass if one is due, or resume the current one."""
-        await self._passes.run(NAME, self._pass, due=self._is_due)
+    def includes(self, prefix: str) -> bool:
+        return (prefix >= self.key or self.key.startswith(prefix)) and (self.stop is None or prefix < self.stop)
 
-    def _is_due(self, state: PassState) -> bool:
-        if state.began is not None or state.requested is not None or state.last is None:
-            return True
-        now, seconds = self._passes.now(), self._every_seconds
-        return state.last.is_from_the_future(now) or _period(state.last.began, seconds) < _period(now, seconds)
 
-    def _changed_since(self, state: PassState) -> datetime | None:
-        """Return the time since which rules must have changed to be included in this pass, or None for all rules."""
-        if state.last is None or state.began is None or self._deps.calendar.day_seconds != DAY_SECONDS:
-            return None
-        is_new_day = _period(state.last.began, DAY_SECONDS) < _period(state.began, DAY_SECONDS)
-        if is_new_day or state.last.is_from_the_future(self._passes.now()):
-            return None
-        return datetime.fromtimestamp(state.last.began, UTC) - MAX_CLOCK_SKEW
-
-    async def _pass(self, progress: PassProgress) -> float | None:
-        """Process buckets in ID order. The checkpoint is the bucket ID and the last completed key."""
-        changed_since = self._changed_since(progress.state)
-        number, _, key = progress.state.place.partition("/")
-        bucket_id = int(number or 0)
-        while found := await self._deps.rules.first_from(bucket_id, changed_since):
-            bucket, text = found
-            if bucket.id != bucket_id:
-                bucket_id, key = bucket.id, ""
-            try:
-                if not await LifecycleScan(self._deps, progress, bucket, text).run(key):
-                    key = ""
-                    continue
-            except NoSuchBucket:
-                pass  # The bucket was deleted during the scan.
-            except UnreadableRulesError as error:
-                logger.error("Lifecycle rules cannot be read", extra={"bucket": bucket.name, "reason": str(error)})
-            bucket_id, key = bucket_id + 1, ""
-            await progress.reached(f"{bucket_id}/")
+def readable_rules(bucket_name: str, text: str) -> LifecycleConfig | None:
+    """Parse a bucket's rules, or log why that is impossible and return None."""
+    try:
+        return read_configuration(text)
+    except UnreadableRulesError as error:
+        logger.error("Lifecycle rules cannot be read", extra={"bucket": bucket_name, "reason": str(error)})
         return None
 
 
-def _period(moment: float, seconds: float) -> int:
-    return int((moment - MAX_CLOCK_SKEW.total_seconds()) // seconds)
-
-
 class LifecycleScan:
-    """A scan of one bucket with fixed rules and a fixed time. Actions that become due later wait for the next pass."""
+    """One turn of a bucket's scan, with fixed rules and a fixed time."""
 
-    def __init__(self, deps: LifecycleDependencies, progress: PassProgress, bucket: BucketRecord, text: str) -> None:
+    def __init__(self, deps: LifecycleDependencies, bucket: BucketRecord, text: str) -> None:
+        self.counts: Counter[str] = Counter()
         self._deps = deps
-        self._progress = progress
+        self._ends_at = time.monotonic() + TURN_SECONDS
         self._bucket = bucket
         self._text = text
         configuration = read_configuration(text)
@@ -159,35 +121,54 @@ class LifecycleScan:
         self._purged: ScannedVersion | None = None
         """The current version of the key being scanned, if all versions of that key are due."""
 
-    async def run(self, key: str = "") -> bool:
-        """Apply the rules starting at `key`. Stop and return False if the rules change. Raises `NoSuchBucket`."""
-        now = await self._deps.versions.now()
-        for prefix in prefixes_of_versions(self._rules):
-            if (prefix >= key or key.startswith(prefix)) and not await self._versions(prefix, key, now):
-                return False
-        for prefix in prefixes_of_uploads(self._rules):
-            if not await self._uploads(prefix, now):
-                return False
-        return True
+    async def run(self, position: ScanPosition) -> ScanPosition | None:
+        """Apply the rules until the turn ends or they change. Return where to continue, or None at the end.
 
-    async def _versions(self, prefix: str, key: str, now: datetime) -> bool:
-        cursor = InventoryCursor(key, MAX_ROW_ID) if key.startswith(prefix) and key else None
+        Raises `NoSuchBucket` or `DeadlinePassedError`.
+        """
+        now = await self._deps.versions.now()
+        if position.upload_id is None:
+            for prefix in filter(position.includes, prefixes_of_versions(self._rules)):
+                if rest := await self._versions(prefix, position, now):
+                    return rest
+            if position.stop is not None:
+                return None
+            position = ScanPosition(upload_id="")
+        for prefix in filter(position.includes, prefixes_of_uploads(self._rules)):
+            if rest := await self._uploads(prefix, position, now):
+                return rest
+        return None
+
+    async def _versions(self, prefix: str, position: ScanPosition, now: datetime) -> ScanPosition | None:
+        cursor = InventoryCursor(position.key, MAX_ROW_ID) if position.key > prefix else None
         history, wanted = KeyHistory(), candidates(self._rules, prefix, now, self._deps.calendar)
-        while page := await self._deps.versions.versions(
-            self._bucket.id, prefix=prefix, place=cursor, limit=PAGE_SIZE, wanted=wanted
+        deadline, rest = now, None
+        while rest is None and (
+            page := await self._deps.versions.versions(
+                self._bucket.id, prefix=prefix, place=cursor, limit=PAGE_SIZE, wanted=wanted, stop=position.stop
+            )
         ):
+            deadline = await self._new_deadline()
             if not await self._rules_unchanged():
-                return False
-            changes = [change for version in page for change in self._changes(history, version, now)]
-            await self._apply(await self._without_unreplicated(changes))
-            cursor = InventoryCursor(page[-1].key, page[-1].row_id)
-            await self._progress.reached(f"{self._bucket.id}/{page[-1].key}")
-        await self._apply(await self._without_unreplicated(list(self._finish_purge())))
-        return True
+                return position
+            last = page[-1]
+            # A turn ends before a key, because the age and rank of a version follow from the newer ones.
+            if self._is_over() and last.key != (cursor.key if cursor else page[0].key):
+                page, rest = [each for each in page if each.key != last.key], replace(position, key=last.key)
+            await self._apply([change for version in page for change in self._changes(history, version, now)], deadline)
+            cursor = InventoryCursor(last.key, last.row_id)
+        await self._apply(list(self._finish_purge()), deadline)
+        return rest
+
+    def _is_over(self) -> bool:
+        return time.monotonic() >= self._ends_at
+
+    async def _new_deadline(self) -> datetime:
+        return await self._deps.versions.now() + RULES_LIFETIME
 
     async def _rules_unchanged(self) -> bool:
-        found = await self._deps.rules.first_from(self._bucket.id)
-        return found is not None and (found[0].id, found[1]) == (self._bucket.id, self._text)
+        found = await self._deps.rules.of_bucket(self._bucket.id)
+        return found is not None and found[1] == self._text
 
     def _changes(self, history: KeyHistory, version: ScannedVersion, now: datetime) -> Iterator[LifecycleChange]:
         subject = history.subject(version)
@@ -245,32 +226,38 @@ class LifecycleScan:
                 allowed.append(change)
         return allowed
 
-    async def _apply(self, changes: Sequence[LifecycleChange]) -> None:
+    async def _apply(self, changes: Sequence[LifecycleChange], deadline: datetime) -> None:
+        changes = await self._without_unreplicated(changes)
         for start in range(0, len(changes), BATCH_SIZE):
             batch = changes[start : start + BATCH_SIZE]
-            outcomes = await self._deps.versions.change(self._progress.lease, self._bucket, batch)
-            for change, outcome in zip(batch, outcomes, strict=True):
-                self._count(_outcome_label(change) if outcome is LifecycleOutcome.DONE else outcome.value)
+            async for results in self._deps.versions.change(deadline, self._bucket, batch):
+                for label, number in Counter(_outcome_label(*result) for result in results).items():
+                    self._count(label, number)
 
-    async def _uploads(self, prefix: str, now: datetime) -> bool:
-        cursor: UploadCursor | None = None
+    async def _uploads(self, prefix: str, position: ScanPosition, now: datetime) -> ScanPosition | None:
+        cursor = UploadCursor(position.key, position.upload_id or "") if position.key >= prefix else None
         while page := await self._deps.inventory.uploads(self._bucket.id, prefix=prefix, place=cursor):
+            deadline = await self._new_deadline()
             if not await self._rules_unchanged():
-                return False
+                return position
             for upload in page:
                 expiry = upload_expiry(self._rules, upload.key, upload.created, self._deps.calendar)
                 if expiry is not None and expiry[0] <= now:
-                    aborted = await self._deps.uploads.abort(self._progress.lease, upload.row_id)
+                    aborted = await self._deps.uploads.abort(deadline, upload.row_id)
                     self._count("upload" if aborted else LifecycleOutcome.CHANGED.value)
             cursor = UploadCursor(page[-1].key, page[-1].upload_id)
-        return True
+            if self._is_over():
+                return ScanPosition(cursor.key, upload_id=cursor.upload_id)
+        return None
 
-    def _count(self, outcome: str) -> None:
-        self._progress.count(outcome)
-        metrics.LIFECYCLE.labels(outcome).inc()
+    def _count(self, outcome: str, number: int = 1) -> None:
+        self.counts[outcome] += number
+        metrics.LIFECYCLE.labels(outcome).inc(number)
 
 
-def _outcome_label(change: LifecycleChange) -> str:
+def _outcome_label(change: LifecycleChange, outcome: LifecycleOutcome) -> str:
+    if outcome is not LifecycleOutcome.DONE:
+        return outcome.value
     if change.storage_class:
         return "moved"
     if change.seen.delete_marker:
