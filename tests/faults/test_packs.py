@@ -107,6 +107,26 @@ def test_a_backup_repairs_locked_versions_in_place(tmp_path: Path) -> None:
         node.command("verify", "--read")
 
 
+def test_the_objects_of_a_quiet_bucket_survive_the_loss_of_the_database(tmp_path: Path) -> None:
+    options = snapshots.snapshot_options() | OPTIONS | {"PACK_AFTER_SECONDS": ""}
+    with drive_node(tmp_path, 3, options) as node:
+        node.start()
+        s3, url = node.app.s3(), node.databases.regional_url
+        wait_until(lambda: rows(url, "SELECT FROM pack_state"), "packing has started")
+        s3.create_bucket(Bucket="data")
+        s3.put_object(Bucket="data", Key="row", Body=BODIES["row"])
+        assert rows(url, "UPDATE staged_version SET since = since - interval '1 hour' RETURNING 1")
+        wait_until(lambda: rows(url, "SELECT FROM staged_version WHERE is_deferred"), "the body is deferred")
+        snapshots.wait_for_snapshot(node.databases)
+        node.stop()
+        assert not snapshots.object_files(node.paths)
+        destroy(node.primary / "postgres")
+
+        snapshots.recover(options | {"STORAGE_PATH": ",".join(map(str, node.paths))}, status=0)
+        node.start()
+        assert read_all(s3) == {"row": BODIES["row"]}
+
+
 def test_a_recovery_finds_objects_that_moved_after_its_snapshot(tmp_path: Path) -> None:
     options = snapshots.snapshot_options() | OPTIONS
     with drive_node(tmp_path, 3, options) as node:

@@ -61,6 +61,7 @@ HARMLESS = {
     ("metadata.0047_awaited_moves", "tier"): "only the body of a function reads it",
     ("metadata.0049_part_offsets", "upload"): "drops an index that only a cleanup job uses, and that 0050 replaces",
     ("metadata.0050_lookup_indexes", "any"): "builds indexes, concurrently unless the table is empty",
+    ("metadata.0052_packing_indexes", "any"): "builds indexes, concurrently unless the table is empty",
 }
 """Why a migration may do to a table what `dangers` objects to."""
 

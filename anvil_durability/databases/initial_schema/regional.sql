@@ -562,7 +562,8 @@ CREATE TABLE public.staged_version (
     since timestamp with time zone DEFAULT clock_timestamp() NOT NULL,
     size integer NOT NULL,
     is_inline boolean NOT NULL,
-    storage_class text NOT NULL
+    storage_class text NOT NULL,
+    is_deferred boolean
 );
 CREATE TABLE public.statistics (
     starts timestamp with time zone NOT NULL,
@@ -854,12 +855,14 @@ INSERT INTO public.django_migrations VALUES
 	(47, 'metadata', '0047_awaited_moves', now()),
 	(48, 'metadata', '0048_chunk_bytes', now()),
 	(49, 'metadata', '0049_part_offsets', now()),
-	(50, 'metadata', '0050_lookup_indexes', now());
+	(50, 'metadata', '0050_lookup_indexes', now()),
+	(51, 'metadata', '0051_deferred_bodies', now()),
+	(52, 'metadata', '0052_packing_indexes', now());
 INSERT INTO public.journal_cursor VALUES
 	('recount', '0', 0, now(), NULL);
 SELECT pg_catalog.setval('public.access_log_id_seq', 1, false);
 SELECT pg_catalog.setval('public.compression_change_id_seq', 1, false);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 50, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 52, true);
 SELECT pg_catalog.setval('public.iceberg_namespace_id_seq', 1, false);
 SELECT pg_catalog.setval('public.iceberg_table_id_seq', 1, false);
 SELECT pg_catalog.setval('public.journal_id_seq', 1, false);
@@ -1019,7 +1022,9 @@ CREATE INDEX object_version_by_pack ON public.object_version USING btree (pack_i
 CREATE UNIQUE INDEX object_version_current ON public.object_version USING btree (bucket_id, key) WHERE is_current;
 CREATE INDEX object_version_noncurrent ON public.object_version USING btree (bucket_id, key, id DESC) WHERE (NOT is_current);
 CREATE INDEX pack_small ON public.pack USING btree (bucket_id, storage_class) WHERE (size < 4194304);
+CREATE INDEX pack_small_by_age ON public.pack USING btree (idle_since) WHERE (size < 4194304);
 CREATE INDEX pack_sparse ON public.pack USING btree (idle_since) WHERE (live_bytes < ((size * 70) / 100));
+CREATE INDEX pack_sparse_by_bucket ON public.pack USING btree (bucket_id) WHERE (live_bytes < ((size * 70) / 100));
 CREATE INDEX pack_with_garbage ON public.pack USING btree (idle_since) WHERE (live_bytes < size);
 CREATE INDEX personaldb_key_name_8d9d1446_like ON public.personaldb_key USING btree (name text_pattern_ops);
 CREATE INDEX put_token_created ON public.put_token USING btree (created);
@@ -1027,6 +1032,12 @@ CREATE INDEX rename_token_created ON public.rename_token USING btree (created);
 CREATE INDEX retired_blobs_by_creation ON public.retired_blobs USING btree (first_created);
 CREATE INDEX retired_blobs_by_time ON public.retired_blobs USING btree (retired);
 CREATE INDEX staged_version_by_age ON public.staged_version USING btree (is_inline, since);
+CREATE INDEX staged_version_by_bucket ON public.staged_version USING btree ((
+CASE
+    WHEN is_deferred THEN 2
+    WHEN is_inline THEN 1
+    ELSE 0
+END), bucket_id, storage_class, since);
 CREATE INDEX statistics_age ON public.statistics USING btree (minutes, starts);
 CREATE INDEX taskrow_dead ON public.task USING btree (kind) WHERE dead;
 CREATE INDEX taskrow_held ON public.task USING btree (kind, due) WHERE ((NOT dead) AND (holder IS NOT NULL));

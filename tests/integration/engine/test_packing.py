@@ -240,6 +240,27 @@ async def test_a_paused_packer_does_not_use_its_pack_after_it_was_released(site:
     await site.check()
 
 
+async def test_two_nodes_can_compact_the_same_pack(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A node of release 0.3 compacts under another lease."""
+    await site.fill(10)
+    await site.pack()
+    await site.delete(list(site.contents)[5:])
+    [(source_id,)] = rows(site.bench.url, "SELECT id FROM pack")
+
+    async def overtake() -> None:
+        monkeypatch.setattr("dataplane.jobs.packing.compaction.NAME", "another lease")
+        [(unused_id,)] = rows(site.bench.url, "SELECT id FROM pack WHERE id <> %s", [source_id])
+        await site.garbage.postpone([unused_id], 3600)
+        await site.compact()
+        assert (await site.open("00")).packed.pack.id not in (source_id, unused_id)
+        await site.garbage.postpone([unused_id], 0)
+
+    site.moves.meanwhile = overtake
+    await site.compact()
+    assert site.bench.files() == 6
+    await site.check()
+
+
 async def test_a_locked_row_is_packed_later(site: Site) -> None:
     await site.staging.stop()
     await site.fill(3)

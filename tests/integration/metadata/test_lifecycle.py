@@ -482,6 +482,38 @@ async def test_an_unfinished_scan_returns_to_the_first_key(bench: Bench, cause: 
     assert await bench.finish() == {"object": 7}
 
 
+@pytest.mark.usefixtures("short_turns")
+@pytest.mark.parametrize("change", ["removed", "narrowed"])
+async def test_queued_ranges_do_not_apply_old_rules(bench: Bench, monkeypatch: pytest.MonkeyPatch, change: str) -> None:
+    monkeypatch.setattr(bucket_task, "BUSY_ACTIONS", 1)
+    monkeypatch.setattr(bucket_task, "RANGE_KEYS", 5)
+    bucket = await bench.filled_bucket(20)
+    await bench.enqueue(bucket, EXPIRE_ALL)
+    await bench.take_turn()
+    assert rows(bench.url, "SELECT FROM task WHERE payload ->> 'range' IS NOT NULL")
+    expected = await bench.versions(bucket)
+    if change == "removed":
+        del bench.rules.buckets[bucket.id]
+    else:
+        bench.rules.put(bucket, LifecycleRule("one", True, RuleFilter("k05"), expiration=AT_ONCE))
+        expected.remove(("k05", "k05"))
+    await bench.finish()
+    assert await bench.versions(bucket) == expected
+
+
+async def test_overlapping_scans_apply_each_action_once(bench: Bench) -> None:
+    """A node of release 0.3 scans a bucket regardless of its tasks."""
+    bucket = make_bucket(bench.url, Versioning.ENABLED)
+    for etag in ("third", "second", "current"):
+        await bench.put(bucket, "k", etag)
+    bench.age(bucket)
+    rule = LifecycleRule("r", True, ALL, expiration=AT_ONCE, noncurrent_expiration=NoncurrentExpiration(5, 1))
+    bench.rules.meanwhile = lambda: bench.handler.run({"bucket": bucket.id})
+    assert await bench.carry_out(bucket, rule) == {"object": 1, "version": 1, "changed": 2}
+    assert [etag for _, etag in await bench.versions(bucket)] == ["marker", "current", "second"]
+    assert_consistent(bench.url)
+
+
 async def test_unreadable_rules_are_logged_and_stop_nobody_else(bench: Bench, caplog: pytest.LogCaptureFixture) -> None:
     unreadable, bucket = await bench.filled_bucket(1), await bench.filled_bucket(1)
     bench.rules.buckets[unreadable.id] = unreadable, "of a newer version"

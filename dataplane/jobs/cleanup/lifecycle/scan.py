@@ -257,7 +257,7 @@ class LifecycleScan:
 
 def _outcome_label(change: LifecycleChange, outcome: LifecycleOutcome) -> str:
     if outcome is not LifecycleOutcome.DONE:
-        return outcome.value
+        return str(outcome.value)
     if change.storage_class:
         return "moved"
     if change.seen.delete_marker:
