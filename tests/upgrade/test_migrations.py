@@ -174,6 +174,7 @@ def test_requests_do_not_queue_behind_a_migration_that_waits_for_a_backup(
 
 
 @pytest.mark.long
+@pytest.mark.usefixtures("databases")  # Allows Django to connect.
 def test_a_migration_names_a_vacuum_that_does_not_yield_and_stops_requesting_its_lock(
     tmp_path: Path, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
