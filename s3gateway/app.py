@@ -157,7 +157,11 @@ class S3Gateway:
             if SIGNED_ORIGIN in request.raw_query:
                 headers += sandbox_headers(response.headers)
             if ORIGIN in request.headers:
-                headers += await self._pipeline.cors_headers(context)
+                try:
+                    headers += await self._pipeline.cors_headers(context)
+                except BaseException:
+                    await response.aclose()
+                    raise
             await ResponseSender(send, request, stream, inflight, outcome, self._settings).deliver(response, headers)
         except ClientDisconnected:
             outcome.code = "499"

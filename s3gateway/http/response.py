@@ -32,6 +32,11 @@ class Response:
         self.body = body
         self.content_length = content_length
 
+    async def aclose(self) -> None:
+        """Close a streamed body. This is required even if the response is never sent."""
+        if (close := getattr(self.body, "aclose", None)) is not None:
+            await close()
+
 
 class PrefetchedIterator:
     """An async iterator that yields a prefetched first piece and then the rest of a generator."""

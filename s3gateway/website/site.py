@@ -83,20 +83,14 @@ async def _is_folder(site: Website, key: str, read: KeyReader) -> bool:
         found = await read(f"{key}/{site.index_suffix}")
     except S3Error:
         return False
-    await _close_body(found)
+    await found.aclose()
     return True
-
-
-async def _close_body(response: Response) -> None:
-    close = getattr(response.body, "aclose", None)
-    if close is not None:
-        await close()
 
 
 async def _as_page(response: Response) -> Response:
     for name, value in response.headers:
         if name == _REDIRECT_HEADER:
-            await _close_body(response)
+            await response.aclose()
             return Response(301, [(b"location", value)])
     return response
 
