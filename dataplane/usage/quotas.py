@@ -174,6 +174,7 @@ class _GrowingBody:
     def __init__(self, body: Body, reservation: QuotaReservation) -> None:
         self._body = body
         self._reservation = reservation
+        self.memory = getattr(body, "memory", None)
 
     @property
     def digests(self) -> Sequence[Digest]:
@@ -183,6 +184,7 @@ class _GrowingBody:
         async for piece in self._body.pieces():
             await self._reservation.grow(len(piece))
             yield piece
+            del piece  # The next read may take long.
 
     def finish(self) -> BodyDigests:
         return self._body.finish()
