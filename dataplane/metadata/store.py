@@ -50,6 +50,7 @@ from dataplane.metadata.listings.inventory import Inventory
 from dataplane.metadata.packs.staging import StagingRows
 from dataplane.metadata.records import lookup, range_lookup
 from dataplane.metadata.records.lookup import KeyLookup
+from dataplane.metadata.redundancy.backup_rows import BackupRows
 from dataplane.metadata.tiers.lookups import has_remote_part, remote_among, tier_ids
 from dataplane.metadata.uploads import multipart, upload_listing
 from dataplane.metadata.versions import (
@@ -517,6 +518,9 @@ class MetadataStore:
 
     async def reload(self, version: ObjectVersion) -> ObjectVersion | None:
         return await Inventory(self.pool).version(version.bucket_id, version.row_id)
+
+    async def current_blobs(self, blob_ids: Sequence[UUID]) -> Mapping[UUID, BlobRecord]:
+        return await BackupRows(self.pool).blobs(blob_ids)
 
     async def slowed_buckets(self) -> frozenset[int]:
         return await StagingRows(self.pool).slowed_buckets()

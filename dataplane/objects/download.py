@@ -13,6 +13,7 @@ from typing import Final
 from dataplane.contracts.connection import FlowControl
 from dataplane.contracts.objects import ObjectVersion
 from dataplane.erasure.stripes import CHUNK_BYTES
+from dataplane.objects.get import OnMove
 from dataplane.objects.long_reads import LongReadTracker
 from dataplane.runtime.transfer_memory import TransferMemory
 
@@ -42,7 +43,7 @@ class Download:
 
     def __init__(
         self,
-        read: Callable[[ObjectVersion, int, int], AsyncGenerator[bytes | memoryview, None]],
+        read: Callable[[ObjectVersion, int, int, OnMove], AsyncGenerator[bytes | memoryview, None]],
         long_reads: LongReadTracker,
         version: ObjectVersion,
         wanted: range,
@@ -150,11 +151,16 @@ class Download:
         await self._memory.resume()
         while not self._unsent:
             if self._pieces is None:
-                self._pieces = self._read_range(self._version, self._position, self._next_window_end())
+                self._pieces = self._read_range(self._version, self._position, self._next_window_end(), self._follow)
             if (piece := await anext(self._pieces, None)) is None:
                 self._pieces = None
             else:
                 self._unsent = memoryview(piece)
+
+    def _follow(self, moved: ObjectVersion) -> None:
+        """Read from the data's new location from now on, and protect that location from deletion."""
+        self._long_reads.end(self._protection)
+        self._version, self._protection = moved, self._long_reads.begin(moved)
 
     def _next_window_end(self) -> int:
         length = self._window_bytes

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
 from dataclasses import dataclass, replace
 from uuid import UUID
@@ -26,6 +26,9 @@ from dataplane.shards.reading.reader import ShardReader
 from dataplane.telemetry import metrics
 
 logger = logging.getLogger("dataplane.objects.get")
+
+OnMove = Callable[[ObjectVersion], None]
+"""A callback that receives the updated version when a read finds that its data has moved."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,6 +107,18 @@ class GetService:
             return None
         return None if now.packed == version.packed else replace(version, blob=None, packed=now.packed)
 
+    async def _relocated(self, version: ObjectVersion) -> ObjectVersion | None:
+        """Return the version with its current blob records if shards have moved to other stores since its lookup.
+
+        Rebalancing and repair delete a moved shard at once. The version itself may have been deleted meanwhile.
+        """
+        known = [version.blob] if version.blob else [part.blob for part in version.parts]
+        current = await self._metadata.current_blobs([blob.id for blob in known]) if known else {}
+        if all(current.get(blob.id, blob).places == blob.places for blob in known):
+            return None
+        parts = tuple(replace(part, blob=current.get(part.blob.id, part.blob)) for part in version.parts)
+        return replace(version, blob=current[version.blob.id] if version.blob else None, parts=parts)
+
     def _decrypt(self, version: ObjectVersion, body: InlineBody, blob_id: UUID | None = None) -> bytes:
         try:
             data = self._envelope.open_inline(body)
@@ -118,11 +133,14 @@ class GetService:
             raise ObjectDamaged(f"in the row of {version.key!r}", 0, 1) from error
         return data if version.seal is None else require_object_key(version.seal, version.key).transform(blob_id)(data)
 
-    async def read(self, version: ObjectVersion, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
+    async def read(
+        self, version: ObjectVersion, start: int, stop: int, on_move: OnMove | None = None
+    ) -> AsyncGenerator[bytes | memoryview, None]:
         """Yield the verified plaintext bytes [start, stop) in pieces of at most one segment, block or packed body.
 
         Close the iterator if it is not read to the end. Raises `ObjectDamaged`, `EncryptionKeyMissing` or
         `CustomerKeyNeeded`. It never ends early without an error, so callers need not count the bytes.
+        If the data has moved, the read continues at the new location.
         """
         if not 0 <= start <= stop <= version.size:
             raise ValueError(f"the range [{start}, {stop}) does not lie within {version.size} bytes")
@@ -149,14 +167,20 @@ class GetService:
                         del piece
             if start != stop:
                 raise _missing_content(version)
+            return
         except DamagedBlockError as error:
             raise _damaged_block(version, error) from error
         except ObjectDamaged:
-            if (moved := await self._moved(version)) is None:
+            if (moved := await self._moved(version) or await self._relocated(version)) is None:
                 raise
-            yield b"".join([piece async for piece in self.read(moved, start, stop)])
         finally:
             self.under_way.end(read)
+        if on_move is not None:
+            on_move(moved)
+        async with aclosing(self.read(moved, start, stop, on_move)) as pieces:
+            async for piece in pieces:
+                yield piece
+                del piece
 
 
 def require_content(version: ObjectVersion) -> None:

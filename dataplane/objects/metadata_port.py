@@ -129,6 +129,10 @@ class MetadataPort(Protocol):
         """Return what the version's row holds now, without parts, or None if it is gone."""
         ...
 
+    async def current_blobs(self, blob_ids: Sequence[UUID]) -> Mapping[UUID, BlobRecord]:
+        """Return the current records of the blobs that still have a row, including unreferenced ones."""
+        ...
+
     async def slowed_buckets(self) -> frozenset[int]:
         """Return the IDs of the buckets whose small writes must wait for packing."""
         ...

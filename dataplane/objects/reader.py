@@ -10,7 +10,7 @@ from dataplane.contracts.objects import ObjectVersion
 from dataplane.contracts.pages import ObjectPage, UsagePage, VersionPage
 from dataplane.errors import NoSuchBucket
 from dataplane.objects.download import Download
-from dataplane.objects.get import GetService
+from dataplane.objects.get import GetService, OnMove
 from dataplane.objects.metadata_port import MetadataPort
 from dataplane.ports import Portion
 from dataplane.runtime.transfer_memory import TransferMemory
@@ -38,13 +38,15 @@ class ObjectReader:
         """
         return await self._reading.find(bucket, key, version_id, content=True, wanted=wanted)
 
-    def read(self, version: ObjectVersion, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
+    def read(
+        self, version: ObjectVersion, start: int, stop: int, on_move: OnMove | None = None
+    ) -> AsyncGenerator[bytes | memoryview, None]:
         """Yield the verified plaintext bytes [start, stop) of an opened version, in pieces of at most one segment.
 
         Close the iterator with `aclose` if it is not read to the end. Release each piece before requesting the next, so
         that the next is decrypted into warm memory. Raises `ObjectDamaged` or `EncryptionKeyMissing`.
         """
-        return self._reading.read(version, start, stop)
+        return self._reading.read(version, start, stop, on_move)
 
     def download(
         self, version: ObjectVersion, wanted: range, memory: TransferMemory, flow: FlowControl | None

@@ -5,14 +5,17 @@ from __future__ import annotations
 import asyncio
 import random
 from contextlib import aclosing
+from dataclasses import replace
 
 import pytest
 
 from dataplane.contracts.objects import ObjectVersion
+from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.objects.download import Download
 from dataplane.runtime import transfer_memory
 from dataplane.runtime.transfer_memory import TransferBudget, TransferMemory
 from tests.integration.engine.test_packing import MIB, Site, site
+from tests.support.crashes.damage import shard_file
 
 __all__ = ["site"]
 
@@ -51,3 +54,28 @@ async def test_a_fast_download_lets_others_have_a_turn(site: Site, monkeypatch: 
         other = asyncio.create_task(take_turn())
         assert b"".join([piece async for piece in download]) == site.contents["large"]
         assert other.done()
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+async def test_a_suspended_download_follows_moved_shards(
+    site: Site, caplog: pytest.LogCaptureFixture, is_deleted: bool
+) -> None:
+    await site.put("large", 2 * MIB + 5)
+    version, content, budget = await site.open("large"), site.contents["large"], TransferBudget("tests", MIB)
+    blob, stores = version.blob, site.bench.engine.stores
+    moved = replace(blob, stores=(*blob.stores[1:], blob.stores[0]))
+    async with aclosing(await begin(site, version, budget, start=7)) as download:
+        download.rate_allowance = lambda: 60_000
+        received = bytes(await anext(download))
+        budget.give(await budget.take(MIB))
+        for index in range(blob.profile.shards):
+            shard_file(stores, blob, index).rename(shard_file(stores, moved, index))
+        assert await RepairRows(site.bench.metadata.pool).move_shards(blob, moved.stores)
+        if is_deleted:
+            await site.delete(["large"])
+        received += await anext(download)
+        caplog.clear()
+        received += b"".join([piece async for piece in download])
+    assert received == content[7:]
+    assert "Shard read failed" not in caplog.messages, "the old stores are not tried again"
+    assert not site.objects.is_reading

@@ -97,6 +97,9 @@ class MemoryMetadata:
     async def reload(self, version: ObjectVersion) -> ObjectVersion | None:
         return version  # Nothing is packed, so bodies never move.
 
+    async def current_blobs(self, blob_ids: Sequence[UUID]) -> Mapping[UUID, BlobRecord]:
+        return {blob_id: self.blobs[blob_id] for blob_id in blob_ids if blob_id in self.blobs}
+
     async def slowed_buckets(self) -> frozenset[int]:
         return frozenset()
 

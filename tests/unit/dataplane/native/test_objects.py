@@ -180,7 +180,7 @@ async def test_a_cancelled_put_leaves_nothing(api: NativeApi) -> None:
 async def test_a_reader_that_leaves_ends_the_read(api: NativeApi, monkeypatch: pytest.MonkeyPatch) -> None:
     closed = asyncio.Event()
 
-    async def endless(version: ObjectVersion, start: int, stop: int) -> AsyncIterator[bytes]:
+    async def endless(version: ObjectVersion, *_arguments: object) -> AsyncIterator[bytes]:
         try:
             while True:
                 yield bytes(MIB)
