@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import re
+
 from django import template
+from django.utils.html import escape
+from django.utils.safestring import SafeString
 
 from control.menu import page_title
 from control.models import Bucket
@@ -28,3 +32,9 @@ def public_through(bucket: object) -> str:
 def menu_title(url: object) -> str:
     """Return the menu's title for a URL, so that a page's heading matches its menu entry."""
     return page_title(str(url))
+
+
+@register.filter
+def code_spans(text: str) -> SafeString:
+    """Show the parts of a message between backticks as code, and escape all of it."""
+    return SafeString(re.sub(r"`([^`]+)`", r"<code>\1</code>", escape(text)))
