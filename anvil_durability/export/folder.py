@@ -38,6 +38,7 @@ _UNPORTABLE: Final = re.compile(r"""[\x00-\x1f"*:<>?\\|]|[. ]$""")
 class FileState(enum.Enum):
     ABSENT = enum.auto()
     EXPORTED = enum.auto()
+    DIRECTORY = enum.auto()
     FOREIGN = enum.auto()
     """Something else has the name."""
 
@@ -62,14 +63,13 @@ class ExportFolder:
             pass
         return None
 
-    def is_directory(self, path: str) -> bool:
-        return Path(path).is_dir() and not Path(path).is_symlink()
-
     def state(self, path: str, size: int, nanoseconds: int) -> FileState:
         try:
             status = os.lstat(path)
         except FileNotFoundError:
             return FileState.ABSENT
+        if stat.S_ISDIR(status.st_mode):
+            return FileState.DIRECTORY
         if not stat.S_ISREG(status.st_mode) or status.st_size != size:
             return FileState.FOREIGN
         is_rounded = 0 < abs(status.st_mtime_ns - nanoseconds) <= _COARSEST_TIME_NANOSECONDS

@@ -155,14 +155,18 @@ class _BucketExport:
         is_usable = not is_also_folder and file_names.is_usable(name, listed)
         is_usable &= not self._request.with_metadata or file_names.has_room_for_metadata(name)
         path = self._folder.path(name) if is_usable else None
-        if path is not None and not name.endswith("/") and self._folder.is_directory(path):
+        nanoseconds = file_time(listed.last_modified)
+        if (
+            path
+            and not name.endswith("/")
+            and self._folder.state(path, listed.size, nanoseconds) is FileState.DIRECTORY
+        ):
             path = None  # An earlier export has made it for keys that are gone.
         if is_renamed := path is None:
             path = self._folder.path(name := file_names.substitute_name(self._bucket.name, listed))
         if path is None:
             raise _NameTakenError(name)
         self._page_names.append(name)
-        nanoseconds = file_time(listed.last_modified)
         is_folder = name.endswith("/")
         needs_content = not is_folder and self._is_absent(path, listed.size, nanoseconds)
         metadata_path = file_names.metadata_name(path + "/" * is_folder)
@@ -211,7 +215,7 @@ class _BucketExport:
             file.write(data)
 
     def _is_absent(self, path: str, size: int, nanoseconds: int) -> bool:
-        if (state := self._folder.state(path, size, nanoseconds)) is FileState.FOREIGN:
+        if (state := self._folder.state(path, size, nanoseconds)) in (FileState.FOREIGN, FileState.DIRECTORY):
             raise _NameTakenError(path)
         return state is FileState.ABSENT
 
