@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from django.db.models import QuerySet
 
 from anvil_site.apply.source import Entry
@@ -32,18 +34,29 @@ def apply_entries(run: Run, app: App, entry: Entry) -> None:
         if (place := (fields["bucket"].text(), folder)) in wanted:
             raise item.mistake(f"{'/'.join(place)!r} is listed twice.")
         wanted[place] = AccessLevel(fields["access"].choice(*AccessLevel.values)), item
-    for row in local_entries(app):
-        if (place := (row.bucket.name, row.folder)) in wanted and wanted[place][0] == row.level:
-            del wanted[place]
-        else:
-            run.note("remove", entry, summary(row))
-            bucket_access.remove(row, origin=run.origin)
+    present = {(row.bucket.name, row.folder): row for row in local_entries(app)}
+
+    def remove(row: BucketAccess) -> None:
+        run.note("remove", entry, summary(row))
+        bucket_access.remove(row, origin=run.origin)
+
+    for place in (each for each in present if each not in wanted):
+        remove(present[place])
     for (name, folder), (level, item) in wanted.items():
+        row = present.get((name, folder))
+        guard = partial(run.guard_access, entry, f"{level} access to {name}/{folder}", app.pk)
+        if row is not None and row.level == level:
+            guard(widens=False)
+            continue
         with run.step(item):
+            guard(widens=(widens := row is None or level != AccessLevel.READ))
+            if row is not None:
+                remove(row)
             if (bucket := app.tenant.buckets.filter(name=name).first()) is None:
                 raise item.conflict(f"The tenant has no bucket {name!r}. Add it to `buckets`, or correct the name.")
             get_deployment().regional.require(bucket.region.name)
-            run.require_restrictions(item)
+            if widens:
+                run.require_restrictions(item)
             given = bucket_access.give(
                 bucket, bucket_access.RecipientKind.APP, app.name, folder=folder, level=level, origin=run.origin
             )

@@ -9,9 +9,8 @@ from anvil.s3.text_files import UnreadableText
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.options import Options
 from anvil_site.configuration.provisioning_options import IMPORTING_VARIABLE
-from control.models import AppliedFile, AuditEntry, Bucket
 from control.services.origin import AuditOrigin
-from dataplane.metadata.models import ObjectVersionRow
+from control.services.provisioning import is_in_use
 
 logger = logging.getLogger("anvil_site.apply.at_start")
 
@@ -23,13 +22,20 @@ def apply_at_start(options: Options, origin: AuditOrigin) -> None:
     from anvil_site.apply.files import apply_file  # noqa: PLC0415 - it loads the S3 gateway
 
     try:
-        run = apply_file(options.apply_file, options, origin, skip_conflicts=_is_in_use(options))
+        run = apply_file(
+            options.apply_file,
+            options,
+            origin,
+            is_unattended=is_in_use([each.name for each in options.default_buckets]),
+        )
     except UnreadableText as error:
         raise InvalidOptions([f"APPLY_FILE: {error}"]) from None
     for conflict in run.mistakes:
         logger.warning("A setting of APPLY_FILE was skipped", extra={"reason": f"Line {conflict.line}, {conflict}"})
     for warning in run.warnings:
         logger.warning("APPLY_FILE may not do what was meant", extra={"reason": warning})
+    for finding in (each for each in run.findings if each.action == "revoked"):
+        logger.warning("A secret of APPLY_FILE may have been revoked", extra={"reason": finding.detail})
     for change in run.changes:
         logger.info("APPLY_FILE has changed a setting", extra=change._asdict())
     for finding in (each for each in run.findings if each.action == "prunable"):
@@ -39,13 +45,3 @@ def apply_at_start(options: Options, origin: AuditOrigin) -> None:
         )
     if count := sum(each.action in ("unlisted", "disabled") for each in run.findings):
         logger.info("Access differs from APPLY_FILE; `anvil apply FILE --check` lists it", extra={"count": count})
-
-
-def _is_in_use(options: Options) -> bool:
-    """Return whether the deployment has more than a first start creates before it reads the file."""
-    return (
-        AppliedFile.objects.exists()
-        or Bucket.objects.exclude(name__in=[bucket.name for bucket in options.default_buckets]).exists()
-        or AuditEntry.objects.exclude(actor__startswith="node:").exists()
-        or ObjectVersionRow.objects.exists()
-    )

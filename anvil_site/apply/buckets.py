@@ -18,6 +18,7 @@ from control.services.buckets import buckets
 
 Fields = Mapping[str, Entry]
 _OWN_SETTINGS: Final = ("public_read", "profile", "compression", "relations")
+_SHARING_SETTINGS: Final = ("public_read", "relations", "policy", "acl", "replication")
 _FIELDS: Final = (*SETTINGS, MINIMUM_SIZE, *QUOTA_FIELDS, *_OWN_SETTINGS)
 
 
@@ -27,6 +28,7 @@ def apply_bucket(run: Run, tenant: Tenant, name: str, entry: Entry) -> Fields:
     if MINIMUM_SIZE in fields and "lifecycle" not in fields:
         raise fields[MINIMUM_SIZE].mistake("It needs `lifecycle` beside it.")
     bucket = tenant.buckets.filter(name=name, state=BucketPhase.READY).first()
+    is_missing = bucket is None
     if bucket is None:
         if other := Bucket.objects.filter(name=name).exclude(tenant=tenant).first():
             raise entry.conflict(f"The tenant {other.tenant.name!r} has a bucket of this name. Choose another name.")
@@ -38,6 +40,8 @@ def apply_bucket(run: Run, tenant: Tenant, name: str, entry: Entry) -> Fields:
         if name in _FIELDS:
             run.warn(entry, "This is a new bucket. If it was meant as a setting, indent it below its bucket.")
         run.note("create", entry, "with object lock" if is_locked else "")
+    if sharing := {each: fields[each].json_value() for each in _SHARING_SETTINGS if each in fields}:
+        run.guard_access(entry, "the deleted bucket", sharing, widens=is_missing and any(sharing.values()))
     regional.require(bucket.region.name)
     with run.step(entry):
         if quota := run.limits(fields, bucket, QUOTA_FIELDS):
@@ -50,6 +54,9 @@ def apply_bucket(run: Run, tenant: Tenant, name: str, entry: Entry) -> Fields:
 
 
 def _apply_own_setting(run: Run, bucket: Bucket, name: str, field: Entry) -> None:
+    if name in _SHARING_SETTINGS and field.boolean():
+        is_on = bucket.public_read if name == "public_read" else bucket_relations.is_enabled(bucket)
+        run.guard_access(field, "this setting", widens=not is_on)
     match name:
         case "public_read" if run.differs(field, bucket.public_read, field.boolean()):
             if field.boolean():

@@ -44,11 +44,12 @@ def apply_file(
     *,
     dry_run: bool = False,
     prune: bool = False,
-    skip_conflicts: bool = False,
+    is_unattended: bool = False,
 ) -> Run:
     """Apply the file, or standard input for `-`, and return the run. Raises `InvalidFile` or `UnreadableText`.
 
-    With `skip_conflicts`, the settings that the live state refuses are left out, and remain in the run's `mistakes`.
+    A run that `is_unattended` leaves out the settings that the live state refuses, and those that would restore
+    ended access. They remain in its `mistakes`.
     """
     label = "standard input" if str(path) == "-" else str(path)
     try:
@@ -62,6 +63,8 @@ def apply_file(
         with both_databases():
             lock_provisioning()
             review = AccessReview(run, tenants, names)
+            if is_unattended:
+                run.applied_earlier = review.earlier_settings
             apply_tenants(run, tenants)
             if not fatal(run):
                 cautions.check_names(run, tenants)
@@ -71,13 +74,13 @@ def apply_file(
         return run
 
     def fatal(run: Run) -> list[Mistake]:
-        return [each for each in run.mistakes if not (skip_conflicts and isinstance(each, StateConflict))]
+        return [each for each in run.mistakes if not (is_unattended and isinstance(each, StateConflict))]
 
     run = attempt(frozenset())
     while run.unrestricted - run.withheld and not fatal(run):
         run = attempt(run.withheld | run.unrestricted)
     if not dry_run:
-        secrets.save_presumptions()
+        secrets.save_suspected()
     if mistakes := fatal(run):
         raise InvalidFile(label, mistakes)
     return run

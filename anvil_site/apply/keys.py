@@ -35,13 +35,23 @@ def apply_keys(run: Run, app: App, entry: Entry) -> None:
 
 def _apply_key(run: Run, app: App, access_key: str, entry: Entry, fields: dict[str, Entry]) -> None:
     secret = fields["secret_key"].secret(run.directory) if "secret_key" in fields else None
-    key, has_new_secret = app.credentials.filter(access_key=access_key, service_account=False).first(), False
+    key = app.credentials.filter(access_key=access_key, service_account=False).first()
+    has_new_secret = is_revoked = False
     if key is None:
         key = _create(run, app, access_key, secret, entry)
     elif secret is not None:
         with run.step(entry):  # A refused secret must not keep the file from disabling the key.
-            has_new_secret = _apply_secret(run, key, secret, entry)
+            key_ring = get_deployment().key_ring
+            if not credentials.has_secret(key, secret, key_ring=key_ring):
+                _check_new_secret(run, app, access_key, secret, entry)
+                credentials.reset_secret(key, key_ring=key_ring, origin=run.origin, secret_key=secret)
+                run.note("update", entry, f"the secret of {access_key}")
+                has_new_secret = True
+            elif "enabled" not in fields or fields["enabled"].boolean():
+                is_revoked = not _check_present_secret(run, key, secret, entry)
     run.declare("key", key)
+    if is_revoked:
+        return
     if field := fields.get("enabled"):
         with run.step(field):
             run.switch(field, key, credentials.set_enabled, is_renewed=has_new_secret)
@@ -63,7 +73,7 @@ def _create(run: Run, app: App, access_key: str, secret: str | None, entry: Entr
         raise entry.conflict(f"The access key {access_key!r} belongs to {owner}. Choose another, or delete it there.")
     if secret is None:
         raise entry.conflict(f"The key {access_key!r} is new, so it needs `secret_key: {{env: VARIABLE}}`.")
-    run.warn(entry, run.secrets.check_new(entry, key_holder(access_key, str(app)), secret))
+    _check_new_secret(run, app, access_key, secret, entry)
     run.require_restrictions(entry)
     run.note("create", entry, access_key)
     return credentials.issue(
@@ -71,13 +81,24 @@ def _create(run: Run, app: App, access_key: str, secret: str | None, entry: Entr
     ).credential
 
 
-def _apply_secret(run: Run, key: Credential, secret: str, entry: Entry) -> bool:
-    """Give the key the secret, and return whether it had another one."""
-    holder, key_ring = key_holder(key.access_key, str(key.app)), get_deployment().key_ring
-    if credentials.has_secret(key, secret, key_ring=key_ring):
-        run.warn(entry, run.secrets.check_present(holder, secret))
-        return False
-    run.warn(entry, run.secrets.check_new(entry, holder, secret))
-    credentials.reset_secret(key, key_ring=key_ring, origin=run.origin, secret_key=secret)
-    run.note("update", entry, f"the secret of {key.access_key}")
-    return True
+def _check_new_secret(run: Run, app: App, access_key: str, secret: str, entry: Entry) -> None:
+    run.warn(entry, run.secrets.check_new(entry, key_holder(access_key, str(app)), secret))
+    for other in app.credentials.filter(enabled=False):
+        if credentials.has_secret(other, secret, key_ring=get_deployment().key_ring):
+            raise entry.conflict(
+                f"This is the secret of the disabled key {other.access_key!r}. Give {access_key!r} a new secret."
+            )
+
+
+def _check_present_secret(run: Run, key: Credential, secret: str, entry: Entry) -> bool:
+    """Return whether the key may keep its secret. Disable it if an earlier version has reinstated a revoked one."""
+    mistakes = len(run.mistakes)
+    with run.step(entry):
+        run.check_present_secret(entry, key_holder(key.access_key, str(key.app)), secret)
+    if len(run.mistakes) == mistakes:
+        return True
+    if key.enabled and revocations.is_secret_from_file(key):
+        credentials.set_enabled(key, enabled=False, origin=run.origin)
+        revocations.record_deactivation(key, pruned=True)  # A new secret enables it again.
+        run.note("update", entry, f"the key {key} is disabled, because its secret was revoked")
+    return False

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import json
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
@@ -10,7 +9,7 @@ from functools import partial
 from typing import Any
 
 from anvil_site.apply import access_entries, revocations
-from anvil_site.apply.transaction import one_line
+from anvil_site.apply.transaction import digest, one_line, policy_statements
 from control.models import App, AuditEntry, Bucket, BucketPhase, Credential, Tenant
 from control.models.iam.links import IamAppPolicy
 from control.relations import bucket_relations
@@ -35,7 +34,7 @@ class Access:
     setting: tuple[str, int] = ("", 0)
     """The setting with which a file gives it, as `Run.declare` records that."""
     identity: object = None
-    """What tells it from other access of the same setting."""
+    """The value that distinguishes it from other access of the same setting."""
     end: Callable[[], object] | None = None
     is_active: bool = True
     """Whether its key, app and tenant are enabled."""
@@ -43,16 +42,12 @@ class Access:
     @property
     def identifier(self) -> str:
         """The stored name. It contains row IDs, so that nothing inherits it by reusing a name."""
-        return f"1:{self.setting[0]}:{self.setting[1]}:{_digest(self.identity)}"
+        return f"1:{self.setting[0]}:{self.setting[1]}:{digest(self.identity)}"
 
     @property
     def wording(self) -> str:
         """A second stored name, which is the same if the access is ended and given again."""
-        return f"1:{_digest((self.path, self.detail))}"
-
-
-def _digest(value: object) -> str:
-    return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:24]
+        return f"1:{digest((self.path, self.detail))}"
 
 
 def access_of(tenant: Tenant, region: str, origin: AuditOrigin) -> Iterator[Access]:
@@ -103,10 +98,10 @@ def _permissions(app: App, path: str, origin: AuditOrigin) -> Iterator[Access]:
     for row in access_entries.local_entries(app):
         yield access("access", access_entries.summary(row), row.pk, partial(bucket_access.remove, row, origin=origin))
     for link in IamAppPolicy.objects.filter(app=app).select_related("policy").order_by("pk"):
-        if _statements(minio_policies.text_of(app.tenant, name := minio_policies.name_of(link.policy)), "Allow"):
+        if policy_statements(minio_policies.text_of(app.tenant, name := minio_policies.name_of(link.policy)), "Allow"):
             yield access("policies", name, link.pk, partial(_detach, app, link, origin))
     for inline in app.inline_policies.all():
-        for statement in _statements(inline.text, "Allow"):
+        for statement in policy_statements(inline.text, "Allow"):
             remove = partial(_remove_inline_statement, app, inline.name, statement, origin)
             yield access("inline_policies", f"{inline.name}: {one_line(statement)}", (inline.pk, statement), remove)
     for group in app.iam_groups.all():
@@ -115,7 +110,7 @@ def _permissions(app: App, path: str, origin: AuditOrigin) -> Iterator[Access]:
 
 def _detach(app: App, link: IamAppPolicy, origin: AuditOrigin) -> None:
     policy = link.policy
-    if _statements(minio_policies.text_of(app.tenant, minio_policies.name_of(policy)), "Deny"):
+    if policy_statements(minio_policies.text_of(app.tenant, minio_policies.name_of(policy)), "Deny"):
         if app.credentials.filter(enabled=True).exists() or app.console_users.filter(credential=None).exists():
             raise Conflict(
                 f"The policy {policy.name!r} also has a Deny, so pruning it could give the app more access. List the "
@@ -123,7 +118,7 @@ def _detach(app: App, link: IamAppPolicy, origin: AuditOrigin) -> None:
             )
         # Background work such as replication needs no key, and a disabled key can be enabled again.
         text, name = managed_policies.text_of(policy), f"pruned-{link.pk}-{policy.name[:100]}"
-        identity_policies.put_inline(app, name, _with_statements(text, _statements(text, "Deny")), origin=origin)
+        identity_policies.put_inline(app, name, _with_statements(text, policy_statements(text, "Deny")), origin=origin)
     identity_policies.detach(app, policy, origin=origin)
 
 
@@ -178,7 +173,7 @@ def _bucket_statements(
 
     def without(statement: object, text: str | None) -> str | None:
         rest = _without(statement, text)
-        if text and rest and is_suspended(text) and not is_suspended(rest) and _statements(rest, "Allow"):
+        if text and rest and is_suspended(text) and not is_suspended(rest) and policy_statements(rest, "Allow"):
             raise Conflict(
                 "Without its public statement, RestrictPublicBuckets would no longer limit the rest of this policy, "
                 "which could give other tenants access. List the bucket with the `policy` that it should keep."
@@ -187,14 +182,10 @@ def _bucket_statements(
 
     policy, block = documents.get(DocumentKind.POLICY, ""), documents.get(DocumentKind.PUBLIC_ACCESS_BLOCK)
     is_restricted = block is not None and read_public_access(block).restrict_public_buckets
-    ordered = sorted(_statements(policy, "Allow"), key=lambda each: is_suspended(_with_statements(policy, [each])))
+    ordered = sorted(
+        policy_statements(policy, "Allow"), key=lambda each: is_suspended(_with_statements(policy, [each]))
+    )
     return [(each, partial(without, each)) for each in ordered]
-
-
-def _statements(text: str, effect: str) -> list[dict[str, Any]]:
-    """Return a policy's distinct statements with this effect."""
-    found = (each for each in (statements_of(text) if text else ()) if each.get("Effect") == effect)
-    return list({json.dumps(each, sort_keys=True): each for each in found}.values())
 
 
 def _without(statement: object, text: str | None) -> str | None:

@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import chain
+from typing import Final
 
 from django.db.models import Q
 
@@ -14,6 +15,9 @@ from anvil_site.apply.source import Entry
 from anvil_site.apply.transaction import Change, Run
 from control.deployment import get_deployment
 from control.models import AppliedFile, Tenant
+
+_SETTINGS: Final = "settings"
+"""The key of `Run.applied` in a record, whose other keys are tenant IDs."""
 
 
 class AccessReview:
@@ -32,14 +36,16 @@ class AccessReview:
         for file in AppliedFile.objects.exclude(region=self._region, name__in=file_names):  # Regions share their apps.
             for each in chain(*file.access.values()):
                 self._other_files[each].add(file)
-        self._earlier_tenants = Q(pk__in=[tenant_id for file in self._records for tenant_id in file.access])
+        self._earlier_tenants = Q(pk__in=[key for file in self._records for key in file.access if key != _SETTINGS])
+        self.earlier_settings = frozenset(each for file in self._records for each in file.access.get(_SETTINGS, ()))
         self._ended = set(self._earlier)
         for tenant in Tenant.objects.filter(self._earlier_tenants):
             self._ended.difference_update(access.wording for access in access_of(tenant, self._region, run.origin))
 
     def finish(self) -> None:
         """Report or end the access that the file does not give, and record what it has given."""
-        given = {}
+        # A skipped setting is still in the file, and must not look new to the next run.
+        given = {_SETTINGS: sorted({*self._run.applied, *(self.earlier_settings if self._run.mistakes else ())})}
         for tenant in Tenant.objects.filter(Q(name__in=list(self._tenants.mapping())) | self._earlier_tenants):
             live = access_of(tenant, self._region, self._run.origin)
             if kept := sorted(name for access in live for name in self._review(access)):
@@ -57,6 +63,8 @@ class AccessReview:
                 run.warn(
                     entry, f"The file restores access that was ended since its last run: {access.detail}. {advice}"
                 )
+            return access.identifier, access.wording
+        if access.path in run.overridden and access.identifier in self._earlier:
             return access.identifier, access.wording
         # A file that has dropped the access without pruning it keeps only the identifier.
         givers = self._other_files[access.identifier] & self._other_files[access.wording]

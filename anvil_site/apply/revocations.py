@@ -20,6 +20,8 @@ _CREATIONS: Final = ("credential.create", "webhook.create")
 _RESETS: Final = ("credential.reset_secret", "webhook.reset_secret")
 _DELETIONS: Final = ("credential.delete", "webhook.delete", "app.delete")
 _SAME_RUN: Final = timedelta(seconds=1)
+_SUSPECTED: Final = 0
+"""The `audit_entry_id` of a secret that was refused because it may be the one of a revocation without a fingerprint."""
 
 
 @dataclass(slots=True)
@@ -38,55 +40,62 @@ class _UnknownRevocations:
 class SecretGuard:
     """Checks the secrets of one run.
 
-    If a revocation left no fingerprint, the first other secret that a file offers is presumed to be the revoked one.
+    After a revocation that left no fingerprint, any secret may be the revoked one. All are refused and remembered
+    until a file has the secret that an administrator has set.
     """
 
     def __init__(self) -> None:
-        self._presumed: dict[SecretHolder, tuple[list[int], str]] = {}
+        self._suspected: dict[SecretHolder, str] = {}
 
     def check_new(self, entry: Entry, holder: SecretHolder, secret: str) -> str:
         """Raise `StateConflict` if the holder must not get this secret. Otherwise return a warning or ""."""
         revocations, label = revoked_secrets.find(secret), _label(holder.subject)
-        if own := revocations.filter(Q(subject=holder.subject) | Q(owner=holder.owner)).first():
-            raise entry.conflict(
-                f"This secret was revoked for {_label(own.subject)}{_occasion(own.audit_entry_id)}, and is never set "
-                f"again. Give {label} a new secret, or take it out of the file."
-            )
+        own = revocations.filter(Q(subject=holder.subject) | Q(owner=holder.owner)).order_by("audit_entry_id").last()
         if unknown := self._unknown.get(holder.subject):
             if not unknown.is_set_by_file:
-                self._presumed[holder] = unknown.entry_ids, secret
+                if own is None:
+                    self._suspected[holder] = secret
                 raise entry.conflict(
                     f"A secret of {label} was revoked{_occasion(unknown.entry_ids[-1])} without a record of which, so "
-                    "it may be this one. Change the secret once more, or set it with `anvil admin`."
+                    "it may be this one. Set a new secret with `anvil admin` and put it in the file, or change both "
+                    "the name and the secret."
                 )
             revoked_secrets.attribute(holder, unknown.entry_ids, None)
-        other = revocations.first()
+        if own:
+            verb = "may have been" if own.audit_entry_id == _SUSPECTED else "was"
+            raise entry.conflict(
+                f"This secret {verb} revoked for {_label(own.subject)}{_occasion(own.audit_entry_id)}, and is never "
+                f"set again. Give {label} a new secret, or take it out of the file."
+            )
+        other = revocations.exclude(audit_entry_id=_SUSPECTED).first()
         return f"The same secret was revoked for {_label(other.subject)}. Choose a new one." if other else ""
 
-    def check_present(self, holder: SecretHolder, secret: str) -> str:
-        """Return a warning or "" for a holder that already has the file's secret."""
-        if holder.subject in self._recorded and (
-            own := revoked_secrets.find(secret).filter(subject=holder.subject).first()
-        ):
-            return (
-                f"This secret was revoked for {_label(holder.subject)}{_occasion(own.audit_entry_id)}, but has been "
-                "set again, possibly by a node of an earlier version. Change the secret."
+    def check_present(self, entry: Entry, holder: SecretHolder, secret: str) -> str:
+        """Raise `StateConflict` if the holder's present secret was revoked. Return a warning if it may have been."""
+        own = RevokedSecret.objects.none()
+        if holder.subject in self._recorded:
+            own = revoked_secrets.find(secret).filter(subject=holder.subject)
+        if revoked := own.exclude(audit_entry_id=_SUSPECTED).first():
+            raise entry.conflict(
+                f"This secret was revoked for {_label(holder.subject)}{_occasion(revoked.audit_entry_id)}, but has "
+                "been set again, possibly by a node of an earlier version. Change the secret."
             )
         if (unknown := self._unknown.get(holder.subject)) is None:
             return ""
         if not unknown.is_set_by_file:
+            own.delete()
             revoked_secrets.attribute(holder, unknown.entry_ids, None)
-        if unknown.last_set is None:
-            return ""
+            if unknown.last_set is None or holder.subject in self._recorded:
+                return ""
         return (
             f"A secret of {_label(holder.subject)} was revoked{_occasion(unknown.entry_ids[0])}, and an earlier "
-            "version of Anvil may have set it again from a file. Change the secret unless you have done so since."
+            "version of Anvil may have set it again from a file. Change the secret."
         )
 
-    def save_presumptions(self) -> None:
-        """Remember the refused secrets, even after a failed run, so that the next run accepts different ones."""
-        for holder, (entry_ids, secret) in self._presumed.items():
-            revoked_secrets.attribute(holder, entry_ids, secret)
+    def save_suspected(self) -> None:
+        """Remember the refused secrets, even after a failed run."""
+        for holder, secret in self._suspected.items():
+            revoked_secrets.attribute(holder, [_SUSPECTED], secret)
 
     @cached_property
     def _recorded(self) -> set[str]:
@@ -146,6 +155,12 @@ def _label(subject: str) -> str:
 def _occasion(entry_id: int) -> str:
     entry = AuditEntry.objects.filter(pk=entry_id).first()
     return f" by {entry.actor} on {entry.created_at:%Y-%m-%d}" if entry else ""
+
+
+def is_secret_from_file(key: Credential) -> bool:
+    """Return whether an unattended run, and not an administrator, has set the key's present secret."""
+    entry = AuditEntry.objects.filter(action__in=(*_CREATIONS, *_RESETS), target=f"{key.app}/{key}").first()
+    return entry is not None and _is_from_file(entry)
 
 
 def record_deactivation(row: Identity, *, pruned: bool = False) -> None:

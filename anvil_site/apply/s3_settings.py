@@ -5,18 +5,19 @@ from __future__ import annotations
 import json
 import unicodedata
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from typing import Any, Final
 from urllib.parse import quote
 
 from anvil_site.apply import cautions, documents
 from anvil_site.apply.gateway import SettingsGateway
 from anvil_site.apply.source import Entry, Mistake
-from anvil_site.apply.transaction import Run, both_databases, one_line, roll_back
+from anvil_site.apply.transaction import Run, both_databases, may_allow_more, one_line, roll_back
 from control.bucket_settings.cli_json import json_to_xml
 from control.bucket_settings.elements import read_xml
 from control.models import Bucket, BucketDocument
-from dataplane.access.acl import CANNED_BUCKET_ACLS, canned_acl
+from dataplane.access.acl import CANNED_BUCKET_ACLS, canned_acl, read_acl
+from dataplane.access.rules import read_public_access
 from dataplane.contracts.buckets import DocumentKind
 from s3gateway.http.errors import S3Error
 from s3gateway.shapes.acl import acl_document
@@ -80,6 +81,7 @@ SETTINGS: Final = {
     "metrics": _deletable("BucketMetricsConfiguration", DocumentKind.METRICS, has_ids=True),
 }
 """The settings by their names in the file, in the order in which they are applied."""
+_ACCESS_SETTINGS: Final = ("policy", "acl", "public_access_block", "ownership_controls", "replication")
 
 
 def apply_setting(run: Run, bucket: str, name: str, fields: Mapping[str, Entry]) -> None:
@@ -95,7 +97,11 @@ def apply_setting(run: Run, bucket: str, name: str, fields: Mapping[str, Entry])
         document = _document(name, entry, row.tenant.name)
         if name == "object_lock" and document and entry.is_scalar and _read(run.gateway, bucket, setting)[0]:
             return  # `true` says nothing about the default retention.
+        before = _access_document(row, name)
         _apply(run, bucket, name, entry, document, headers=headers)
+        if name in _ACCESS_SETTINGS:
+            widens = _widens_access(name, before, _access_document(row, name), row.tenant.name)
+            run.guard_access(entry, "this setting", entry.json_value(), widens=widens)
         if name == "policy" and document:
             cautions.check_policy(run, entry, document)
         return
@@ -106,6 +112,29 @@ def apply_setting(run: Run, bucket: str, name: str, fields: Mapping[str, Entry])
     for each, configuration in wanted.items():
         configuration.require_value()
         _apply(run, bucket, name, configuration, _document(name, configuration, row.tenant.name), query=_query(each))
+
+
+def _access_document(bucket: Bucket, name: str) -> str:
+    """Return the stored text of a setting that affects access, or "" for any other."""
+    rows = bucket.documents.filter(kind=SETTINGS[name].kind or "", name="").values_list("text", flat=True)
+    return rows.first() or "" if name in _ACCESS_SETTINGS else ""
+
+
+def _widens_access(name: str, before: str, after: str, owner: str) -> bool:
+    match name:
+        case "policy":
+            return may_allow_more(before, after)
+        case "acl":
+            return any(each.grantee != owner for each in set(read_acl(after, owner)) - set(read_acl(before, owner)))
+        case "public_access_block":
+            return bool(_active_blocks(before) - _active_blocks(after))
+        case "ownership_controls":
+            return "BucketOwnerEnforced" in before and "BucketOwnerEnforced" not in after
+    return after not in ("", before)
+
+
+def _active_blocks(text: str) -> set[str]:
+    return {name for name, is_on in asdict(read_public_access(text)).items() if is_on} if text else set()
 
 
 def is_restriction(name: str, entry: Entry) -> bool:

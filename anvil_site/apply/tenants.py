@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from typing import Any, Final
 
@@ -46,10 +47,14 @@ def _apply_tenant(run: Run, name: str, entry: Entry) -> dict[str, buckets.Fields
         for child_name, child in fields[part].mapping().items() if part in fields else ():
             with run.step(child, restricts=entry.path if part == "policies" else ""):
                 apply(run, tenant, child_name, child)
+    failed_webhooks = set(fields["webhooks"].mapping() if "webhooks" in fields else ())
+    failed_webhooks.difference_update(tenant.webhooks.values_list("name", flat=True))
     found = {}
     for bucket, child in fields["buckets"].mapping().items() if "buckets" in fields else ():
         with run.step(child):
-            found[bucket] = buckets.apply_bucket(run, tenant, bucket, child)
+            found[bucket] = _without_notifications_to(
+                failed_webhooks, run, buckets.apply_bucket(run, tenant, bucket, child)
+            )
     if "apps" in fields:  # Access entries refer to the buckets.
         apps = fields["apps"].mapping()
         for app in tenant.apps.filter(name__in=list(apps)):
@@ -57,6 +62,16 @@ def _apply_tenant(run: Run, name: str, entry: Entry) -> dict[str, buckets.Fields
                 with run.step(access):
                     access_entries.apply_entries(run, app, access)
     return found
+
+
+def _without_notifications_to(failed_webhooks: set[str], run: Run, fields: buckets.Fields) -> buckets.Fields:
+    """Leave out a bucket's notifications if their only error would be a consequence of one that is already reported."""
+    if entry := fields.get("notification"):
+        for name in sorted(failed_webhooks):
+            if re.search(rf":{re.escape(name)}(?![\w.-])", str(entry.json_value())):
+                run.warn(entry, f"It is skipped, because the webhook {name!r} was not created.")
+                return {setting: each for setting, each in fields.items() if each is not entry}
+    return fields
 
 
 def _apply_own_fields(run: Run, tenant: Tenant, fields: dict[str, Entry]) -> None:

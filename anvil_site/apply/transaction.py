@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -16,8 +17,10 @@ from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_site.apply import revocations
 from anvil_site.apply.gateway import SettingsGateway
 from anvil_site.apply.source import Entry, Mistake
+from control.services.accounts.revoked_secrets import SecretHolder
 from control.services.origin import AuditOrigin
 from control.sizes import format_shortest_size
+from dataplane.access.minio_admin import statements_of
 from dataplane.crypto.keys import DecryptionError
 from dataplane.errors import DomainError, InvalidBucketName, MalformedPolicy, MetadataUnavailable
 from s3gateway.http.errors import S3Error
@@ -27,7 +30,7 @@ _MALFORMED: Final = ("MalformedXML", "MalformedACLError", "InvalidTag")
 
 class Change(NamedTuple):
     action: str
-    """One of `create`, `update` and `remove` or, for a finding, `prunable`, `unlisted`, `elsewhere` or `disabled`."""
+    """The kind of change (`create`, `update` or `remove`) or of finding, such as `prunable` or `revoked`."""
     path: str
     detail: str = ""
     before: str = ""
@@ -57,6 +60,25 @@ def one_line(value: object) -> str:
     return " ".join(value.split()) if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
 
 
+def digest(value: object) -> str:
+    return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:24]
+
+
+def policy_statements(text: str, effect: str) -> list[dict[str, Any]]:
+    """Return a policy's distinct statements with this effect."""
+    found = (each for each in (statements_of(text) if text else ()) if each.get("Effect") == effect)
+    return list({json.dumps(each, sort_keys=True): each for each in found}.values())
+
+
+def may_allow_more(before: str, after: str) -> bool:
+    """Return whether replacing a policy adds an Allow statement or removes a Deny statement."""
+
+    def digests(text: str, effect: str) -> set[str]:
+        return set(map(digest, policy_statements(text, effect)))
+
+    return bool(digests(after, "Allow") - digests(before, "Allow") or digests(before, "Deny") - digests(after, "Deny"))
+
+
 @dataclass(slots=True)
 class Run:
     origin: AuditOrigin
@@ -71,6 +93,12 @@ class Run:
     """The paths of the apps and tenants in which a setting that restricts access has failed."""
     declared: dict[tuple[str, int], None] = field(default_factory=dict)
     """The settings that now match the file, each with the ID of its row, in their order."""
+    applied: list[str] = field(default_factory=list)
+    """The digests of the settings that have passed `guard_access`."""
+    applied_earlier: frozenset[str] = frozenset()
+    """The `applied` settings of the file's earlier runs. It is empty if somebody has asked for this run."""
+    overridden: set[str] = field(default_factory=set)
+    """The paths of the settings that `guard_access` has refused."""
     changes: list[Change] = field(default_factory=list)
     findings: list[Change] = field(default_factory=list)
     """The differences in access between the file and the deployment that the run leaves as they are."""
@@ -84,7 +112,7 @@ class Run:
         A refusal by a service counts as a conflict, unless it cannot depend on the state. `restricts` is the path of
         the app or tenant whose access the block may limit.
         """
-        changes, declared = len(self.changes), len(self.declared)
+        changes, declared, applied = len(self.changes), len(self.declared), len(self.applied)
         try:
             with both_databases():
                 yield
@@ -100,7 +128,7 @@ class Run:
             self.mistakes.append((entry.mistake if error.code in _MALFORMED else entry.conflict)(error.message))
         else:
             return
-        del self.changes[changes:]
+        del self.changes[changes:], self.applied[applied:]
         while len(self.declared) > declared:
             self.declared.popitem()
         if restricts:
@@ -111,6 +139,25 @@ class Run:
         for path in self.withheld:
             if entry.path.startswith(f"{path}."):
                 raise entry.conflict(f"No access is added until the skipped restrictions in {path} can be applied.")
+
+    def guard_access(self, entry: Entry, subject: str, value: object = None, *, widens: bool) -> None:
+        """Record a setting that affects access, and keep an unattended run from undoing a revocation with it.
+
+        If a value that was applied earlier `widens` access now, somebody has restricted that access in between.
+        """
+        name = digest((entry.path, subject, value))
+        if widens and name in self.applied_earlier:
+            self.overridden.add(entry.path)
+            raise entry.conflict(
+                f"Applying {subject} would restore access that was ended since the file's last run. Correct the file, "
+                "or run `anvil apply` to restore that access."
+            )
+        self.applied.append(name)
+
+    def check_present_secret(self, entry: Entry, holder: SecretHolder, secret: str) -> None:
+        """Raise `StateConflict` for a secret in use that was revoked, and report one that may have been."""
+        if doubt := self.secrets.check_present(entry, holder, secret):
+            self.findings.append(Change("revoked", entry.path, doubt))
 
     def declare(self, setting: str, row: Model) -> None:
         """Record that the file gives all access that this setting of the row now has."""

@@ -22,6 +22,8 @@ def apply_webhook(run: Run, tenant: Tenant, name: str, entry: Entry) -> None:
         credential = "" if field.is_null else field.secret(run.directory)
     secret = fields["secret"].secret(run.directory) if "secret" in fields else ""
     webhook = tenant.webhooks.filter(name=name).first()
+    # For a webhook with a secret, the record of revoked secrets decides.
+    run.guard_access(entry, "the webhook", widens=webhook is None and not secret)
     if webhook is None:
         if url is None:
             raise entry.conflict("The webhook is new, so it needs a `url`.")
@@ -57,7 +59,7 @@ def _apply_destination(
 def _apply_secret(run: Run, webhook: Webhook, entry: Entry, secret: str, action: str) -> None:
     holder, key_ring = webhook_holder(str(webhook)), get_deployment().key_ring
     if secret == webhooks.decrypt_secret(webhook, key_ring=key_ring):
-        run.warn(entry, run.secrets.check_present(holder, secret))
+        run.check_present_secret(entry, holder, secret)
         return
     run.warn(entry, run.secrets.check_new(entry, holder, secret))
     webhooks.reset_secret(webhook, key_ring=key_ring, origin=run.origin, secret=secret)

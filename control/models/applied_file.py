@@ -1,4 +1,4 @@
-"""What `anvil apply` remembers between runs. There are no foreign keys, so older nodes can still delete any row."""
+"""The records that `anvil apply` keeps between runs. They have no foreign keys, so older nodes can delete any row."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ class AppliedFile(models.Model):
     name = models.TextField()
     """The `name` in the file, or else its absolute path."""
     access = models.JSONField(default=dict)
-    """The identifiers of the access that the file has given, in a list for each tenant ID."""
+    """The identifiers of the access that the file has given, by tenant ID, and the digests of its `settings`."""
 
     class Meta:
         constraints = [models.UniqueConstraint(fields=["region", "name"], name="applied_file_name_unique")]

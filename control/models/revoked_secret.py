@@ -7,13 +7,13 @@ from django.db import models
 
 class RevokedSecret(models.Model):
     subject = models.TextField()
-    """What had the secret: `key:ACCESS KEY` or `webhook:TENANT/NAME`."""
+    """The holder of the secret: `key:ACCESS KEY` or `webhook:TENANT/NAME`."""
     owner = models.TextField()
     """The key's app or the webhook, as `TENANT/NAME`."""
     audit_entry_id = models.BigIntegerField()
-    """The audit entry of the revocation. Versions up to 0.3.0 write only that entry."""
+    """The audit entry of the revocation, or 0 for a suspected one. Versions up to 0.3.0 write only that entry."""
     fingerprint = models.TextField(blank=True)
-    """`VERSION$SALT$DIGEST`, or an empty string if the secret is unknown and a file has since had another one."""
+    """`VERSION$SALT$DIGEST`, or an empty string if the audit entry leaves no secret to refuse."""
 
     class Meta:
         indexes = [

@@ -7,17 +7,19 @@ exists, and the user only if no user exists, so defaults that an administrator h
 from __future__ import annotations
 
 import secrets
+from collections.abc import Collection
 from dataclasses import dataclass, field
 
 from django.contrib.auth.hashers import PBKDF2PasswordHasher
 from django.db import connection, transaction
 
-from control.models import AdminUser, Role, Tenant
+from control.models import AdminUser, AppliedFile, AuditEntry, Bucket, Role, Tenant
 from control.services.accounts import admin_users, apps, grants, tenants
 from control.services.accounts.credentials import new_access_key, new_secret_key
 from control.services.origin import AuditOrigin
 from control.services.topology import regions
 from dataplane.crypto.keys import KeyRing
+from dataplane.metadata.models import ObjectVersionRow
 
 DEFAULT_TENANT = "default"
 DEFAULT_APP = "root"
@@ -104,4 +106,14 @@ def provision_defaults(
         client_secret=given.client_secret if makes_app else None,
         admin_username=given.admin_username if makes_user else None,
         admin_password=given.admin_password if makes_user else None,
+    )
+
+
+def is_in_use(default_buckets: Collection[str]) -> bool:
+    """Return whether the deployment has more than a first start creates from its options."""
+    return (
+        AppliedFile.objects.exists()
+        or Bucket.objects.exclude(name__in=default_buckets, tenant__name=DEFAULT_TENANT).exists()
+        or AuditEntry.objects.exclude(actor__startswith="node:").exists()
+        or ObjectVersionRow.objects.exists()
     )

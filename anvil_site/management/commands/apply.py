@@ -15,6 +15,7 @@ _FINDINGS = {
     "prunable": "The file no longer gives this access, which still works. To end it, add --prune:",
     "unlisted": "The file does not give this access, and --prune does not end it:",
     "elsewhere": "Other files give this access. To end it, take it out of them and apply them with --prune:",
+    "revoked": "These secrets are in use, although they may have been revoked:",
     "disabled": "These are disabled, although the file does not say so:",
 }
 

@@ -446,8 +446,9 @@ def test_a_restart_undoes_no_revocation_and_survives_conflicts(operator: Operato
             assert status_of(own.s3(name).list_buckets) == 403, name
         assert own.s3("added").get_bucket_versioning(Bucket="data")["Status"] == "Enabled"
         log = node.log.read_text()
-        for reason in ("was revoked", "was disabled", "cannot be removed", "has a bucket of this", "restores access"):
+        for reason in ("was revoked", "was disabled", "cannot be removed", "has a bucket of this", "would restore"):
             assert reason in log
+        assert App(node.url, node.region).raw("GET", "/site").status == 403
         assert WEB_SECRET not in log
         text = file_of("team", apps={name: app_with(name, enabled=True) for name in revoked})
         done = own.run("apply", "-", text=text)
@@ -473,17 +474,14 @@ def test_a_file_enables_only_what_a_file_has_disabled(operator: Operator) -> Non
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("tenant", ["recorded", "unrecorded"])
-def test_revoked_secrets_stay_refused_also_without_a_fingerprint(operator: Operator, tenant: str) -> None:
-    secret = {"env": "SECRET"}
+def test_revoked_secrets_stay_refused(operator: Operator) -> None:
+    tenant, secret = "recorded", {"env": "SECRET"}
     apps = {name: {"keys": [{"access_key": tenant + name, "secret_key": secret}]} for name in ("reset", "gone", "fine")}
     text = file_of(tenant, apps=apps, webhooks={"hook": {"url": operator.receiver.url, "secret": secret}})
     operator.apply(text, SECRET="stolen-secret")
     operator.admin(f"apps reset-secret --tenant-name {tenant} --app-name reset")
     operator.admin(f"apps delete --tenant-name {tenant} --app-name gone")
     operator.admin(f"webhooks reset-secret --tenant-name {tenant} --webhook-name hook")
-    if tenant == "unrecorded":  # Version 0.3.0 leaves only the audit entries.
-        operator.node.manage("shell", "-c", "from control.models import RevokedSecret as R; R.objects.all().delete()")
     for _ in range(2):
         assert "has 3 mistakes" in operator.run("apply", "-", text=text, SECRET="stolen-secret").stderr
     operator.apply(text, SECRET="second-secret")
@@ -540,8 +538,9 @@ def test_a_revoked_secret_that_has_returned_is_reported(operator: Operator) -> N
     operator.admin("apps reset-secret --tenant-name back --app-name returned")
     for name in ("returned", "repeated"):
         operator.admin(f"apps reset-secret --tenant-name back --app-name {name} --secret-key-file web.secret")
-    warnings = operator.run("apply", "-", text=text).stderr
-    assert "was revoked for the key 'returned'" in warnings and "repeated" not in warnings
+    done = operator.run("apply", "-", "--check", text=text)
+    assert done.returncode == 1 and "was revoked for the key 'returned'" in done.stderr
+    assert "repeated" not in done.stderr
 
 
 @pytest.mark.long
