@@ -72,7 +72,9 @@ def compare_volume(
 def _compare_identities(
     volume: MinioVolume, target: IdentityTarget, journal: MigrationJournal, report: ImportReport
 ) -> None:
-    entities = VolumeIdentities(volume).read(target.admin.credential).entities
+    source = VolumeIdentities(volume)
+    identities = source.read(target.admin.credential)
+    entities = identities.entities
     for name, entity in entities.items():
         record = journal.records.get(name)
         if record is None and not (entity.is_expired or journal.was_deleted(name, entity.fields)):
@@ -86,6 +88,10 @@ def _compare_identities(
         present = target.read(name) if name.has_key else None
         if present and present.id == journal.records[name].id and present.fields[ENABLED]:
             report.add(ImportOutcome.LEFT_OUT, name, "it was deleted at MinIO, but still works at the target")
+    for setting, fingerprint in source.setting_fingerprints(identities, target.admin.credential).items():
+        if journal.configuration(setting) != fingerprint:
+            detail = "no import of this volume has seen it in this state; set it up at the target if you need it"
+            report.add(ImportOutcome.LEFT_OUT, setting, detail)
 
 
 def _missing_changes(name: EntityName, entity: SourceEntity, record: EntityRecord, target: IdentityTarget) -> set[str]:

@@ -145,6 +145,8 @@ class MigrationJournal:
 
     def add_fingerprint_key(self, key: str) -> None:
         """Record a short checksum of the key that makes this run's fingerprints."""
+        if any(each.has_key for each in self.records) and not self._file.run("SELECT 1 FROM fingerprint_keys"):
+            self._file.write("INSERT INTO fingerprint_keys VALUES ('unknown')")  # Release 0.3.0 has recorded none.
         checksum = hmac.digest(key.encode(), b"import", "sha256").hex()[:6]
         self._file.write("INSERT OR IGNORE INTO fingerprint_keys VALUES (?)", checksum)
 
@@ -158,13 +160,13 @@ class MigrationJournal:
     def forget_deletions(self) -> None:
         self._file.write("DELETE FROM deleted_entities")
 
-    def configuration(self, bucket: str) -> str | None:
-        """Return the digest of a volume's bucket settings at their last import."""
-        rows = self._file.run("SELECT digest FROM configurations WHERE bucket = ?", bucket)
+    def configuration(self, name: str) -> str | None:
+        """Return the digest that a volume's bucket settings, or a server setting, had at the last import."""
+        rows = self._file.run("SELECT digest FROM configurations WHERE bucket = ?", name)
         return rows[0][0] if rows else None
 
-    def save_configuration(self, bucket: str, digest: str) -> None:
-        self._file.write("REPLACE INTO configurations VALUES (?, ?)", bucket, digest)
+    def save_configuration(self, name: str, digest: str) -> None:
+        self._file.write("REPLACE INTO configurations VALUES (?, ?)", name, digest)
 
     @contextmanager
     def importing(self, part: str) -> Iterator[None]:

@@ -6,6 +6,7 @@ import hashlib
 import json
 from collections import Counter
 from collections.abc import Collection
+from contextlib import suppress
 from dataclasses import replace
 from typing import Final, NamedTuple
 
@@ -13,9 +14,10 @@ from anvil.s3.client import ObjectPath
 from anvil.s3.errors import CommandFailed, UsageError
 from anvil_cli.minio_import.identity_sync import IdentitySync
 from anvil_cli.minio_import.journal import BUCKETS, IDENTITIES, SETTINGS, MigrationJournal, open_migration_journal
-from anvil_cli.minio_import.source import IdentitySource, ServerIdentities, VolumeIdentities
+from anvil_cli.minio_import.source import PROVIDER_KINDS, IdentitySource, ServerIdentities, VolumeIdentities
 from anvil_cli.minio_import.target import IdentityTarget
 from anvil_cli.minio_import.volume_files import has_removal_begun, without_stores
+from anvil_cli.minio_volume.errors import UnreadableData
 from anvil_cli.minio_volume.source import MinioVolume
 from anvil_cli.names import escape_unprintable
 from anvil_cli.output import CommandOutput
@@ -50,20 +52,35 @@ def import_minio(session: CommandSession, alias: str, to: str, options: ImportOp
     target = open_target(session, to, source_aliases=[origin.alias])
     source = S3Store(session.store(origin).connection)
     journals = JournalSet(options.journal_folder, source.identity, target)
+    journals.identify(MinioAdminClient(source).deployment_id())
+    if not options.restore_missing:
+        journals.refuse_unidentified(source.bucket_names())
     journals.connect(session.output)
+    options = guard_deletions(options, session.output, has_removal_begun=journals.has_removal_begun())
     _migrate(session, source, journals, options, ServerIdentities(MinioAdminClient(source)))
 
 
 def import_volume(
-    session: CommandSession, volume: MinioVolume, journals: JournalSet, options: ImportOptions
+    session: CommandSession,
+    volume: MinioVolume,
+    journals: JournalSet,
+    options: ImportOptions,
+    *,
+    target_locks_root: bool = False,
 ) -> MigrationResult:
     """Import the directories of a stopped MinIO into the target to which the journals are connected."""
     for warning in volume.drives.warnings:
         session.output.notice(warning)
-    options = replace(options, keeps_notifications=True, ignores_deletions=has_removal_begun(volume.drives))
-    if options.ignores_deletions:
-        session.output.notice("remove-minio has deleted files of this volume, so no object counts as deleted at MinIO")
-    return _migrate(session, volume, journals, options, VolumeIdentities(volume))
+    options = replace(options, keeps_notifications=True)
+    options = guard_deletions(options, session.output, has_removal_begun=has_removal_begun(volume.drives))
+    return _migrate(session, volume, journals, options, VolumeIdentities(volume, target_locks_root))
+
+
+def guard_deletions(options: ImportOptions, output: CommandOutput, *, has_removal_begun: bool) -> ImportOptions:
+    """Keep an import from deleting the copies of objects whose files `remove-minio` has removed."""
+    if has_removal_begun:
+        output.notice("remove-minio has deleted files of this volume, so no object counts as deleted at MinIO")
+    return replace(options, ignores_deletions=has_removal_begun)
 
 
 def configuration_digest(volume: MinioVolume, bucket: str) -> str:
@@ -133,6 +150,10 @@ def _import_identities(
 ) -> None:
     identities = source.read(target.admin.credential)
     IdentitySync(identities.entities, target, journal, options, report).run()
+    if isinstance(source, VolumeIdentities):
+        with suppress(UnreadableData):  # The part `settings` reports that.
+            for name, fingerprint in source.setting_fingerprints(identities, target.admin.credential).items():
+                journal.save_configuration(name, fingerprint)
     if "root-key" not in options.skip:
         key = source.root_key(identities, report)
         if key is not None and not target.accepts(key.access_key, key.secret_key):
@@ -143,7 +164,7 @@ def _import_identities(
     advice = "set that up at the target, and use --skip providers"
     for entity in identities.external:
         report.add(ImportOutcome.LEFT_OUT, entity, f"it has policies but belongs to an identity provider; {advice}")
-    for kind in ("ldap", "openid"):
+    for kind in PROVIDER_KINDS:
         with report.attempt(f"providers ({kind})"):
             if source.has_provider(kind):
                 report.add(ImportOutcome.LEFT_OUT, f"providers ({kind})", f"the source has a provider; {advice}")

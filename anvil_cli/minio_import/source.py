@@ -30,12 +30,14 @@ from anvil_cli.minio_import.entities import (
 from anvil_cli.minio_volume.activity import SYSTEM_DIRECTORY
 from anvil_cli.minio_volume.errors import UnreadableData, parsing
 from anvil_cli.minio_volume.identities import StoredIdentities, read_identities
+from anvil_cli.minio_volume.server_settings import ROOT_ACCESS, ServerSettings, parse_exported_settings
 from anvil_cli.minio_volume.source import MinioVolume
-from anvil_cli.s3_import.minio_admin import MinioAdminClient
+from anvil_cli.s3_import.minio_admin import REFUSALS, MinioAdminClient
 from anvil_cli.s3_import.report import ImportOutcome, ImportReport
 from dataplane.access.policy.minio import effective_identity_policy, uses_user_name
 from dataplane.errors import MalformedPolicy
 
+PROVIDER_KINDS: Final = ("ldap", "openid")
 _FILES: Final = ("policies", "users", "groups", "svcaccts", "user_mappings", "group_mappings", "stsuser_mappings")
 _MAX_EXPORT_BYTES: Final = 256 << 20
 _PROVIDER_CLAIMS: Final = frozenset(("ldapUser", "ldapUsername", "sub", "iss", "roleArn"))
@@ -57,8 +59,8 @@ _PLACEHOLDERS: Final[dict[str, tuple[EntityKind, dict[str, str]]]] = {
 @dataclass(frozen=True, slots=True)
 class SourceIdentities:
     entities: dict[EntityName, SourceEntity]
-    external: list[EntityName]
-    """The users and groups of identity providers that have policies."""
+    external: dict[EntityName, str]
+    """The users and groups of identity providers, with the names of their policies."""
     is_root: bool
     """Whether the export was read with the root user's key."""
 
@@ -94,12 +96,21 @@ class ServerIdentities:
         return any(each.get("enabled") for each in self.admin.get(f"idp-config/{kind}", sealed=True) or ())
 
     def report_settings(self, report: ImportReport) -> None:
-        """Report nothing, because only a volume gives access to the stored files."""
+        with report.attempt("settings"):
+            try:
+                _report_omitted(parse_exported_settings(self.admin.exported_settings()), report)
+            except S3ResponseError as error:
+                if error.http_status not in REFUSALS:
+                    raise
+                detail = f"they cannot be read ({error.code}); use a key with admin:ConfigUpdate, or --skip settings"
+                report.add(ImportOutcome.LEFT_OUT, "settings", detail)
 
 
 @dataclass(frozen=True, slots=True)
 class VolumeIdentities:
     volume: MinioVolume
+    target_locks_root: bool = False
+    """Whether the target applies the volume's `root_access=off` when it starts."""
 
     def read(self, target_key: Credential) -> SourceIdentities:
         stored = read_identities(self.volume.configuration, self.volume.secrets)
@@ -128,8 +139,7 @@ class VolumeIdentities:
     def report_settings(self, report: ImportReport) -> None:
         advice = "check whether you need it, and then use --skip settings"
         with report.attempt("settings"):
-            for name, detail, may_protect in self.volume.server_settings.omitted():
-                report.add(ImportOutcome.LEFT_OUT if may_protect else ImportOutcome.CHANGED, f"setting {name}", detail)
+            _report_omitted(self.volume.server_settings, report, target_locks_root=self.target_locks_root)
         with report.attempt(SYSTEM_DIRECTORY):
             for path in self.volume.unknown_files():
                 report.add(ImportOutcome.LEFT_OUT, SYSTEM_DIRECTORY, f"it has the unknown file {path}; {advice}")
@@ -137,6 +147,26 @@ class VolumeIdentities:
             with report.attempt(f"{bucket}?settings"):
                 for name in self.volume.configuration.unknown_bucket_fields(bucket):
                     report.add(ImportOutcome.LEFT_OUT, f"{bucket}?{name}", f"it is an unknown field; {advice}")
+
+    def setting_fingerprints(self, identities: SourceIdentities, target_key: Credential) -> dict[str, str]:
+        """Return a fingerprint of each setting and provider that no import applies, by its name in the report."""
+        settings = self.volume.server_settings
+        values: dict[str, object] = {
+            f"setting {each.name}": settings.stored_values(each.name) for each in settings.omitted()
+        }
+        for kind in filter(settings.has_provider, PROVIDER_KINDS):
+            values[f"providers ({kind})"] = settings.stored_values(f"identity_{kind}")
+        values |= {str(entity): policies for entity, policies in identities.external.items()}
+        key = target_key.secret_key.encode()  # The values may be passwords.
+        return {name: hmac.digest(key, json.dumps(value).encode(), "sha256").hex() for name, value in values.items()}
+
+
+def _report_omitted(settings: ServerSettings, report: ImportReport, *, target_locks_root: bool = False) -> None:
+    for name, detail, may_protect in settings.omitted():
+        if name == ROOT_ACCESS and target_locks_root:
+            report.add(ImportOutcome.CHANGED, f"setting {name}", "the node locks out root, or warns if it does not")
+        else:
+            report.add(ImportOutcome.LEFT_OUT if may_protect else ImportOutcome.CHANGED, f"setting {name}", detail)
 
 
 def _find_malformed(stored: StoredIdentities) -> None:
@@ -217,11 +247,13 @@ def parse_export(files: dict[str, Any], caller: str, fingerprint_key: str) -> So
         if each.has_key:
             message = f"import\0{each}\0{entity.secret_key}".encode()
             entity.fields[FINGERPRINT] = hmac.digest(fingerprint_key.encode(), message, "sha256").hex()
-    mapped = [
-        *(EntityName(EntityKind.USER, name) for name in files["user_mappings"] | files["stsuser_mappings"]),
-        *(EntityName(EntityKind.GROUP, name) for name in files["group_mappings"]),
-    ]
-    return SourceIdentities(entities, [each for each in mapped if each not in entities], bool(root))
+    external = {
+        each: mapping.get("policy", "")
+        for file in ("user_mappings", "stsuser_mappings", "group_mappings")
+        for name, mapping in files[file].items()
+        if (each := EntityName(_PLACEHOLDERS[file][0], name)) not in entities
+    }
+    return SourceIdentities(entities, external, bool(root))
 
 
 def _service_account(account: dict[str, Any], users: dict[str, Any], root: str) -> SourceEntity:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
@@ -18,6 +19,11 @@ class OmittedSetting(NamedTuple):
     """Whether it may restrict or record access, so that an import without it is incomplete."""
 
 
+StoredSettings = dict[tuple[str, str], dict[str, str]]
+"""The keys and values of each subsystem and target."""
+
+ROOT_ACCESS: Final = "api root_access"
+_EXPORTED_PAIR: Final = re.compile(r'(\w+)=(?:"(.*?)"(?= |$)|(\S*))')
 _OFF: Final = ("off", "false", "0", "disabled")
 _DEFAULT_TARGET: Final = "_"
 _PROVIDER_ADDRESSES: Final = {"ldap": "server_addr", "openid": "config_url"}
@@ -61,17 +67,20 @@ _OTHER_API_KEYS: Final = frozenset(
 class ServerSettings:
     """The stored settings together with MinIO's variables, which override them."""
 
-    def __init__(self, configuration: VolumeConfiguration, environ: Mapping[str, str]) -> None:
-        """Read the stored settings. Raises `UnreadableData`."""
+    def __init__(self, stored: StoredSettings, environ: Mapping[str, str], *, is_legacy: bool = False) -> None:
+        self._stored = stored
         self._environ = environ
-        with parsing(f"{SYSTEM_DIRECTORY}/{SERVER_SETTINGS}"):
-            stored = json.loads(configuration.read_json_text(SERVER_SETTINGS) or b"{}")
-            self._is_legacy = isinstance(stored.get("version"), str)
-            self._stored = {
-                (subsystem, target): {str(pair["key"]): str(pair["value"] or "") for pair in pairs or ()}
-                for subsystem, targets in (() if self._is_legacy else stored.items())
-                for target, pairs in (targets or {}).items()
-            }
+        self._is_legacy = is_legacy
+
+    def stored_values(self, name: str) -> list[tuple[str, str, str]]:
+        """Return the targets, keys and values for a name of the form `SUBSYSTEM[:TARGET][ KEY]`."""
+        place, _, wanted_key = name.partition(" ")
+        return sorted(
+            (target, key, value)
+            for (subsystem, target), values in self._stored.items()
+            for key, value in values.items()
+            if value and place in (subsystem, f"{subsystem}:{target}") and wanted_key in ("", key)
+        )
 
     @property
     def allows_root(self) -> bool:
@@ -88,8 +97,8 @@ class ServerSettings:
         if self._is_legacy:
             yield OmittedSetting("config.json", "its format is from 2019 or earlier; compare it yourself", False)
         if not self.allows_root:
-            detail = "MinIO locks out the root user, and Anvil does not; disable its key and its user in the console"
-            yield OmittedSetting("api root_access", detail, True)
+            detail = "MinIO locks out the root user; after the import, give `anvil server` MINIO_API_ROOT_ACCESS=off"
+            yield OmittedSetting(ROOT_ACCESS, detail, True)
         for (subsystem, key), detail in _UNSUPPORTED.items():
             if self._is_set(subsystem, key):
                 yield OmittedSetting(subsystem, detail, True)
@@ -123,6 +132,31 @@ class ServerSettings:
     def _value(self, subsystem: str, key: str, target: str = _DEFAULT_TARGET) -> str:
         given = self._environ.get(_variable(subsystem, key, target), "").strip()
         return given or self._stored.get((subsystem, target), {}).get(key, "")
+
+
+def read_server_settings(configuration: VolumeConfiguration, environ: Mapping[str, str]) -> ServerSettings:
+    """Read the settings of a volume. Raises `UnreadableData`."""
+    with parsing(f"{SYSTEM_DIRECTORY}/{SERVER_SETTINGS}"):
+        document = json.loads(configuration.read_json_text(SERVER_SETTINGS) or b"{}")
+        is_legacy = isinstance(document.get("version"), str)
+        stored = {
+            (subsystem, target): {str(pair["key"]): str(pair["value"] or "") for pair in pairs or ()}
+            for subsystem, targets in (() if is_legacy else document.items())
+            for target, pairs in (targets or {}).items()
+        }
+    return ServerSettings(stored, environ, is_legacy=is_legacy)
+
+
+def parse_exported_settings(text: str) -> ServerSettings:
+    """Parse the export of a running server, in which its variables and its disabled subsystems are comments."""
+    stored: StoredSettings = {}
+    for name, pairs in re.findall(r"^(\w\S*) (.*)$", text, re.MULTILINE):
+        subsystem, _, target = name.partition(":")
+        values = {key: quoted or plain for key, quoted, plain in _EXPORTED_PAIR.findall(pairs)}
+        if (subsystem, "enable") in _UNSUPPORTED:
+            values.setdefault("enable", "on")  # The export omits this value.
+        stored[subsystem, target or _DEFAULT_TARGET] = values
+    return ServerSettings(stored, dict(re.findall(r"^# (MINIO_[^=\s]+)=(.*)$", text, re.MULTILINE)))
 
 
 def _variable(subsystem: str, key: str, target: str = _DEFAULT_TARGET) -> str:

@@ -26,11 +26,12 @@ from anvil_cli.minio_volume.keys import MinioSecrets
 from anvil_cli.minio_volume.layout import Finding, FoundObject, Layout, ReadableVersion
 from anvil_cli.minio_volume.plain_layout import PlainLayout
 from anvil_cli.minio_volume.pools import require_all_pools
-from anvil_cli.minio_volume.server_settings import ServerSettings
+from anvil_cli.minio_volume.server_settings import ServerSettings, read_server_settings
 from anvil_cli.minio_volume.unknown_files import find_unknown_files
 from anvil_cli.s3_import.attributes import VersionAttributes
 from anvil_cli.s3_import.listing import ImportListingEntry
 from anvil_cli.s3_import.report import ImportOutcome, ImportReport
+from anvil_cli.s3_import.stores import VOLUME_PREFIX
 from anvil_cli.s3_import.version_reader import SourcePart, VersionReader
 from anvil_cli.transfers.workers import TransferPool
 
@@ -53,7 +54,7 @@ class MinioVolume:
         """Find the drives. Raises `CommandFailed` if so many are missing that objects could go unnoticed."""
         self.secrets = secrets
         self.drives = find_drives(paths)
-        self.identity = f"minio-volume:{self.drives.deployment}"
+        self.identity = VOLUME_PREFIX + self.drives.deployment
         self.opened_at_activity = last_activity(self.drives.present)
         self._layout: Layout = (
             ErasureLayout(self.drives.sets) if self.drives.sets else PlainLayout(str(self.drives.present[0]))
@@ -67,7 +68,7 @@ class MinioVolume:
 
     @cached_property
     def server_settings(self) -> ServerSettings:
-        return ServerSettings(self.configuration, self._environ)
+        return read_server_settings(self.configuration, self._environ)
 
     def unknown_files(self) -> Iterator[str]:
         """Yield the paths below `.minio.sys` whose purpose is unknown. Raises `UnreadableData`."""

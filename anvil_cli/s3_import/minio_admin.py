@@ -8,13 +8,15 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from anvil.s3.client import S3Client
-from anvil.s3.errors import CommandFailed, NotFoundError, UsageError
+from anvil.s3.errors import CommandFailed, NotFoundError, S3ResponseError, UsageError
 from anvil.s3.request_signing import Credential
 from dataplane.crypto.sealed_body import SealAlgorithm, open_body, seal_body
 
 _ALGORITHM: Final = SealAlgorithm.PBKDF2_AES_GCM
 """The default algorithm, Argon2id, would cost each side 150 ms for every body."""
 _ALGORITHM_OFFSET: Final = 32
+REFUSALS: Final = (400, 403, 404, 405, 426, 501)
+"""The responses of other stores and earlier releases, and those to a key without the permission."""
 
 
 class MinioAdminClient:
@@ -45,6 +47,22 @@ class MinioAdminClient:
     def is_anvil(self) -> bool:
         """Return whether the server seals responses as requested. Unlike a Server header, this survives proxies."""
         return self.request("GET", "list-users")[_ALGORITHM_OFFSET] == _ALGORITHM
+
+    def deployment_id(self) -> str:
+        """Return the ID that MinIO also stores on its drives, or "" if the server does not give it to this key."""
+        try:
+            return str(self.get("info").get("deploymentID") or "")
+        except S3ResponseError as error:
+            if error.http_status not in REFUSALS:
+                raise
+            return ""
+
+    def exported_settings(self) -> str:
+        """Return the text of `mc admin config export`, which contains secrets."""
+        try:
+            return open_body(self.credential.secret_key, self.request("GET", "config")).decode(errors="replace")
+        except ValueError as error:
+            raise CommandFailed(f"the response to config is not valid: {error}") from error
 
     def quota(self, bucket: str) -> int:
         """Return the bucket's quota in bytes, or 0 if it has none."""

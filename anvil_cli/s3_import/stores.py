@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from datetime import datetime
-from typing import Protocol
+from typing import Final, Protocol
 
 from anvil.s3.client import ObjectPath, S3Client
 from anvil.s3.connection import S3Connection
@@ -16,6 +16,9 @@ from anvil_cli.s3_import.listing import ImportListingEntry, list_versions
 from anvil_cli.s3_import.minio_admin import MinioAdminClient
 from anvil_cli.s3_import.report import ImportReport
 from anvil_cli.s3_import.version_reader import S3VersionReader, VersionReader
+
+VOLUME_PREFIX: Final = "minio-volume:"
+"""The start of a volume's identity, which MinIO's deployment ID follows."""
 
 
 class ImportSource(Protocol):

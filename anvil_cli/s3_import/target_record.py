@@ -6,13 +6,10 @@ import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, Final, NamedTuple
+from typing import Any, NamedTuple
 
 from anvil.s3.errors import CommandFailed, FatalError, S3ResponseError
-from anvil_cli.s3_import.minio_admin import MinioAdminClient
-
-_REFUSALS: Final = (400, 403, 404, 405, 426, 501)
-"""The responses of other stores and earlier releases, and those to a key without the permission."""
+from anvil_cli.s3_import.minio_admin import REFUSALS, MinioAdminClient
 
 
 class RecordUnavailable(FatalError):
@@ -31,7 +28,7 @@ def read_imports(admin: MinioAdminClient) -> TargetImports:
         found = json.loads(admin.request("GET", "anvil/imports"))
         return TargetImports(datetime.fromisoformat(found["tenantCreated"]), found["problems"])
     except (S3ResponseError, ValueError, KeyError, TypeError) as error:
-        if isinstance(error, S3ResponseError) and error.http_status not in _REFUSALS:
+        if isinstance(error, S3ResponseError) and error.http_status not in REFUSALS:
             raise
         reason = error.code if isinstance(error, S3ResponseError) else "invalid response"
         raise RecordUnavailable(

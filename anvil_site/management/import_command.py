@@ -97,7 +97,9 @@ def open_volume(
         raise UsageError(str(error)) from error
     if given["to"] == _DEFAULT_TARGET and not given["journal"] and (journal := find_journal(paths)):
         return volume, JournalSet(journal, volume.identity, open_target(session, given["to"], identity=IN_PLACE_TARGET))
-    return volume, JournalSet(journal_root(given), volume.identity, open_target(session, given["to"]))
+    journals = JournalSet(journal_root(given), volume.identity, open_target(session, given["to"]))
+    journals.identify(volume.drives.deployment)
+    return volume, journals
 
 
 def nested_stores(paths: Sequence[Path]) -> list[Path]:

@@ -1,4 +1,4 @@
-"""What `anvil import` has written into a tenant. Later runs need it to tell deleted data from new data."""
+"""The record of an import into a tenant. Later runs need it to distinguish deleted data from new data."""
 
 from __future__ import annotations
 

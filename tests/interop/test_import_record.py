@@ -8,7 +8,7 @@ import shutil
 import sqlite3
 import uuid
 from collections.abc import Iterator
-from contextlib import closing
+from contextlib import closing, contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -19,6 +19,7 @@ from django.core.management import CommandError, call_command
 from anvil_cli.s3_import import journal_set
 from anvil_cli.s3_import.target_record import RecordUnavailable
 from anvil_site.node.start.minio_directories import import_problem
+from dataplane.crypto.sealed_body import seal_body
 from tests.support.minio_admin import add_service_account, admin, attempt
 from tests.support.programs.import_command import Importer, content, make_bucket, public_policy
 from tests.support.programs.minio_access import admin_session, rule
@@ -36,8 +37,8 @@ class Move:
     home: Path
     capture: pytest.CaptureFixture[str]
 
-    def run(self, *arguments: str, status: int = 0) -> str:
-        Importer(self.target, self.target, self.home).write_aliases()
+    def run(self, *arguments: str, status: int = 0, source: App | None = None) -> str:
+        Importer(source or self.target, self.target, self.home).write_aliases()
         found, message = 0, ""
         try:
             call_command(*arguments, "--to=new:")
@@ -49,6 +50,25 @@ class Move:
 
     def imports(self, *flags: str, status: int = 0) -> str:
         return self.run("import_minio", *self.volume.arguments, *flags, status=status)
+
+    def imports_server(self, minio: App, *flags: str, status: int = 0) -> str:
+        return self.run("import_minio", "old:", "--skip=root-key", *flags, status=status, source=minio)
+
+    @contextmanager
+    def as_last_release(self) -> Iterator[None]:
+        """Make the block's import leave only a local journal, with the tables of release 0.3.0."""
+
+        def refuse(_admin: object) -> None:
+            raise RecordUnavailable("an earlier release")
+
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(journal_set, "read_imports", refuse)
+            yield
+        added = ("sender", "unsent", "settled", "gaps", "configurations", "deleted_entities", "fingerprint_keys")
+        for path in (*self.home.glob("state/**/*.sqlite"), *self.home.glob("state/**/*.db")):
+            with closing(sqlite3.connect(path)) as database:
+                for table in added:
+                    database.execute(f"DROP TABLE IF EXISTS {table}")
 
     def removes(self, *flags: str, status: int = 0) -> str:
         return self.run("import_remove_minio", *self.volume.arguments, *flags, status=status)
@@ -160,17 +180,9 @@ def test_only_the_receiver_of_the_import_allows_a_removal(move: Move, s3_node: S
 
 
 def test_a_journal_that_was_only_local_is_adopted_by_its_own_target(move: Move, s3_node: S3Node) -> None:
-    def refuse(_admin: object) -> None:
-        raise RecordUnavailable("an earlier release")
-
     bucket = move.plain_bucket("stays", "deleted")
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(journal_set, "read_imports", refuse)
+    with move.as_last_release():
         assert "which is the only one" in move.imports()
-    for path in (*move.home.glob("state/**/*.sqlite"), *move.home.glob("state/**/*.db")):
-        with closing(sqlite3.connect(path)) as database:  # Release 0.3.0 has none of these tables.
-            for table in ("sender", "unsent", "settled", "gaps", "configurations", "deleted_entities"):
-                database.execute(f"DROP TABLE IF EXISTS {table}")
     move.target.s3().delete_object(Bucket=bucket, Key="deleted")
     assert "records no import" in replace(move, target=new_tenant(s3_node)).removes("--accept-changes", status=1)
     move.removes("--accept-changes", "--dry-run")
@@ -331,3 +343,81 @@ def test_the_record_is_read_in_pages_and_refuses_bad_entries(move: Move) -> None
     assert [[key for key, _ in page] for page in pages] == [["a", "c", "d"], ["e"], []]
     for entries in ({"a": 1}, {"a": "\0"}, {"a" * 256: "x"}, []):
         assert attempt(move.target, "anvil/set-import-entries", {"entries": entries}, source="s")[0] == 400
+
+
+def test_a_deleted_key_stays_deleted_when_the_importing_key_changes_with_the_upgrade(move: Move) -> None:
+    with move.volume.minio() as minio, admin_session(minio) as old:
+        old.user("upgraded-key")
+    with move.as_last_release():
+        move.imports()
+    admin(move.target, "remove-user", accessKey="upgraded-key")
+    stored, move = move.data / ".minio.sys/config/iam/users/upgraded-key", move.with_other_key()
+    away = stored.rename(move.home / "away")
+    move.imports()
+    away.rename(stored)
+    assert "upgraded-key: in conflict: it was deleted" in move.imports(status=1)
+    assert "upgraded-key" not in admin(move.target, "list-users")
+
+
+def test_deletions_hold_under_another_url_and_for_the_volume(move: Move) -> None:
+    with move.volume.minio() as minio, admin_session(minio) as old:
+        kept, deleted = make_bucket(minio.s3()), make_bucket(minio.s3())
+        for key in ("stays", "deleted"):
+            minio.s3().put_object(Bucket=kept, Key=key, Body=b"a")
+        old.user("moved-key")
+        with move.as_last_release():
+            move.imports_server(minio)
+        move.target.s3().delete_object(Bucket=kept, Key="deleted")
+        move.delete_bucket(deleted)
+        admin(move.target, "remove-user", accessKey="moved-key")
+        renamed = replace(minio, url=minio.url.replace("127.0.0.1", "localhost"))
+        assert "under other URLs" in move.imports_server(renamed, status=1)
+        move.imports_server(minio, status=1)
+        move.lose_journal()
+        assert "3 in conflict" in move.imports_server(renamed, status=1)
+        move.run("import_s3", "old:", source=renamed, status=1)
+    assert f"{kept}: 0 copied, 1 were there" in move.imports(status=1)
+    move.write(".minio.sys/unknown.db")
+    assert "The other files were removed" in move.removes("--accept-changes", status=1)
+    with move.volume.minio() as minio:
+        move.imports_server(minio, "--delete-all", status=1)
+    assert move.keys(kept) == ["stays"]
+    assert refusal(move.target.s3().head_bucket, Bucket=deleted)[0] == 404
+    assert "moved-key" not in admin(move.target, "list-users")
+
+
+def test_server_settings_are_reported_and_later_changes_stop_a_removal(
+    move: Move, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def allow_origin(minio: App, host: str) -> None:
+        with admin_session(minio) as old:
+            setting = f"api cors_allow_origin=https://{host}".encode()
+            old.request("PUT", "set-config-kv", body=seal_body(minio.secret_key, setting))
+
+    finding = "setting api cors_allow_origin: left out"
+    with move.volume.minio() as minio:
+        assert "setting " not in move.imports_server(minio)
+        allow_origin(minio, "first.test")
+        report = move.imports_server(minio, status=1)
+        assert finding in report and "first.test" not in report
+    move.imports("--skip=settings")
+    move.removes("--dry-run")
+    with move.volume.minio() as minio:
+        allow_origin(minio, "second.test")
+    monkeypatch.setenv("MINIO_IDENTITY_LDAP_SERVER_ADDR", "ldap.test:636")
+    report = move.removes("--accept-changes", status=1)
+    assert finding in report and "providers (ldap): left out" in report
+    move.removes("--accept-settings")
+
+
+@pytest.mark.long
+def test_a_removal_also_protects_the_objects_of_a_second_record_of_that_minio(move: Move) -> None:
+    with move.volume.minio() as minio, move.as_last_release():
+        minio.s3().put_object(Bucket=(bucket := make_bucket(minio.s3())), Key="stays", Body=b"a")
+        move.imports_server(minio)
+    move.imports()
+    move.write(".minio.sys/unknown.db")
+    assert "The other files were removed" in move.removes(status=1)
+    with move.volume.minio() as minio:
+        assert "no object counts as deleted" in move.imports_server(minio, "--delete-all")
+    assert move.keys(bucket) == ["stays"]

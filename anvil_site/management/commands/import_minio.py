@@ -12,7 +12,8 @@ from anvil_cli.s3_import.context import ImportOptions
 from anvil_cli.session import CommandSession
 from anvil_site.management.commands import import_s3
 from anvil_site.management.import_command import nested_stores, open_volume, require_record, update_marker, volume_paths
-from anvil_site.node.start.import_marker import read_activities
+from anvil_site.node.start.import_marker import read_activities, read_marker
+from anvil_site.node.start.minio_directories import IN_PLACE_TARGET
 
 
 class Command(import_s3.Command):
@@ -49,7 +50,8 @@ class Command(import_s3.Command):
         if not options.restore_missing:
             require_record(stores, journals)
         journals.connect(session.output)
-        import_volume(session, volume, journals, options)
+        marker = read_marker(stores) if journals.target.identity == IN_PLACE_TARGET else None
+        import_volume(session, volume, journals, options, target_locks_root=marker is not None and marker.locks_root)
         if journals.record is not None:
             is_whole = options.skip.isdisjoint((BUCKETS, IDENTITIES))
-            update_marker(stores, volume.identity, journals.target, activities if is_whole else ())
+            update_marker(stores, journals.source, journals.target, activities if is_whole else ())

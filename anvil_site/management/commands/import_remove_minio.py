@@ -73,6 +73,7 @@ def _remove(session: CommandSession, given: dict[str, Any]) -> None:
             _require_all_verified(removal, session.output, "The other files can be removed")
             session.output.result("MinIO's files can be removed.", removable=True)
             return
+        journals.record_removal()
         removal.delete_files()
         _require_all_verified(removal, session.output, "The other files were removed")
         record.accept()

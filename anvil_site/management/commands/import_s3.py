@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser
+from contextlib import suppress
 from typing import Any
 
 from django.core.management.base import CommandError
 
 from anvil.s3.client import ObjectPath
-from anvil.s3.errors import EXIT_FAILURE
-from anvil_cli.minio_import.migration import open_target
+from anvil.s3.errors import EXIT_FAILURE, CommandFailed
+from anvil_cli.minio_import.migration import guard_deletions, open_target
 from anvil_cli.s3_import.buckets import SKIPPABLE_SETTINGS, import_bucket, report_deleted_buckets
 from anvil_cli.s3_import.context import ImportOptions
 from anvil_cli.s3_import.journal_set import JournalSet
+from anvil_cli.s3_import.minio_admin import MinioAdminClient
 from anvil_cli.s3_import.stores import S3Store
 from anvil_cli.session import CommandSession
 from anvil_site.management.import_command import add_target_arguments, import_session, journal_root
@@ -82,9 +84,19 @@ def _import(session: CommandSession, sources: list[str], to: str, options: Impor
         source = S3Store(session.store(remote).connection)
         places = [remote.place] if remote.place.bucket else list(map(ObjectPath, source.bucket_names()))
         journals = JournalSet(options.journal_folder, source.identity, target)
+        if _is_minio(source, places) and source.connection.endpoint.current_credential():
+            journals.identify(MinioAdminClient(source).deployment_id())
         journals.connect(session.output)
+        options = guard_deletions(options, session.output, has_removal_begun=journals.has_removal_begun())
         for place in places:
             import_bucket(source, journals, place, options, workers=session.workers, output=session.output)
         if not remote.place.bucket:
             listed = [place.bucket for place in places]
             report_deleted_buckets(source, target, listed, options, journals=journals, output=session.output)
+
+
+def _is_minio(source: S3Store, places: list[ObjectPath]) -> bool:
+    for place in places:
+        with suppress(CommandFailed):  # The import of that bucket reports the error.
+            return source.product(place).startswith("minio")
+    return False

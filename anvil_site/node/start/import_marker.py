@@ -36,6 +36,8 @@ class ImportMarker:
     problem: str = ""
     """Why the import is incomplete, unless that was accepted."""
     written_nanoseconds: int = 0
+    locks_root: bool = False
+    """Whether MinIO had `root_access=off`."""
 
     def is_current(self, activities: Sequence[int]) -> bool:
         """Return whether MinIO has not run since. An earlier time is a change too, because clocks can be wrong."""

@@ -28,7 +28,7 @@ from anvil_cli.minio_volume.metadata import (
     parse_xl_json,
     parse_xl_meta,
 )
-from anvil_cli.minio_volume.server_settings import ServerSettings
+from anvil_cli.minio_volume.server_settings import read_server_settings
 from tests.fuzz.target import Target
 
 _SECRETS = MinioSecrets.parse("", "", f"my-key:{base64.b64encode(bytes(range(32))).decode()}")
@@ -76,7 +76,7 @@ def run_configuration(data: bytes) -> None:
     with suppress(UnreadableData):
         read_identities(configuration, _SECRETS)
     with suppress(UnreadableData):
-        settings = ServerSettings(configuration, {})
+        settings = read_server_settings(configuration, {})
         settings.has_provider("ldap")
         list(settings.omitted())
     for read in (configuration.bucket_settings, configuration.unknown_bucket_fields):
