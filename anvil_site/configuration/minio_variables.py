@@ -26,6 +26,8 @@ class Handling(Enum):
     """`sign_in_setup.py` applies it to the other variables of its provider."""
     EVENTS = auto()
     """`dataplane.notifications.minio_variables` reads it, or reports why it has no effect."""
+    PROVISIONING = auto()
+    """A starting node applies it together with the root user."""
     IGNORED = auto()
 
 
@@ -133,10 +135,13 @@ VARIABLES: Final = (
         Handling.EVENTS,
         note="Each target becomes a webhook. A setting that has no effect causes a warning.",
     ),
-    _unenforced(
+    MinioVariable(
         "API_ROOT_ACCESS",
-        "The root user keeps its access. Disable its access key and its user in the console; both stay disabled.",
-        ON,
+        Handling.PROVISIONING,
+        note="`off` disables the root user's key, console account and service accounts until a start with `on`. "
+        "A deployment from version 0.3.0 or earlier only warns until it has started once with `on`.",
+        protects=True,
+        accepted=ON,
     ),
     _unenforced(
         "POLICY_PLUGIN_* POLICY_OPA_* IAM_OPA_*",

@@ -73,9 +73,11 @@ def export(
 
 def _report_imports(stores: Sequence[Path], request: ExportRequest, output: CommandOutput) -> None:
     """Fail the export if the drives or the opened database show an incomplete import."""
-    problems = [import_problem(stores) if stores else None, *import_records.problems_of_buckets(request.buckets)]
+    on_drives = import_problem(stores, import_records.problem_of_volume) if stores else None
+    problems = [on_drives, *import_records.problems_of_buckets(request.buckets)]
     for problem in dict.fromkeys(filter(None, problems)):
-        output.left_out(f"Objects that only MinIO's files hold are not exported. {problem}", is_fault=True)
+        effect = "Missing settings or identities do not affect the export, but it lacks any objects that were left out."
+        output.left_out(f"{problem} {effect}", is_fault=True)
 
 
 def _target_folder(folder: str, sources: Sequence[Path]) -> Path:

@@ -26,7 +26,9 @@ from anvil.s3.errors import CommandFailed
 from anvil.s3.request_signing import Credential
 from anvil_cli.minio_import.journal import open_migration_journal
 from anvil_cli.minio_import.migration import MigrationResult, import_volume
+from anvil_cli.minio_import.target import IdentityTarget
 from anvil_cli.minio_import.volume_files import is_store
+from anvil_cli.minio_volume.errors import UnreadableData
 from anvil_cli.minio_volume.layout import Finding
 from anvil_cli.minio_volume.source import VOLUME_JOBS, MinioVolume
 from anvil_cli.output import CommandOutput, counted, readable_size
@@ -122,7 +124,7 @@ class VolumeImport:
             self.check()
             return self.run()
         except (InvalidOptions, StorageError) as error:
-            return [f"The record of the import from MinIO was not updated. {error}", self._state.marker.problem]
+            return [f"The record of the import from MinIO was not updated. {error}"]
 
     def run(self) -> list[str]:
         """Import, record the result and return warnings. Raises `StorageError` if the node must not start."""
@@ -130,10 +132,12 @@ class VolumeImport:
         try:
             with self._private_node() as target:
                 journals = JournalSet(root, self._volume.identity, target, is_in_store=True)
-                if self._state.marker is not None and not journals.is_received():
+                if obstacle := self._obstacle(journals):
+                    if self._state.marker is None:
+                        raise StorageError(f"{obstacle}.")
                     if self._options.import_minio == "partial":
-                        return [f"Nothing was imported, so the node may be incomplete. {RECORD_LOST}."]
-                    raise StorageError(f"{RECORD_LOST}. IMPORT_MINIO=partial starts it without importing.")
+                        return [f"Nothing was imported, so the node may be incomplete. {obstacle}."]
+                    raise StorageError(f"{obstacle}. IMPORT_MINIO=partial starts the node without importing.")
                 tenant = read_imports(MinioAdminClient(target)).tenant_created.isoformat()
                 journals.connect(self._output)
                 problem = self._take_step(journals, ImportOptions(root))
@@ -141,10 +145,24 @@ class VolumeImport:
             raise StorageError(f"The import has stopped: {error}. The next start continues it.") from error
         finally:
             self._output.close()
-        write_marker(
-            self._options.storage_paths, ImportMarker(self._activities, self._volume.identity, tenant, problem)
-        )
-        return [problem]
+        marker = ImportMarker(self._activities, self._volume.identity, tenant, problem, locks_root=self._locks_root())
+        write_marker(self._options.storage_paths, marker)
+        return []
+
+    def _obstacle(self, journals: JournalSet) -> str:
+        """Return why nothing can be imported, or ""."""
+        if not IdentityTarget(journals.target).accepts(self._key.access_key, self._key.secret_key):
+            return (
+                "The import needs the root key, which was revoked or disabled at Anvil. Set a new MINIO_ROOT_PASSWORD, "
+                "and enable a disabled key with `anvil admin credentials enable`"
+            )
+        return RECORD_LOST if self._state.marker is not None and not journals.is_received() else ""
+
+    def _locks_root(self) -> bool:
+        """Return whether MinIO locks out root."""
+        with contextlib.suppress(UnreadableData):  # The import reports that.
+            return not self._volume.server_settings.allows_root
+        return False
 
     def _take_step(self, journals: JournalSet, options: ImportOptions) -> str:
         """Return why the import is incomplete afterwards, or ""."""
@@ -157,7 +175,7 @@ class VolumeImport:
         if self._state.marker is None:  # Later, a missing key was deleted on purpose.
             self._create_kms_key()
         with contextlib.closing(CommandSession({}, self._output, VOLUME_JOBS)) as session:
-            result = import_volume(session, self._volume, journals, options)
+            result = import_volume(session, self._volume, journals, options, target_locks_root=True)
         if self._state.step is ImportStep.IMPORT:
             _require_tolerated(result, self._options.import_minio)
         return result.problem

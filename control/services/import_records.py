@@ -12,6 +12,7 @@ from django.db.models import F, Q, QuerySet, Sum
 from control.models import Bucket, ImportRecord, Tenant
 from control.services import audit
 from control.services.origin import AuditOrigin
+from control.services.provisioning import DEFAULT_TENANT
 from dataplane.errors import NoSuchResource, QuotaExceeded
 
 MAX_SOURCES: Final = 1000
@@ -113,10 +114,21 @@ def notices() -> list[str]:
 
 def problems_of_buckets(names: Collection[str]) -> list[str]:
     """Describe the incomplete imports into the tenants that own these buckets, or into all tenants if none is named."""
-    if ImportRecord._meta.db_table not in connection.introspection.table_names():
-        return []  # An export does not migrate an external database of release 0.3.0.
+    if not _has_table():
+        return []
     owners = Q(tenant__in=Bucket.objects.filter(name__in=names).values("tenant")) if names else Q()
     return [problem(record) for record in _incomplete().filter(owners)]
+
+
+def problem_of_volume(source: str) -> str | None:
+    """Return the `problem` of an import by IMPORT_MINIO, or None if it has no record."""
+    records = ImportRecord.objects.filter(tenant__name=DEFAULT_TENANT, source=source)
+    return problem(record) if _has_table() and (record := records.first()) else None
+
+
+def _has_table() -> bool:
+    """Return False for an external database of release 0.3.0, which an export does not migrate."""
+    return ImportRecord._meta.db_table in connection.introspection.table_names()
 
 
 def _incomplete() -> QuerySet[ImportRecord]:

@@ -10,13 +10,15 @@ import logging
 from collections.abc import Mapping
 
 from django.db import transaction
+from django.db.models import Q, QuerySet
 
-from control.models import AdminUser, App, AuditEntry, Credential, Role, Tenant
+from control.models import AdminUser, App, AuditEntry, Credential, RevokedSecret, Role, Tenant
 from control.services import audit
-from control.services.accounts import admin_users, apps, credentials, grants, tenants
+from control.services.accounts import admin_users, apps, credentials, grants, revoked_secrets, tenants
 from control.services.accounts.root_key import ROOT_USER_ACTION
 from control.services.origin import AuditOrigin
 from control.services.provisioning import DEFAULT_APP, DEFAULT_TENANT, lock_provisioning
+from control.services.root_access import is_locked
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidArgument
 
@@ -25,11 +27,13 @@ logger = logging.getLogger("control.services.root_user")
 
 def set_root_user(
     name: str, password: str, *, key_ring: KeyRing, origin: AuditOrigin, initial_password: str | None = None
-) -> None:
+) -> bool:
     """Create or update the root user and retire the previous one, atomically. Nodes may call this concurrently.
 
     An existing super admin of this name becomes the root user only if its password is `password` or the
     `initial_password` that the node generated for it. Raise `InvalidArgument` if the name belongs to someone else.
+    Return False, and change no account, if an administrator has revoked the password. A password that was only
+    replaced by this function can be set again, as a rollback or a rolling restart requires.
     """
     with transaction.atomic():
         lock_provisioning()
@@ -38,15 +42,84 @@ def set_root_user(
         previous_name = entry.target if entry else ""
         previous_key = Credential.objects.filter(pk=before.get("credential_id", 0), access_key=previous_name).first()
         previous_user = AdminUser.objects.filter(pk=before.get("user_id", 0), username=previous_name).first()
+        is_known = previous_user is not None and previous_user.check_password(password)
+        if previous_key is not None and credentials.has_secret(previous_key, password, key_ring=key_ring):
+            is_revoked = not is_known and _has_reached_console(previous_key)
+            is_revoked |= previous_name != name and _is_disabled(previous_key)
+            if _revocations(password).filter(subject=_holder(previous_name).subject).exists():
+                logger.warning("ROOT_PASSWORD was revoked, but has been set again. Change it on every node")
+        else:
+            _complete_revocations(previous_name, password)
+            is_revoked = _revocations(password).exists()
+        if is_revoked:
+            logger.warning(
+                "ROOT_PASSWORD is not applied, because it was revoked: the root user's key or console account was "
+                "deleted, disabled or given another password. To get back in, set a new ROOT_PASSWORD (or "
+                "MINIO_ROOT_PASSWORD) on every node and restart"
+            )
+            return False
+        revokes = previous_key is not None and _is_withdrawn(previous_key, previous_user, password, key_ring)
         if previous_key is not None and previous_name != name:
-            credentials.delete(previous_key, origin=origin)
-        key = _set_key(name, password, key_ring, origin)
-        user = _set_console_user(name, password, previous_user, initial_password, origin)
+            credentials.delete(previous_key, origin=origin, revokes=revokes)
+        key = _set_key(name, password, key_ring, origin, revokes=revokes)
+        if previous_user is not None and is_known and previous_name == name:
+            user = previous_user
+        else:
+            user = _set_console_user(name, password, previous_user, initial_password, origin)
         after = {"credential_id": key.pk, "user_id": user.pk}
         if after != before:
             audit.record(origin, ROOT_USER_ACTION, name, before=before or None, after=after)
-    if not (key.enabled and key.app.enabled and key.app.tenant.enabled and user.is_active and user.is_superuser):
-        logger.warning("An administrator has disabled or demoted the root user; a restart does not undo that")
+    if is_locked(key):
+        logger.warning("The root user is locked out. To unlock it, start `anvil server` with MINIO_API_ROOT_ACCESS=on")
+    elif not (key.enabled and key.app.enabled and key.app.tenant.enabled and user.is_active and user.is_superuser):
+        logger.warning(
+            "The root user is disabled or demoted, and a restart does not undo that. To get back in, set a new "
+            "ROOT_PASSWORD, and run `anvil admin credentials enable`. Another super admin, such as one from "
+            "`anvil admin users create`, can activate the console account"
+        )
+    return True
+
+
+def _holder(name: str) -> revoked_secrets.SecretHolder:
+    return revoked_secrets.key_holder(name, f"{DEFAULT_TENANT}/{DEFAULT_APP}")
+
+
+def _revocations(password: str) -> QuerySet[RevokedSecret]:
+    return revoked_secrets.find(password).filter(owner=f"{DEFAULT_TENANT}/{DEFAULT_APP}")
+
+
+def _is_disabled(key: Credential) -> bool:
+    """Return whether an administrator has disabled the key."""
+    return not (key.enabled or is_locked(key))
+
+
+def _is_withdrawn(key: Credential, user: AdminUser | None, successor: str, key_ring: KeyRing) -> bool:
+    """Return whether `successor` replaces a secret that an administrator has ended for the key or the console."""
+    secret = credentials.decrypt_secret(key, key_ring=key_ring)
+    if secret == successor:
+        return False
+    return _is_disabled(key) or (_has_reached_console(key) and not (user and user.check_password(secret)))
+
+
+def _has_reached_console(key: Credential) -> bool:
+    """Return False if the key was reset manually, and the console password has not been set since."""
+    since = AuditEntry.objects.filter(created_at__gte=key.rotated_at)
+    console = Q(action__in=(ROOT_USER_ACTION, "user.set_password", "user.delete"), target=key.access_key)
+    start = Q(action="credential.reset_secret", target=f"{key.app}/{key}", actor__startswith="node:")
+    return since.filter(console | start).exists()
+
+
+def _complete_revocations(name: str, password: str) -> None:
+    """Record the password as revoked if a version up to 0.3.0, which kept no fingerprint, may have revoked it."""
+    holder = _holder(name)
+    actions = ("credential.create", "credential.reset_secret", "credential.delete")
+    changes = AuditEntry.objects.filter(
+        Q(action__in=actions, target=f"{holder.owner}/{name}") | Q(action="app.delete", target=holder.owner)
+    )
+    applied = changes.filter(actor__startswith="node:").first()
+    entry = changes.filter(pk__gt=applied.pk).last() if applied else None
+    if entry is not None and not RevokedSecret.objects.filter(audit_entry_id=entry.pk, subject=holder.subject).exists():
+        revoked_secrets.attribute(holder, [entry.pk], password)
 
 
 def _root_app(origin: AuditOrigin) -> App:
@@ -58,7 +131,7 @@ def _root_app(origin: AuditOrigin) -> App:
     return app
 
 
-def _set_key(name: str, password: str, key_ring: KeyRing, origin: AuditOrigin) -> Credential:
+def _set_key(name: str, password: str, key_ring: KeyRing, origin: AuditOrigin, *, revokes: bool) -> Credential:
     app = _root_app(origin)
     key = Credential.objects.filter(access_key=name).first()
     if key is None:
@@ -68,7 +141,7 @@ def _set_key(name: str, password: str, key_ring: KeyRing, origin: AuditOrigin) -
         reason = f"{owner} already has this access key. Choose another name, or delete that key."
         raise InvalidArgument("ROOT_USER", name, reason)
     if not credentials.has_secret(key, password, key_ring=key_ring):
-        credentials.reset_secret(key, key_ring=key_ring, origin=origin, secret_key=password)
+        credentials.reset_secret(key, key_ring=key_ring, origin=origin, secret_key=password, revokes=revokes)
     return key
 
 

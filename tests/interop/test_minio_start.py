@@ -14,7 +14,7 @@ from botocore.exceptions import ClientError
 
 from anvil_durability.databases.postgres import GLOBAL_DATABASE, running_socket_dir, socket_url
 from anvil_site.node.start.minio_directories import OWN_DIRECTORIES
-from tests.support.minio_style_server import PASSWORD, REGION, USER, VARIABLES, Server
+from tests.support.minio_style_server import PASSWORD, REGION, USER, Server
 from tests.support.node_process import PRESENT
 from tests.support.ports import free_ports
 from tests.support.postgres import Cluster
@@ -96,9 +96,10 @@ def test_a_restart_replaces_the_root_user_and_leaves_buckets_alone(tmp_path_fact
         server.s3().delete_bucket_policy(Bucket="public")
         server.run(*PRESENT.command("admin", "tenants", "create", "acme"))
         server.run(*PRESENT.command("admin", "buckets", "create", "theirs", "--tenant-name", "acme"))
-    variables = VARIABLES | {"MINIO_DEFAULT_BUCKETS": "theirs:public"}
-    assert "another tenant owns" in server.run(*PRESENT.command(*server.arguments), status=1, **variables)
-    with server.running(MINIO_ROOT_USER="new", MINIO_ROOT_PASSWORD="password"):
+    with server.running(
+        MINIO_ROOT_USER="new", MINIO_ROOT_PASSWORD="password", MINIO_DEFAULT_BUCKETS="theirs:public,public:public"
+    ):
+        assert "another tenant owns" in (server.directory / "log").read_text()
         with pytest.raises(ClientError, match="InvalidAccessKeyId"):
             server.s3().list_buckets()
         assert len(server.s3("new", "password").list_buckets()["Buckets"]) == 4

@@ -172,3 +172,20 @@ def test_variables_override_stored_settings(volume: Volume) -> None:
     assert omitted(MINIO_API_CORS_ALLOW_ORIGIN="https://a.example", MINIO_COMPRESSION_ENABLE="on") == {}
     assert entities_of(volume)["root-app"].fields[ENABLED]
     assert not entities_of(volume, MINIO_API_ROOT_ACCESS="off")["root-app"].fields[ENABLED]
+
+
+@pytest.mark.long
+def test_a_node_on_the_volume_locks_out_root_as_minio_did(tmp_path_factory: pytest.TempPathFactory) -> None:
+    volume = Volume(tmp_path_factory.mktemp("s"), has_kms=False)
+    with volume.minio() as minio, admin_session(minio) as admin:
+        minio.s3().create_bucket(Bucket="data")
+        minio.s3().put_object(Bucket="data", Key="a", Body=b"a")
+        admin.user("ada", "readwrite")
+        admin.request("PUT", "set-config-kv", body=seal_body(minio.secret_key, b"api root_access=off"))
+    server = Server(volume.directory, "data")
+    root = App(server.url, "us-east-1", *ROOT_KEY.values())
+    for value, status in (("", 403), ("", 403), ("on", 200)):
+        with server.running(**ONLY_MINIO | ROOT_KEY, IMPORT_MINIO="true", MINIO_API_ROOT_ACCESS=value):
+            assert (root.raw("GET", "/data/a").status, readers(root, "ada")) == (status, {"ada"})
+        if not value:  # The next start imports again, for which it needs the root key.
+            (volume.paths[0] / ".minio.sys" / "tmp").touch()

@@ -88,7 +88,7 @@ def _plan_import(
 ) -> AbstractContextManager[Callable[[], list[str]]]:
     """Check that MinIO's data can be imported, and provide the function that does so and returns warnings."""
     if state.step is None:
-        return nullcontext(lambda: [state.marker.problem] if state.marker else [])
+        return nullcontext(list)
     from anvil_site.roles.volume_import import planned_import
 
     return planned_import(options, volumes, state)

@@ -10,7 +10,7 @@ from typing import Final
 
 from anvil_site.configuration.provisioning_options import DefaultBucket
 from control.deployment import get_deployment
-from control.models import Tenant
+from control.models import AuditEntry, Tenant
 from control.services.buckets import buckets
 from control.services.origin import AuditOrigin
 from dataplane.contracts.buckets import DocumentKind
@@ -32,7 +32,9 @@ def create_default_bucket(bucket: DefaultBucket, tenant: Tenant | None, origin: 
     if tenant is None:
         reason = "there is no tenant named `default` to own it. Set ROOT_USER and ROOT_PASSWORD, or create that tenant."
         raise InvalidArgument("default bucket", bucket.name, reason)
-    regional = get_deployment().regional
+    regional, documents = get_deployment().regional, _documents(bucket)
+    deletions = AuditEntry.objects.filter(action="bucket.delete", tenant=tenant.name, target=bucket.name)
+    withholds_policy = bool(documents) and deletions.exists()
     try:
         with contextlib.suppress(BucketAlreadyOwnedByYou):
             buckets.create(
@@ -40,10 +42,16 @@ def create_default_bucket(bucket: DefaultBucket, tenant: Tenant | None, origin: 
                 tenant_id=tenant.pk,
                 region=regional.region,
                 object_lock=False,
-                documents=_documents(bucket),
+                documents={} if withholds_policy else documents,
                 origin=origin,
                 regional=regional,
             )
+            if withholds_policy:
+                logger.warning(
+                    "A default bucket that was deleted has been created again without anonymous access. Remove it "
+                    "from DEFAULT_BUCKETS, or give it a policy",
+                    extra={"bucket": bucket.name},
+                )
     except BucketAlreadyExists:
         reason = "another tenant owns a bucket of this name. Remove it from DEFAULT_BUCKETS, or remove its directory."
         raise InvalidArgument("default bucket", bucket.name, reason) from None

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import enum
 import os
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -73,8 +73,11 @@ def inspect_volumes(paths: Sequence[Path], import_minio: str) -> VolumeState:
     return VolumeState(stores, ImportStep.IMPORT, marker)
 
 
-def import_problem(stores: Sequence[Path]) -> str | None:
-    """Return why stores on a volume of MinIO may lack some of MinIO's data, or None. This only reads files."""
+def import_problem(stores: Sequence[Path], recorded: Callable[[str], str | None] = lambda _: None) -> str | None:
+    """Return why stores on a volume of MinIO may lack some of MinIO's data, or None.
+
+    `recorded` returns the database's account of a source, which overrides the marker's unless it is None.
+    """
     volumes = [store.parent for store in map(Path.absolute, stores) if store.name == NESTED_STORE]
     state = inspect_volumes(volumes, "true")
     if state.step is ImportStep.ADOPT and (journal := find_journal(volumes)):
@@ -83,7 +86,10 @@ def import_problem(stores: Sequence[Path]) -> str | None:
         if has_reported_gaps(journal):
             return f"The import of MinIO's data in {volumes[0]} was partial. Start `anvil server` for the details."
     if state.step is not ImportStep.IMPORT:
-        return state.marker.problem or None if state.marker else None
+        if state.marker is None or not state.marker.problem:
+            return None
+        problem = recorded(state.marker.source)
+        return state.marker.problem if problem is None else problem or None
     return (
         f"The import of MinIO's data in {volumes[0]} is unfinished, or MinIO has run since. Start `anvil server` with "
         "IMPORT_MINIO=true to complete it."

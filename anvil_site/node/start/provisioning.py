@@ -10,34 +10,46 @@ import logging
 import os
 import shlex
 import socket
+import sys
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 from anvil.s3.text_files import UnreadableText, decode_text, unquote_shell_value
 from anvil_durability.drive_calls import call_on_drives
 from anvil_durability.durable_files import write_private
 from anvil_durability.node_state.stores import LocalStore, boot_id
-from anvil_durability.storage_layout import StorageError, StorageLayout
+from anvil_durability.storage_layout import NESTED_STORE, StorageError, StorageLayout
 from anvil_site import __version__
+from anvil_site.configuration.minio_variables import ON, SERVER_MODE_VARIABLE
 from anvil_site.configuration.options import Options
 from anvil_site.configuration.provisioning_options import IMPORTING_VARIABLE, DefaultBucket
 from anvil_site.node.features.buckets.minio_targets import provision_targets
 from anvil_site.node.start.default_buckets import create_default_bucket
+from anvil_site.node.start.import_marker import ImportMarker, read_marker, write_marker
 from anvil_site.node.start.minio_directories import (
     BUCKET_DIRECTORIES_VARIABLE,
     OWN_DIRECTORIES,
     remove_bucket_directories,
 )
 from control.models import AdminUser, Credential, Tenant
+from control.services import import_records
 from control.services.origin import AuditOrigin
-from control.services.provisioning import DEFAULT_TENANT, InitialSecrets, new_initial_secrets, provision_defaults
+from control.services.provisioning import (
+    DEFAULT_TENANT,
+    InitialSecrets,
+    is_in_use,
+    new_initial_secrets,
+    provision_defaults,
+)
+from control.services.root_access import adopt_setting, lock_root, unlock_root
 from control.services.root_user import set_root_user
 from control.services.topology import nodes, regions, store_faults
 from control.services.topology.failure_tolerance import keeping_tolerance
 from control.services.topology.stores import record_initial_space
 from dataplane.contracts.storage import StoreRecord
 from dataplane.crypto.keys import KeyRing
+from dataplane.errors import InvalidArgument, TooManyBuckets
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.store.store_health import HANGING_SECONDS, FaultReason, StoreFault, probe_store
 from dataplane.transport.base import StoreSpace
@@ -92,8 +104,18 @@ def provision(
 def apply_options(options: Options, layout: StorageLayout, origin: AuditOrigin) -> None:
     """Apply the root user, default buckets and event targets. Every node calls this after `register`."""
     key_ring = KeyRing(*options.secret_keys)
+    marker = read_marker([path for path in options.storage_paths if path.name == NESTED_STORE])
+    root_access = _root_access(marker)
+    may_lock = SERVER_MODE_VARIABLE in os.environ and adopt_setting(origin, is_requested=root_access is True)
+    is_importing = IMPORTING_VARIABLE in os.environ  # The import needs the root key, and this node serves nobody else.
+    if root_access or is_importing:
+        unlock_root(origin)
     if (root := _root_secrets(options)) is not None:
         _apply_root_user(root, layout, key_ring, origin)
+    if root_access is False and not is_importing:
+        _lock_root(origin, may_lock=may_lock)
+    if marker is not None and marker.problem and not is_importing:
+        _report_partial_import(marker, options.storage_paths)
     if options.operator_tenant and not Tenant.objects.filter(name=options.operator_tenant).exists():
         logger.warning(
             "OPERATOR_TENANT names a tenant that does not exist. Create it or correct the option, because any tenant "
@@ -102,11 +124,54 @@ def apply_options(options: Options, layout: StorageLayout, origin: AuditOrigin) 
         )
     tenant = Tenant.objects.filter(name=DEFAULT_TENANT).first()
     directories = set(filter(None, os.environ.get(BUCKET_DIRECTORIES_VARIABLE, "").split(",")))
-    configured = () if IMPORTING_VARIABLE in os.environ else options.default_buckets
+    configured = () if is_importing else options.default_buckets
     for bucket in (*configured, *map(DefaultBucket, sorted(directories))):
-        create_default_bucket(bucket, tenant, origin)
+        try:
+            create_default_bucket(bucket, tenant, origin)
+        except (InvalidArgument, TooManyBuckets) as error:
+            if not is_in_use([each.name for each in configured]):
+                raise
+            logger.warning("A default bucket was skipped", extra={"reason": str(error)})
     remove_bucket_directories(options.storage_paths, directories - OWN_DIRECTORIES)
     provision_targets(os.environ, tenant, key_ring=key_ring, origin=origin)
+
+
+def _root_access(marker: ImportMarker | None) -> bool | None:
+    """Return MinIO's `root_access` from its variable or else from an imported volume, or None if it is not set."""
+    if SERVER_MODE_VARIABLE not in os.environ:
+        return None
+    if value := os.environ.get("MINIO_API_ROOT_ACCESS", "").strip():
+        return value.lower() in ON
+    return False if marker is not None and marker.locks_root else None
+
+
+def _lock_root(origin: AuditOrigin, *, may_lock: bool) -> None:
+    if not may_lock:
+        _warn(
+            "MinIO's root_access=off is not applied, because clients of this deployment may be using the root key. To "
+            "lock out MINIO_ROOT_USER, start once with MINIO_API_ROOT_ACCESS=on, and then with off."
+        )
+    elif lock_root(origin):
+        logger.warning(
+            "The root user and its service accounts are locked out, because MinIO's root_access is off. To unlock "
+            "them, start with MINIO_API_ROOT_ACCESS=on"
+        )
+    else:
+        _warn("MINIO_API_ROOT_ACCESS has no effect without MINIO_ROOT_USER. Generated credentials still work.")
+
+
+def _warn(message: str) -> None:
+    """Print a warning that LOG_LEVEL cannot hide."""
+    sys.stderr.write(f"anvil: warning: {message}\n")
+
+
+def _report_partial_import(marker: ImportMarker, stores: Sequence[Path]) -> None:
+    """Update the marker from the database, because the import may have been accepted from another machine."""
+    problem = import_records.problem_of_volume(marker.source)
+    if problem is not None and problem != marker.problem:
+        write_marker(stores, marker := replace(marker, problem=problem))
+    if marker.problem:
+        _warn(marker.problem)
 
 
 def _root_secrets(options: Options) -> InitialSecrets | None:
@@ -119,8 +184,8 @@ def _apply_root_user(root: InitialSecrets, layout: StorageLayout, key_ring: KeyR
     values, name = _read_credentials(layout), root.client_id
     saved = _first_secrets(values)
     initial = saved.admin_password if saved is not None and saved.admin_username == name else None
-    set_root_user(name, root.client_secret, key_ring=key_ring, origin=origin, initial_password=initial)
-    if saved is None:
+    is_set = set_root_user(name, root.client_secret, key_ring=key_ring, origin=origin, initial_password=initial)
+    if saved is None or not is_set:
         return
     # Applications may use generated credentials, and this file may have the only copy.
     kept: list[str] = []

@@ -64,6 +64,7 @@ def update(
     is_active: bool | None = None,
     tenant: Tenant | EllipsisType | None = ...,
     provider_groups: list[str] | None = None,
+    protects_last_admin: bool = True,
 ) -> AdminUser:
     """Update the given fields of a user.
 
@@ -84,7 +85,7 @@ def update(
             row.is_active, row.suspended = is_active, False
         if provider_groups is not None:
             row.provider_groups = provider_groups
-        if is_last and not _is_active_super_admin(row):
+        if is_last and protects_last_admin and not _is_active_super_admin(row):
             _raise_last_admin(row)
         _validate_fields(row)
         after = _snapshot(row)

@@ -97,9 +97,17 @@ def issue(
 
 
 def reset_secret(
-    credential: Credential, *, key_ring: KeyRing, origin: AuditOrigin, secret_key: str | None = None
+    credential: Credential,
+    *,
+    key_ring: KeyRing,
+    origin: AuditOrigin,
+    secret_key: str | None = None,
+    revokes: bool = True,
 ) -> IssuedCredential:
-    """Replace a credential's secret, keeping its access key. The old secret stops working within a second."""
+    """Replace a credential's secret, keeping its access key. The old secret stops working within a second.
+
+    If `revokes` is false, a configuration may set the old secret again.
+    """
     secret_key = new_secret_key() if secret_key is None else secret_key
     validate_secret_key(secret_key)
     with transaction.atomic():
@@ -110,7 +118,7 @@ def reset_secret(
         row.save(update_fields=["key_id", "service_key_id", "sealed_secret", "rotated_at"])
         row.refresh_from_db(fields=["rotated_at"])
         entry = _record(origin, "credential.reset_secret", row, before=_snapshot(replaced), after=_snapshot(row))
-        record_revocation(replaced, entry, successor=secret_key)
+        record_revocation(replaced, entry, successor=secret_key, revokes=revokes)
         publish_invalidation(InvalidationKind.CREDENTIAL, row.access_key)
     return IssuedCredential(row, row.access_key, secret_key)
 
@@ -142,18 +150,21 @@ def update_service_account(credential: Credential, settings: Mapping[str, Any], 
     return row
 
 
-def delete(credential: Credential, *, origin: AuditOrigin) -> None:
+def delete(credential: Credential, *, origin: AuditOrigin, revokes: bool = True) -> None:
+    """Delete a credential. If `revokes` is false, a configuration may set its secret again."""
     with transaction.atomic():
         row = _locked(credential)
-        record_revocation(row, _record(origin, "credential.delete", row, before=_snapshot(row)))
+        record_revocation(row, _record(origin, "credential.delete", row, before=_snapshot(row)), revokes=revokes)
         publish_invalidation(InvalidationKind.CREDENTIAL, row.access_key)
         row.delete()
 
 
-def record_revocation(credential: Credential, entry: AuditEntry, *, successor: str = "") -> None:
+def record_revocation(credential: Credential, entry: AuditEntry, *, successor: str = "", revokes: bool = True) -> None:
     """Remember the secret that the audit entry revokes, so that no configuration file sets it again."""
-    if (deployment := get_deployment_or_none()) is not None:
-        holder = revoked_secrets.key_holder(credential.access_key, str(credential.app))
+    holder = revoked_secrets.key_holder(credential.access_key, str(credential.app))
+    if not revokes:
+        revoked_secrets.attribute(holder, [entry.pk], None)
+    elif (deployment := get_deployment_or_none()) is not None:
         revoked_secrets.record(
             holder, entry, lambda: decrypt_secret(credential, key_ring=deployment.key_ring), successor=successor
         )

@@ -25,6 +25,6 @@ def is_root_key(key: Credential) -> bool:
 
 
 def disable_root_key(user: AdminUser, *, origin: AuditOrigin) -> None:
-    """Disable the key if this is the root user. A restart would recreate a deleted key, but leaves it disabled."""
+    """Disable the key if this is the root user. A restart leaves it disabled."""
     if (key := root_key_of(user)) is not None:
         credentials.set_enabled(key, enabled=False, origin=origin)

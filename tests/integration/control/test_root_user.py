@@ -1,19 +1,28 @@
-"""Tests how ROOT_USER treats existing keys and console users."""
+"""Tests how ROOT_USER and the other options that a start applies treat the existing state."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 from django.db import connections
+from django.template.loader import render_to_string
 
 from anvil_durability.storage_layout import StorageLayout
+from anvil_site.configuration.minio_variables import SERVER_MODE_VARIABLE
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.node.start import provisioning
-from control.models import AdminUser, App, AuditEntry, Credential, Role
-from control.services.accounts import admin_users, credentials
+from anvil_site.node.start.import_marker import ImportMarker, write_marker
+from anvil_site.node.start.minio_directories import import_problem
+from control import deployment
+from control.deployment import Deployment, RegionalServices
+from control.models import AdminUser, App, AuditEntry, Bucket, Credential, Region, RevokedSecret, Role, Tenant
+from control.services import import_records
+from control.services.accounts import admin_users, apps, credentials
 from control.services.accounts.external_users import member_for_access_key
+from control.services.buckets import buckets
 from control.services.origin import AuditOrigin
 from control.services.root_user import set_root_user
 from dataplane.crypto.keys import KeyRing
@@ -26,6 +35,22 @@ SERVER_KEY = {"ANVIL_SECRET_ENCRYPTION_KEY": "0123456789abcdef" * 4}
 KEYS = KeyRing(*load_options(SERVER_KEY).secret_keys)
 ORIGIN = AuditOrigin("node:n")
 PASSWORD = "a long enough phrase"
+
+
+@pytest.fixture(autouse=True)
+def installed(regional: RegionalServices) -> Iterator[None]:
+    deployment.install(Deployment(KEYS, regional))
+    yield
+    deployment.install(None)
+
+
+def start_with(directory: Path, **variables: str) -> None:
+    root = {"ROOT_USER": "first", "ROOT_PASSWORD": PASSWORD, "STORAGE_PATH": str(directory)}
+    provisioning.apply_options(load_options(SERVER_KEY | root | variables), StorageLayout(directory), ORIGIN)
+
+
+def working_keys(secret: str = PASSWORD) -> set[str]:
+    return {key.access_key for key in Credential.objects.filter(enabled=True) if stored_keys()[str(key)] == secret}
 
 
 def start(name: str, password: str = PASSWORD) -> None:
@@ -109,3 +134,150 @@ def test_the_generated_admin_is_adopted_and_the_generated_key_is_kept(tmp_path: 
     layout.credentials.unlink()
     provisioning.apply_options(options, layout, ORIGIN)
     assert not layout.credentials.exists()
+
+
+@pytest.mark.parametrize("has_fingerprint", [True, False])
+@pytest.mark.parametrize("revocation", ["delete", "reset", "delete app"])
+def test_only_a_new_password_restores_a_revoked_key(
+    revocation: str, has_fingerprint: bool, origin: AuditOrigin, caplog: pytest.LogCaptureFixture
+) -> None:
+    start("first")
+    key = Credential.objects.get()
+    if revocation == "delete":
+        credentials.delete(key, origin=origin)
+    elif revocation == "reset":
+        credentials.reset_secret(key, key_ring=KEYS, origin=origin)
+    else:
+        apps.delete(key.app, origin=origin)
+    if not has_fingerprint:  # Version 0.3.0 leaves only the audit entry.
+        RevokedSecret.objects.all().delete()
+    for name in ("first", "renamed"):
+        start(name)
+        assert not working_keys()
+    assert "set a new ROOT_PASSWORD" in caplog.text
+    for password in ("the new password", PASSWORD):
+        start("first", password)
+        assert stored_keys() == {"first": "the new password"}
+    assert AdminUser.objects.get().check_password("the new password")
+
+
+@pytest.mark.parametrize("new_name", ["first", "second"])
+def test_a_replaced_password_works_again_after_a_rollback(new_name: str, caplog: pytest.LogCaptureFixture) -> None:
+    for name, password in [("first", PASSWORD), (new_name, "the new password")] * 2:
+        start(name, password)
+        assert working_keys(password) == {name}
+        assert AdminUser.objects.get().check_password(password)
+    assert "revoked" not in caplog.text
+
+
+@pytest.mark.parametrize("revocation", ["disable", "console password"])
+def test_a_rollback_does_not_restore_a_password_that_was_revoked_first(revocation: str, origin: AuditOrigin) -> None:
+    start("first")
+    if revocation == "disable":
+        credentials.set_enabled(Credential.objects.get(), enabled=False, origin=origin)
+    else:  # The page for one's own password leaves no audit entry.
+        (user := AdminUser.objects.get()).set_password("chosen in the console")
+        user.save()
+    start("first", "the new password")
+    credentials.set_enabled(Credential.objects.get(), enabled=True, origin=origin)
+    start("first")
+    assert working_keys("the new password") == {"first"}
+    assert AdminUser.objects.get().check_password("the new password")
+
+
+def test_a_rename_keeps_a_password_unless_its_key_is_disabled(origin: AuditOrigin) -> None:
+    for name in ("first", "second", "first"):
+        start(name)
+        assert working_keys() == {name}
+    credentials.set_enabled(Credential.objects.get(), enabled=False, origin=origin)
+    start("third")
+    assert not working_keys()
+
+
+def test_only_a_new_password_overrides_changes_to_the_console_account(origin: AuditOrigin) -> None:
+    start("first")
+    admin_users.set_password(AdminUser.objects.get(), password="chosen in the console", origin=origin)
+    start("first")
+    assert AdminUser.objects.get().check_password("chosen in the console")
+    credentials.reset_secret(Credential.objects.get(), key_ring=KEYS, origin=origin, secret_key="the new password")
+    start("first", "the new password")
+    user = AdminUser.objects.get()
+    assert user.check_password("the new password")
+    admin_users.create("ann", password="the password of ann", role=Role.SUPER_ADMIN, origin=origin)
+    admin_users.delete(user, origin=origin)
+    start("first", "the new password")
+    assert AdminUser.objects.get().username == "ann"
+
+
+def test_root_access_locks_and_unlocks_only_what_was_enabled(
+    tmp_path: Path, origin: AuditOrigin, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv(SERVER_MODE_VARIABLE, "1")
+    start_with(tmp_path)
+    for name in ("service", "stolen"):
+        credentials.issue(
+            App.objects.get(), key_ring=KEYS, origin=origin, access_key=name, secret_key=PASSWORD, service_account={}
+        )
+    credentials.set_enabled(Credential.objects.get(access_key="stolen"), enabled=False, origin=origin)
+    for value, keys in (("off", set()), ("", set()), ("on", {"first", "service"})):
+        monkeypatch.setenv("MINIO_API_ROOT_ACCESS", value)
+        start_with(tmp_path)
+        assert (working_keys(), AdminUser.objects.get().is_active) == (keys, bool(keys))
+
+
+def test_a_new_deployment_is_locked_at_once_and_can_be_unlocked_after_a_rename(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv(SERVER_MODE_VARIABLE, "1")
+    monkeypatch.setenv("MINIO_API_ROOT_ACCESS", "off")
+    for name, password in (("first", PASSWORD), ("second", "the new password")):
+        start_with(tmp_path, ROOT_USER=name, ROOT_PASSWORD=password)
+        assert not working_keys(password)
+    monkeypatch.setenv("MINIO_API_ROOT_ACCESS", "on")
+    start_with(tmp_path, ROOT_USER="second")
+    assert (working_keys(), AdminUser.objects.get().is_active) == ({"second"}, True)
+
+
+def test_a_leftover_root_access_setting_only_warns_after_an_upgrade(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    start("first")
+    monkeypatch.setenv(SERVER_MODE_VARIABLE, "1")
+    for value, works, warns in (("off", True, True), ("off", True, True), ("on", True, False), ("off", False, False)):
+        monkeypatch.setenv("MINIO_API_ROOT_ACCESS", value)
+        start_with(tmp_path)
+        assert (bool(working_keys()), "is not applied" in capsys.readouterr().err) == (works, warns)
+
+
+def test_default_buckets_neither_stop_a_start_nor_become_public_again(
+    tmp_path: Path, tenant: Tenant, region: Region, regional: RegionalServices, origin: AuditOrigin
+) -> None:
+    start_with(tmp_path, DEFAULT_BUCKETS="site:download")
+    buckets.delete(Bucket.objects.get(), origin=origin, regional=regional)
+    buckets.create(
+        "taken", tenant_id=tenant.pk, region=region.name, object_lock=False, origin=origin, regional=regional
+    )
+    start_with(tmp_path, DEFAULT_BUCKETS="taken:public,site:download,new:download")
+    policies = {each.name: each.documents.filter(kind="policy").exists() for each in Bucket.objects.all()}
+    assert policies == {"taken": False, "site": False, "new": True}
+
+
+def test_a_partial_import_is_reported_until_it_is_accepted_from_any_machine(
+    tmp_path: Path, origin: AuditOrigin, capsys: pytest.CaptureFixture[str]
+) -> None:
+    start("first")
+    tenant, source = Tenant.objects.get(), "minio-volume:<x>"
+    (tmp_path / ".minio.sys").mkdir()
+    (store := tmp_path / ".anvil").mkdir()
+    record = import_records.set_state(tenant, source, is_finished=True, gaps=1, digest="a")
+    write_marker([store], ImportMarker([], source, "created", import_records.problem(record)))
+    start_with(store)
+    assert "is incomplete" in capsys.readouterr().err
+    page = render_to_string("control/admin/notices.html", {"notices": import_records.notices()})
+    assert "<code>anvil import minio</code>" in page and "`" not in page and "<x>" not in page
+    assert import_problem([store], import_records.problem_of_volume)
+    import_records.accept(tenant, source, origin=origin)
+    assert import_problem([store], import_records.problem_of_volume) is None
+    start_with(store)
+    assert "is incomplete" not in capsys.readouterr().err
+    assert import_problem([store]) is None

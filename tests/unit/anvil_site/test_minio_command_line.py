@@ -138,7 +138,7 @@ def test_variables_that_were_ignored_never_stop_a_start(value: str) -> None:
 @pytest.mark.parametrize(
     ("lines", "advice"),
     [
-        ("MINIO_API_ROOT_ACCESS=off", "Disable its access key"),
+        ("MINIO_WORM=on", "Use Object Lock"),
         ("MINIO_API_ROOT_ACCESS=off # hardened", "a comment needs a line of its own"),
         ("MINIO_API_CORS_ALLOW_ORIGIN=https://a.test # ours", "The line is ignored"),
         ("MINIO_KMS_SECRET_KEY=key:hunter2", "ANVIL_SECRET_ENCRYPTION_KEY"),
