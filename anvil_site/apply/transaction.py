@@ -98,7 +98,7 @@ class Run:
     applied_earlier: frozenset[str] = frozenset()
     """The `applied` settings of the file's earlier runs. It is empty if somebody has asked for this run."""
     overridden: set[str] = field(default_factory=set)
-    """The paths of the settings that `guard_access` has refused."""
+    """The paths of the settings that `guard_access` or `require_restrictions` has refused."""
     changes: list[Change] = field(default_factory=list)
     findings: list[Change] = field(default_factory=list)
     """The differences in access between the file and the deployment that the run leaves as they are."""
@@ -138,6 +138,7 @@ class Run:
         """Refuse new access if a setting that may be meant to limit it was skipped."""
         for path in self.withheld:
             if entry.path.startswith(f"{path}."):
+                self.overridden.add(entry.path)
                 raise entry.conflict(f"No access is added until the skipped restrictions in {path} can be applied.")
 
     def guard_access(self, entry: Entry, subject: str, value: object = None, *, widens: bool) -> None:
