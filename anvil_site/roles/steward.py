@@ -66,6 +66,7 @@ from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.observability import logs
 from anvil_site.roles.pod_succession import succession_job
 from control.deployment import get_deployment
+from control.directory.subscriptions import tenant_ids_of
 from control.services.buckets import outbox
 from control.services.repair.repair import retry_now
 from control.services.topology import database_health
@@ -167,7 +168,8 @@ async def open_steward(
         ]
         is_local = node.embedded_database and not node.is_member
         log = WalActivity(find_layout(options.storage_paths).postgres) if is_local else None
-        yield partial(_run_jobs, TaskRows(pool, holder), tasks, periodic, DatabaseChangeToken(pool, log).look, stop)
+        queue = TaskRows(pool, holder, partial(in_thread, tenant_ids_of))
+        yield partial(_run_jobs, queue, tasks, periodic, DatabaseChangeToken(pool, log).look, stop)
 
 
 def _event_jobs(

@@ -10,11 +10,12 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable
 
 from control.directory.lookups import bucket_records_with
-from control.models import BucketDocument, Remote, Webhook
+from control.models import Bucket, BucketDocument, Remote, Webhook
 from control.services.accounts import remotes, webhooks
 from control.services.accounts.destination_pause import postpone_if_paused
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.crypto.keys import KeyRing
+from dataplane.metadata.tasks.subqueues import Subject
 from dataplane.notifications import delivery
 from dataplane.notifications.document import MINIO_EVENTS_FIELD
 from dataplane.notifications.job import SubscribedBucket
@@ -45,6 +46,15 @@ def webhook_ids(tenant_ids: Iterable[int]) -> dict[int, dict[str, int]]:
     # A registered broker sorts before a target from the environment that has the same ARN, and takes precedence.
     for row in rows.only("tenant", "name", "url").order_by("name"):
         found[row.tenant_id].setdefault(row.lookup_name, row.pk)
+    return found
+
+
+def tenant_ids_of(subjects: Collection[Subject]) -> dict[Subject, int]:
+    """Return the tenant of each of the buckets and webhooks that still exists."""
+    found: dict[Subject, int] = {}
+    for name, rows in (("bucket", Bucket.objects), ("webhook", Webhook.objects)):
+        wanted = rows.filter(pk__in=[each.id for each in subjects if each.type == name]).order_by()
+        found |= {Subject(name, pk): tenant_id for pk, tenant_id in wanted.values_list("pk", "tenant_id")}
     return found
 
 

@@ -72,7 +72,7 @@ class NotificationJob:
     async def _tasks(self, events: Sequence[JournalEvent]) -> list[NewTask]:
         subscribed = await self._subscriptions.of({event.bucket_id for event in events})
         by_webhook = await self._tasks_by_webhook(events, subscribed)
-        unsent = await self._rows.unsent() if by_webhook else {}
+        unsent = await self._rows.unsent(list(by_webhook)) if by_webhook else {}
         tasks = []
         for webhook_id, new_tasks in by_webhook.items():
             capacity = max(0, UNSENT_LIMIT - unsent.get(webhook_id, 0))

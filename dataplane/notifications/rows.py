@@ -11,21 +11,19 @@ from dataplane.metadata.database.tables import INDEXED_BY_ID, OBJECT_VERSION, TA
 from dataplane.metadata.journal.event_rows import EventRows
 from dataplane.metadata.records.rows import read_headers
 from dataplane.metadata.tasks.kinds import JournalEvent, TaskKind
+from dataplane.metadata.tasks.subqueues import LIVE_OR_DEAD, SUBQUEUE
 
 NAME = "notifications"
 MINIO_NAME = "minio-notifications"
 
 _IS_DELIVERY = f"kind IN ('{TaskKind.NOTIFY_WEBHOOK}', '{TaskKind.PUBLISH_EVENTS}')"
 
-# Live and dead tasks are in separate indexes.
 UNSENT = statement(
     f"""
-    SELECT split_part(key, '/', 1)::bigint, count(*) FROM (
-        SELECT key FROM {TASK} WHERE {_IS_DELIVERY} AND NOT dead AND key IS NOT NULL
-        UNION ALL
-        SELECT key FROM {TASK} WHERE {_IS_DELIVERY} AND dead
-    ) AS unsent
-    GROUP BY 1
+    SELECT webhook.id, (
+        SELECT count(*) FROM {TASK} WHERE {_IS_DELIVERY} AND {LIVE_OR_DEAD} AND {SUBQUEUE} = 'webhook/' || webhook.id
+    )
+    FROM unnest(%(webhook_ids)s::bigint[]) AS webhook (id)
     """
 )
 
@@ -65,9 +63,9 @@ class NotificationRows(EventRows):
             return True
         return int(stretch.last.xid) >= int(xid) and not await self._reader.has_rows(stretch)
 
-    async def unsent(self) -> dict[int, int]:
+    async def unsent(self, webhook_ids: Sequence[int]) -> dict[int, int]:
         """Return the number of undelivered messages per webhook id, including dead tasks."""
-        return dict(await self._pool.read(UNSENT, {}))
+        return dict(await self._pool.read(UNSENT, {"webhook_ids": Int8Array(webhook_ids)}))
 
     async def attributes(self, events: Sequence[JournalEvent]) -> dict[int, ObjectAttributes]:
         """Return the headers, metadata and storage class by event ID.

@@ -11,6 +11,7 @@ from dataplane.metadata.database.arrays import TextArray
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import INDEXED_BY_ID, OBJECT_VERSION, TASK, statement
 from dataplane.metadata.tasks.kinds import ReplicationStatus, TaskKind
+from dataplane.metadata.tasks.subqueues import LIVE, SUBQUEUE, Subject
 from dataplane.metadata.versions.updates.row_updates import PENDING_AGAIN
 
 VERSIONS_PER_PAGE = 100
@@ -160,7 +161,7 @@ QUEUED = statement(
     f"""
     SELECT count(*) FROM (
         SELECT FROM {TASK}
-        WHERE kind = '{TaskKind.REPLICATE_OBJECT}' AND NOT dead AND starts_with(key, %(prefix)s::text)
+        WHERE kind = '{TaskKind.REPLICATE_OBJECT}' AND {LIVE} AND {SUBQUEUE} = ANY (%(subqueues)s::text[])
         LIMIT %(limit)s::bigint
     ) found
     """
@@ -273,5 +274,6 @@ class ReplicationRows:
 
     async def has_queued(self, bucket_id: int, count: int) -> bool:
         """Return whether at least `count` keys of the bucket have a task."""
-        [[found]] = await self._pool.read(QUEUED, {"prefix": f"{bucket_id}/", "limit": count})
+        subqueues = TextArray(Subject("bucket", bucket_id).subqueues)
+        [[found]] = await self._pool.read(QUEUED, {"subqueues": subqueues, "limit": count})
         return bool(found >= count)

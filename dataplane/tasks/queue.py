@@ -50,9 +50,20 @@ class TaskQueue(Protocol):
     """
 
     async def claim(
-        self, kind: str, limit: int, lease_seconds: float, settle_seconds: float = 0.0, total: int | None = None
+        self,
+        kind: str,
+        limit: int,
+        lease_seconds: float,
+        settle_seconds: float = 0.0,
+        total: int | None = None,
+        *,
+        running: Sequence[Any] = (),
+        one_bucket: bool = False,
     ) -> Sequence[ClaimedTask]:
-        """Claim up to `limit` tasks that have been due for `settle_seconds`, by priority and then oldest first.
+        """Claim up to `limit` tasks that have been due for `settle_seconds`.
+
+        Tenants and buckets take turns, and those with fewer `running` tasks go first. A bucket's own tasks are taken by
+        priority and then oldest first. With `one_bucket`, all claimed tasks belong to the same bucket.
 
         `total` limits the number of tasks of this kind that run concurrently across all processes.
         """

@@ -46,6 +46,8 @@ class TaskBatching:
     size: int
     gather_seconds: float
     """The wait after a batch that was not full, in which more tasks become due."""
+    one_bucket: bool = False
+    """Whether a batch has the tasks of only one bucket, so that a slow bucket delays no other."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,8 +80,6 @@ class TaskDefinition:
     batching: TaskBatching | None = None
 
     def __post_init__(self) -> None:
-        if self.batching is not None and self.retry.max_attempts is not None:
-            raise ValueError(f"task kind {self.name!r}: a batch cannot tell which task has used up its attempts")
         if self.concurrency < 1 or (self.total is not None and self.total < 1):
             raise ValueError(f"task kind {self.name!r}: of a kind at least one must be allowed to run")
         if self.lease_seconds <= 0 or self.longest_seconds <= 0:

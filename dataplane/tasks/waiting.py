@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+from collections.abc import Iterable
 from typing import Any
 
 
@@ -15,7 +16,7 @@ async def pause(stop: asyncio.Event, seconds: float) -> None:
 
 async def wait_for_first(
     stop: asyncio.Event,
-    running: set[asyncio.Task[None]],
+    running: Iterable[asyncio.Task[None]],
     timeout_seconds: float | None,
     wake: asyncio.Event | None = None,
 ) -> None:

@@ -76,29 +76,28 @@ class TaskWorker:
                 group.create_task(self._run_kind(kind, stop))
 
     async def _run_kind(self, kind: TaskDefinition, stop: asyncio.Event) -> None:
-        running: set[asyncio.Task[None]] = set()
+        running: dict[asyncio.Task[None], ClaimedTask] = {}  # A batch is represented by its first task.
         pacing = self._pacing()
         wake = self._wakes[kind.name]
         try:
             while not stop.is_set():
                 wait_seconds = None
                 wake.clear()
-                free_slots = kind.concurrency - len(running)
                 if not kind.wanted():
                     wait_seconds = PAUSED_WAIT_SECONDS
-                elif free_slots:
+                elif len(running) < kind.concurrency:
                     lease = TaskLease(self._clock.monotonic(), kind.lease_seconds)
-                    claimed = await self._claim(kind, kind.batching.size if kind.batching else free_slots)
+                    claimed = await self._claim(kind, list(running.values()))
                     wait_seconds = UNREACHABLE_WAIT_SECONDS if claimed is None else pacing.after(len(claimed))
                     batches = [claimed] if claimed and kind.batching else [[task] for task in claimed or ()]
-                    running.update(asyncio.create_task(self._attempt(kind, batch, lease)) for batch in batches)
+                    running |= {asyncio.create_task(self._attempt(kind, batch, lease)): batch[0] for batch in batches}
                     if claimed and kind.batching and len(claimed) < kind.batching.size:
                         await pause(stop, kind.batching.gather_seconds)
                 if wait_seconds is not None and pacing.idle:
                     await wait_for_first(stop, running, None, wake)
                 else:
                     await wait_for_first(stop, running, wait_seconds)
-                running = {task for task in running if not task.done()}
+                running = {attempt: task for attempt, task in running.items() if not attempt.done()}
             if running:
                 await asyncio.wait(running, timeout=STOP_GRACE_SECONDS)
         finally:
@@ -124,10 +123,18 @@ class TaskWorker:
             if is_empty:
                 await wait_for_change(stop, self._changes, seen, LONG_IDLE_INTERVAL_SECONDS)
 
-    async def _claim(self, kind: TaskDefinition, limit: int) -> Sequence[ClaimedTask] | None:
-        """Claim up to `limit` tasks of a kind. Return None if the queue is unavailable."""
+    async def _claim(self, kind: TaskDefinition, running: Sequence[ClaimedTask]) -> Sequence[ClaimedTask] | None:
+        """Claim one batch, or a task for each free slot. Return None if the queue is unavailable."""
         try:
-            return await self._queue.claim(kind.name, limit, kind.lease_seconds, kind.settle_seconds, kind.total)
+            return await self._queue.claim(
+                kind.name,
+                kind.batching.size if kind.batching else kind.concurrency - len(running),
+                kind.lease_seconds,
+                kind.settle_seconds,
+                kind.total,
+                running=running,
+                one_bucket=kind.batching is not None and kind.batching.one_bucket,
+            )
         except Exception as error:
             log_failure(logger, "Cannot claim tasks", error, kind=kind.name)
             return None
@@ -148,10 +155,14 @@ class TaskWorker:
     async def _run(self, kind: TaskDefinition, tasks: Sequence[ClaimedTask], lease: TaskLease) -> list[str]:
         """Run a task or batch while its lease is held, record the results and return their labels for the metrics."""
         first, max_attempts = tasks[0], kind.retry.max_attempts
-        if max_attempts is not None and first.tries > max_attempts:
+        if spent := [task for task in tasks if max_attempts is not None and task.tries > max_attempts]:
             # The last attempt left no result: the task may be what crashes its workers.
-            reason = f"no result after {first.tries - 1} attempts: the worker exited or hung"
-            return [await self._fail(kind, first, reason)]
+            outcomes = [
+                await self._fail(kind, task, f"no result after {task.tries - 1} attempts: the worker exited or hung")
+                for task in spent
+            ]
+            others = [task for task in tasks if task not in spent]
+            return outcomes + (await self._run(kind, others, lease) if others else [])
         if (now := self._clock.monotonic()) >= lease.renew_at:
             # The claim was slow, for example behind a paused worker's lock, so its lease may already have expired.
             lease = TaskLease(now, kind.lease_seconds)

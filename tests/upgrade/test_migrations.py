@@ -62,6 +62,12 @@ HARMLESS = {
     ("metadata.0049_part_offsets", "upload"): "drops an index that only a cleanup job uses, and that 0050 replaces",
     ("metadata.0050_lookup_indexes", "any"): "builds indexes, concurrently unless the table is empty",
     ("metadata.0052_packing_indexes", "any"): "builds indexes, concurrently unless the table is empty",
+    ("metadata.0053_task_subqueues", "any"): "builds an index, concurrently unless the table is empty",
+    ("metadata.0053_task_subqueues", "blob_user"): "only the body of a function uses it",
+    ("metadata.0053_task_subqueues", "object_version"): "only the body of a function uses it",
+    ("metadata.0053_task_subqueues", "pack"): "only the body of a function uses it",
+    ("metadata.0053_task_subqueues", "task"): "only the body of a function uses it",
+    ("metadata.0053_task_subqueues", "tier"): "only the body of a function uses it",
 }
 """Why a migration may do to a table what `dangers` objects to."""
 

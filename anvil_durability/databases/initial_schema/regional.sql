@@ -7,7 +7,7 @@ CREATE FUNCTION public.await_transition() RETURNS trigger
     AS $$
 BEGIN
     INSERT INTO task (kind, payload, key, due)
-    SELECT 'ReportMove', jsonb_build_object('row_id', NEW.id, 'event', 7), NEW.id || '/7',
+    SELECT 'ReportMove', jsonb_build_object('row_id', NEW.id, 'event', 7, 'bucket', NEW.bucket_id), NEW.id || '/7',
         clock_timestamp() + CASE WHEN NEW.size <= 1024 THEN interval '0' ELSE interval '1 hour' END
     FROM tier WHERE name = NEW.storage_class
     ON CONFLICT DO NOTHING;
@@ -25,8 +25,13 @@ CREATE FUNCTION public.class_queue_blobs(ids uuid[], is_restore boolean) RETURNS
     AS $$
 BEGIN
     INSERT INTO task AS t (kind, payload, key, priority)
-    SELECT 'PlaceBlob', jsonb_build_object('blob_id', id), id::text, CASE WHEN is_restore THEN -1 ELSE 0 END
-    FROM unnest(ids) AS id GROUP BY id ORDER BY id
+    SELECT 'PlaceBlob', jsonb_strip_nulls(jsonb_build_object('blob_id', b.id, 'bucket', coalesce(
+        (SELECT bucket_id FROM pack WHERE id = b.id),
+        (SELECT bucket_id FROM object_version WHERE id = (
+            SELECT max(version_row_id) FROM blob_user WHERE blob_id = b.id
+        ))
+    ))), b.id::text, CASE WHEN is_restore THEN -1 ELSE 0 END
+    FROM unnest(ids) AS b (id) GROUP BY b.id ORDER BY b.id
     ON CONFLICT (kind, key) WHERE NOT dead AND key IS NOT NULL DO UPDATE
     SET changed = t.changed + 1, priority = least(t.priority, excluded.priority),
         due = CASE WHEN t.holder IS NULL THEN least(t.due, excluded.due) ELSE t.due END;
@@ -857,12 +862,13 @@ INSERT INTO public.django_migrations VALUES
 	(49, 'metadata', '0049_part_offsets', now()),
 	(50, 'metadata', '0050_lookup_indexes', now()),
 	(51, 'metadata', '0051_deferred_bodies', now()),
-	(52, 'metadata', '0052_packing_indexes', now());
+	(52, 'metadata', '0052_packing_indexes', now()),
+	(53, 'metadata', '0053_task_subqueues', now());
 INSERT INTO public.journal_cursor VALUES
 	('recount', '0', 0, now(), NULL);
 SELECT pg_catalog.setval('public.access_log_id_seq', 1, false);
 SELECT pg_catalog.setval('public.compression_change_id_seq', 1, false);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 52, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 53, true);
 SELECT pg_catalog.setval('public.iceberg_namespace_id_seq', 1, false);
 SELECT pg_catalog.setval('public.iceberg_table_id_seq', 1, false);
 SELECT pg_catalog.setval('public.journal_id_seq', 1, false);
@@ -1039,6 +1045,11 @@ CASE
     ELSE 0
 END), bucket_id, storage_class, since);
 CREATE INDEX statistics_age ON public.statistics USING btree (minutes, starts);
+CREATE INDEX task_by_subqueue ON public.task USING btree (kind, ((dead)::integer), ((COALESCE(('bucket/'::text || COALESCE((payload ->> 'bucket'::text), (payload ->> 'bucket_id'::text))), ('webhook/'::text || (payload ->> 'webhook'::text)), ''::text) ||
+CASE
+    WHEN (payload ? 'unbatched'::text) THEN '/unbatched'::text
+    ELSE ''::text
+END)) COLLATE "C", priority, due) WHERE ((dead)::integer >= 0);
 CREATE INDEX taskrow_dead ON public.task USING btree (kind) WHERE dead;
 CREATE INDEX taskrow_held ON public.task USING btree (kind, due) WHERE ((NOT dead) AND (holder IS NOT NULL));
 CREATE UNIQUE INDEX taskrow_key ON public.task USING btree (kind, key) WHERE ((NOT dead) AND (key IS NOT NULL));

@@ -16,7 +16,7 @@ from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import InvalidArgument
 from dataplane.metadata.models import ObjectVersionRow, TaskRow
 from dataplane.metadata.tasks.kinds import ReplicationStatus, TaskKind
-from dataplane.metadata.tasks.task_admin import RegionalTasks
+from dataplane.metadata.tasks.task_admin import RegionalTasks, bucket_tasks
 from dataplane.replication.backfill import bucket_task
 from dataplane.replication.rules import ReplicationConfig, read_replication
 
@@ -43,7 +43,7 @@ def start(bucket: Bucket, *, again: bool, origin: AuditOrigin) -> None:
 def progress(bucket: Bucket) -> dict[str, Any]:
     """Return a summary of the bucket's replication rules and of its queued and failed replication tasks."""
     _require_local_region(bucket)
-    tasks = TaskRow.objects.filter(kind=TaskKind.REPLICATE_OBJECT, key__startswith=f"{bucket.pk}/")
+    tasks = bucket_tasks(TaskKind.REPLICATE_OBJECT, bucket.pk)
     scan = TaskRow.objects.filter(kind=TaskKind.REPLICATE_BUCKET, key=str(bucket.pk), dead=False).first()
     waiting = tasks.filter(dead=False)
     text = _document(bucket)

@@ -32,7 +32,7 @@ class AbstractTaskRow(models.Model):
     changed = models.IntegerField(db_default=0)
     forgiven = models.IntegerField(db_default=0)
     priority = models.SmallIntegerField(db_default=0)
-    """The priority within a kind, lowest first. Use few distinct values, because every claim probes each one."""
+    """The priority in a subqueue, lowest first. Use few distinct values, because every claim probes each one."""
 
     class Meta:
         abstract = True

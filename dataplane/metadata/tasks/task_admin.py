@@ -11,12 +11,14 @@ from collections.abc import Collection, Mapping
 from typing import Any
 
 from django.db import IntegrityError, OperationalError, connections, transaction
-from django.db.models import F, Q
+from django.db.models import BooleanField, F, Q, QuerySet
+from django.db.models.expressions import RawSQL
 from django.db.models.functions import Now
 
 from dataplane.errors import MetadataUnavailable
 from dataplane.metadata.database.tables import TASK, Statement, statement
 from dataplane.metadata.models import TaskRow
+from dataplane.metadata.tasks.subqueues import LIVE_OR_DEAD, SUBQUEUE, Subject
 from dataplane.metadata.tasks.task_enqueue import insert_tasks
 
 # A task that is already due keeps its due time. Any other becomes due now.
@@ -87,6 +89,13 @@ class RegionalTasks:
         except OperationalError as error:
             raise MetadataUnavailable(str(error)) from error
         return None if row is None else int(row[0])
+
+
+def bucket_tasks(kind: str, bucket_id: int) -> QuerySet[TaskRow]:
+    """Return a bucket's live and dead tasks of one kind, without reading those of other buckets."""
+    names = Subject("bucket", bucket_id).subqueues
+    of_bucket = RawSQL(f"{LIVE_OR_DEAD} AND {SUBQUEUE} IN (%s, %s)", names, BooleanField())  # noqa: S611 - constants
+    return TaskRow.objects.filter(of_bucket, kind=kind)
 
 
 def wake_tasks(waiting: Q, *, running_kinds: Collection[str]) -> None:

@@ -27,10 +27,11 @@ ROWS_PER_BATCH = 1000
 class NewTask:
     kind: str
     payload: Mapping[str, Any]
+    """The task's arguments. A field `bucket`, `bucket_id` or `webhook` makes it take turns (see `subqueues.py`)."""
     key: str | None = None
     """The deduplication key. While a task of this kind and key is unfinished, a new one is merged into it."""
     priority: int = 0
-    """The priority, lowest first. Use few distinct values, because each adds an index probe to every claim."""
+    """The priority within its bucket, lowest first. Use few distinct values, because claims probe each one."""
     delay_seconds: float = 0.0
 
 

@@ -7,80 +7,23 @@ its worker dies. `attempts` is the fencing token that prevents that worker from 
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
 
 from dataplane.metadata.database.arrays import Int8Array, TextArray
-from dataplane.metadata.database.pool import Connection, MetadataPool
-from dataplane.metadata.database.tables import TASK, Statement, statement
+from dataplane.metadata.database.pool import MetadataPool
+from dataplane.metadata.database.tables import TASK, statement
+from dataplane.metadata.tasks.subqueues import TenantLookup
+from dataplane.metadata.tasks.task_claims import ClaimedTask, ClaimRequest, TaskClaimer
 from dataplane.metadata.tasks.task_enqueue import NewTask, enqueue
 
 __all__ = ["ClaimedTask", "NewTask", "TaskCount", "TaskRows"]
-
-
-MAX_CRASH_BACKOFF_SECONDS = 3600.0
-"""The maximum backoff for a task whose worker died. See `_claim`."""
-
-
-def _claim(limit: str) -> Statement:
-    """Build the statement that claims due tasks, with one ordered index probe per priority and no sorting.
-
-    A due task that still has a holder was lost with its worker. It gets an exponential backoff after its lease, because
-    it may be what crashes the workers and must not block other tasks.
-    """
-    return statement(
-        f"""
-        UPDATE {TASK} SET attempts = attempts + 1, holder = %(holder)s::text,
-            due = now() + make_interval(secs => %(lease_seconds)s::float8)
-        WHERE id = ANY (ARRAY(
-            WITH RECURSIVE level (priority) AS (
-                SELECT (SELECT min(t.priority) FROM {TASK} t WHERE t.kind = %(kind)s::text AND NOT t.dead)
-                UNION ALL
-                SELECT (
-                    SELECT min(t.priority) FROM {TASK} t
-                    WHERE t.kind = %(kind)s::text AND NOT t.dead AND t.priority > level.priority
-                )
-                FROM level WHERE level.priority IS NOT NULL
-            )
-            SELECT ready.id
-            FROM level
-            JOIN LATERAL (
-                SELECT id FROM {TASK} t
-                WHERE t.kind = %(kind)s::text AND t.priority = level.priority AND NOT t.dead
-                    AND t.due <= now() - make_interval(secs => %(settle_seconds)s::float8)
-                    AND (t.holder IS NULL OR t.due <= now() - make_interval(
-                        secs => least({MAX_CRASH_BACKOFF_SECONDS}, power(2.0, least(t.attempts - t.forgiven, 30)) - 2)
-                    ))
-                ORDER BY t.due
-                LIMIT %(limit)s::bigint
-                FOR UPDATE SKIP LOCKED
-            ) ready ON true
-            LIMIT {limit}
-        ))
-        RETURNING id, kind, payload, attempts, attempts - forgiven, changed, priority
-        """
-    )
 
 
 KINDS_WITH_TASKS = statement(
     f"""
     SELECT kind FROM unnest(%(kinds)s::text[]) AS kind
     CROSS JOIN LATERAL (SELECT FROM {TASK} t WHERE t.kind = kind.kind AND NOT t.dead LIMIT 1) AS found
-    """
-)
-
-CLAIM = _claim("%(limit)s::bigint")
-
-# Claims of a kind with a global limit are serialized, so that each one sees the others.
-LOCK_KIND = statement("SELECT pg_advisory_xact_lock(hashtextextended('task:' || %(kind)s::text, 0))")
-
-CLAIM_UP_TO = _claim(
-    f"""
-    greatest(0, least(%(limit)s::bigint, %(total)s::bigint - (
-        SELECT count(*) FROM {TASK} t
-        WHERE t.kind = %(kind)s::text AND NOT t.dead AND t.holder IS NOT NULL AND t.due > now()
-    )))
     """
 )
 
@@ -186,19 +129,6 @@ COUNTS = statement(
 
 
 @dataclass(frozen=True, slots=True)
-class ClaimedTask:
-    id: int
-    kind: str
-    payload: Mapping[str, Any]
-    attempts: int
-    """The total number of attempts, including this one. It serves as the fencing token."""
-    tries: int = 1
-    """The number of attempts that count toward the retry limit, including this one."""
-    changed: int = 0
-    priority: int = 0
-
-
-@dataclass(frozen=True, slots=True)
 class TaskCount:
     kind: str
     state: str
@@ -211,9 +141,11 @@ class TaskCount:
 class TaskRows:
     """One process's access to the task queue. `holder` identifies the process in the tasks that it claims."""
 
-    def __init__(self, pool: MetadataPool, holder: str) -> None:
+    def __init__(self, pool: MetadataPool, holder: str, find_tenants: TenantLookup | None = None) -> None:
         self._pool = pool
         self._holder = holder
+        self._find_tenants = find_tenants
+        self._claimers: dict[str, TaskClaimer] = {}
 
     async def enqueue(self, items: Sequence[NewTask]) -> None:
         """Enqueue tasks atomically. Within an existing transaction, use `task_enqueue.enqueue` or its SQL instead."""
@@ -226,26 +158,22 @@ class TaskRows:
             await self._pool.execute(MAKE_DUE, {"kind": kind, "keys": TextArray(list(keys))})
 
     async def claim(
-        self, kind: str, limit: int, lease_seconds: float, settle_seconds: float = 0.0, total: int | None = None
+        self,
+        kind: str,
+        limit: int,
+        lease_seconds: float,
+        settle_seconds: float = 0.0,
+        total: int | None = None,
+        *,
+        running: Sequence[ClaimedTask] = (),
+        one_bucket: bool = False,
     ) -> list[ClaimedTask]:
-        """Claim up to `limit` tasks that have been due for `settle_seconds`, by priority and then oldest first.
-
-        `total` limits the number of tasks of this kind that run concurrently across all processes.
-        """
-        parameters = {
-            "holder": self._holder,
-            "kind": kind,
-            "limit": limit,
-            "lease_seconds": lease_seconds,
-            "settle_seconds": settle_seconds,
-        }
-        if total is None:
-            rows = await self._pool.fetch(CLAIM, parameters)
-        else:
-            rows = await self._pool.transaction(
-                lambda connection: _claim_up_to(connection, parameters | {"total": total}), what=f"tasks {kind!r}"
-            )
-        return sorted((ClaimedTask(*row) for row in rows), key=lambda task: (task.priority, task.id))
+        """Claim due tasks. `dataplane.tasks.queue.TaskQueue` documents the arguments."""
+        if kind not in self._claimers:
+            self._claimers[kind] = TaskClaimer(self._pool, kind, self._holder, self._find_tenants)
+        busy = [task.subqueue for task in running]
+        request = ClaimRequest(limit, lease_seconds, settle_seconds, total, busy, one_bucket)
+        return await self._claimers[kind].claim(request)
 
     async def kinds_with_tasks(self, kinds: Sequence[str]) -> set[str]:
         """Return the subset of `kinds` that have live tasks, whether due or not."""
@@ -321,9 +249,3 @@ class TaskRows:
 
     async def counts(self) -> list[TaskCount]:
         return [TaskCount(*row) for row in await self._pool.read(COUNTS, {})]
-
-
-async def _claim_up_to(connection: Connection, parameters: dict[str, Any]) -> list[tuple[Any, ...]]:
-    await connection.execute(LOCK_KIND, {"kind": parameters["kind"]})
-    cursor = await connection.execute(CLAIM_UP_TO, parameters, binary=True)
-    return await cursor.fetchall()

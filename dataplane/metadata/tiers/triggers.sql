@@ -1,6 +1,6 @@
 -- This is the current source of what the migrations install. To change it, see docs/design/data-model.md.
 
--- Queues a PlaceBlob task for each blob. Restores go first.
+-- Queues a PlaceBlob task for each blob. Buckets take turns, and a bucket's restores go first.
 CREATE FUNCTION class_queue_blobs(ids uuid[], is_restore boolean) RETURNS void
     LANGUAGE plpgsql
     SET search_path TO '$user', 'public'
@@ -8,8 +8,13 @@ CREATE FUNCTION class_queue_blobs(ids uuid[], is_restore boolean) RETURNS void
     AS $$
 BEGIN
     INSERT INTO task AS t (kind, payload, key, priority)
-    SELECT 'PlaceBlob', jsonb_build_object('blob_id', id), id::text, CASE WHEN is_restore THEN -1 ELSE 0 END
-    FROM unnest(ids) AS id GROUP BY id ORDER BY id
+    SELECT 'PlaceBlob', jsonb_strip_nulls(jsonb_build_object('blob_id', b.id, 'bucket', coalesce(
+        (SELECT bucket_id FROM pack WHERE id = b.id),
+        (SELECT bucket_id FROM object_version WHERE id = (
+            SELECT max(version_row_id) FROM blob_user WHERE blob_id = b.id
+        ))
+    ))), b.id::text, CASE WHEN is_restore THEN -1 ELSE 0 END
+    FROM unnest(ids) AS b (id) GROUP BY b.id ORDER BY b.id
     ON CONFLICT (kind, key) WHERE NOT dead AND key IS NOT NULL DO UPDATE
     SET changed = t.changed + 1, priority = least(t.priority, excluded.priority),
         due = CASE WHEN t.holder IS NULL THEN least(t.due, excluded.due) ELSE t.due END;
@@ -94,7 +99,7 @@ CREATE FUNCTION await_transition() RETURNS trigger
     AS $$
 BEGIN
     INSERT INTO task (kind, payload, key, due)
-    SELECT 'ReportMove', jsonb_build_object('row_id', NEW.id, 'event', 7), NEW.id || '/7',
+    SELECT 'ReportMove', jsonb_build_object('row_id', NEW.id, 'event', 7, 'bucket', NEW.bucket_id), NEW.id || '/7',
         clock_timestamp() + CASE WHEN NEW.size <= 1024 THEN interval '0' ELSE interval '1 hour' END
     FROM tier WHERE name = NEW.storage_class
     ON CONFLICT DO NOTHING;

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable
+from collections.abc import AsyncIterator
 
 import psycopg
 import pytest
@@ -14,11 +14,8 @@ from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.task_rows import NewTask, TaskRows
 from tests.support.metadata import make_bucket, make_inline, make_joined, make_part, make_sharded
 from tests.support.postgres import Databases
+from tests.support.rows_read import rows_read, single_connection_store
 
-TABLES = "SELECT relname FROM pg_class WHERE relnamespace = 'public'::regnamespace AND relkind = 'r'"
-ROWS_READ = b"""
-    SELECT sum(pg_stat_get_tuples_returned(oid))::bigint FROM pg_class WHERE relnamespace = 'public'::regnamespace
-"""
 # The IDs of the other buckets lie on both sides of those that the test uses.
 UNRELATED = """
     WITH others AS (
@@ -43,24 +40,8 @@ SLACK_ROWS = 20
 
 @pytest.fixture
 async def store(databases: Databases) -> AsyncIterator[MetadataStore]:
-    """A store with a single connection, because only a session itself can publish its statistics at once."""
-    with psycopg.connect(databases.regional_url, autocommit=True) as connection:
-        for (table,) in connection.execute(TABLES).fetchall():  # Autovacuum would change the plans during a test.
-            connection.execute(f"ALTER TABLE {table} SET (autovacuum_enabled = off)")
-    store = MetadataStore(databases.regional_url, pool_size=1)
-    await store.open()
-    yield store
-    await store.close()
-
-
-async def rows_read(store: MetadataStore, request: Awaitable[object]) -> int:
-    async def total() -> int:
-        await store.pool.execute(b"SELECT pg_stat_force_next_flush()", {})
-        return (await store.pool.read(ROWS_READ, {}))[0][0]
-
-    before = await total()
-    await request
-    return await total() - before
+    async with single_connection_store(databases.regional_url) as store:
+        yield store
 
 
 async def costs(store: MetadataStore, url: str, scale: int, *, is_analyzed: bool) -> dict[str, int]:

@@ -71,7 +71,15 @@ class MemoryTaskQueue:
         return task
 
     async def claim(
-        self, kind: str, limit: int, lease_seconds: float, settle_seconds: float = 0.0, total: int | None = None
+        self,
+        kind: str,
+        limit: int,
+        lease_seconds: float,
+        settle_seconds: float = 0.0,
+        total: int | None = None,
+        *,
+        running: Sequence[Claimed] = (),
+        one_bucket: bool = False,
     ) -> list[Claimed]:
         self._answer()
         self.claims += 1

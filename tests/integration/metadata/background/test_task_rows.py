@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import re
 
 import psycopg
 import pytest
@@ -13,7 +12,8 @@ from dataplane.errors import DomainError
 from dataplane.metadata.database import session_settings
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.store import MetadataStore
-from dataplane.metadata.tasks.task_rows import CLAIM, LOCK_KIND, ClaimedTask, NewTask, TaskCount, TaskRows
+from dataplane.metadata.tasks.task_claims import LOCK_KIND
+from dataplane.metadata.tasks.task_rows import ClaimedTask, NewTask, TaskCount, TaskRows
 from tests.support.metadata import rows
 
 
@@ -292,21 +292,6 @@ async def test_a_renewed_task_is_nobody_elses(queue: TaskRows, regional_url: str
     assert await queue.renew([mine, lost, given], 60) == {mine.id}
     await queue.complete(mine)
     assert await queue.renew([mine], 60) == set()
-
-
-def test_a_claim_from_a_long_backlog_reads_only_what_it_takes(regional_url: str, queue: TaskRows) -> None:
-    parameters = {"kind": "A", "holder": "h", "limit": 8, "lease_seconds": 60.0, "settle_seconds": 0.0}
-    with psycopg.connect(regional_url, autocommit=True) as connection:
-        connection.execute(
-            "INSERT INTO task (kind, payload, priority, due, key) "
-            "SELECT 'A', '{}', n % 4, now() - n * interval '1 ms', n::text FROM generate_series(1, 20000) n"
-        )
-        connection.execute("SET enable_seqscan = off; SET plan_cache_mode = force_generic_plan")
-        rows = connection.execute("EXPLAIN (ANALYZE, BUFFERS, TIMING OFF) " + CLAIM.decode(), parameters).fetchall()
-    plan = "\n".join(row[0] for row in rows)
-    assert "Sort" not in plan and "Seq Scan" not in plan, plan
-    most_rows = max(float(count) for count in re.findall(r"actual rows=([0-9.]+)", plan))
-    assert most_rows <= 8, plan
 
 
 async def test_a_batch_changes_only_the_tasks_that_it_still_holds(queue: TaskRows, regional_url: str) -> None:
