@@ -58,6 +58,7 @@ from dataplane.metadata.versions import (
     commit,
     put_batch,
     put_batch_imported,
+    put_batch_replicas,
     put_batch_versioned,
     removal,
     removal_batch,
@@ -117,6 +118,11 @@ class MetadataStore:
         self._current: DatabaseReader = self._standby or self._pool
         self.reads: DatabaseReader = self._replica or self._current
         """The source for listings and searches, which uses the replica if one is configured."""
+        self._transaction_slots = TransactionSlots(pool_size)
+        self._create_batchers(limits)
+        self._versioned_buckets: OrderedDict[int, None] = OrderedDict()
+
+    def _create_batchers(self, limits: BatchLimits) -> None:
         self._puts: Batcher[NewVersion, CommitResult | BatchFallback] = Batcher(
             "puts",
             lambda batch: put_batch.put_batch(self._pool, batch),
@@ -148,8 +154,19 @@ class MetadataStore:
             identity=removal.identity,
             limits=limits,
         )
-        self._transaction_slots = TransactionSlots(pool_size)
-        self._versioned_buckets: OrderedDict[int, None] = OrderedDict()
+        self._replicas: Batcher[put_batch_replicas.ReplicaPut, CommitResult | BatchFallback] = Batcher(
+            "replicas",
+            lambda batch: put_batch_replicas.put_batch(self._pool, batch),
+            identity=lambda item: identity(item.new),
+            weight_bytes=lambda item: weight_bytes(item.new),
+            limits=limits,
+        )
+        self._by_id: Batcher[tuple[KeyLookup, str], ObjectVersion | None] = Batcher(
+            "version lookups", lambda batch: lookup.version_batch(self._current, batch), limits=limits
+        )
+        self._states: Batcher[int, BucketState | None] = Batcher(
+            "bucket states", lambda batch: bucket_rows.bucket_states(self._current, batch), limits=limits
+        )
 
     async def open(self) -> None:
         """Open the connection pools. Raises `MetadataUnavailable` if the primary is unreachable."""
@@ -160,7 +177,7 @@ class MetadataStore:
     async def close(self) -> None:
         """Finish all queued operations, then close the connection pools."""
         batchers = (self._puts, self._versions, self._imports, self._lookups, self._deletes)
-        await asyncio.gather(*(each.drain() for each in batchers))
+        await asyncio.gather(*(each.drain() for each in (*batchers, self._replicas, self._by_id, self._states)))
         if self._replica is not None:
             await self._replica.close()
         if self._standby is not None:
@@ -187,7 +204,10 @@ class MetadataStore:
         if "\0" in key or "\0" in version_id:
             return None
         return await lookup.with_stable_parts(
-            lambda item: lookup.version(self._current, item, version_id), KeyLookup(bucket.id, key, content)
+            lambda item: (
+                self._by_id.submit((item, version_id)) if version_id else lookup.version(self._current, item, "")
+            ),
+            KeyLookup(bucket.id, key, content),
         )
 
     async def lookup_range(
@@ -247,6 +267,10 @@ class MetadataStore:
                 outcome = await self._put_in_batch(bucket, new)
             elif first := put_batch_imported.as_first_version(new, conditions):
                 outcome = await self._imports.submit(first)
+            if isinstance(outcome, CommitResult):
+                return outcome
+        elif new.size < UNBATCHED_BYTES and (replica := put_batch_replicas.as_replica(new, conditions)):
+            outcome = await self._replicas.submit(replica)
             if isinstance(outcome, CommitResult):
                 return outcome
         return await self._transaction(
@@ -497,7 +521,7 @@ class MetadataStore:
     # Buckets and blobs
 
     async def bucket_state(self, bucket_id: int) -> BucketState | None:
-        return await bucket_rows.bucket_state(self._current, bucket_id)
+        return await self._states.submit(bucket_id)
 
     async def set_versioning(self, bucket_id: int, versioning: Versioning) -> None:
         """Enable or suspend versioning.

@@ -8,8 +8,8 @@ from __future__ import annotations
 from dataplane.metadata.tasks.kinds import TaskKind as Kind
 from dataplane.metadata.tasks.task_enqueue import NewTask
 from dataplane.metadata.tasks.task_rows import TaskRows
+from dataplane.replication.bucket_context import ReplicatedBuckets
 from dataplane.replication.job import key_task
-from dataplane.replication.key_task import ReplicatedBuckets
 from dataplane.replication.rows import ReplicationRows
 from dataplane.replication.rules import read_replication
 from dataplane.tasks.registry import TaskDefinition, TaskPayload, TaskPostponed

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Sequence
+from dataclasses import replace
 from functools import partial
-from typing import Final, Protocol
+from typing import Final
 
-from dataplane.access.mandates import owner_mandate, read_mandate
-from dataplane.contracts.buckets import BucketRecord
 from dataplane.errors import (
     DomainError,
     MarkerNotAllowed,
@@ -21,8 +19,6 @@ from dataplane.errors import (
     VaultUnavailable,
 )
 from dataplane.metadata.tasks.kinds import ReplicationStatus
-from dataplane.objects.delegation import DelegateFactory
-from dataplane.objects.reader import ObjectReader
 from dataplane.replication.attempt import (
     DestinationDownError,
     PermanentReplicationError,
@@ -32,11 +28,12 @@ from dataplane.replication.attempt import (
     ReplicationError,
     redact_key,
 )
+from dataplane.replication.bucket_context import BucketContext
 from dataplane.replication.local_target import LocalDestination
-from dataplane.replication.remote_target import RemoteBucket, RemoteDestination, RemoteKeyState
+from dataplane.replication.remote_target import RemoteDestination, RemoteKeyState
 from dataplane.replication.replica_state import ReplicaState, write_state
-from dataplane.replication.rows import KeyReplicationRows, ReplicationVersion
-from dataplane.replication.rules import ReplicationConfig, ReplicationRule
+from dataplane.replication.rows import VERSIONS_PER_PAGE, KeyReplicationRows, ReplicationVersion
+from dataplane.replication.rules import ReplicationRule
 from dataplane.tasks.registry import TaskPostponed
 from dataplane.telemetry import metrics
 
@@ -48,71 +45,38 @@ VAULT_RETRY_SECONDS: Final = 10.0
 """The delay before trying again while Vault withholds the key of the destination's default encryption."""
 
 
-class ReplicatedBuckets(Protocol):
-    """An uncached source of the region's buckets and their replication configurations."""
-
-    async def bucket_ids(self) -> Sequence[int]:
-        """Return the ids of all buckets that have a replication configuration."""
-        ...
-
-    async def of(self, bucket_ids: Collection[int]) -> Sequence[tuple[BucketRecord, str]]:
-        """Return those of the buckets that have a replication configuration, each with its text."""
-        ...
-
-    async def named(self, name: str) -> BucketRecord | None: ...
-
-
-class RemoteResolver(Protocol):
-    async def open(self, bucket: BucketRecord, rule: ReplicationRule) -> RemoteBucket:
-        """Return the rule's destination. Raise `DestinationDownError`, or `TaskPostponed` if the remote is paused."""
-        ...
-
-
-@dataclass(frozen=True, slots=True)
-class ReplicationDependencies:
-    buckets: ReplicatedBuckets
-    objects: ObjectReader
-    delegates: DelegateFactory
-    remotes: RemoteResolver
-
-
 class KeyReplication:
     """One run of a key's replication task. A failed version or destination does not block the others."""
 
-    def __init__(
-        self,
-        ports: ReplicationDependencies,
-        rows: KeyReplicationRows,
-        bucket: BucketRecord,
-        key: str,
-        replication: ReplicationConfig,
-    ) -> None:
-        self._ports = ports
+    def __init__(self, context: BucketContext, rows: KeyReplicationRows, key: str) -> None:
+        self._context = context
         self._rows = rows
-        self._bucket = bucket
+        self._bucket = context.bucket
         self._key = key
-        self._replication = replication
-        stored = replication.mandate
-        self._mandate = owner_mandate(bucket) if stored is None else read_mandate(stored)
+        self._replication = context.replication
         # Rules without a mandate date from releases that kept every remote replica private.
-        self._at_remotes = RemoteKeyState(rows, sends_acls=stored is not None)
+        self._at_remotes = RemoteKeyState(rows, sends_acls=self._replication.mandate is not None)
         self._unavailable: set[str] = set()
         self._postponed: TaskPostponed | None = None
         self._failure: str | None = None
 
-    async def run(self) -> None:
-        """Replicate the key's pending versions.
+    async def run(self, pending: Sequence[ReplicationVersion] | None = None) -> None:
+        """Replicate the key's pending versions. `pending` has all of them if the caller has just read them.
 
         Raise `TaskPostponed` or `ReplicationError` if the task must run again.
         """
         after, destinations = 0, {rule.destination for rule in self._replication.rules_of_key(self._key)}
-        while destinations - self._unavailable and (page := await self._rows.waiting(self._replication.since, after)):
+        while destinations - self._unavailable:
+            page = await self._rows.waiting(self._replication.since, after) if pending is None else pending
+            pending = None
             self._at_remotes.rows_changed = False
             for row in page:
                 await self._replicate(row)
                 after = row.row_id
                 if self._at_remotes.rows_changed:
                     break
+            if len(page) < VERSIONS_PER_PAGE and not self._at_remotes.rows_changed:
+                break  # The journal enqueues the key again for versions that were written meanwhile.
         if self._postponed is not None:  # It comes first because a postponed task never runs out of attempts.
             raise self._postponed
         if self._failure is not None:
@@ -179,7 +143,7 @@ class KeyReplication:
         if row.is_sealed:
             raise PermanentReplicationError("Objects that are encrypted with SSE-KMS or SSE-C are not replicated.")
         destination = await self._destination(rule)
-        delegate = await self._ports.delegates.acting_for(self._mandate)
+        delegate = await self._context.delegate()
         source = None
         if row.delete_marker:
             await delegate.require_original(self._bucket, self._key)
@@ -203,19 +167,19 @@ class KeyReplication:
 
     async def _destination(self, rule: ReplicationRule) -> ReplicationDestination:
         if rule.remote:
-            remote = await self._ports.remotes.open(self._bucket, rule)
+            remote = await self._context.open_remote(rule)
             return RemoteDestination(remote, rule.destination, self._at_remotes)
-        target = await self._ports.buckets.named(rule.bucket)
+        target = await self._context.bucket_named(rule.bucket)
         if target is None or not rule.is_destination(target, self._bucket):
             raise DestinationDownError(
                 f"The bucket {rule.bucket!r} that the rule was put for has been deleted. To replicate to a new bucket "
                 "of that name, put the replication configuration again."
             )
-        return LocalDestination(self._ports.objects, target, self._rows.in_bucket(target.id))
+        return LocalDestination(self._context.objects, target, self._rows.in_bucket(target.id))
 
     async def _is_replicated(self, rule: ReplicationRule, key: str, version_id: str | None) -> bool:
         try:
-            found = await self._ports.objects.head(self._bucket, key, version_id)
+            found = await self._context.objects.head(self._bucket, key, version_id)
         except (NotFound, MarkerNotAllowed):
             return False
         rules = self._replication.rules_for(key, found.last_modified, found.tags)

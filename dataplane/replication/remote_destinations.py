@@ -26,7 +26,7 @@ EndpointLookup = Callable[[BucketRecord, ReplicationRule], Awaitable[RemoteEndpo
 class RemoteDestinations:
     """Opens the remote buckets that replication rules name.
 
-    Implements `dataplane.replication.key_task.RemoteResolver`.
+    Implements `dataplane.replication.bucket_context.RemoteResolver`.
     """
 
     def __init__(self, find_endpoint: EndpointLookup, metadata_of: ReplicaMetadata) -> None:

@@ -5,11 +5,13 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 from datetime import datetime
+from functools import partial
 from typing import Any, NamedTuple
 
-from dataplane.metadata.database.arrays import TextArray
+from dataplane.metadata.database.arrays import Int8Array, TextArray
+from dataplane.metadata.database.batcher import Batcher
 from dataplane.metadata.database.pool import MetadataPool
-from dataplane.metadata.database.tables import INDEXED_BY_ID, OBJECT_VERSION, TASK, statement
+from dataplane.metadata.database.tables import INDEXED_BY_ID, OBJECT_VERSION, TASK, Statement, statement
 from dataplane.metadata.tasks.kinds import ReplicationStatus, TaskKind
 from dataplane.metadata.tasks.subqueues import LIVE, SUBQUEUE, Subject
 from dataplane.metadata.versions.updates.row_updates import PENDING_AGAIN
@@ -30,21 +32,25 @@ _NEEDS_REPLICATION = f"(replication IN ({_UNFINISHED}) OR (replication IS NULL A
 
 
 def _versions_of(key: str) -> str:
-    """Return the subquery for all versions of a key, which two partial indexes hold."""
+    """Return the subquery for all versions of a key, which two partial indexes hold.
+
+    OFFSET 0 keeps the planner from walking the primary key, which has the rows of all buckets.
+    """
     of_key = f"bucket_id = %(bucket_id)s::bigint AND key = {key}"
     return f"""(
         SELECT * FROM {OBJECT_VERSION} WHERE {of_key} AND is_current
         UNION ALL
         SELECT * FROM {OBJECT_VERSION} WHERE {of_key} AND NOT is_current
+        OFFSET 0
     )"""
 
 
-def _rows_named(version_id: str) -> str:
+def _rows_named(version_id: str, of_key: str = _OF_KEY) -> str:
     """Return the subquery for a row's id. Rows are named by version id, since an arriving replica can renumber them."""
     return f"""(
-        SELECT id FROM {OBJECT_VERSION} WHERE {_OF_KEY} AND version_id = {version_id} AND {INDEXED_BY_ID}
+        SELECT id FROM {OBJECT_VERSION} WHERE {of_key} AND version_id = {version_id} AND {INDEXED_BY_ID}
         UNION ALL
-        SELECT id FROM {OBJECT_VERSION} WHERE {_OF_KEY} AND version_id = {version_id} AND is_current
+        SELECT id FROM {OBJECT_VERSION} WHERE {of_key} AND version_id = {version_id} AND is_current
     )"""
 
 
@@ -56,10 +62,14 @@ _VERSIONS = _versions_of("%(key)s::text")
 
 WAITING = statement(
     f"""
-    SELECT {_SELECTED} FROM {_VERSIONS} v
-    WHERE id > %(after)s::bigint AND {_NEEDS_REPLICATION}
-    ORDER BY id
-    LIMIT {VERSIONS_PER_PAGE}
+    SELECT listed.name, found.* FROM unnest(%(keys)s::text[]) AS listed (name)
+    CROSS JOIN LATERAL (
+        SELECT {_SELECTED} FROM {_versions_of("listed.name")} v
+        WHERE id > %(after)s::bigint AND {_NEEDS_REPLICATION}
+        ORDER BY id
+        LIMIT %(limit)s::bigint
+    ) found
+    ORDER BY found.id
     """
 )
 
@@ -86,21 +96,47 @@ IDENTICAL_VERSIONS = statement(
     """
 )
 
-# A version that changed while it was being copied is not complete.
-SAVE_STATUS = statement(
-    f"""
-    UPDATE {OBJECT_VERSION} SET replication_state = %(state)s::text::jsonb, replication = CASE
-        WHEN %(status)s::text = {_COMPLETED} AND change <> %(change)s::bigint THEN {_PENDING} ELSE %(status)s::text
-    END
-    WHERE id IN {_rows_named("%(version_id)s::text")}
-    RETURNING replication
+
+def _save_status(lock: str) -> Statement:
+    """Build the statement that stores `StatusUpdate`s.
+
+    A version that changed while it was copied is not complete. Only its own commit makes a version a replica.
     """
-)
+    return statement(
+        f"""
+        WITH item AS MATERIALIZED (
+            SELECT i.*, locked.id FROM unnest(
+                %(bucket_ids)s::bigint[], %(keys)s::text[], %(version_ids)s::text[], %(changes)s::bigint[],
+                %(statuses)s::text[], %(states)s::text[]
+            ) WITH ORDINALITY AS i (bucket_id, key, version_id, change, status, state, place)
+            CROSS JOIN LATERAL (
+                SELECT id FROM {OBJECT_VERSION}
+                WHERE id = ({_rows_named("i.version_id", "bucket_id = i.bucket_id AND key = i.key")} LIMIT 1)
+                {lock}
+            ) locked
+        )
+        UPDATE {OBJECT_VERSION} v SET (replication_state, replication) = (
+            SELECT state::jsonb, CASE
+                WHEN status = '{ReplicationStatus.REPLICA}' THEN v.replication
+                WHEN status = {_COMPLETED} AND change <> v.change THEN {_PENDING}
+                ELSE status
+            END
+            FROM item WHERE id = v.id
+        )
+        WHERE v.id = ANY (ARRAY(SELECT id FROM item))
+        RETURNING (SELECT place FROM item WHERE id = v.id), v.replication
+        """
+    )
+
+
+SAVE_STATUS = _save_status("FOR NO KEY UPDATE")
+# Waiting for one row while holding others could deadlock.
+SAVE_STATUSES = _save_status("FOR NO KEY UPDATE SKIP LOCKED")
 
 MARK_CHANGED = statement(
     f"""
     UPDATE {OBJECT_VERSION} SET replication = {_PENDING}
-    WHERE id IN {_rows_named("ANY (%(version_ids)s::text[])")} AND replication = {_COMPLETED}
+    WHERE id = ANY (ARRAY{_rows_named("ANY (%(version_ids)s::text[])")}) AND replication = {_COMPLETED}
     """
 )
 
@@ -125,14 +161,7 @@ MARK_FOR_VERIFICATION = statement(
 ORIGIN = statement(
     f"""
     SELECT (replication_state ->> 'origin')::bigint FROM {OBJECT_VERSION}
-    WHERE id IN {_rows_named("%(version_id)s::text")}
-    """
-)
-
-SET_ORIGIN = statement(
-    f"""
-    UPDATE {OBJECT_VERSION} SET replication_state = jsonb_build_object('origin', %(origin)s::bigint)
-    WHERE id IN {_rows_named("%(version_id)s::text")}
+    WHERE id = ANY (ARRAY{_rows_named("%(version_id)s::text")})
     """
 )
 
@@ -188,16 +217,27 @@ class ReplicationVersion(NamedTuple):
         return self.status in (ReplicationStatus.COMPLETED, ReplicationStatus.PENDING)
 
 
+class StatusUpdate(NamedTuple):
+    bucket_id: int
+    key: str
+    version_id: str
+    change: int
+    status: str | None
+    state: Mapping[str, Any] | None
+
+
 class KeyReplicationRows:
     """Reads and updates the replication state of the versions of one key."""
 
-    def __init__(self, pool: MetadataPool, bucket_id: int, key: str) -> None:
+    def __init__(self, pool: MetadataPool, shared: ReplicationRows, bucket_id: int, key: str) -> None:
+        self._shared = shared
+        self._bucket_id = bucket_id
         self._pool = pool
         self._name = key
         self._key = {"bucket_id": bucket_id, "key": key}
 
     def in_bucket(self, bucket_id: int) -> KeyReplicationRows:
-        return KeyReplicationRows(self._pool, bucket_id, self._name)
+        return self._shared.of_key(bucket_id, self._name)
 
     async def origin(self, version_id: str) -> int | None:
         """Return the id of the bucket that a replica came from, if that was recorded."""
@@ -205,14 +245,14 @@ class KeyReplicationRows:
         return rows[0][0] if rows else None
 
     async def set_origin(self, version_id: str, bucket_id: int) -> None:
-        await self._pool.execute(SET_ORIGIN, {**self._key, "version_id": version_id, "origin": bucket_id})
+        state = {"origin": bucket_id}
+        await self._shared.save(
+            StatusUpdate(self._bucket_id, self._name, version_id, 0, ReplicationStatus.REPLICA, state)
+        )
 
     async def waiting(self, since: datetime, after: int) -> list[ReplicationVersion]:
         """Return a page of the versions after the row `after` that are pending or have failed, the oldest first."""
-        return [
-            ReplicationVersion(*row)
-            for row in await self._pool.read(WAITING, {**self._key, "since": since, "after": after})
-        ]
+        return (await self._shared.waiting(self._bucket_id, [self._name], since, after=after))[self._name]
 
     async def newest_copied(self, destination: str, after: int) -> ReplicationVersion | None:
         """Return the newest version after the row `after` that has, or may have, a replica at the destination."""
@@ -234,14 +274,8 @@ class KeyReplicationRows:
 
         Return False if the version could not be marked COMPLETED because it has changed since it was read.
         """
-        parameters = {
-            **self._key,
-            "version_id": version.version_id,
-            "change": version.change,
-            "status": status,
-            "state": None if state is None else json.dumps(state),
-        }
-        return all(stored == status for (stored,) in await self._pool.fetch(SAVE_STATUS, parameters))
+        update = StatusUpdate(self._bucket_id, self._name, version.version_id, version.change, status, state)
+        return await self._shared.save(update)
 
     async def mark_changed(self, version_ids: Sequence[str]) -> None:
         """Make completed versions pending. Nodes of older releases change versions without doing so."""
@@ -255,9 +289,43 @@ class KeyReplicationRows:
 class ReplicationRows:
     def __init__(self, pool: MetadataPool) -> None:
         self._pool = pool
+        self._updates: Batcher[StatusUpdate, bool | None] = Batcher(
+            "replication statuses", partial(self._save_all, SAVE_STATUSES), identity=lambda update: update[:3]
+        )
 
     def of_key(self, bucket_id: int, key: str) -> KeyReplicationRows:
-        return KeyReplicationRows(self._pool, bucket_id, key)
+        return KeyReplicationRows(self._pool, self, bucket_id, key)
+
+    async def waiting(
+        self, bucket_id: int, keys: Sequence[str], since: datetime, *, after: int = 0, limit: int = VERSIONS_PER_PAGE
+    ) -> dict[str, list[ReplicationVersion]]:
+        """Return up to `limit` pending or failed versions of each key, the oldest first."""
+        parameters = {"bucket_id": bucket_id, "keys": TextArray(keys), "since": since, "after": after, "limit": limit}
+        found: dict[str, list[ReplicationVersion]] = {key: [] for key in keys}
+        for key, *row in await self._pool.read(WAITING, parameters):
+            found[key].append(ReplicationVersion(*row))
+        return found
+
+    async def save(self, update: StatusUpdate) -> bool:
+        """Store an update together with concurrent ones. Return False if the version got another status."""
+        is_stored = await self._updates.submit(update)
+        for _ in range(2):  # The writer for which the first attempt waits may renumber the row.
+            if is_stored is None:
+                [is_stored] = await self._save_all(SAVE_STATUS, [update])
+        return is_stored is not False
+
+    async def _save_all(self, query: Statement, updates: Sequence[StatusUpdate]) -> list[bool | None]:
+        """Return whether each version got its status, or None if its row is locked or gone."""
+        parameters = {
+            "bucket_ids": Int8Array([each.bucket_id for each in updates]),
+            "keys": TextArray([each.key for each in updates]),
+            "version_ids": TextArray([each.version_id for each in updates]),
+            "changes": Int8Array([each.change for each in updates]),
+            "statuses": TextArray([each.status for each in updates]),
+            "states": TextArray([None if each.state is None else json.dumps(each.state) for each in updates]),
+        }
+        stored: dict[int, str | None] = dict(await self._pool.fetch(query, parameters))
+        return [stored[place] == each.status if place in stored else None for place, each in enumerate(updates, 1)]
 
     async def keys(self, bucket_id: int, after: str) -> list[str]:
         """Return the next `KEYS_PER_PAGE` keys, in order."""

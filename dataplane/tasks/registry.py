@@ -25,7 +25,10 @@ class FailedWithPriority(Exception):
 
 
 class TaskPostponed(Exception):
-    """Delays a task by at least `seconds` without counting as a failure, and optionally changes its priority."""
+    """Delays a task by at least `seconds` without counting as a failure, and optionally changes its priority.
+
+    An empty `reason` means that the task only gave up its turn, which operators do not see as an error.
+    """
 
     def __init__(self, reason: str, seconds: float, *, priority: int | None = None) -> None:
         super().__init__(reason)

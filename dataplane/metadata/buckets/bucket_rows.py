@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from dataplane.contracts.buckets import BucketState, DefaultRetention, Versioning
 from dataplane.errors import InvalidArgument, NoSuchBucket, VersioningImmutable, VersioningRequired
+from dataplane.metadata.database.arrays import Int8Array
 from dataplane.metadata.database.executor import StatementExecutor
 from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.database.tables import BUCKET_STATE, columns, statement
 from dataplane.metadata.models import BucketStateRow
 from dataplane.metadata.records.rows import DEFAULT_RETENTION_FIELDS, read_default_retention
 
-GET_STATE = statement(
+GET_STATES = statement(
     f"""
-    SELECT versioning, object_lock, deleted, epoch, {columns(BucketStateRow, *DEFAULT_RETENTION_FIELDS)}
-    FROM {BUCKET_STATE} WHERE bucket_id = %(bucket_id)s::bigint
+    SELECT bucket_id, versioning, object_lock, deleted, epoch, {columns(BucketStateRow, *DEFAULT_RETENTION_FIELDS)}
+    FROM {BUCKET_STATE} WHERE bucket_id = ANY (%(bucket_ids)s::bigint[])
     """
 )
 
@@ -41,11 +44,17 @@ SET_OBJECT_LOCK = statement(
 
 
 async def bucket_state(pool: DatabaseReader, bucket_id: int) -> BucketState | None:
-    rows = await pool.read(GET_STATE, {"bucket_id": bucket_id})
-    if not rows:
-        return None
-    versioning, object_lock, deleted, epoch, *default = rows[0]
-    return BucketState(bucket_id, Versioning(versioning), object_lock, deleted, epoch, read_default_retention(default))
+    return (await bucket_states(pool, [bucket_id]))[0]
+
+
+async def bucket_states(pool: DatabaseReader, bucket_ids: Sequence[int]) -> list[BucketState | None]:
+    """Return the state of each bucket in input order, with None for unknown buckets."""
+    rows = await pool.read(GET_STATES, {"bucket_ids": Int8Array(list(set(bucket_ids)))})
+    found = {
+        bucket_id: BucketState(bucket_id, Versioning(versioning), lock, deleted, epoch, read_default_retention(default))
+        for bucket_id, versioning, lock, deleted, epoch, *default in rows
+    }
+    return [found.get(bucket_id) for bucket_id in bucket_ids]
 
 
 async def set_versioning(connection: StatementExecutor, bucket_id: int, versioning: Versioning) -> None:

@@ -20,6 +20,7 @@ from dataplane.metadata.database.tables import (
     INDEXED_BY_ID,
     OBJECT_VERSION,
     VERSION_PART,
+    Statement,
     columns,
     statement,
 )
@@ -75,20 +76,25 @@ def version_query(condition: str, *, more_columns: str = "", more_joins: str = "
         """
 
 
-CURRENT_VERSIONS = statement(
-    f"""
-    SELECT i.place, {_versioned("i.bucket_id")},
-        {columns(ObjectVersionRow, *_WITHOUT_BODY, prefix="v.")}, CASE WHEN i.content THEN v.body END,
-        {columns(BlobRow, *BLOB_FIELDS, prefix="b.")}
-    FROM unnest(%(bucket_id)s::bigint[], %(key)s::text[], %(content)s::boolean[])
-        WITH ORDINALITY AS i (bucket_id, key, content, place)
-    JOIN LATERAL (
-        SELECT {columns(ObjectVersionRow, *VERSION_FIELDS, "blob_id", "pack_id")} FROM {OBJECT_VERSION} o
-        WHERE o.bucket_id = i.bucket_id AND o.key = i.key AND o.is_current
-        LIMIT 1
-    ) v ON true {_BLOB}
-    """
-)
+def _batch_query(condition: str) -> Statement:
+    return statement(
+        f"""
+        SELECT i.place, {_versioned("i.bucket_id")},
+            {columns(ObjectVersionRow, *_WITHOUT_BODY, prefix="v.")}, CASE WHEN i.content THEN v.body END,
+            {columns(BlobRow, *BLOB_FIELDS, prefix="b.")}
+        FROM unnest(%(bucket_id)s::bigint[], %(key)s::text[], %(content)s::boolean[])
+            WITH ORDINALITY AS i (bucket_id, key, content, place)
+        JOIN LATERAL (
+            SELECT {columns(ObjectVersionRow, *VERSION_FIELDS, "blob_id", "pack_id")} FROM {OBJECT_VERSION} o
+            WHERE o.bucket_id = i.bucket_id AND o.key = i.key AND {condition}
+            LIMIT 1
+        ) v ON true {_BLOB}
+        """
+    )
+
+
+CURRENT_VERSIONS = _batch_query("o.is_current")
+VERSIONS_BY_ID = _batch_query("o.version_id = (%(version_id)s::text[])[i.place] AND o.version_id <> ''")
 IS_CURRENT = "is_current"
 BY_ID = "version_id = %(version_id)s::text AND version_id <> ''"
 CURRENT_VERSION = statement(version_query(IS_CURRENT))
@@ -151,18 +157,32 @@ async def current_batch(pool: DatabaseReader, batch: Sequence[KeyLookup]) -> lis
         for row in await pool.read(CURRENT_VERSION, parameters, timed_as=DATABASE_LOOKUP):
             found[0] = read_row(item, row)
     else:
-        rows = await pool.read(
-            CURRENT_VERSIONS,
-            {
-                "bucket_id": Int8Array([item.bucket_id for item in batch]),
-                "key": TextArray([item.key for item in batch]),
-                "content": BoolArray([item.content for item in batch]),
-            },
-            timed_as=DATABASE_LOOKUP,
-        )
-        for row in rows:
-            found[row[0] - 1] = read_row(batch[row[0] - 1], row[1:])
+        found = await _read_batch(pool, CURRENT_VERSIONS, batch)
     return await _with_parts(pool, found, [item.content for item in batch])
+
+
+async def version_batch(pool: DatabaseReader, batch: Sequence[tuple[KeyLookup, str]]) -> list[ObjectVersion | None]:
+    """Return the version with each of the IDs in input order, or None. The null version cannot be among them."""
+    if len(batch) == 1:
+        return [await version(pool, *batch[0])]
+    items, version_ids = zip(*batch, strict=True)
+    found = await _read_batch(pool, VERSIONS_BY_ID, items, version_id=TextArray(version_ids))
+    return await _with_parts(pool, found, [item.content for item in items])
+
+
+async def _read_batch(
+    pool: DatabaseReader, query: Statement, batch: Sequence[KeyLookup], **more: TextArray
+) -> list[ObjectVersion | None]:
+    parameters = {
+        "bucket_id": Int8Array([item.bucket_id for item in batch]),
+        "key": TextArray([item.key for item in batch]),
+        "content": BoolArray([item.content for item in batch]),
+        **more,
+    }
+    found: list[ObjectVersion | None] = [None] * len(batch)
+    for row in await pool.read(query, parameters, timed_as=DATABASE_LOOKUP):
+        found[row[0] - 1] = read_row(batch[row[0] - 1], row[1:])
+    return found
 
 
 async def version(pool: DatabaseReader, item: KeyLookup, version_id: str) -> ObjectVersion | None:

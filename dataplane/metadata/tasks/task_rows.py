@@ -69,7 +69,8 @@ RELEASE = statement(
     f"""
     UPDATE {TASK} SET holder = NULL, forgiven = forgiven + 1,
         due = now() + make_interval(secs => CASE changed WHEN %(changed)s::bigint THEN %(seconds)s::float8 ELSE 0 END),
-        last_error = coalesce(%(reason)s::text, last_error), priority = coalesce(%(priority)s::smallint, priority)
+        last_error = coalesce(nullif(%(reason)s::text, ''), last_error),
+        priority = coalesce(%(priority)s::smallint, priority)
     WHERE {_HELD}
     """
 )
@@ -92,7 +93,7 @@ RELEASE_MANY = statement(
     f"""
     UPDATE {TASK} t SET holder = NULL, forgiven = forgiven + 1,
         due = now() + CASE t.changed WHEN item.changed THEN item.milliseconds ELSE 0 END * interval '1 ms',
-        last_error = item.reason, priority = coalesce(item.priority, t.priority)
+        last_error = coalesce(nullif(item.reason, ''), t.last_error), priority = coalesce(item.priority, t.priority)
     FROM unnest(
         %(ids)s::bigint[], %(attempts)s::bigint[], %(reasons)s::text[], %(milliseconds)s::bigint[],
         %(priorities)s::bigint[], %(changed)s::bigint[]

@@ -7,11 +7,12 @@ enabled is not written, and its outcome is `BatchFallback.BUCKET`.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from datetime import datetime
 from functools import partial
 from typing import Any
 
-from dataplane.contracts.buckets import Versioning
+from dataplane.contracts.buckets import DefaultRetention, Versioning
 from dataplane.contracts.objects import NULL_VERSION, CommitResult, NewVersion, WriteKind
 from dataplane.metadata.database.arrays import BoolArray, Int8Array, PgArray, TextArray, TimeArray
 from dataplane.metadata.database.key_locks import LOCK_KEYS
@@ -21,6 +22,7 @@ from dataplane.metadata.database.tables import (
     JOURNAL,
     JOURNAL_SEQUENCE,
     OBJECT_VERSION,
+    Statement,
     columns,
     statement,
 )
@@ -78,27 +80,32 @@ CURRENT_ROWS = statement(
     """
 )
 
-# The insert depends on `room`, which counts `demoted`, so the old current rows are demoted first.
-PUT_VERSIONS = statement(
-    f"""
-    WITH demoted AS (
-        UPDATE {OBJECT_VERSION} SET is_current = false WHERE id = ANY (%(demoted_row_ids)s::bigint[]) RETURNING id
+
+def put_statement(types: Mapping[str, str], kind: JournalKind) -> Statement:
+    # The insert depends on `room`, which counts `demoted`, so the old current rows are demoted first.
+    return statement(
+        f"""
+        WITH demoted AS (
+            UPDATE {OBJECT_VERSION} SET is_current = false WHERE id = ANY (%(demoted_row_ids)s::bigint[]) RETURNING id
+        )
+        , room AS MATERIALIZED (SELECT count(*) AS demoted FROM demoted)
+        , fresh AS (
+            INSERT INTO {OBJECT_VERSION} ({columns(ObjectVersionRow, *types, "change")})
+            SELECT {cast_items(types)}, nextval('{JOURNAL_SEQUENCE}')
+            FROM (SELECT {unnest_items(types)} FROM room WHERE room.demoted >= 0) i
+            RETURNING bucket_id, key, version_id, size, etag, change, {returned_details(BATCH_ORIGIN)}
+        )
+        , new_blob AS ({new_blobs()})
+        INSERT INTO {JOURNAL} (id, bucket_id, size, bytes_delta, versions_delta, kind, key, version_id, etag, details)
+        SELECT change, bucket_id, size, size, 1, {kind:d}, key, version_id, etag, details FROM fresh
+        """
     )
-    , room AS MATERIALIZED (SELECT count(*) AS demoted FROM demoted)
-    , fresh AS (
-        INSERT INTO {OBJECT_VERSION} ({columns(ObjectVersionRow, *VERSION_TYPES, "change")})
-        SELECT {cast_items(VERSION_TYPES)}, nextval('{JOURNAL_SEQUENCE}')
-        FROM (SELECT {unnest_items(VERSION_TYPES)} FROM room WHERE room.demoted >= 0) i
-        RETURNING bucket_id, key, version_id, size, etag, change, {returned_details(BATCH_ORIGIN)}
-    )
-    , new_blob AS ({new_blobs()})
-    INSERT INTO {JOURNAL} (id, bucket_id, size, bytes_delta, versions_delta, kind, key, version_id, etag, details)
-    SELECT change, bucket_id, size, size, 1, {JournalKind.PUT:d}, key, version_id, etag, details FROM fresh
-    """
-)
 
 
-def is_batchable(new: NewVersion) -> bool:
+PUT_VERSIONS = put_statement(VERSION_TYPES, JournalKind.PUT)
+
+
+def is_batchable(new: NewVersion, kind: WriteKind = WriteKind.PUT) -> bool:
     """Return whether a put is eligible for the versioned batch."""
     attributes = new.attributes
     return not (
@@ -107,7 +114,7 @@ def is_batchable(new: NewVersion) -> bool:
         or new.owed_shards
         or attributes.acl
         or attributes.seal is not None
-        or new.kind is not WriteKind.PUT
+        or new.kind is not kind
         or is_payload_key(new.key)
     )
 
@@ -117,7 +124,14 @@ async def put_batch(pool: MetadataPool, batch: Sequence[NewVersion]) -> list[Com
     return await pool.transaction(partial(_put, batch=batch), what="the keys of a batch", timed_as=DATABASE_PUT)
 
 
-async def _put(connection: Connection, batch: Sequence[NewVersion]) -> list[CommitResult | BatchFallback]:
+async def lock_keys(
+    connection: Connection, batch: Sequence[NewVersion]
+) -> tuple[dict[int, tuple[datetime, DefaultRetention | None]], dict[int, tuple[int, datetime]]]:
+    """Lock the keys and their buckets.
+
+    Return the time and the default retention of each bucket that has versioning enabled, and the row ID and creation
+    time of each key's current version, by its position in the batch.
+    """
     keys = {
         "bucket_ids": Int8Array(sorted({item.bucket_id for item in batch})),
         "bucket_id": Int8Array([item.bucket_id for item in batch]),
@@ -128,6 +142,11 @@ async def _put(connection: Connection, batch: Sequence[NewVersion]) -> list[Comm
     buckets = {bucket_id: (now, read_default_retention(default)) for bucket_id, now, *default in await state.fetchall()}
     cursor = await connection.execute(CURRENT_ROWS, keys, binary=True)
     current = {place - 1: (row_id, created) for place, row_id, created in await cursor.fetchall()}
+    return buckets, current
+
+
+async def _put(connection: Connection, batch: Sequence[NewVersion]) -> list[CommitResult | BatchFallback]:
+    buckets, current = await lock_keys(connection, batch)
     outcomes: list[CommitResult | BatchFallback] = []
     items: list[NewVersion] = []
     demoted: list[int] = []

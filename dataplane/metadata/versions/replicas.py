@@ -34,9 +34,11 @@ RENUMBER_NEWER = statement(
         SELECT id, nextval('{OBJECT_VERSION}_id_seq') AS fresh FROM ({_NEWER}) AS newer
     )
     , parts AS (
-        UPDATE {VERSION_PART} p SET version_row_id = raised.fresh FROM raised WHERE p.version_row_id = raised.id
+        UPDATE {VERSION_PART} p SET version_row_id = raised.fresh FROM raised
+        WHERE p.version_row_id = ANY (ARRAY(SELECT id FROM raised)) AND p.version_row_id = raised.id
     )
-    UPDATE {OBJECT_VERSION} v SET id = raised.fresh FROM raised WHERE v.id = raised.id
+    UPDATE {OBJECT_VERSION} v SET id = raised.fresh FROM raised
+    WHERE v.id = ANY (ARRAY(SELECT id FROM raised)) AND v.id = raised.id
     """
 )
 

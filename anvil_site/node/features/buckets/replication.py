@@ -17,8 +17,8 @@ from dataplane.metadata.journal.event_rows import EventRows
 from dataplane.metadata.tasks.task_rows import TaskRows
 from dataplane.objects.delegation import DelegateFactory
 from dataplane.replication.backfill import ReplicationBackfill
+from dataplane.replication.bucket_context import ReplicationDependencies
 from dataplane.replication.job import NAME, Replicator
-from dataplane.replication.key_task import ReplicationDependencies
 from dataplane.replication.remote_destinations import RemoteDestinations
 from dataplane.replication.rows import ReplicationRows
 from dataplane.replication.rules import ReplicationRule
@@ -29,7 +29,7 @@ from s3gateway.delegation.inert_metadata import inert_metadata
 
 
 class RegionBuckets:
-    """Looks up the region's replicated buckets. Implements `dataplane.replication.key_task.ReplicatedBuckets`."""
+    """Looks up the region's replicated buckets. Implements `ReplicatedBuckets`."""
 
     def __init__(self, region: str) -> None:
         self._region = region
@@ -63,6 +63,7 @@ def replication_jobs(
     """Return the job that follows the journal, and the kinds of task that scan buckets and copy versions."""
     pool = engine.metadata.pool
     buckets, rows = RegionBuckets(options.region), ReplicationRows(pool)
-    replicator = Replicator(ReplicationDependencies(buckets, engine.objects, delegates, remotes), rows)
-    existing = ReplicationBackfill(buckets, rows, TaskRows(pool, ""))
+    queue = TaskRows(pool, "")
+    replicator = Replicator(ReplicationDependencies(buckets, engine.objects, delegates, remotes), rows, queue)
+    existing = ReplicationBackfill(buckets, rows, queue)
     return replicator.periodic_job(keeper, EventRows(pool, NAME)), [replicator.task_kind(), existing.task_kind()]
