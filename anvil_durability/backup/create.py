@@ -16,7 +16,8 @@ from psycopg import sql
 
 from anvil_durability.backup.affected_objects import describe_affected_objects
 from anvil_durability.backup.cluster_stores import BackupSource
-from anvil_durability.backup.content.blob_copy import copy_missing_blobs
+from anvil_durability.backup.content.blob_copy import CopySharing, copy_missing_blobs
+from anvil_durability.backup.content.shared_copy import seal_place
 from anvil_durability.backup.content.stored_blobs import StoredBlob, stored_blobs
 from anvil_durability.backup.deployment import DeploymentIdentity
 from anvil_durability.backup.manifest import (
@@ -43,7 +44,9 @@ from anvil_durability.backup.verify import verify_metadata
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_durability.databases.in_thread import in_thread
+from control.backup_destination import BackupDestination
 from control.services import last_backup
+from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.redundancy.backup_rows import LEASE_NAME
 from dataplane.metadata.tasks.lease_rows import LeaseRows
 from dataplane.tasks.lease_state import HeldLease
@@ -82,17 +85,19 @@ async def create(
     keep: Retention | None = None,
     verify: bool = False,
     adopt: bool = False,
+    place: BackupDestination | None = None,
 ) -> BackupResult:
     """Create a backup, verify it if `verify` is set, and then remove the backups that `keep` does not cover.
 
-    `progress` counts the data written. May raise `BackupFailed`, `LeaseLostError` or `MetadataUnavailable`.
+    `progress` counts the data written. With `place`, the location of `target`, other nodes share the copying.
+    May raise `BackupFailed`, `LeaseLostError` or `MetadataUnavailable`.
     """
 
     async def work(leases: LeaseRows, lease: HeldLease) -> BackupResult:
         deployment = await asyncio.to_thread(DeploymentIdentity.of, source.options)
         await asyncio.to_thread(claim, target, deployment, adopt=adopt)
         backup = _Backup(source, target, progress)
-        manifest = await backup.copy(leases, lease)
+        manifest = await backup.copy(leases, lease, place)
         # Another deployment may have adopted the target while the content was copied.
         holdings = await asyncio.to_thread(claim, target, deployment)
         await asyncio.to_thread(write_manifest, target, manifest, deployment.id, backup.vault_keys)
@@ -143,7 +148,7 @@ class _Backup:
         self.replaced = 0
         self.vault_keys: list[VaultDependency] = []
 
-    async def copy(self, leases: LeaseRows, lease: HeldLease) -> Manifest:
+    async def copy(self, leases: LeaseRows, lease: HeldLease, place: BackupDestination | None) -> Manifest:
         """Write the backup's metadata and content, and return the manifest without writing it."""
         try:
             async with asyncio.timeout(HOLD_SECONDS) as limit:
@@ -153,7 +158,13 @@ class _Backup:
                     write_rows, self._source, self._target, self._progress
                 )
                 await hold_content(leases, lease, manifest.instant)
-                copied = await copy_missing_blobs(self._source, self._target, self._survey(manifest), self._progress)
+                copied = await copy_missing_blobs(
+                    self._source,
+                    self._target,
+                    self._survey(manifest),
+                    self._progress,
+                    self._sharing(lease, place, manifest),
+                )
         except TimeoutError:
             if not limit.expired():
                 raise
@@ -185,12 +196,22 @@ class _Backup:
 
         return await check_and_repair(self._source, self._target, manifest, BackupProgress(), is_wanted)
 
+    def _sharing(self, lease: HeldLease, place: BackupDestination | None, manifest: Manifest) -> CopySharing | None:
+        if place is None:
+            return None
+        sealed = seal_place(KeyRing(*self._source.options.secret_keys), place, _blob_list(manifest.id))
+        return CopySharing(lease, sealed, lambda: stored_blobs(self._target, manifest.blobs))
+
     def _survey(self, manifest: Manifest) -> Iterator[StoredBlob]:
         self._previous_end = max(completion_times(self._target).values(), default=math.inf)
         for blob in stored_blobs(self._target, manifest.blobs):
             if blob.is_usable:
                 self._latest_reused = max(self._latest_reused, blob.modified or 0.0)
             yield blob
+
+
+def _blob_list(backup_id: str) -> str:
+    return f"{backup_folder(backup_id)}/blobs.gz"
 
 
 def write_rows(
@@ -208,6 +229,6 @@ def write_rows(
         )
         vault_keys = find_vault_dependencies(options, instant.connections[GLOBAL_ALIAS])
         listed = dump_query(instant.connections[REGIONAL_ALIAS], sql.SQL(BLOB_LIST))
-        blobs = write_lines(target, f"{backup_folder(backup_id)}/blobs.gz", listed, None)
+        blobs = write_lines(target, _blob_list(backup_id), listed, None)
         rowless = [str(blob_id) for blob_id, _ in instant.connections[REGIONAL_ALIAS].execute(BLOBS_WITHOUT_ROW)]
         return replace(manifest, blobs=blobs, unreadable=rowless), vault_keys

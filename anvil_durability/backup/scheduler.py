@@ -60,7 +60,9 @@ class ScheduledBackups:
         verify = await in_thread(backup_schedules.is_verification_due, schedule)
         keep = Retention(schedule.keep, schedule.every_seconds)
         async with _renewing(claim):
-            result = await create(self._source, open_target(place), BackupProgress(), keep=keep, verify=verify)
+            result = await create(
+                self._source, open_target(place), BackupProgress(), keep=keep, verify=verify, place=place
+            )
         manifest = result.manifest
         if verify:
             await in_thread(backup_schedules.mark_verified, schedule)

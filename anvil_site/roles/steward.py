@@ -53,7 +53,7 @@ from anvil_site.node.features.queries.embeddings import open_embedding_jobs
 from anvil_site.node.features.queries.personaldb import projections_job
 from anvil_site.node.features.queries.search_backend import open_search_backend
 from anvil_site.node.features.queries.tenant_vectors import tenant_vectors_job
-from anvil_site.node.features.storage.backups import backup_source
+from anvil_site.node.features.storage.backups import backup_source, backup_task
 from anvil_site.node.features.storage.deletions import deletion_handler
 from anvil_site.node.features.storage.packing import packing_jobs
 from anvil_site.node.features.storage.past_states import recovery_window
@@ -139,6 +139,7 @@ async def open_steward(
         uploads, journal = UploadCleanup(pool), _journal(options, pool)
         window = recovery_window(options, pool)
         other_tasks += [*tiering_tasks(options, engine, repairs.throttle), lifecycle_task(options, pool)]
+        other_tasks += [repairs.moves, backup_task(options, engine)]
         tasks = steward_tasks(deletion_handler(options, engine, window), uploads, repairs.blobs, *other_tasks)
         periodic = [
             *membership_jobs,
@@ -166,10 +167,14 @@ async def open_steward(
             *snapshot_jobs(options, engine.transport, rows, keeper, version=__version__),
             *_admin_jobs(options, node, pool, keeper, stack),
         ]
-        is_local = node.embedded_database and not node.is_member
-        log = WalActivity(find_layout(options.storage_paths).postgres) if is_local else None
         queue = TaskRows(pool, holder, partial(in_thread, tenant_ids_of))
-        yield partial(_run_jobs, queue, tasks, periodic, DatabaseChangeToken(pool, log).look, stop)
+        yield partial(_run_jobs, queue, tasks, periodic, _change_token(options, node, pool).look, stop)
+
+
+def _change_token(options: Options, node: RunningNode, pool: MetadataPool) -> DatabaseChangeToken:
+    is_local = node.embedded_database and not node.is_member
+    log = WalActivity(find_layout(options.storage_paths).postgres) if is_local else None
+    return DatabaseChangeToken(pool, log)
 
 
 def _event_jobs(

@@ -64,6 +64,8 @@ TASKS: Final[Mapping[TaskKind, tuple[str, str]]] = {
         "an incomplete write, a failed read, a scrub, a missing shard, a store that is being removed",
         "rebuilds missing and corrupt shards",
     ),
+    TaskKind.REBALANCE_BLOBS: ("rebalancing in a cluster", "moves or re-encodes the shards of up to 128 blobs"),
+    TaskKind.BACK_UP_BLOBS: ("a [backup](../operate/back-up.md) of a cluster", "copies up to 128 blobs to its place"),
     TaskKind.REPLICATE_OBJECT: (
         "[replication](../use/replication.md)",
         "copies the new and changed versions of a key",

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterable
+from contextlib import aclosing
 from dataclasses import dataclass, field
-from itertools import islice
 from typing import Final
 from uuid import UUID
 
@@ -15,12 +15,17 @@ from anvil_durability.backup.content.damaged_packs import save_readable_bodies
 from anvil_durability.backup.content.stored_blobs import StoredBlob, mark_damaged, remove_mark
 from anvil_durability.backup.progress import BackupProgress
 from anvil_durability.backup.targets.base import BackupFailed, BackupTarget, DamagedFile
+from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.redundancy.backup_rows import BackupRows
+from dataplane.metadata.tasks.kinds import TaskKind
+from dataplane.metadata.tasks.lease_guard import Lease
+from dataplane.metadata.tasks.shared_batch_rows import SharedBatchRows
+from dataplane.tasks.registry import TaskPayload
+from dataplane.tasks.shared_batches import Counts, run_batches, split_batches
 
 _CONCURRENT_BLOBS: Final = 4
-_PAGE_SIZE: Final = 64
 _MAX_LOOKUPS: Final = 5
 """The maximum number of lookups of a blob whose shards keep moving while it is read."""
 _MAX_FAILED: Final = 10_000
@@ -36,22 +41,30 @@ class BlobCopyResult:
     """Blobs that the cluster no longer has."""
 
 
+@dataclass(frozen=True, slots=True)
+class CopySharing:
+    """What a backup needs to share its copying with the other nodes of a cluster."""
+
+    lease: Lease
+    sealed_place: list[str]
+    list_again: Callable[[], Iterable[StoredBlob]]
+
+
 async def copy_missing_blobs(
-    source: BackupSource, target: BackupTarget, blobs: Iterable[StoredBlob], progress: BackupProgress
+    source: BackupSource,
+    target: BackupTarget,
+    blobs: Iterable[StoredBlob],
+    progress: BackupProgress,
+    sharing: CopySharing | None = None,
 ) -> BlobCopyResult:
     """Copy the blobs whose files are missing or damaged in the target."""
-    wanted = (blob for blob in blobs if not blob.is_usable)
     async with source.open_stores() as opened:
-        copier = _Copier(target, opened, Envelope(KeyRing(*source.options.secret_keys)), progress)
-        while page := await asyncio.to_thread(lambda: list(islice(wanted, _PAGE_SIZE))):
-            waiting = iter(page)
-            async with asyncio.TaskGroup() as group:
-                for _ in range(_CONCURRENT_BLOBS):
-                    group.create_task(copier.copy_each(waiting))
+        copier = BlobCopier(target, opened, Envelope(KeyRing(*source.options.secret_keys)), progress)
+        await copier.copy_missing(blobs, sharing if opened.transport.spans_nodes else None)
     return copier.result
 
 
-class _Copier:
+class BlobCopier:
     def __init__(
         self, target: BackupTarget, opened: ClusterStores, envelope: Envelope, progress: BackupProgress
     ) -> None:
@@ -62,16 +75,47 @@ class _Copier:
         self._progress = progress
         self.result = BlobCopyResult()
 
-    async def copy_each(self, waiting: Iterator[StoredBlob]) -> None:
-        for stored in waiting:
-            await self._copy(stored)
-            if len(self.result.unreadable) + len(self.result.deleted) > _MAX_FAILED:
-                raise BackupFailed(f"more than {_MAX_FAILED:,} blobs cannot be read: see `anvil cluster status`")
+    async def copy_missing(self, blobs: Iterable[StoredBlob], sharing: CopySharing | None) -> None:
+        """Copy the blobs that have no usable file. Another node's file counts only once this process has listed it."""
+        pages = split_batches((blob for blob in blobs if not blob.is_usable), lambda blob: blob.size)
 
-    async def _copy(self, stored: StoredBlob) -> None:
-        blob_id, places = UUID(stored.id), None
+        async def batches() -> AsyncIterator[TaskPayload]:
+            while page := await asyncio.to_thread(lambda: next(pages, None)):
+                yield {"blobs": page, "place": sharing.sealed_place if sharing else None}
+
+        rows, was_shared = SharedBatchRows(self._stores.pool, TaskKind.BACK_UP_BLOBS), False
+        async with aclosing(
+            run_batches(batches(), self.copy_batch, rows, sharing.lease if sharing else None)
+        ) as results:
+            async for _, counts in results:
+                if counts:
+                    was_shared = True
+                    self._progress.blobs += counts["blobs"]
+                    self._progress.bytes += counts["bytes"]
+                    self.result.replaced += counts["replaced"]
+        if sharing is not None and was_shared:
+            failed = {*self.result.unreadable, *self.result.deleted}
+            await self.copy_missing((blob for blob in sharing.list_again() if blob.id not in failed), None)
+
+    async def copy_batch(self, batch: TaskPayload) -> Counts:
+        """Copy a batch in this process. It returns no counts, because they go to `result` and the progress."""
+        blobs = [StoredBlob(*fields) for fields in batch["blobs"]]
+        records, waiting = await self._rows.blobs([UUID(blob.id) for blob in blobs]), iter(blobs)
+
+        async def copy_each() -> None:
+            for stored in waiting:
+                await self._copy(stored, records.get(UUID(stored.id)))
+                if len(self.result.unreadable) + len(self.result.deleted) > _MAX_FAILED:
+                    raise BackupFailed(f"more than {_MAX_FAILED:,} blobs cannot be read: see `anvil cluster status`")
+
+        async with asyncio.TaskGroup() as group:
+            for _ in range(_CONCURRENT_BLOBS):
+                group.create_task(copy_each())
+        return {}
+
+    async def _copy(self, stored: StoredBlob, blob: BlobRecord | None) -> None:
+        places = None
         for _ in range(_MAX_LOOKUPS):
-            blob = (await self._rows.blobs([blob_id])).get(blob_id)
             if blob is None:
                 self.result.deleted.append(stored.id)
                 return
@@ -82,6 +126,7 @@ class _Copier:
             try:
                 await write_blob(self._target, self._stores, blob)
             except UNREADABLE:
+                blob = (await self._rows.blobs([blob.id])).get(blob.id)
                 continue
             if stored.is_damaged:
                 await asyncio.to_thread(self._confirm_repair, stored.id)

@@ -26,6 +26,8 @@ class StoredBlob(NamedTuple):
     """The file's modification time, or None if the file is missing."""
     is_damaged: bool
     """Whether the file is marked as damaged or has the wrong length."""
+    size: int = 0
+    """The length of the blob's content."""
 
     @property
     def is_usable(self) -> bool:
@@ -61,7 +63,7 @@ def find_files(target: BackupTarget, blobs: Iterable[tuple[str, int]]) -> Iterat
                 modified, is_damaged = entry.modified, entry.size != size + OVERHEAD_BYTES
             is_damaged |= entry.name == name + DAMAGE_MARK
             entry = next(entries, None)
-        yield StoredBlob(blob_id, modified, is_damaged)
+        yield StoredBlob(blob_id, modified, is_damaged, size)
 
 
 def mark_damaged(target: BackupTarget, blob_id: str) -> None:

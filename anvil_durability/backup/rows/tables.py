@@ -71,7 +71,9 @@ _ROW_FILTERS: Final = {
     BLOB: "WHERE refs > 0 ORDER BY id",
     # Only metadata snapshots include this table.
     LEASE: f"WHERE name IN ('{KEY_USES}', '{DEPLOYMENT_LEASE}', '{RESTORE_LEASE}')",
-    TASK: f"WHERE kind NOT IN ('{TaskKind.DELETE_OBJECT}', '{TaskKind.REPAIR_BLOB}')",
+    TASK: f"""WHERE kind NOT IN (
+        '{TaskKind.DELETE_OBJECT}', '{TaskKind.REPAIR_BLOB}', '{TaskKind.REBALANCE_BLOBS}', '{TaskKind.BACK_UP_BLOBS}'
+    )""",
 }
 _ESCAPED: Final = re.compile(rb"\\(.)", re.DOTALL)
 _CHARACTERS: Final = {b"b": b"\b", b"f": b"\f", b"n": b"\n", b"r": b"\r", b"t": b"\t", b"v": b"\v"}

@@ -10,8 +10,8 @@ from typing import Any
 from anvil_site.management.backup_command import (
     BackupCommand,
     add_adopt_argument,
+    location_from_argument,
     run_with_progress,
-    target_from_argument,
 )
 from control.management.arguments import limit
 from control.management.output import EXIT_FAILURE
@@ -36,14 +36,17 @@ class Command(BackupCommand):
         from anvil_durability.backup.create import create
         from anvil_durability.backup.progress import BackupProgress
         from anvil_durability.backup.retention import Retention
+        from anvil_durability.backup.targets.locations import open_target
         from anvil_site.configuration.option_sources import load_options
         from anvil_site.node.features.storage.backups import backup_source
 
-        target, progress = target_from_argument(given["target"]), BackupProgress()
+        place = location_from_argument(given["target"])
+        target, progress = open_target(place), BackupProgress()
         keep = None if given["keep"] is None else Retention(given["keep"])
         source = backup_source(load_options(os.environ))
         result = run_with_progress(
-            create(source, target, progress, keep=keep, verify=given["verify"], adopt=given["adopt"]), progress
+            create(source, target, progress, keep=keep, verify=given["verify"], adopt=given["adopt"], place=place),
+            progress,
         )
         manifest = result.manifest
         self.show(

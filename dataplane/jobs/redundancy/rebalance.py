@@ -2,7 +2,7 @@
 
 A resumable pass over all blob rows starts when the writable stores or the bucket profiles change. Blobs for which a
 better profile is available are re-encoded (`recode.py`). For the others, misplaced shards are moved so that stores fill
-evenly.
+evenly. In a cluster, the node that runs the pass shares its batches with the others.
 
 A moved shard is copied, made durable and verified before the row is updated, and the old file is deleted last. Blobs
 without parity are not moved, because reads in progress would fail without the old file.
@@ -11,8 +11,11 @@ without parity are not moved, because reads in progress would fail without the o
 from __future__ import annotations
 
 import asyncio
+import hashlib
 import logging
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections import Counter
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from contextlib import aclosing
 from dataclasses import replace
 from typing import Protocol
 from uuid import UUID
@@ -24,12 +27,15 @@ from dataplane.jobs.redundancy.recode import BlobRecoder
 from dataplane.jobs.redundancy.repair_throttle import RepairThrottle
 from dataplane.jobs.scans.pass_names import REBALANCE
 from dataplane.jobs.scans.passes import PassInterrupted, PassProgress, PassRunner, PassState
+from dataplane.metadata.tasks.shared_batch_rows import SharedBatchRows
 from dataplane.placement.balance import RebalancePlanner
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.maintenance.inspect import ShardState, inspect_shard
 from dataplane.shards.maintenance.shard_copy import copy_shard
+from dataplane.tasks.lease_state import HeldLease
 from dataplane.tasks.leased import LeaseLostError
-from dataplane.tasks.registry import PeriodicJob
+from dataplane.tasks.registry import PeriodicJob, TaskDefinition, TaskPayload
+from dataplane.tasks.shared_batches import Counts, SharedBatchHandler, run_batches, split_batches
 from dataplane.telemetry import metrics
 from dataplane.transport.base import ShardFailure, ShardTransport
 
@@ -50,7 +56,7 @@ SETTLE_SECONDS = 60.0
 """The time for which the stores must be unchanged before a pass starts, so that a restart moves nothing."""
 PAGE_SIZE = 500
 CONCURRENCY = 4
-"""The number of blobs moved concurrently. The throttle limits the bandwidth."""
+"""The number of blobs that a node moves concurrently. The throttle limits the bandwidth."""
 REPEAT_SECONDS = 3600.0
 """The delay before repeating a pass that left some blobs unfinished."""
 OUTAGE_REPEAT_FACTOR = 5.0
@@ -73,6 +79,8 @@ class BlobPages(Protocol):
     """The paginated listing of blobs, implemented by `dataplane.metadata.redundancy.sweep_rows`."""
 
     async def page(self, after: UUID | None, limit: int) -> Sequence[KnownBlob]: ...
+
+    async def blobs(self, shards_ids: Sequence[UUID]) -> Mapping[UUID, KnownBlob]: ...
 
 
 class ShardLocations(Protocol):
@@ -100,6 +108,7 @@ class RebalanceJob:
         passes: PassRunner,
         recode: BlobRecoder | None = None,
         bucket_profiles: BucketProfileTracker | None = None,
+        shared: SharedBatchRows | None = None,
         wanted: bool = True,
         settle_seconds: float = SETTLE_SECONDS,
     ) -> None:
@@ -111,6 +120,8 @@ class RebalanceJob:
         self._passes = passes
         self._recode = recode
         self._bucket_profiles = bucket_profiles
+        self._shared = shared
+        self._is_coordinating = False
         self.wanted = wanted
         self._settle_seconds = settle_seconds
         self._seen: dict[str, str] = {}
@@ -121,6 +132,20 @@ class RebalanceJob:
     def periodic_job(self) -> PeriodicJob:
         return PeriodicJob(REBALANCE, self.run, POLL_SECONDS, REST_SECONDS)
 
+    def task_kind(self) -> TaskDefinition:
+        """Return the kind of task through which this node works for another node's pass."""
+        assert self._shared is not None
+        handler = SharedBatchHandler(self._shared, self._run_shared)
+        return handler.task_kind(lambda: self.wanted and not self._is_coordinating)
+
+    async def _run_shared(self, batch: TaskPayload) -> Counts:
+        planner = self._planner()
+        if batch["stores"] != self._fingerprint(planner):
+            raise PassInterrupted("this node sees other stores than the node that runs the pass")
+        counts: Counter[str] = Counter()
+        await self._improve_batch(batch, planner, None, lambda name, number: counts.update({name: number}))
+        return counts
+
     async def run(self) -> None:
         """Start a pass if the stores have changed, or resume the current one."""
         planner = self._planner()
@@ -129,14 +154,7 @@ class RebalanceJob:
         if len(stores) < 2:
             self._seen = {}
             return
-        topology = {str(store.number): f"{store.node_id}/{store.weight:.2g}" for store in stores}
-        if self._recode is not None:
-            topology[PROFILE] = ",".join(str(stripe.profile) for stripe in planner.candidates()[:1])
-            topology |= {str(number): StoreState.LEAVING.value for number in planner.stranded}
-        if planner.policy.is_wide and (target := planner.policy.target) is not None:
-            topology[CAPS] = f"{target.node_cap}/{target.cell_cap}"
-        for storage_class, _ in planner.policy.class_drives:
-            topology[f"class/{storage_class}"] = str(sorted(planner.for_class(storage_class).numbers))
+        topology = self._topology(planner)
         if self._bucket_profiles is not None:
             topology |= await self._bucket_profiles.now()
         if topology != self._seen:
@@ -152,9 +170,27 @@ class RebalanceJob:
                 if self._bucket_profiles is not None:
                     await self._bucket_profiles.carry(progress.lease, progress.state.about, topology)
                 progress.state.place, progress.state.counts, progress.state.about = "", {}, topology
-            return await self._work(progress, planner)
+            self._is_coordinating = True
+            try:
+                return await self._work(progress, planner)
+            finally:
+                self._is_coordinating = False
 
         await self._passes.run(REBALANCE, work, due=due)
+
+    def _topology(self, planner: RebalancePlanner) -> dict[str, str]:
+        topology = {str(store.number): f"{store.node_id}/{store.weight:.2g}" for store in planner.available.stores}
+        if self._recode is not None:
+            topology[PROFILE] = ",".join(str(stripe.profile) for stripe in planner.candidates()[:1])
+            topology |= {str(number): StoreState.LEAVING.value for number in planner.stranded}
+        if planner.policy.is_wide and (target := planner.policy.target) is not None:
+            topology[CAPS] = f"{target.node_cap}/{target.cell_cap}"
+        for storage_class, _ in planner.policy.class_drives:
+            topology[f"class/{storage_class}"] = str(sorted(planner.for_class(storage_class).numbers))
+        return topology
+
+    def _fingerprint(self, planner: RebalancePlanner) -> str:
+        return hashlib.sha256(repr(sorted(self._topology(planner).items())).encode()).hexdigest()
 
     async def _check_outages(self, stores: Sequence[StoreRecord]) -> None:
         live = {store.number for store in await self._transport.writable(0)}
@@ -173,41 +209,61 @@ class RebalanceJob:
 
     async def _work(self, progress: PassProgress, planner: RebalancePlanner) -> float | None:
         cursor, began = progress.state.place, progress.state.began or self._passes.now()
-        after = UUID(cursor) if cursor else None
-        while page := await self._pages.page(after, PAGE_SIZE):
-            await self._improve_all(progress, [known.blob for known in page if known.refs > 0], planner)
-            await self._check_outages(planner.available.stores)
-            if not self.wanted:
-                raise PassInterrupted("rebalancing is paused, or REBALANCE is off")
-            progress.count("shards", sum(len(known.blob.stores) for known in page))
-            progress.count("blobs", sum(known.refs > 0 for known in page))
-            after = page[-1].blob.id
-            await progress.reached(str(after))
-            if _placement(self._planner()) != _placement(planner):
-                raise PassInterrupted("the stores have changed; rebalancing restarts once they are stable")
-            if len(page) < PAGE_SIZE:
-                break  # Under continuous writes, no page would ever be empty.
+
+        async def run_here(batch: TaskPayload) -> Counts:
+            await self._improve_batch(batch, planner, progress.lease, progress.count)
+            return {}
+
+        batches = self._batches(UUID(cursor) if cursor else None, self._fingerprint(planner))
+        shared = self._shared if len({store.node_id for store in planner.available.stores}) > 1 else None
+        async with aclosing(run_batches(batches, run_here, shared, progress.lease)) as results:
+            async for batch, counts in results:
+                await self._check_outages(planner.available.stores)
+                for name, number in {**counts, "shards": batch["shards"], "blobs": len(batch["ids"])}.items():
+                    progress.count(name, number)
+                await progress.reached(batch["last"])
+                if _placement(self._planner()) != _placement(planner):
+                    raise PassInterrupted("the stores have changed; rebalancing restarts once they are stable")
         if not progress.state.counts.get("left"):
             return None
         if self._last_outage_at < began:
             return REPEAT_SECONDS
         return min(REPEAT_SECONDS, max(SETTLE_SECONDS, OUTAGE_REPEAT_FACTOR * (self._passes.now() - began)))
 
-    async def _improve_all(self, progress: PassProgress, blobs: Iterable[BlobRecord], region: RebalancePlanner) -> None:
-        waiting = (blob for blob in blobs if not blob.is_remote)
+    async def _batches(self, after: UUID | None, fingerprint: str) -> AsyncIterator[TaskPayload]:
+        while page := await self._pages.page(after, PAGE_SIZE):
+            for batch in split_batches(page, lambda known: known.blob.size):
+                after = batch[-1].blob.id
+                yield {
+                    "ids": [str(known.blob.shards_id) for known in batch if known.refs > 0],
+                    "shards": sum(len(known.blob.stores) for known in batch),
+                    "last": str(after),
+                    "stores": fingerprint,
+                }
+            if len(page) < PAGE_SIZE:
+                return  # Under continuous writes, no page would ever be empty.
+
+    async def _improve_batch(
+        self, batch: TaskPayload, region: RebalancePlanner, lease: HeldLease | None, count: Callable[[str, int], None]
+    ) -> None:
+        found = await self._pages.blobs([UUID(each) for each in batch["ids"]])
+        waiting = (known.blob for known in found.values() if known.refs > 0 and not known.blob.is_remote)
+        is_interrupted = False
 
         async def work() -> None:
+            nonlocal is_interrupted
             for blob in waiting:
                 if not self.wanted:
-                    return  # The page is processed again later.
+                    is_interrupted = True
+                    return
                 planner = region.for_class(blob.storage_class)
                 if self._recode is not None and (stripes := planner.better_stripes(blob)):
-                    done = await self._recode.run(progress.lease, blob, stripes, planner.numbers)
-                    progress.count("recoded" if done else "left")
+                    done = await self._recode.run(lease, blob, stripes, planner.numbers)
+                    count("recoded" if done else "left", 1)
                 elif blob.profile.m and (better := planner.moves(blob)):
                     moved = await self._move(blob, better, planner)
-                    progress.count("moved", moved)
-                    progress.count("left", len(better) - moved)
+                    count("moved", moved)
+                    count("left", len(better) - moved)
 
         try:
             async with asyncio.TaskGroup() as group:
@@ -217,6 +273,8 @@ class RebalanceJob:
             if errors.subgroup(LeaseLostError) is not None:
                 raise LeaseLostError(f"the lease {REBALANCE!r} was lost") from errors
             raise
+        if is_interrupted or not self.wanted:
+            raise PassInterrupted("rebalancing is paused, or REBALANCE is off")
 
     async def _move(self, blob: BlobRecord, better: Mapping[int, int], planner: RebalancePlanner) -> int:
         """Move shards to better stores and return how many moved. Shards that cannot be moved stay in place."""

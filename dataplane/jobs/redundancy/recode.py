@@ -1,7 +1,7 @@
 """Re-encodes a blob with a better erasure profile after stores have been added or have returned.
 
 The new shards are written under a new ID. `replace_shards` then verifies them and points the blob's row to them, in a
-transaction that is fenced by the pass's lease.
+transaction that fails if the row has changed, or if the given lease is lost.
 """
 
 from __future__ import annotations

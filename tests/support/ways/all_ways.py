@@ -23,6 +23,7 @@ EXEMPT_JOBS: Final[Mapping[str, ExemptWork]] = {
     "lease text-indexes-2": ExemptWork.INDEXING,
     "lease vectors": ExemptWork.INDEXING,
     "task EmbedDocuments": ExemptWork.INDEXING,
+    "task BackUpBlobs": ExemptWork.BACKUP,
     "lease backup": ExemptWork.BACKUP,
     "lease metadata-snapshot": ExemptWork.BACKUP,
     "lease restore": ExemptWork.RESTORE,
@@ -48,6 +49,7 @@ NO_WAYS: Final[Mapping[str, tuple[str, ...]]] = {
     "They work on shards, and neither show nor change an object.": (
         "task DeleteObject",
         "task RepairBlob",
+        "task RebalanceBlobs",
         "task PlaceBlob",
         "task ReportMove",
         "task DeleteTierCopy",

@@ -38,10 +38,12 @@ from dataplane.metadata.redundancy.recode_rows import RecodeRows
 from dataplane.metadata.redundancy.repair_batch_rows import RepairBatchRows
 from dataplane.metadata.redundancy.repair_rows import RepairRows
 from dataplane.metadata.redundancy.sweep_rows import RepairScanRows
+from dataplane.metadata.tasks.kinds import TaskKind
 from dataplane.metadata.tasks.lease_rows import LeaseRows
+from dataplane.metadata.tasks.shared_batch_rows import SharedBatchRows
 from dataplane.placement.sizing import MIN_REPAIR_BYTES_PER_SECOND
 from dataplane.tasks.leased import LeaseManager
-from dataplane.tasks.registry import PeriodicJob
+from dataplane.tasks.registry import PeriodicJob, TaskDefinition
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,6 +54,8 @@ class RepairJobs:
     periodic: list[PeriodicJob]
     throttle: RepairThrottle
     switch: RepairPause
+    moves: TaskDefinition
+    """The kind of task through which this node takes part in rebalancing."""
 
     def apply_store_states(self, options: Options) -> None:
         """Apply the reloadable options for the repair rate and rebalancing."""
@@ -108,7 +112,7 @@ async def open_repairs(
         *_drive_jobs(options, node, engine, scans, leases),
     ]
     try:
-        yield RepairJobs(blobs, jobs, throttle, switch)
+        yield RepairJobs(blobs, jobs, throttle, switch, rebalance.task_kind())
     finally:
         await scans.close()
         await reports.close()
@@ -166,5 +170,6 @@ def _rebalance(options: Options, engine: Engine, throttle: RepairThrottle, passe
             lambda: in_thread(lambda: erasure_profiles.bucket_profiles(options.region)),
             ProfileMarks(pool, [name for name, _ in options.storage_class_profiles]),
         ),
+        shared=SharedBatchRows(pool, TaskKind.REBALANCE_BLOBS),
         wanted=False,  # Rebalancing stays off until the pause state is known.
     )
