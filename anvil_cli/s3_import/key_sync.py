@@ -112,6 +112,7 @@ class KeySync:
             if copy is None:
                 self._copy_missing(version, record, may_copy=may_copy)
             elif record is not None and record.matches_target(copy):
+                record = self._with_current_etag(record, listed, copy)
                 is_present = record.matches_source(listed)
                 self._update(version, record, copy)
             elif record is not None and record.matches_source(listed):
@@ -122,6 +123,18 @@ class KeySync:
             self.omissions.report_acl(listed)
         self.context.report.output.advance(listed.size)
         return is_present
+
+    def _with_current_etag(
+        self, record: CopyRecord, listed: ImportListingEntry, copy: ImportListingEntry
+    ) -> CopyRecord:
+        """Record a new ETag of unchanged content. MinIO assigns one when it moves an encrypted upload between pools."""
+        has_only_new_etag = listed.modified == record.source_modified and listed.etag != record.source_etag
+        if copy.version_id == NULL or not has_only_new_etag or not self._has_same_content(listed, copy):
+            return record
+        record = replace(record, source_etag=listed.etag)
+        self.context.journal.save(record)
+        self.context.report.add(ImportOutcome.CHANGED, listed, f"its ETag is {copy.etag} instead of {listed.etag}")
+        return record
 
     def _copy_missing(self, version: SourceVersion, record: CopyRecord | None, *, may_copy: bool) -> None:
         # Earlier releases stored each null version under an id of its own, so a newer one is not missing but new.
@@ -144,7 +157,8 @@ class KeySync:
         replacement = replace(version, created=max(version.created, record.created))
         if not record.matches_source(listed):
             if copy.version_id != NULL:
-                raise ImportConflict("the source changed it in place; delete the copy and use --restore-missing")
+                flag = "--replace-older" if listed.modified > record.source_modified else "--restore-missing"
+                raise ImportConflict(f"the source changed it in place; delete the copy and use {flag}")
             if self._target_attributes(copy) != record.attributes:
                 raise ImportConflict("it was overwritten at the source, and its tags or lock changed at the target")
             self._copy(replacement, copy)

@@ -57,6 +57,17 @@ class Expectations:
         revived = [name for (name, _), allowed in state.rights.items() if allowed and self._is_revoked(name)]
         assert not revived, f"The revoked keys {revived} work again."
 
+    def check_rewritten_versions(self, state: StoreState, report: str) -> None:
+        """Check that the import has kept and reported each version that MinIO has rewritten under the same ID."""
+        for name in self.minio.objects.keys() - self._changed_at_anvil:
+            times = {each.id: each.modified for each in self.minio.objects[name] if each.id != "null"}
+            for copy in self.anvil.objects.get(name, ()):
+                if times.get(copy.id, copy.modified) != copy.modified:
+                    conflict = f"(version {copy.id}): in conflict: the source changed it in place"
+                    assert conflict in report, f"The import is silent about the rewritten version {copy.id}."
+                    assert copy in state.objects[name], f"The copy of the rewritten version {copy.id} has changed."
+                    self._changed_on_both_sides.add(name)
+
     def check_import(self, state: StoreState) -> None:
         """Check an import that has applied MinIO's deletions too."""
         self.check_nothing_is_undone(state)

@@ -47,6 +47,7 @@ class MoveHistory:
         self._expected = Expectations(self._identities.is_revoked)
         self._new_etags: set[tuple[str, str]] = set()
         self._etags_of_minio: dict[object, str] = {}
+        self._last_output = ""
         self.counts: Counter[str] = Counter()
         self._log("plan", f"{self._minio.volume.drives}, {self._trips} trips, in place: {self._is_in_place}")
 
@@ -148,6 +149,7 @@ class MoveHistory:
         )
         text = f"import {' '.join(words)} exits with {result.returncode}\n{result.stderr}{result.stdout}"
         self._log("command", text)
+        self._last_output = text
         assert result.returncode in ((0,) if must_succeed else (0, 1)) and "Traceback" not in text, text
         return result.returncode == 0
 
@@ -157,7 +159,9 @@ class MoveHistory:
             self._command(server, "minio", "--delete-all", must_succeed=False)
         elif not self._is_in_place:
             self._command(server, "minio", must_succeed=True)
-        self._expected.check_import(self._observe(server))
+        state = self._observe(server)
+        self._expected.check_rewritten_versions(state, self._last_output)
+        self._expected.check_import(state)
 
     def _use_anvil(self, server: Server, trip: int) -> None:
         root = _root_of(server)
