@@ -18,7 +18,6 @@ from control.services.accounts.root_key import ROOT_USER_ACTION
 from control.services.origin import AuditOrigin
 from control.services.provisioning import DEFAULT_APP, DEFAULT_TENANT, lock_provisioning
 
-_REASON: Final = "root_access=off"
 _ADOPTION: Final = "root_access.adopt"
 
 
@@ -37,17 +36,11 @@ def adopt_setting(origin: AuditOrigin, *, is_requested: bool) -> bool:
     return True
 
 
-def is_locked(key: Credential) -> bool:
-    """Return whether `lock_root` has disabled the key."""
-    updates = AuditEntry.objects.filter(action="credential.update", target=f"{key.app}/{key}")
-    return not key.enabled and _is_lock(updates.first())
-
-
 @transaction.atomic
 def lock_root(origin: AuditOrigin) -> bool:
     """Disable the root user's accounts, and return whether there are any."""
     keys, user = _root_accounts()
-    origin = replace(origin, reason=_REASON)
+    origin = replace(origin, reason=credentials.ROOT_LOCK_REASON)
     for key in keys:
         credentials.set_enabled(key, enabled=False, origin=origin)
     if user is not None:
@@ -65,10 +58,10 @@ def unlock_root(origin: AuditOrigin) -> None:
     entries = AuditEntry.objects.filter(target__in=names)
     deactivations = Q(action="user.update", before__is_active=True, after__is_active=False)
     if not user.is_active:
-        if not _is_lock(entries.filter(deactivations | Q(action="user.end_access")).first()):
+        if not credentials.is_root_lock(entries.filter(deactivations | Q(action="user.end_access")).first()):
             return
         admin_users.update(user, is_active=True, origin=origin)
-    for key in filter(is_locked, keys):
+    for key in filter(credentials.is_locked, keys):
         credentials.set_enabled(key, enabled=True, origin=origin)
 
 
@@ -80,7 +73,3 @@ def _root_accounts() -> tuple[list[Credential], AdminUser | None]:
     keys = Credential.objects.filter(app__tenant__name=DEFAULT_TENANT, app__name=DEFAULT_APP)
     keys = keys.filter(Q(access_key=entry.target) | Q(service_account=True)).select_related("app__tenant")
     return list(keys), AdminUser.objects.filter(pk=entry.after["user_id"], username=entry.target).first()
-
-
-def _is_lock(entry: AuditEntry | None) -> bool:
-    return entry is not None and entry.actor.startswith("node:") and entry.reason == _REASON

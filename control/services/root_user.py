@@ -18,7 +18,6 @@ from control.services.accounts import admin_users, apps, credentials, grants, re
 from control.services.accounts.root_key import ROOT_USER_ACTION
 from control.services.origin import AuditOrigin
 from control.services.provisioning import DEFAULT_APP, DEFAULT_TENANT, lock_provisioning
-from control.services.root_access import is_locked
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidArgument
 
@@ -69,7 +68,7 @@ def set_root_user(
         after = {"credential_id": key.pk, "user_id": user.pk}
         if after != before:
             audit.record(origin, ROOT_USER_ACTION, name, before=before or None, after=after)
-    if is_locked(key):
+    if credentials.is_locked(key):
         logger.warning("The root user is locked out. To unlock it, start `anvil server` with MINIO_API_ROOT_ACCESS=on")
     elif not (key.enabled and key.app.enabled and key.app.tenant.enabled and user.is_active and user.is_superuser):
         logger.warning(
@@ -90,7 +89,7 @@ def _revocations(password: str) -> QuerySet[RevokedSecret]:
 
 def _is_disabled(key: Credential) -> bool:
     """Return whether an administrator has disabled the key."""
-    return not (key.enabled or is_locked(key))
+    return not (key.enabled or credentials.is_locked(key))
 
 
 def _is_withdrawn(key: Credential, user: AdminUser | None, successor: str, key_ring: KeyRing) -> bool:

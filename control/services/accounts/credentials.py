@@ -35,6 +35,8 @@ SERVICE_ACCOUNTS_PER_APP_LIMIT = 1_000
 
 _TEXT_LIMITS = {"name": 64, "description": 1_000}
 
+ROOT_LOCK_REASON = "root_access=off"
+
 
 @dataclass(frozen=True, slots=True)
 class IssuedCredential:
@@ -134,7 +136,20 @@ def set_enabled(credential: Credential, *, enabled: bool, origin: AuditOrigin) -
             AdminUser.objects.filter(credential=row).update(password=make_password(None))
             _record(origin, "credential.update", row, before=before, after=_snapshot(row))
             publish_invalidation(InvalidationKind.CREDENTIAL, row.access_key)
+        elif not enabled and not origin.actor.startswith("node:") and is_locked(row):
+            # This entry keeps the key disabled when the root user is unlocked.
+            _record(origin, "credential.update", row, before=_snapshot(row), after=_snapshot(row))
     return row
+
+
+def is_locked(key: Credential) -> bool:
+    """Return whether the key is disabled only because the root user is locked out."""
+    updates = AuditEntry.objects.filter(action="credential.update", target=f"{key.app}/{key}")
+    return not key.enabled and is_root_lock(updates.first())
+
+
+def is_root_lock(entry: AuditEntry | None) -> bool:
+    return entry is not None and entry.actor.startswith("node:") and entry.reason == ROOT_LOCK_REASON
 
 
 def update_service_account(credential: Credential, settings: Mapping[str, Any], *, origin: AuditOrigin) -> Credential:

@@ -225,6 +225,23 @@ def test_root_access_locks_and_unlocks_only_what_was_enabled(
         assert (working_keys(), AdminUser.objects.get().is_active) == (keys, bool(keys))
 
 
+def test_a_key_that_is_disabled_during_the_lock_stays_disabled(
+    tmp_path: Path, origin: AuditOrigin, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv(SERVER_MODE_VARIABLE, "1")
+    start_with(tmp_path)
+    issued = credentials.issue(
+        App.objects.get(), key_ring=KEYS, origin=origin, secret_key=PASSWORD, access_key="stolen", service_account={}
+    )
+    monkeypatch.setenv("MINIO_API_ROOT_ACCESS", "off")
+    start_with(tmp_path)
+    credentials.set_enabled(issued.credential, enabled=False, origin=origin)
+    for value in ("off", "on"):
+        monkeypatch.setenv("MINIO_API_ROOT_ACCESS", value)
+        start_with(tmp_path)
+    assert working_keys() == {"first"}
+
+
 def test_a_new_deployment_is_locked_at_once_and_can_be_unlocked_after_a_rename(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
