@@ -19,7 +19,7 @@ from anvil.s3.errors import CommandFailed, FatalError, NotFoundError, S3Response
 from anvil.s3.protocol import LINK_HEADER
 from anvil_cli.commands.batch_delete import remove_object
 from anvil_cli.names import escape_unprintable, validate_key
-from anvil_cli.overlap import refuse_overlap, refuse_same_object, version_headers
+from anvil_cli.overlap import refuse_mounted_object, refuse_overlap, refuse_same_object, version_headers
 from anvil_cli.s3.locations import LocalLocation, Location, RemoteLocation
 from anvil_cli.session import CommandSession
 from anvil_cli.transfers.local_files import DownloadFolder, sync_to_disk
@@ -108,6 +108,9 @@ class Copier:
                 validate_key(target.place.key)
                 if isinstance(source, RemoteLocation):
                     refuse_same_object(self.session, source, target, moves=self.moves)
+            for local, remote in ((source, target), (target, source)) if self.moves else ():
+                if isinstance(local, LocalLocation) and isinstance(remote, RemoteLocation):
+                    refuse_mounted_object(self.session, local.path, remote)
             size, line = entry.size, f"{escape_unprintable(str(source))} -> {escape_unprintable(str(target))}"
             names = {"source": str(source), "target": str(target)}
             if self.dry_run:

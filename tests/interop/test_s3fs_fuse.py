@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import os
+import shlex
 from pathlib import Path
 
 import pytest
 
+from tests.support.node_process import PRESENT
 from tests.support.programs.clients import Clients
 from tests.support.programs.foreign_programs import installed
 
@@ -26,14 +28,35 @@ def why_not() -> str:
     return ""
 
 
-def test_a_git_clone_in_a_mounted_bucket(clients: Clients, bucket: str, tmp_path: Path) -> None:
+@pytest.fixture
+def mount(bucket: str) -> str:
+    """The shell commands that mount the bucket until the script ends."""
     if reason := why_not():
         pytest.skip(reason)
     installed("s3fs", "s3fs")
-    mount = (
+    return (
         f'mkdir -p mounted; s3fs {bucket} mounted -o url="$AWS_ENDPOINT_URL" -o use_path_request_style'
         " -o enable_noobj_cache; trap 'fusermount -u mounted' EXIT\n"
     )
+
+
+def test_a_move_between_a_bucket_and_its_mount_keeps_the_only_copy(
+    clients: Clients, bucket: str, mount: str, tmp_path: Path
+) -> None:
+    anvil, remote = shlex.join(PRESENT.command()), f"s3://{bucket}"
+    output = clients.shell(
+        f"{mount}echo content >mounted/file\n"
+        f"! {anvil} mv mounted/file {remote}/file 2>&1\n"
+        f"! {anvil} mv {remote}/file mounted/file 2>&1\n"
+        f"{anvil} mv mounted/file {remote}/new/file\n"
+        f"{anvil} cat {remote}/new/file",
+        cwd=tmp_path,
+    )
+    assert output.count("is on a FUSE mount") == 2
+    assert output.splitlines()[-1] == "content"
+
+
+def test_a_git_clone_in_a_mounted_bucket(clients: Clients, mount: str, tmp_path: Path) -> None:
     clients.shell(
         "git init --quiet origin; cd origin; head -c 3000000 /dev/urandom >photo; git add photo\n"
         f"{GIT} commit --quiet --message 'Add a photo'",
