@@ -126,4 +126,4 @@ def measure(
             columns[peer.name] = workload.figures(workload.create_buckets(server, count, fill_seconds))
     titles = sorted(next(iter(columns.values())), key=lambda title: title[:4].lower())
     rows = [[title, *(show_number(column[title]) for column in columns.values())] for title in titles]
-    return [table_line(row) for row in (["", *columns], ["---", *["--:"] * len(columns)], *rows)]
+    return [table_line(tuple(row)) for row in (["", *columns], ["---", *["--:"] * len(columns)], *rows)]

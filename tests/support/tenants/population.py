@@ -10,8 +10,9 @@ import os
 import subprocess
 from pathlib import Path
 
+import boto3
+
 from tests.support.node_process import RunningNode
-from tests.support.s3_node import App
 
 BUCKETS_PER_TENANT, BUCKETS_PER_KEY = 20, 2
 SECRET = "the-secret-of-all-generated-tenants"
@@ -29,7 +30,14 @@ def access_key(bucket_number: int) -> str:
 
 def grow(node: RunningNode, tenants: range) -> None:
     """Add the tenants with these numbers."""
-    template, s3 = f"template-{tenants.start}", App(node.url, node.region, node.access_key, node.secret_key).s3()
+    template = f"template-{tenants.start}"
+    s3 = boto3.client(
+        "s3",
+        node.region,
+        endpoint_url=node.url,
+        aws_access_key_id=node.access_key,
+        aws_secret_access_key=node.secret_key,
+    )
     s3.create_bucket(Bucket=template)
     s3.put_object(Bucket=template, Key=OBJECT, Body=os.urandom(OBJECT_BYTES))
     deny = {"Effect": "Deny", "Principal": "*", "Action": "s3:DeleteObject", "Resource": f"arn:aws:s3:::{template}/k/*"}
