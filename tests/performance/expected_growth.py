@@ -1,5 +1,7 @@
 """The statements whose cost may grow with other tenants' data, as regular expressions under their reasons."""
 
+from __future__ import annotations
+
 EXPECTED = {
     "The overview and the lists of the console show totals of the whole deployment.": (
         r"^SELECT COUNT\(\*\) AS __count FROM control_(bucket|app|credential)( WHERE control_credential.enabled)?$",
