@@ -10,7 +10,7 @@ from pathlib import Path
 import psycopg
 import pytest
 
-from dataplane.metadata.tasks.task_rows import LOCK_KIND
+from dataplane.metadata.tasks.task_claims import LOCK_KIND
 from tests.support.crashes.background_process import KIND, LEASE_SECONDS, BackgroundProcess, Work
 from tests.support.metadata import rows
 from tests.support.postgres import Databases
