@@ -73,9 +73,8 @@ def test_one_is_impaired(load: Load, fault: faults.Impair, role: str) -> None:
         assert status.returncode == 1
         assert not any("remove" in text for text in troubles), troubles
         naming = [text for text in troubles if names <= set(text.split())]
-        if (
-            fault is faults.starved_cpu
-        ):  # The node also misses heartbeats, so it alternates between impaired and silent.
+        if fault is faults.starved_cpu:
+            # The node also misses heartbeats, so it alternates between impaired and silent.
             assert any("impaired" in text or "does not answer" in text for text in naming), troubles
         else:
             assert any("impaired" in text for text in naming), troubles
@@ -116,6 +115,8 @@ def test_equal_links_move_nothing(load: Load, links: str) -> None:
         )
         wait_until(has_ended, "the time is over", until - time.monotonic() + 60, 0.5)
         list(transfers)
+        until = time.monotonic() + SETTLE_SECONDS
+        wait_until(has_ended, "the probes from the time of the load have expired", SETTLE_SECONDS + 60, 0.5)
 
 
 def test_hanging_drive(load: Load) -> None:

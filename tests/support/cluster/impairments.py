@@ -41,9 +41,11 @@ def _peers(cluster: ProductionCluster, victim: ClusterMachine) -> list[Host]:
     return [machine.host for machine in cluster.others(victim)]
 
 
-def packet_loss(cluster: ProductionCluster, victim: ClusterMachine) -> Applied:
-    chance = "-m", "statistic", "--mode", "random", "--probability", "0.15"
-    return cluster.network.dropping(victim.host, _peers(cluster, victim), *chance)
+@contextmanager
+def packet_loss(cluster: ProductionCluster, victim: ClusterMachine) -> Iterator[None]:
+    chance, peers = ("-m", "statistic", "--mode", "random", "--probability", "0.15"), _peers(cluster, victim)
+    with cluster.network.unbatched([victim.host, *peers]), cluster.network.dropping(victim.host, peers, *chance):
+        yield
 
 
 def large_packets_dropped(cluster: ProductionCluster, victim: ClusterMachine) -> Applied:

@@ -118,6 +118,18 @@ class Network:
             yield
 
     @contextmanager
+    def unbatched(self, hosts: Collection[Host]) -> Iterator[None]:
+        """Make these hosts send single packets, as on a wire. A virtual link otherwise drops 64 KiB at once."""
+        places, command = [_place(host) for host in hosts], ("ip", "link", "set", "eth0", "gso_max_segs")
+        for place in places:
+            place.run(*command, "1")
+        try:
+            yield
+        finally:
+            for place in places:
+                place.run(*command, "65535")
+
+    @contextmanager
     def losing(self, hosts: Collection[Host], share: float) -> Iterator[None]:
         """`share` of all packets to these hosts get lost."""
         chance = ("-m", "statistic", "--mode", "random", "--probability", str(share))

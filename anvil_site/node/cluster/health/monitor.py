@@ -33,7 +33,7 @@ from gossip.health.report import (
     unpack_report,
     with_shared_traffic,
 )
-from gossip.health.verdict import MIN_NODES, Verdict, decide
+from gossip.health.verdict import FULL_BYTES_PER_SECOND, MIN_NODES, Verdict, decide
 from gossip.view import MembershipView
 
 logger = logging.getLogger("anvil_site.node.cluster.health.monitor")
@@ -86,16 +86,19 @@ class HealthMonitor:
 
     def _report(self) -> HealthReport:
         qualities = {probe: probe.quality for probe, _ in self._probes.values()}
-        self._is_changing = any(probe.is_changing for probe in qualities)
         if any(quality.worst_seconds >= SLOW_SECONDS for quality in qualities.values()):
             self._traffic.sample()
         else:
             self._traffic = TrafficMeter()
         paths = {path_key(probe.peer.node_id): self._with_traffic(probe, each) for probe, each in qualities.items()}
-        return HealthReport(with_shared_traffic(paths), self._machine.flush, self._machine.scheduling)
+        paths = with_shared_traffic(paths)
+        for probe in qualities:
+            probe.set_full(FULL_BYTES_PER_SECOND <= paths[path_key(probe.peer.node_id)].bytes_per_second < math.inf)
+        self._is_changing = any(probe.is_changing for probe in qualities)
+        return HealthReport(paths, self._machine.flush, self._machine.scheduling)
 
     def _with_traffic(self, probe: PathProbe, quality: PathQuality) -> PathQuality:
-        if quality.seconds < SLOW_SECONDS:
+        if quality.worst_seconds < SLOW_SECONDS:
             return quality
         rate = self._traffic.bytes_per_second(probe.host)
         if rate is None:  # A slow path may be full, so only a blocked one counts.
@@ -133,7 +136,7 @@ class HealthMonitor:
             self._probes[peer] = probe, tasks.create_task(self._keep_probing(probe), name="probe")
 
     async def _keep_probing(self, probe: PathProbe) -> None:
-        """Probe one path. While any path changes, all are probed alike, so that their results are comparable."""
+        """Probe one path. While any path changes, all but the full ones are probed alike, to be comparable."""
         schedule = ProbeSchedule()
         try:
             while True:
@@ -142,7 +145,8 @@ class HealthMonitor:
                     await probe.measure(thoroughly=self._is_changing)
                 except Exception:  # A failed measurement must not stop gossip and the background jobs.
                     logger.exception("Cannot probe a node", extra={"node_id": probe.peer.node_id})
-                seconds, is_urgent = time.monotonic() - began, probe.is_changing or self._is_changing
+                seconds = time.monotonic() - began
+                is_urgent = probe.is_changing or (self._is_changing and not probe.is_full)
                 await asyncio.sleep(schedule.pause_seconds(len(self._probes), seconds, is_urgent=is_urgent))
         finally:
             probe.close()

@@ -29,6 +29,10 @@ _START_SECONDS = 300.0
 _WINDOW = 10
 _REPEATS = 3
 """The number of slow probes in the window, or of timeouts in a row, that make a path slow."""
+_LOSSY_REPEATS = 6
+"""The number of probes with heavy loss that make a path slow. It is high, because a burst of loss is no fault."""
+_LOSS_SECONDS = 0.2
+"""Linux's shortest retransmission timeout. TCP repairs a probe at once, but a lost small message waits this long."""
 _DISTANT_ROUND_TRIPS = 5
 """TCP's slow start needs four round trips for a probe."""
 
@@ -38,6 +42,9 @@ class _Sample(NamedTuple):
     is_distant: bool = False
     timeouts: int = 0
     """The number of timeouts for which an unanswered probe has waited."""
+    is_lossy: bool = False
+    is_excused: bool = False
+    """Whether the link was full at the time, and no longer is."""
 
 
 _NOT_CONNECTED = _Sample(math.inf, timeouts=1)
@@ -52,21 +59,36 @@ class PathProbe:
         self._stream: PeerStream | None = None
         self._samples = deque([_Sample(0.0)] * _WINDOW, maxlen=_WINDOW)
         self._is_doubtful = False
+        self.is_full = False
+        """Whether the link's own traffic explains slow probes. `set_full` changes it."""
         self._timeouts = 0
         self._timeout_seconds = _TIMEOUT_SECONDS
         self._created_at = time.monotonic()
 
     @property
     def quality(self) -> PathQuality:
-        ordered = sorted(self._samples)
+        ordered = sorted(_Sample(0.0) if each.is_excused else each for each in self._samples)
         repeated = self._samples[-1] if self._timeouts >= _REPEATS else ordered[-_REPEATS]
-        return PathQuality(repeated.seconds, ordered[-1].seconds, is_distant=repeated.is_distant)
+        lossy = sum(each.is_lossy for each in ordered)
+        seconds = max(repeated.seconds, _LOSS_SECONDS if lossy >= _LOSSY_REPEATS else 0.0)
+        worst_seconds = max(max(each.seconds, _LOSS_SECONDS if each.is_lossy else 0.0) for each in self._samples)
+        return PathQuality(seconds, worst_seconds, is_distant=repeated.is_distant and lossy < _LOSSY_REPEATS)
 
     @property
     def is_changing(self) -> bool:
         """Whether recent probes disagree, so that the next ones should follow quickly."""
+        if self.is_full:
+            return False
         best, worst = min(self._samples).seconds, max(self._samples).seconds
-        return self._is_doubtful or (worst >= SLOW_SECONDS and worst > 2 * best)
+        is_partly_lossy = 0 < sum(each.is_lossy for each in self._samples) < _WINDOW
+        return self._is_doubtful or is_partly_lossy or (worst >= SLOW_SECONDS and worst > 2 * best)
+
+    def set_full(self, is_full: bool) -> None:
+        """When the traffic ends, excuse the probes that it has delayed. They would otherwise look like a fault."""
+        if self.is_full and not is_full:
+            self._samples.extend([each if each.timeouts else each._replace(is_excused=True) for each in self._samples])
+            self._is_doubtful = True
+        self.is_full = is_full
 
     def close(self) -> None:
         if self._stream is not None:
@@ -155,7 +177,7 @@ class PathProbe:
         is_distant = is_lossless and SLOW_SECONDS <= seconds <= _DISTANT_ROUND_TRIPS * round_trip_seconds
         if is_lossless and seconds >= SLOW_SECONDS and not is_distant:
             self.close()  # A connection remembers its shortest round trip for minutes.
-        return _Sample(seconds, is_distant)
+        return _Sample(seconds, is_distant, is_lossy=after.has_heavy_loss(before))
 
     async def _wait(
         self, request: asyncio.Task[object], connection: socket.socket, before: TcpStatistics

@@ -12,7 +12,7 @@ _PEERS_AT_FULL_RATE = 4
 """With more peers, each is probed less often, so that a node's probe traffic does not grow with the cluster."""
 _URGENT_BURST_SECONDS = 30.0
 _URGENT_SHARE = 0.05
-"""The share of time for urgent probing after a burst. On a full link, probes disagree indefinitely."""
+"""The share of time for urgent probing after a burst. On a lossy link, probes disagree indefinitely."""
 
 
 class ProbeSchedule:

@@ -9,7 +9,7 @@ import struct
 from collections.abc import Iterator
 from typing import NamedTuple
 
-_TCP_INFO = struct.Struct("=2xB97xI16xQQ12xI16xQQ")
+_TCP_INFO = struct.Struct("=2xB97xI16xQQ12xI4xI8xQQ")
 """The fields of `TcpStatistics` within Linux's `struct tcp_info`."""
 _NETLINK_SOCK_DIAG = 4
 _SOCK_DIAG_BY_FAMILY = 20
@@ -31,6 +31,8 @@ class TcpStatistics(NamedTuple):
     acknowledged_bytes: int
     received_bytes: int
     min_round_trip_microseconds: int
+    sent_packets: int
+    """The packets with data, including retransmissions."""
     busy_microseconds: int
     receiver_limited_microseconds: int
 
@@ -40,6 +42,10 @@ class TcpStatistics(NamedTuple):
         # The receiver's window is also full while its content is lost or still under way.
         excused = 0 if self.timeouts else max(0, limited - 2 * self.min_round_trip_microseconds)
         return (self.busy_microseconds - before.busy_microseconds - excused) / 1e6
+
+    def has_heavy_loss(self, before: TcpStatistics) -> bool:
+        """Return whether several packets since `before`, and at least one in twenty, were retransmissions."""
+        return self.retransmissions - before.retransmissions >= max(2, (self.sent_packets - before.sent_packets) / 20)
 
 
 def read_statistics(connection: socket.socket) -> TcpStatistics:

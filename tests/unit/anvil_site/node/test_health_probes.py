@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import math
 import os
+from collections.abc import AsyncIterator
 from pathlib import Path
 from types import SimpleNamespace
+from typing import Any
 
 import pytest
 
@@ -13,6 +15,7 @@ from anvil_durability.block_devices import IoCounters
 from anvil_durability.storage_layout import StorageLayout
 from anvil_site.node.cluster.health import machine, path_probe
 from anvil_site.node.cluster.health.probe_schedule import ProbeSchedule
+from anvil_site.node.cluster.health.tcp_statistics import TcpStatistics
 from gossip.health.report import PROBE_BYTES, SLOW_SECONDS
 from tests.support.peers import PeerNode, running_region
 
@@ -124,3 +127,55 @@ async def test_a_restarted_peer_is_not_blocked(tmp_path: Path, monkeypatch: pyte
         await probe.measure(thoroughly=False)
         probe.close()
         assert probe.quality.seconds < SLOW_SECONDS
+
+
+class SimulatedPath:
+    """A probe of a real peer, for which the kernel reports the given time and retransmissions."""
+
+    def __init__(self, probe: path_probe.PathProbe, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.probe = probe
+        self._microseconds = self._lost = 0
+        wait = probe._wait
+
+        async def wait_and_replace(request: Any, connection: Any, before: TcpStatistics) -> TcpStatistics:
+            await request
+            return (await wait(request, connection, before))._replace(
+                busy_microseconds=before.busy_microseconds + self._microseconds,
+                receiver_limited_microseconds=before.receiver_limited_microseconds,
+                retransmissions=before.retransmissions + self._lost,
+                sent_packets=before.sent_packets + 100,
+            )
+
+        monkeypatch.setattr(probe, "_wait", wait_and_replace)
+
+    async def is_slow_after(self, probes: int, seconds: float = 0.0, lost_percent: int = 0) -> bool:
+        self._microseconds, self._lost = int(seconds * 1e6), lost_percent
+        for _ in range(probes):
+            await self.probe.measure(thoroughly=True)
+        return self.probe.quality.seconds >= SLOW_SECONDS
+
+
+@pytest.fixture
+async def path(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[SimulatedPath]:
+    here, peer = (PeerNode(tmp_path / f"n{number}", f"n{number}", [number]) for number in (1, 2))
+    async with running_region([here, peer]) as region:
+        probe = path_probe.PathProbe(region.session, peer.peer)
+        yield SimulatedPath(probe, monkeypatch)
+        probe.close()
+
+
+async def test_only_heavy_and_lasting_loss_makes_a_quick_path_slow(path: SimulatedPath) -> None:
+    assert not await path.is_slow_after(10, lost_percent=2)
+    assert not await path.is_slow_after(3, lost_percent=15)
+    assert path.probe.is_changing
+    assert await path.is_slow_after(3, lost_percent=15)
+    assert not await path.is_slow_after(5)
+
+
+async def test_a_full_link_is_not_probed_in_a_hurry_and_is_not_slow_once_its_traffic_ends(path: SimulatedPath) -> None:
+    assert await path.is_slow_after(5, seconds=0.5, lost_percent=15)
+    path.probe.set_full(True)
+    assert not path.probe.is_changing
+    path.probe.set_full(False)
+    assert not await path.is_slow_after(0)
+    assert await path.is_slow_after(3, seconds=0.5)
