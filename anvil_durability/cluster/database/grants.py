@@ -13,7 +13,7 @@ from anvil_durability.cluster.database.routing.gate_state import now
 
 _PATRONI_KEYS = ("leader", "sync", "history", "config")
 _ABSENT = EtcdValue()
-_BETWEEN_DEPOSALS_SECONDS = 20.0
+BETWEEN_DEPOSALS_SECONDS = 20.0
 """This is Patroni's own TTL. Sooner, a slow candidate could win with WAL positions from the previous election."""
 
 
@@ -146,7 +146,7 @@ class GrantStore:
 
     @property
     def is_deposal_recent(self) -> bool:
-        return self.unchanged_seconds("deposed") < _BETWEEN_DEPOSALS_SECONDS
+        return self.unchanged_seconds("deposed") < BETWEEN_DEPOSALS_SECONDS
 
     def read(self) -> GrantView:
         self._change((), {})

@@ -15,7 +15,7 @@ from collections.abc import Callable, Collection, Sequence
 
 from anvil_durability.cluster.database.clients import EtcdClient, ServiceError
 from anvil_durability.cluster.database.failover import Failover
-from anvil_durability.cluster.database.grants import GrantStore, GrantView
+from anvil_durability.cluster.database.grants import BETWEEN_DEPOSALS_SECONDS, GrantStore, GrantView
 from anvil_durability.cluster.database.patroni import PatroniServer
 from anvil_durability.cluster.database.program import Program
 from anvil_durability.cluster.database.routing.gate_state import GateState, now
@@ -35,7 +35,7 @@ _REPORT_SECONDS = 3.0
 """The time for which the reports may still name this node as the primary."""
 _MIN_LEADER_SECONDS = 30.0
 """A new primary is busy with reconnections and rewinds, and its standbys start no second election for 20 s."""
-_MIN_LEADER_SECONDS_BY_CAUSE = {Cause.BLOCKED: 0.0, Cause.DRIVE: 20.0}
+_MIN_LEADER_SECONDS_BY_CAUSE = {Cause.BLOCKED: 0.0, Cause.DRIVE: BETWEEN_DEPOSALS_SECONDS}
 """Load explains neither cause. A primary with a slow drive still serves a little, so it waits for that election."""
 _FIRST_WAIT_SECONDS = 30.0
 _WAIT_FACTORS = {Cause.BLOCKED: 1, Cause.SLOW: 2, Cause.DISTANT: 2, Cause.DRIVE: 10, Cause.CPU: 10}

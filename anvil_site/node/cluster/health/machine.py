@@ -8,7 +8,7 @@ import os
 import time
 import zlib
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from statistics import fmean, median_low
 
@@ -22,6 +22,8 @@ logger = logging.getLogger("anvil_site.node.cluster.health.machine")
 _WAKE_SECONDS = 0.5
 _WAKES = 9
 _FLUSH_INTERVAL_SECONDS = 1.0
+_SLOW_FLUSH_INTERVAL_SECONDS = 0.4
+"""The pause after a slow flush, with which a slow drive is reported within ten seconds."""
 _FLUSHES = 8
 _STALL_SECONDS = 4.0
 """A single flush counts by itself once it has taken this long."""
@@ -47,23 +49,13 @@ class MachineProbe:
         self._device: int | None = None
         self._counters: deque[tuple[float, IoCounters]] = deque(maxlen=_COUNTER_SAMPLES)
         """The recent counters of the drive, each with its time."""
+        self._flusher = _measuring_thread("measure-flush", self.measure_flush, _FLUSH_INTERVAL_SECONDS)
 
     @contextlib.contextmanager
     def running(self) -> Iterator[None]:
-        jobs = (
-            ("measure-scheduling", self.measure_scheduling, _WAKE_SECONDS),
-            ("measure-flush", self.measure_flush, _FLUSH_INTERVAL_SECONDS),
-        )
+        sleeper = _measuring_thread("measure-scheduling", self.measure_scheduling, _WAKE_SECONDS)
         with contextlib.ExitStack() as stack:
-            for name, run, seconds in jobs:
-                thread = PeriodicThread(
-                    name,
-                    run,
-                    seconds,
-                    logger=logger,
-                    failure_message="Cannot measure the machine",
-                    count=lambda *_: None,
-                )
+            for thread in (sleeper, self._flusher):
                 thread.start()
                 stack.callback(thread.stop)
             yield
@@ -125,11 +117,20 @@ class MachineProbe:
                 os.close(descriptor)
             # A long flush stands for those that it has displaced, but a single one proves nothing once it has ended.
             self._flushes.extend([seconds] * min(1 + int(seconds / _FLUSH_INTERVAL_SECONDS), _FLUSHES // 2))
+            is_slow = seconds >= SLOW_SECONDS
+            self._flusher.interval_seconds = _SLOW_FLUSH_INTERVAL_SECONDS if is_slow else _FLUSH_INTERVAL_SECONDS
         except OSError:  # The node has no database, or its drive has failed, which the store's monitor reports.
             self._device = None
         finally:
             self._flushing_since = None
         return RunOutcome.DONE
+
+
+def _measuring_thread(name: str, measure: Callable[[], RunOutcome], interval_seconds: float) -> PeriodicThread:
+    message = "Cannot measure the machine"
+    return PeriodicThread(
+        name, measure, interval_seconds, logger=logger, failure_message=message, count=lambda *_: None
+    )
 
 
 def _count_runnable_tasks() -> int:
