@@ -197,7 +197,7 @@ def _responds(urls: Sequence[str], answer: Future[Any]) -> bool:
 
 
 def _is_database_affected(layout: StorageLayout, node: RunningNode) -> bool:
-    """Return whether the node reaches no primary, or either of them or the link between them is impaired."""
+    """Return whether the node reaches no primary, the primary is silent, or either node or their link is impaired."""
     database = read_cluster_database(layout)
     if database is not None and database.primary is None:
         return True
@@ -205,7 +205,10 @@ def _is_database_affected(layout: StorageLayout, node: RunningNode) -> bool:
         view = fetch_view(feed_path(node.socket_dir), _POLL_SECONDS)
     except (OSError, ValueError):
         return False
-    ends = {view.names.get(node.node_id), database.primary if database is not None else None}
+    primary = database.primary if database is not None else None
+    if primary and any(view.names.get(each.node_id) == primary and each.state != "alive" for each in view.members):
+        return True
+    ends = {view.names.get(node.node_id), primary}
     return any(ends >= set(each.names) and not (each.is_recovering or each.is_accepted) for each in view.impairments)
 
 
