@@ -6,7 +6,6 @@ import asyncio
 from collections.abc import Mapping
 from dataclasses import asdict, replace
 from datetime import UTC, datetime
-from functools import partial
 from typing import NamedTuple
 
 from dataplane.contracts.buckets import DocumentKind, Versioning
@@ -93,7 +92,15 @@ async def copy_object(call: Call) -> Response:
         document = copy_document("CopyObjectResult", result.etag, result.last_modified, result.checksum, typed=True)
         return xml_response(document, headers=await reply_headers(result.version_id, result.last_modified))
 
-    work = partial(change_latest, planned, copy, plan_again)
+    async def work() -> Response:
+        try:
+            return await change_latest(planned, copy, plan_again)
+        except OperationAborted as error:
+            if reservation.version_id is None:
+                raise
+            # The conflict is with the headers that were sent early, so only a new request can succeed.
+            raise S3Error("ServiceUnavailable", "The key was written during the copy. Repeat the request.") from error
+
     return await (respond_to_copy(call, work, early_headers) if planned.source.version.inline is None else work())
 
 

@@ -7,12 +7,14 @@ import os
 import subprocess
 import sys
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from dataclasses import replace
 from functools import partial
 from itertools import product
 from pathlib import Path
 from typing import Any
 
+import boto3
 import pytest
 from botocore.exceptions import ClientError
 from starlette.types import Message, Receive, Scope, Send
@@ -107,9 +109,22 @@ def test_slow_operations_return_their_results(slow: SlowGateway) -> None:
 def test_an_announced_version_goes_neither_above_nor_below_a_newer_one(slow: SlowGateway) -> None:
     """Below it, the copy would precede a write that has found the key absent."""
     slow.meanwhile = lambda: slow.s3.put_object(Bucket="versioned", Key="copy", Body=b"newer", IfNoneMatch="*")
-    with pytest.raises(ClientError, match="OperationAborted"):
+    with pytest.raises(ClientError, match="ServiceUnavailable"):
         slow.s3.copy_object(Bucket="versioned", Key="copy", CopySource="plain/source")
     assert [each["Size"] for each in slow.s3.list_object_versions(Bucket="versioned")["Versions"]] == [len(b"newer")]
+
+
+def test_a_client_that_retries_does_not_notice_a_write_during_its_copy(slow: SlowGateway) -> None:
+    def write_once() -> None:
+        if slow.reads == 1:
+            slow.s3.put_object(Bucket="versioned", Key="copy", Body=b"newer")
+
+    slow.meanwhile = write_once
+    credentials = {"aws_access_key_id": KEY, "aws_secret_access_key": SECRET}
+    with closing(boto3.client("s3", "us-east-1", endpoint_url=slow.url, **credentials)) as s3:
+        copied = s3.copy_object(Bucket="versioned", Key="copy", CopySource="plain/source")
+        assert s3.head_object(Bucket="versioned", Key="copy")["VersionId"] == copied["VersionId"]
+    assert slow.content("versioned", "copy") == DATA
 
 
 def test_a_copy_onto_itself_never_undoes_a_concurrent_change(
