@@ -39,7 +39,7 @@ def load(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Load]:
 def median_seconds(cluster: ProductionCluster, machines: Sequence[ClusterMachine]) -> float:
     """Return the median time for writing a large object and reading one from before the fault."""
     times = []
-    for machine in [*machines] * 4:
+    for machine in [*machines] * 12:
         began, app = time.monotonic(), cluster.app(machine, 10)
         assert retry(app, "PUT", "timed", BODY).status == 200
         assert retry(app, "GET", "earlier").body == BODY
