@@ -6,6 +6,7 @@ All selected scenarios share one cluster and one load, whose complete history is
 from __future__ import annotations
 
 import itertools
+import os
 import statistics
 from collections import defaultdict
 from collections.abc import Iterator
@@ -18,7 +19,8 @@ from tests.support.cluster.production_load import Load, under_load
 from tests.support.crashes.crashable_drive import why_not
 
 MAX_OUTAGE_SECONDS = 30.0
-MAX_RETURN_SECONDS = 15.0
+MAX_RETURN_SECONDS = 15.0 * max(1, 4 / len(os.sched_getaffinity(0)))
+"""A start is limited by CPU time, so the 15 s need a core for each machine, and one for the clients and the drives."""
 FAULT_SECONDS = 25.0
 """The minimum duration of a fault. It exceeds Patroni's TTL, so that a standby's membership expires too."""
 
