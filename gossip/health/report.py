@@ -18,6 +18,7 @@ PROBE_BYTES = 128 << 10
 GOOD_SECONDS = 0.025
 SLOW_SECONDS = 0.1
 """No probe, flush or scheduling delay below this counts as a fault, however fast the other machines are."""
+_PEERS_AT_FULL_RATE = 4
 
 _VERSION = 1
 _HEADER = struct.Struct(">BBHBHB")
@@ -62,6 +63,11 @@ class HealthReport:
         # Further slow paths have the shared traffic, which the listed ones have too.
         rates = [each.bytes_per_second for each in self.paths.values() if self.unlisted_seconds >= SLOW_SECONDS]
         return PathQuality(worst_seconds=self.unlisted_seconds, bytes_per_second=min(rates, default=0.0))
+
+
+def probe_interval_factor(peers: int) -> float:
+    """Return how much less often each path is probed, so that a node's probe traffic does not grow with the cluster."""
+    return max(1.0, peers / _PEERS_AT_FULL_RATE)
 
 
 def path_key(node_id: str) -> int:

@@ -12,7 +12,7 @@ from itertools import combinations
 from statistics import median_high
 
 from gossip.health.impairment import Cause, Impairment
-from gossip.health.report import PROBE_BYTES, SLOW_SECONDS, Delay, HealthReport, PathQuality
+from gossip.health.report import PROBE_BYTES, SLOW_SECONDS, Delay, HealthReport, PathQuality, probe_interval_factor
 
 MIN_NODES = 3
 SLOWER_FACTOR = 4
@@ -53,16 +53,16 @@ class Verdict:
     measured_since: Mapping[str, float] = field(default_factory=dict)
 
 
-def decide(previous: Verdict, reports: Mapping[str, HealthReport], failed: int, now: float) -> Verdict:
-    """Return the next verdict from the reports of a region's present nodes, of which `failed` more are dead.
+def decide(previous: Verdict, reports: Mapping[str, HealthReport], now: float) -> Verdict:
+    """Return the next verdict from the reports of a region's present nodes.
 
-    The impaired and the dead machines together always remain a minority.
+    The impaired machines always remain a minority of those, not counting the ones whose distance is accepted.
     """
-    faults = dict(_find_faults(reports)) if len(reports) >= MIN_NODES else {}
+    faults = _find_faults(reports) if len(reports) >= MIN_NODES else {}
     known = {subject: each for subject, each in previous.histories.items() if reports.keys() >= set(subject)}
     measured_since = {node: previous.measured_since.get(node, now) for node in reports if len(reports) >= MIN_NODES}
     current = {each.nodes for each in previous.impairments}
-    room = (len(reports) + failed - 1) // 2 - failed
+    room = (len(reports) - 1) // 2
     histories: dict[Subject, _History] = {}
     impairments: dict[Subject, Impairment] = {}
 
@@ -72,17 +72,19 @@ def decide(previous: Verdict, reports: Mapping[str, HealthReport], failed: int, 
     for subject in sorted(known.keys() | faults.keys(), key=precedence):
         is_link, cause = len(subject) > 1, faults.get(subject)
         history = known.get(subject) or _History(faults[subject], now)
-        history = _advance(history, cause, now, is_link=is_link)
+        needed_seconds = _confirm_seconds(subject, cause or history.cause, len(reports))
+        history = _advance(history, cause, now, needed_seconds)
         if cause is Cause.DISTANT and _is_intended(history, max(measured_since[node] for node in subject), now):
             history = replace(history, is_distance_intended=True)
         if now - history.last_bad_at < history.recovery_seconds + FORGET_SECONDS:
             histories[subject] = history
-        if history.impaired_since is None or (not is_link and len(impairments) >= room):
+        is_accepted = history.cause is Cause.DISTANT and history.is_distance_intended
+        has_room = is_link or is_accepted or sum(not each.is_accepted for each in impairments.values()) < room
+        if history.impaired_since is None or not has_room:
             continue
         if cause is None and any((node,) in impairments for node in subject):
             continue
-        is_accepted = history.cause is Cause.DISTANT and history.is_distance_intended
-        is_confirmed = _is_confirmed(history, now, is_link=is_link)
+        is_confirmed = _is_confirmed(history, now, needed_seconds)
         impairments[subject] = Impairment(subject, history.cause, not (is_confirmed or is_accepted), is_accepted)
     return Verdict(tuple(impairments.values()), histories, measured_since)
 
@@ -92,32 +94,40 @@ def _is_intended(history: _History, measured_since: float, now: float) -> bool:
     return has_lasted or now - measured_since < FIRST_PROBES_SECONDS
 
 
-def _advance(history: _History, cause: Cause | None, now: float, *, is_link: bool) -> _History:
+def _advance(history: _History, cause: Cause | None, now: float, needed_seconds: float) -> _History:
     if cause is None:
         has_recovered = now - history.last_bad_at >= history.recovery_seconds
         return replace(history, bad_since=None, impaired_since=None if has_recovered else history.impaired_since)
     since = now if history.bad_since is None else history.bad_since
     history = replace(history, cause=cause, last_bad_at=now, bad_since=since)
-    if history.impaired_since is not None or not _is_confirmed(history, now, is_link=is_link):
+    if history.impaired_since is not None or not _is_confirmed(history, now, needed_seconds):
         return history
     recovery_seconds = min(2 * history.recovery_seconds or FIRST_RECOVERY_SECONDS, MAX_RECOVERY_SECONDS)
     return replace(history, impaired_since=now, recovery_seconds=recovery_seconds)
 
 
-def _is_confirmed(history: _History, now: float, *, is_link: bool) -> bool:
-    needed = CONFIRM_SLOW_LINK_SECONDS if is_link and history.cause is not Cause.BLOCKED else CONFIRM_SECONDS
-    if history.cause is Cause.CPU:
-        needed = CONFIRM_CPU_SECONDS
-    return history.bad_since is not None and now - history.bad_since >= needed
+def _confirm_seconds(subject: Subject, cause: Cause, nodes: int) -> float:
+    if len(subject) == 1:
+        return CONFIRM_CPU_SECONDS if cause is Cause.CPU else CONFIRM_SECONDS
+    # The other nodes must have had time to probe both ends, or a sick machine would discredit a healthy one.
+    seconds = CONFIRM_SECONDS if cause is Cause.BLOCKED else CONFIRM_SLOW_LINK_SECONDS
+    return seconds * probe_interval_factor(nodes - 1)
 
 
-def _find_faults(reports: Mapping[str, HealthReport]) -> Iterator[tuple[Subject, Cause]]:
+def _is_confirmed(history: _History, now: float, needed_seconds: float) -> bool:
+    return history.bad_since is not None and now - history.bad_since >= needed_seconds
+
+
+def _find_faults(reports: Mapping[str, HealthReport]) -> dict[Subject, Cause]:
     flushes = {node: report.flush for node, report in reports.items() if report.flush is not None}
     delays = {node: report.scheduling for node, report in reports.items()}
-    yield from (((node,), Cause.DRIVE) for node in _delayed(flushes))
-    yield from (((node,), Cause.CPU) for node in _delayed(delays))
+    faults: dict[Subject, Cause] = {(node,): Cause.DRIVE for node in _delayed(flushes)}
+    faults |= {(node,): Cause.CPU for node in _delayed(delays)}
     if any(path.seconds >= SLOW_SECONDS for report in reports.values() for path in report.paths.values()):
-        yield from _network_faults(reports)
+        for subject, cause in _network_faults(reports):
+            if cause is not Cause.DISTANT or subject not in faults:  # A distance may be accepted, and hide the rest.
+                faults[subject] = cause
+    return faults
 
 
 def _delayed(delays: Mapping[str, Delay]) -> Iterator[str]:

@@ -51,7 +51,7 @@ def only_at(node: str, quality: PathQuality, nodes: str = "abc") -> Reports:
 
 
 def lasting(reports: Reports) -> dict[str, Cause]:
-    verdict = decide(decide(Verdict(), reports, 0, 0), reports, 0, 10)
+    verdict = decide(decide(Verdict(), reports, 0), reports, 10)
     return {"".join(each.nodes): each.cause for each in verdict.impairments}
 
 
@@ -72,16 +72,15 @@ def test_nothing_is_impaired_if_all_are_about_equally_slow(count: int, seconds: 
     assert not lasting(reports_of("abcdefghijkl"[:count], lambda ends: PathQuality(each := draw(ends), each), draw))
 
 
-@given(st.integers(2, 7), st.lists(st.tuples(st.sets(st.sampled_from("abcdefg")), st.integers(0, 3), st.booleans())))
-def test_the_impaired_and_the_dead_stay_a_minority(count: int, steps: list[tuple[set[str], int, bool]]) -> None:
+@given(st.integers(2, 7), st.lists(st.tuples(st.sets(st.sampled_from("abcdefg")), st.booleans())))
+def test_the_impaired_stay_a_minority(count: int, steps: list[tuple[set[str], bool]]) -> None:
     verdict, nodes, clock = Verdict(), "abcdefg"[:count], itertools.count(0, 6)
-    for sick, failed, is_network in steps:
+    for sick, is_network in steps:
         delays = {node: float(node in sick and not is_network) for node in nodes}
         paths = {a + b: BLOCKED if is_network and sick & {a, b} else GOOD for a in nodes for b in nodes}
         for _ in range(2):
-            verdict = decide(verdict, reports_of(nodes, paths.__getitem__, delays.__getitem__), failed, next(clock))
-            impaired = sum(not each.is_link for each in verdict.impairments)
-            assert not impaired or 2 * (impaired + failed) < count + failed
+            verdict = decide(verdict, reports_of(nodes, paths.__getitem__, delays.__getitem__), next(clock))
+            assert 2 * sum(not each.is_link for each in verdict.impairments) < count
 
 
 @pytest.mark.parametrize(("bad_seconds", "good_seconds"), list(itertools.product((4, 30), (2, 12, 50, 150))))
@@ -89,15 +88,15 @@ def test_a_fault_that_comes_and_goes_ends_in_a_steady_verdict(bad_seconds: int, 
     bad, good, verdict = only_at("a", BLOCKED), reports_of("abc"), Verdict()
     period = bad_seconds + good_seconds
     for now in range(0, 10 * period, 2):
-        verdict = decide(verdict, bad if now % period < bad_seconds else good, 0, now)
+        verdict = decide(verdict, bad if now % period < bad_seconds else good, now)
         assert verdict.impairments or now < 5 * period
-    assert not decide(verdict, good, 0, 10 * period + 600).impairments
+    assert not decide(verdict, good, 10 * period + 600).impairments
 
 
 def test_brief_faults_are_ignored() -> None:
     verdict = Verdict()
     for now in range(20):
-        verdict = decide(verdict, only_at("a", BLOCKED if now % 3 else GOOD), 0, now)
+        verdict = decide(verdict, only_at("a", BLOCKED if now % 3 else GOOD), now)
         assert not verdict.impairments
 
 
@@ -120,10 +119,10 @@ def test_nodes_that_share_their_hardware_are_not_compared() -> None:
 
 @pytest.mark.parametrize("is_distant", [False, True])
 def test_only_a_lasting_distance_is_accepted(is_distant: bool) -> None:
-    verdict = decide(Verdict(), reports_of("abc"), 0, -60)
+    verdict = decide(Verdict(), reports_of("abc"), -60)
     reports = only_at("a", SLOW._replace(is_distant=is_distant))
     for now, expected in ((0, []), (5, [False]), (500, [False]), (700, [is_distant])):
-        verdict = decide(verdict, reports, 0, now)
+        verdict = decide(verdict, reports, now)
         assert [each.is_accepted for each in verdict.impairments] == expected
 
 
@@ -137,9 +136,9 @@ def test_any_extension_is_read_or_ignored(data: bytes) -> None:
 def test_a_restart_does_not_make_a_distant_site_a_problem() -> None:
     distant, verdict = only_at("a", SLOW._replace(is_distant=True)), Verdict()
     for start in (0, 100):
-        verdict = decide(verdict, reports_of("bc"), 0, start)
+        verdict = decide(verdict, reports_of("bc"), start)
         for now in (50, 55):
-            verdict = decide(verdict, distant, 0, start + now)
+            verdict = decide(verdict, distant, start + now)
         assert [each.is_accepted for each in verdict.impairments] == [True]
 
 
@@ -149,4 +148,20 @@ def test_an_uplink_that_many_peers_fill_is_not_impaired() -> None:
 
 def test_a_burst_of_work_is_no_lack_of_cpu_time() -> None:
     reports = reports_of("abc", delay=lambda node: 0.5 * (node == "a"))
-    assert not decide(decide(Verdict(), reports, 0, 0), reports, 0, 5).impairments
+    assert not decide(decide(Verdict(), reports, 0), reports, 5).impairments
+
+
+@pytest.mark.parametrize(("sick", "expected"), [("a", {"a": False}), ("b", {"a": True, "b": False})])
+def test_an_accepted_distance_hides_no_other_fault(sick: str, expected: dict[str, bool]) -> None:
+    distant, verdict = only_at("a", SLOW._replace(is_distant=True)), Verdict()
+    hanging = {**distant, sick: replace(distant[sick], flush=Delay(30, ord(sick)))}
+    for now, reports in ((0, distant), (5, distant), (100, hanging), (105, hanging)):
+        verdict = decide(verdict, reports, now)
+    assert {each.nodes[0]: each.is_accepted for each in verdict.impairments} == expected
+
+
+def test_a_link_in_a_large_cluster_is_not_blamed_before_all_have_probed_its_ends() -> None:
+    reports = reports_of("abcdefghijklmnop", lambda ends: BLOCKED if ends == "ab" else GOOD)
+    verdict = decide(decide(Verdict(), reports, 0), reports, 7)
+    assert not verdict.impairments
+    assert [each.nodes for each in decide(verdict, reports, 8).impairments] == [("a", "b")]

@@ -115,8 +115,7 @@ class HealthMonitor:
             for member in members
             if member.is_present and (report := unpack_report(extensions.get(member.node_id, b""))) is not None
         }
-        failed = sum(member.state == "dead" and member.node_id not in view.removed for member in members)
-        self._verdict = decide(self._verdict, reports, failed, time.monotonic())
+        self._verdict = decide(self._verdict, reports, time.monotonic())
         impairments = tuple(
             replace(each, names=tuple(self._names.get(node, node) for node in each.nodes))
             for each in self._verdict.impairments

@@ -5,11 +5,10 @@ from __future__ import annotations
 import random
 
 from dataplane.runtime.clock import seconds_to_next_multiple
+from gossip.health.report import probe_interval_factor
 
 _INTERVAL_SECONDS = 1.5
 _URGENT_INTERVAL_SECONDS = 0.25
-_PEERS_AT_FULL_RATE = 4
-"""With more peers, each is probed less often, so that a node's probe traffic does not grow with the cluster."""
 _URGENT_BURST_SECONDS = 30.0
 _URGENT_SHARE = 0.05
 """The share of time for urgent probing after a burst. On a lossy link, probes disagree indefinitely."""
@@ -21,7 +20,7 @@ class ProbeSchedule:
 
     def pause_seconds(self, peers: int, probe_seconds: float, *, is_urgent: bool) -> float:
         """Return the pause after a probe that took `probe_seconds`."""
-        scale = max(1.0, peers / _PEERS_AT_FULL_RATE)
+        scale = probe_interval_factor(peers)
         if is_urgent and self._budget_seconds > 0:
             self._budget_seconds -= scale * _URGENT_INTERVAL_SECONDS
             return max(0.0, scale * _URGENT_INTERVAL_SECONDS - probe_seconds)
