@@ -191,7 +191,7 @@ class EtcdHandover:
             return
         # A transfer needs the leader's log to get through. Its small heartbeats alone would prevent an election.
         may_pause = 2 * len(targets) > len(voters)
-        if not (may_pause and reason.cause is Cause.BLOCKED):
+        if reason.is_link or not (may_pause and reason.cause is Cause.BLOCKED):
             with contextlib.suppress(ServiceError):
                 self._local.transfer_leadership(targets[0])
                 logger.info("Moved etcd's leader", extra={"successor": targets[0].name, "reason": str(reason)})

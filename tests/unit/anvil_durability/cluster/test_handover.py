@@ -95,3 +95,11 @@ def test_a_failing_transfer_leaves_etcd_time_for_writes(clock: Mock) -> None:
         etcd.check(view, view.impairments[0])
         clock.return_value += 1
     assert client.transfer_leadership.call_count == 3
+
+
+@pytest.mark.parametrize(("impaired", "is_paused"), [("a", True), ("as", False)])
+def test_etcd_is_paused_only_if_its_log_cannot_get_through(clock: Mock, impaired: str, is_paused: bool) -> None:
+    view, voters = view_of(impaired), [SimpleNamespace(id=name, name=name) for name in "abc"]
+    client, program = Mock(leader_id=lambda: "a", known_voters=lambda: voters), Mock()
+    handover.EtcdHandover("a", client, program, lambda: keys_of("b,c")).check(view, view.impairments[0])
+    assert (program.send.called, client.transfer_leadership.called) == (is_paused, not is_paused)
