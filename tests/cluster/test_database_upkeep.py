@@ -83,6 +83,22 @@ def test_standbys_keep_their_copies_until_the_wal_is_gone_and_then_take_turns(no
     eventually(lambda: not any(node.files.outdated_data.exists() for node in nodes), "the old copies are deleted")
 
 
+def test_a_standby_does_not_wait_for_one_that_has_no_room_for_a_copy(nodes: list[DatabaseNode]) -> None:
+    primary, node, other = settle(nodes)
+    before = replacements(node)
+    other.stop()
+    shutil.rmtree(other.files.data)
+    other.start(min_free_bytes=free_bytes(other.layout.root) + (1 << 39))
+    eventually(lambda: "does not fit" in other.problems, "the status asks for space")
+    allow_replication(primary, is_allowed=False)
+    write_segments(primary, 20)
+    allow_replication(primary, is_allowed=True)
+    eventually(lambda: replacements(node) > before, "the outdated standby copies the database")
+    other.stop()
+    other.start()
+    settle(nodes)
+
+
 def test_an_etcd_member_is_replaced_only_for_damage_and_only_once(nodes: list[DatabaseNode]) -> None:
     node = settle(nodes)[1]
     identity = node.files.etcd_identity.read_text()

@@ -213,6 +213,7 @@ class DatabaseAgent:
             connection_limit=host.connection_limit if host else 0,
             size_bytes=host.size_bytes if host else 0,
             is_damaged=host is not None and bool(host.replacement.damage),
+            is_stuck=host is not None and host.replacement.is_stuck,
             reaches=sorted(member.name for member in self._router.reports),
             follows=followed.name if (followed := self._router.primary) else "",
             store=copies.store,

@@ -44,6 +44,8 @@ class AgentReport:
     """The size of the node's copy without its WAL, or 0 if it is unknown."""
     is_damaged: bool = False
     """Whether a scrub has found damage in the node's copy."""
+    is_stuck: bool = False
+    """Whether the node neither replicates nor makes progress with a new copy."""
     reaches: Sequence[str] = ()
     """The database nodes that respond to this one."""
     follows: str = ""

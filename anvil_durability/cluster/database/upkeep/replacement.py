@@ -59,6 +59,11 @@ class CopyReplacement:
         )
         return [self._problem, repeated if self._attempts > 1 else ""]
 
+    @property
+    def is_stuck(self) -> bool:
+        """Whether other nodes should stop waiting for this one's copy. The primary may need them to commit at all."""
+        return self.lacks_room or self._stalled_checks >= _STALLED_CHECKS
+
     def note_scrub(self, damage: str) -> None:
         """Remember new damage. The supervisor forgets it when replication pauses, and repeats it until then."""
         if damage and damage != self._scrub_result:
@@ -100,7 +105,7 @@ class CopyReplacement:
         elif not has_copy and is_stalled and (files.outdated_data / _CONTROL_FILE).exists():
             self._put_back()
             return
-        self._turn.update(is_finished=is_current)
+        self._turn.update(is_finished=is_current or self.is_stuck)
         if defect and self._confirmations >= (_REWIND_CHECKS if is_divergence(defect) else _CONFIRMATIONS):
             self._replace(defect, hosts, reports, primary)
         elif self.damage and not is_primary and is_dispensable(self._node, reports, primary):
@@ -142,7 +147,8 @@ class CopyReplacement:
         files = self._files
         if source.is_damaged:
             return "It waits, because the primary's copy is damaged too."
-        if empty := [host.name for host, report in reports.items() if report.can_host and not report.has_copy]:
+        able = {host.name: report for host, report in reports.items() if report.can_host and not report.is_stuck}
+        if empty := [name for name, report in able.items() if not report.has_copy]:
             return f"It waits until {', '.join(empty)} has a copy."
         reusable = [files.outdated_data, *([files.data] if is_dispensable(self._node, reports, primary) else [])]
         if shortage := self._shortage(source.size_bytes or directory_bytes(files.data / "base"), *reusable):
