@@ -19,8 +19,11 @@ from tests.support.cluster.production_load import Load, under_load
 from tests.support.crashes.crashable_drive import why_not
 
 MAX_OUTAGE_SECONDS = 30.0
-MAX_RETURN_SECONDS = 15.0 * max(1, 4 / len(os.sched_getaffinity(0)))
-"""A start is limited by CPU time, so the 15 s need a core for each machine, and one for the clients and the drives."""
+MAX_RETURN_SECONDS = 15.0
+CORES_FOR_RETURN = 4
+"""A start is limited by CPU time, so that limit needs a core for each machine, and one for clients and drives."""
+MAX_IDLE_SECONDS = 5.0
+"""The limit with fewer cores, on the time that they spend idle while the machines wait."""
 FAULT_SECONDS = 25.0
 """The minimum duration of a fault. It exceeds Patroni's TTL, so that a standby's membership expires too."""
 
@@ -70,6 +73,10 @@ def test_power_loss(load: Load, order: str) -> None:
 
 
 def test_power_loss_with_a_simultaneous_boot(load: Load) -> None:
-    seconds = statistics.median(runs := [faults.lose_power_and_boot_together(load) for _ in range(3)])
-    print(f"\npower loss: writes work {', '.join(f'{each:.1f}' for each in runs)} s after all machines started")
-    assert seconds <= MAX_RETURN_SECONDS
+    runs = [faults.lose_power_and_boot_together(load) for _ in range(3)]
+    for seconds, idle_seconds in runs:
+        print(f"\npower loss: writes work {seconds:.1f} s after the start, with {idle_seconds:.1f} s of idle cores")
+    if len(os.sched_getaffinity(0)) >= CORES_FOR_RETURN:
+        assert statistics.median(seconds for seconds, _ in runs) <= MAX_RETURN_SECONDS
+    else:
+        assert statistics.median(idle_seconds for _, idle_seconds in runs) <= MAX_IDLE_SECONDS

@@ -118,6 +118,7 @@ def unpack_etcd(release: str, directory: Path) -> Path:
     if shutil.which("apt-get") is None:
         pytest.skip("The image's etcd is fetched with apt.")
     subprocess.run(["sh", ROOT / "deploy/unpack-etcd.sh", release, directory], check=True)
+    assert (directory / "usr/share/doc/etcd-server/copyright").is_file(), "the Dockerfile copies the license"
     return directory / "usr/bin"
 
 

@@ -8,11 +8,14 @@ import json
 import signal
 import socket
 import ssl
+import statistics
 import struct
 import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, closing, contextmanager
+
+import psutil
 
 from anvil_durability.cluster.database.state import DatabaseState
 from anvil_durability.cluster.membership import ClusterFiles
@@ -175,19 +178,32 @@ def _cut_power(machines: Sequence[ClusterMachine]) -> None:
         drive.mount()
 
 
-def lose_power_and_boot_together(load: Load) -> float:
-    """Cut the power of all machines and boot them at once. Return the time until one of them writes shards."""
+def _idle_seconds() -> float:
+    """Return the time that an average core has spent idle or waiting for drives."""
+    return statistics.fmean(core.idle + core.iowait for core in psutil.cpu_times(percpu=True))
+
+
+def lose_power_and_boot_together(load: Load) -> tuple[float, float]:
+    """Cut the power of all machines and boot them at once.
+
+    Return the time until one of them writes shards, and the part of it for which the cores were idle.
+    """
     machines, began = load.cluster.machines, time.monotonic()
     _cut_power(machines)
-    booted_at = time.monotonic()
+    booted_at, idle_before = time.monotonic(), _idle_seconds()
     for machine in machines:
         machine.start()
+
+    def first_write_at() -> float | None:
+        writes = (write for writer in load.writers.values() for write in writer.since(booted_at))
+        return min((write.ended for write in writes if write.size == MORE_BYTES), default=None)
+
+    seconds = wait_until(first_write_at, "a write succeeds", pause_seconds=0.2) - booted_at
+    idle_seconds = _idle_seconds() - idle_before
     load.wait_for_writes(machines)
-    writes = (write for writer in load.writers.values() for write in writer.since(booted_at))
-    seconds = min(write.ended for write in writes if write.size == MORE_BYTES) - booted_at
     load.assert_nothing_lost(machines[0], began - RECENT_SECONDS)
     load.cluster.wait_until_complete()
-    return seconds
+    return seconds, idle_seconds
 
 
 def lose_power(load: Load, order: Sequence[ClusterMachine]) -> float:
