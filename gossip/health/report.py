@@ -74,10 +74,16 @@ def path_key(node_id: str) -> int:
     return zlib.crc32(node_id.encode())
 
 
-def with_shared_traffic(paths: Mapping[int, PathQuality]) -> dict[int, PathQuality]:
-    """Credit each slow path with half the traffic of all of them, because they may share one full uplink."""
+def with_shared_traffic(
+    paths: Mapping[int, PathQuality], client_bytes_per_second: float = 0.0
+) -> dict[int, PathQuality]:
+    """Credit each slow path with half the traffic of all of them and the clients, which may share one full uplink.
+
+    The clients may also have a link of their own, so their traffic counts for no more than that of the paths.
+    """
     slow = {key: path for key, path in paths.items() if SLOW_SECONDS <= path.seconds < math.inf}
-    shared = sum(path.bytes_per_second for path in slow.values()) / 2
+    total = sum(path.bytes_per_second for path in slow.values())
+    shared = (total + min(client_bytes_per_second, total)) / 2
     raised = {
         key: path._replace(bytes_per_second=shared) for key, path in slow.items() if path.bytes_per_second < shared
     }

@@ -146,6 +146,15 @@ def test_an_uplink_that_many_peers_fill_is_not_impaired() -> None:
     assert not lasting(only_at("a", SLOW._replace(bytes_per_second=8e5), "abcdefghijklmnop"))
 
 
+@pytest.mark.parametrize(("bytes_per_second", "expected"), [(2e6, {}), (2.5e5, {"a": Cause.SLOW})])
+def test_clients_help_to_fill_an_uplink_but_excuse_no_narrow_one(
+    bytes_per_second: float, expected: dict[str, Cause]
+) -> None:
+    reports = only_at("a", SLOW._replace(bytes_per_second=bytes_per_second))
+    paths = with_shared_traffic(reports["a"].paths, client_bytes_per_second=8e6)
+    assert lasting({**reports, "a": replace(reports["a"], paths=paths)}) == expected
+
+
 def test_a_burst_of_work_is_no_lack_of_cpu_time() -> None:
     reports = reports_of("abc", delay=lambda node: 0.5 * (node == "a"))
     assert not decide(decide(Verdict(), reports, 0), reports, 5).impairments

@@ -7,7 +7,7 @@ import logging
 import math
 import time
 from collections import Counter, deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 
 from anvil_durability.databases.in_thread import in_thread
@@ -91,7 +91,8 @@ class HealthMonitor:
         else:
             self._traffic = TrafficMeter()
         paths = {path_key(probe.peer.node_id): self._with_traffic(probe, each) for probe, each in qualities.items()}
-        paths = with_shared_traffic(paths)
+        clients = self._traffic.hosts() - {probe.host for probe in qualities}
+        paths = with_shared_traffic(paths, self._traffic.bytes_per_second(clients) or 0.0)
         for probe in qualities:
             probe.set_full(FULL_BYTES_PER_SECOND <= paths[path_key(probe.peer.node_id)].bytes_per_second < math.inf)
         self._is_changing = any(probe.is_changing for probe in qualities)
@@ -100,7 +101,7 @@ class HealthMonitor:
     def _with_traffic(self, probe: PathProbe, quality: PathQuality) -> PathQuality:
         if quality.worst_seconds < SLOW_SECONDS:
             return quality
-        rate = self._traffic.bytes_per_second(probe.host)
+        rate = self._traffic.bytes_per_second({probe.host})
         if rate is None:  # A slow path may be full, so only a blocked one counts.
             rate = 0.0 if quality.seconds == math.inf else math.inf
         return quality._replace(bytes_per_second=rate)
@@ -171,12 +172,18 @@ class TrafficMeter:
             moved[host, "received"] += after.received_bytes - (before.received_bytes if before else 0)
         self._rounds.append((time.monotonic(), moved))
 
-    def bytes_per_second(self, host: str) -> float | None:
-        """Return the rate in the busier direction, or None if it is unknown."""
+    def hosts(self) -> set[str]:
+        """Return the addresses with which the machine has had connections."""
+        return {host for _, moved in self._rounds for host, _ in moved}
+
+    def bytes_per_second(self, hosts: Collection[str]) -> float | None:
+        """Return the total rate of these hosts in the busier direction, or None if it is unknown."""
         if len(self._rounds) < 2:
             return None
         (began, _), *rounds = self._rounds
-        total = max(sum(moved[host, direction] for _, moved in rounds) for direction in ("sent", "received"))
+        total = max(
+            sum(moved[host, direction] for _, moved in rounds for host in hosts) for direction in ("sent", "received")
+        )
         return total / (rounds[-1][0] - began)
 
 
