@@ -18,6 +18,8 @@ PROBE_BYTES = 128 << 10
 GOOD_SECONDS = 0.025
 SLOW_SECONDS = 0.1
 """No probe, flush or scheduling delay below this counts as a fault, however fast the other machines are."""
+FULL_BYTES_PER_SECOND = 2.9e6
+"""A link that carries this much is full and not impaired. Its load would follow the primary to any other node."""
 _PEERS_AT_FULL_RATE = 4
 
 _VERSION = 1

@@ -12,15 +12,18 @@ from itertools import combinations
 from statistics import median_high
 
 from gossip.health.impairment import Cause, Impairment
-from gossip.health.report import PROBE_BYTES, SLOW_SECONDS, Delay, HealthReport, PathQuality, probe_interval_factor
+from gossip.health.report import (
+    FULL_BYTES_PER_SECOND,
+    PROBE_BYTES,
+    SLOW_SECONDS,
+    Delay,
+    HealthReport,
+    PathQuality,
+    probe_interval_factor,
+)
 
 MIN_NODES = 3
 SLOWER_FACTOR = 4
-FULL_BYTES_PER_SECOND = 2.96e6
-"""A link that carries this much is full and not impaired. Its load would follow the primary to any other node.
-
-The value is just below a step of the reports' scale, so that rounding does not change the result.
-"""
 CONFIRM_SECONDS = 2.0
 """The time for the other nodes to report that they are just as slow."""
 CONFIRM_SLOW_LINK_SECONDS = 6.0

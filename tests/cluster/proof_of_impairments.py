@@ -115,8 +115,8 @@ def test_equal_links_move_nothing(load: Load, links: str) -> None:
         )
         wait_until(has_ended, "the time is over", until - time.monotonic() + 60, 0.5)
         list(transfers)
-        until = time.monotonic() + SETTLE_SECONDS
-        wait_until(has_ended, "the probes from the time of the load have expired", SETTLE_SECONDS + 60, 0.5)
+        until = time.monotonic() + 2 * SETTLE_SECONDS
+        wait_until(has_ended, "the probes from the time of the load have expired", 2 * SETTLE_SECONDS + 60, 0.5)
 
 
 def test_hanging_drive(load: Load) -> None:

@@ -33,7 +33,7 @@ from gossip.health.report import (
     unpack_report,
     with_shared_traffic,
 )
-from gossip.health.verdict import FULL_BYTES_PER_SECOND, MIN_NODES, Verdict, decide
+from gossip.health.verdict import MIN_NODES, Verdict, decide
 from gossip.view import MembershipView
 
 logger = logging.getLogger("anvil_site.node.cluster.health.monitor")
@@ -94,7 +94,8 @@ class HealthMonitor:
         clients = self._traffic.hosts() - {probe.host for probe in qualities}
         paths = with_shared_traffic(paths, self._traffic.bytes_per_second(clients) or 0.0)
         for probe in qualities:
-            probe.set_full(FULL_BYTES_PER_SECOND <= paths[path_key(probe.peer.node_id)].bytes_per_second < math.inf)
+            key = path_key(probe.peer.node_id)
+            paths[key] = probe.remember_fullness(paths[key], len(paths))
         self._is_changing = any(probe.is_changing for probe in qualities)
         return HealthReport(paths, self._machine.flush, self._machine.scheduling)
 

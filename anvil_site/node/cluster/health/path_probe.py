@@ -17,7 +17,14 @@ from dataplane.tasks.waiting import cancel_and_wait
 from dataplane.transport.peers.client_streams import PeerStream
 from dataplane.transport.peers.link import PeerFailed, PeerLink, PeerSession
 from dataplane.transport.peers.messages import LENGTHS
-from gossip.health.report import GOOD_SECONDS, PROBE_BYTES, SLOW_SECONDS, PathQuality
+from gossip.health.report import (
+    FULL_BYTES_PER_SECOND,
+    GOOD_SECONDS,
+    PROBE_BYTES,
+    SLOW_SECONDS,
+    PathQuality,
+    probe_interval_factor,
+)
 
 _SMALL_PROBE_BYTES = PROBE_BYTES // 4
 """The size that suffices while a path is fast. It still needs several jumbo frames."""
@@ -33,6 +40,8 @@ _LOSSY_REPEATS = 6
 """The number of probes with heavy loss that make a path slow. It is high, because a burst of loss is no fault."""
 _LOSS_SECONDS = 0.2
 """Linux's shortest retransmission timeout. TCP repairs a probe at once, but a lost small message waits this long."""
+_FULL_SECONDS = 20.0
+"""The time for which a link still counts as full. It exceeds the time in which the window's probes are replaced."""
 _DISTANT_ROUND_TRIPS = 5
 """TCP's slow start needs four round trips for a probe."""
 
@@ -43,8 +52,6 @@ class _Sample(NamedTuple):
     timeouts: int = 0
     """The number of timeouts for which an unanswered probe has waited."""
     is_lossy: bool = False
-    is_excused: bool = False
-    """Whether the link was full at the time, and no longer is."""
 
 
 _NOT_CONNECTED = _Sample(math.inf, timeouts=1)
@@ -59,15 +66,14 @@ class PathProbe:
         self._stream: PeerStream | None = None
         self._samples = deque([_Sample(0.0)] * _WINDOW, maxlen=_WINDOW)
         self._is_doubtful = False
-        self.is_full = False
-        """Whether the link's own traffic explains slow probes. `set_full` changes it."""
+        self._full_until = 0.0
         self._timeouts = 0
         self._timeout_seconds = _TIMEOUT_SECONDS
         self._created_at = time.monotonic()
 
     @property
     def quality(self) -> PathQuality:
-        ordered = sorted(_Sample(0.0) if each.is_excused else each for each in self._samples)
+        ordered = sorted(self._samples)
         repeated = self._samples[-1] if self._timeouts >= _REPEATS else ordered[-_REPEATS]
         lossy = sum(each.is_lossy for each in ordered)
         seconds = max(repeated.seconds, _LOSS_SECONDS if lossy >= _LOSSY_REPEATS else 0.0)
@@ -83,12 +89,23 @@ class PathProbe:
         is_partly_lossy = 0 < sum(each.is_lossy for each in self._samples) < _WINDOW
         return self._is_doubtful or is_partly_lossy or (worst >= SLOW_SECONDS and worst > 2 * best)
 
-    def set_full(self, is_full: bool) -> None:
-        """When the traffic ends, excuse the probes that it has delayed. They would otherwise look like a fault."""
-        if self.is_full and not is_full:
-            self._samples.extend([each if each.timeouts else each._replace(is_excused=True) for each in self._samples])
-            self._is_doubtful = True
-        self.is_full = is_full
+    @property
+    def is_full(self) -> bool:
+        return time.monotonic() < self._full_until
+
+    def remember_fullness(self, quality: PathQuality, peers: int) -> PathQuality:
+        """Return the quality with the traffic of a full link, until the probes that this traffic delayed have expired.
+
+        The end of a load or a dip in it would otherwise look like a fault. `quality` includes the present traffic.
+        """
+        if quality.seconds == math.inf:
+            self._full_until = 0.0
+        elif self.is_full or quality.seconds >= SLOW_SECONDS:
+            needed = FULL_BYTES_PER_SECOND / (2 if self.is_full else 1)
+            if needed <= quality.bytes_per_second < math.inf:
+                self._full_until = time.monotonic() + _FULL_SECONDS * probe_interval_factor(peers)
+        # Reports round down, so the threshold itself would not count.
+        return quality._replace(bytes_per_second=2 * FULL_BYTES_PER_SECOND) if self.is_full else quality
 
     def close(self) -> None:
         if self._stream is not None:

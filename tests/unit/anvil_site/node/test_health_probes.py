@@ -16,7 +16,15 @@ from anvil_durability.storage_layout import StorageLayout
 from anvil_site.node.cluster.health import machine, path_probe
 from anvil_site.node.cluster.health.probe_schedule import ProbeSchedule
 from anvil_site.node.cluster.health.tcp_statistics import TcpStatistics
-from gossip.health.report import PROBE_BYTES, SLOW_SECONDS
+from gossip.health.report import (
+    FULL_BYTES_PER_SECOND,
+    PROBE_BYTES,
+    SLOW_SECONDS,
+    HealthReport,
+    PathQuality,
+    pack_report,
+    unpack_report,
+)
 from tests.support.peers import PeerNode, running_region
 
 
@@ -172,10 +180,17 @@ async def test_only_heavy_and_lasting_loss_makes_a_quick_path_slow(path: Simulat
     assert not await path.is_slow_after(5)
 
 
-async def test_a_full_link_is_not_probed_in_a_hurry_and_is_not_slow_once_its_traffic_ends(path: SimulatedPath) -> None:
-    assert await path.is_slow_after(5, seconds=0.5, lost_percent=15)
-    path.probe.set_full(True)
-    assert not path.probe.is_changing
-    path.probe.set_full(False)
-    assert not await path.is_slow_after(0)
-    assert await path.is_slow_after(3, seconds=0.5)
+async def test_a_full_link_is_not_probed_in_a_hurry_and_outlasts_its_traffic(path: SimulatedPath) -> None:
+    probe = path.probe
+
+    def is_reported_as_full(quality: PathQuality) -> bool:
+        report = unpack_report(pack_report(HealthReport({1: probe.remember_fullness(quality, 2)})))
+        return report is not None and report.paths[1].bytes_per_second >= FULL_BYTES_PER_SECOND
+
+    assert await path.is_slow_after(5, seconds=0.5)
+    assert not is_reported_as_full(probe.quality._replace(bytes_per_second=2e6))
+    assert probe.is_changing
+    assert is_reported_as_full(probe.quality._replace(bytes_per_second=4e6))
+    assert is_reported_as_full(probe.quality)
+    assert not probe.is_changing
+    assert not is_reported_as_full(PathQuality(math.inf, math.inf))
