@@ -402,7 +402,7 @@ class Options(SignInOptions):
         "COMPLETED_UPLOAD_SECONDS",
         kinds.seconds(10, 30 * 86400),
         "86400",
-        "How long a repeated CompleteMultipartUpload gets the result of the first one.",
+        "How long a repeated CompleteMultipartUpload gets the result of the first one, if that version still exists.",
         unit="seconds",
     )
     journal_retention_seconds: float = _option(

@@ -223,7 +223,9 @@ def parse_peers(text: str) -> dict[Peer, str]:
     for one in text.split(","):
         name, _, program = one.partition("=")
         if name not in PEERS:
-            raise argparse.ArgumentTypeError(f"{name!r} is not a peer that can be started: {HELP}")
+            raise argparse.ArgumentTypeError(
+                f"{name!r} is not a peer that can be started; choose from {','.join(PEERS)}"
+            )
         asked[PEERS[name]] = program or PEERS[name].program
     return asked
 

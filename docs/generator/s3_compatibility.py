@@ -51,6 +51,11 @@ DIFFERENCES = (
         "The request succeeds, so deletes can be retried. A version id that Anvil could not have generated is "
         "rejected.",
     ),
+    (
+        "an empty `<VersionId>` in DeleteObjects",
+        "`NoSuchVersion` for that key",
+        "It counts as no version id, so the current object is deleted. Some clients send it for unversioned objects.",
+    ),
 )
 """Where an answer is another one on purpose: the request, AWS's answer, ours and why."""
 

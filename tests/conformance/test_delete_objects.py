@@ -25,6 +25,13 @@ def test_quiet_and_refused_keys(s3: Any, bucket: str) -> None:
     assert s3.list_objects_v2(Bucket=bucket)["KeyCount"] == 0
 
 
+def test_an_empty_version_id_counts_as_none(s3: Any, versioned: str) -> None:
+    version = s3.put_object(Bucket=versioned, Key="k", Body=b"x")["VersionId"]
+    (row,) = s3.delete_objects(Bucket=versioned, Delete={"Objects": [{"Key": "k", "VersionId": ""}]})["Deleted"]
+    assert row["DeleteMarker"] is True
+    assert s3.get_object(Bucket=versioned, Key="k", VersionId=version)["Body"].read() == b"x"
+
+
 def test_versions(s3: Any, versioned: str) -> None:
     version = s3.put_object(Bucket=versioned, Key="k", Body=b"x")["VersionId"]
     (marker,) = s3.delete_objects(Bucket=versioned, Delete={"Objects": [{"Key": "k"}]})["Deleted"]
