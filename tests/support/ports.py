@@ -15,8 +15,8 @@ from collections.abc import Iterator
 BLOCK_SIZE = 200
 _BLOCKS = range(10_000, 32_600, BLOCK_SIZE)
 """Linux's ephemeral range begins at 32768."""
-_MINIO_CONSOLE_PORT = 13_333
-"""MinIO refuses this port for its API while its console is off."""
+_REFUSED_PORTS = frozenset({10_080, 13_333})
+"""The Fetch standard makes browsers and Node.js refuse the first. MinIO refuses the second while its console is off."""
 
 
 def _reserve(first_port: int) -> bool:
@@ -42,7 +42,7 @@ def _is_free(port: int) -> bool:
 
 def _reserved_ports() -> Iterator[int]:
     for first in filter(_reserve, _BLOCKS):
-        yield from (port for port in range(first, first + BLOCK_SIZE) if port != _MINIO_CONSOLE_PORT)
+        yield from (port for port in range(first, first + BLOCK_SIZE) if port not in _REFUSED_PORTS)
     raise RuntimeError(
         f"Test processes have used up the ports from {_BLOCKS.start} to {_BLOCKS.stop}. Run fewer at once."
     )
