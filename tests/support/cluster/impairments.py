@@ -41,11 +41,8 @@ def _peers(cluster: ProductionCluster, victim: ClusterMachine) -> list[Host]:
     return [machine.host for machine in cluster.others(victim)]
 
 
-@contextmanager
-def packet_loss(cluster: ProductionCluster, victim: ClusterMachine) -> Iterator[None]:
-    chance, peers = ("-m", "statistic", "--mode", "random", "--probability", "0.15"), _peers(cluster, victim)
-    with cluster.network.unbatched([victim.host, *peers]), cluster.network.dropping(victim.host, peers, *chance):
-        yield
+def packet_loss(cluster: ProductionCluster, victim: ClusterMachine) -> Applied:
+    return cluster.network.losing_between(victim.host, _peers(cluster, victim), 0.15)
 
 
 def large_packets_dropped(cluster: ProductionCluster, victim: ClusterMachine) -> Applied:

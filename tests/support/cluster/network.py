@@ -118,9 +118,21 @@ class Network:
             yield
 
     @contextmanager
-    def unbatched(self, hosts: Collection[Host]) -> Iterator[None]:
-        """Make these hosts send single packets, as on a wire. A virtual link otherwise drops 64 KiB at once."""
-        places, command = [_place(host) for host in hosts], ("ip", "link", "set", "eth0", "gso_max_segs")
+    def losing(self, hosts: Collection[Host], share: float) -> Iterator[None]:
+        """Drop this share of all packets to these hosts."""
+        with self._unbatched(), self._filtered(hosts, *_chance(share), "--jump", "DROP"):
+            yield
+
+    @contextmanager
+    def losing_between(self, one: Host, others: Collection[Host], share: float) -> Iterator[None]:
+        """Drop this share of the packets between the two sides."""
+        with self._unbatched(), self.dropping(one, others, *_chance(share)):
+            yield
+
+    @contextmanager
+    def _unbatched(self) -> Iterator[None]:
+        """Make all hosts send single packets, as on a wire. A virtual link otherwise drops 64 KiB at once."""
+        places, command = [_place(host) for host in self._hosts], ("ip", "link", "set", "eth0", "gso_max_segs")
         for place in places:
             place.run(*command, "1")
         try:
@@ -128,13 +140,6 @@ class Network:
         finally:
             for place in places:
                 place.run(*command, "65535")
-
-    @contextmanager
-    def losing(self, hosts: Collection[Host], share: float) -> Iterator[None]:
-        """`share` of all packets to these hosts get lost."""
-        chance = ("-m", "statistic", "--mode", "random", "--probability", str(share))
-        with self._filtered(hosts, *chance, "--jump", "DROP"):
-            yield
 
     @contextmanager
     def refusing(self, one: Collection[Host], other: Collection[Host]) -> Iterator[None]:
@@ -195,6 +200,10 @@ def why_not_isolated() -> str:
         return f"network namespaces cannot be made here: {error.strerror}"
     trial.close()
     return ""
+
+
+def _chance(share: float) -> tuple[str, ...]:
+    return "-m", "statistic", "--mode", "random", "--probability", str(share)
 
 
 def _place(host: Host) -> Namespace:
