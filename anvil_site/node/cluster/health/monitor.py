@@ -4,17 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import math
 import time
-from collections import Counter, deque
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 
 from anvil_durability.databases.in_thread import in_thread
 from anvil_site.node.cluster.health.machine import MachineProbe
 from anvil_site.node.cluster.health.path_probe import PathProbe
 from anvil_site.node.cluster.health.probe_schedule import ProbeSchedule
-from anvil_site.node.cluster.health.tcp_statistics import TcpStatistics, all_connections
+from anvil_site.node.cluster.health.traffic import TrafficMeter
 from anvil_site.node.cluster.live_secrets import LiveSecrets
 from anvil_site.node.cluster.membership import to_peer
 from control.services.topology.node_names import names_by_id
@@ -24,22 +22,13 @@ from dataplane.transport.peers.auth import PeerKeys
 from dataplane.transport.peers.link import PeerSession
 from gossip.agent import GossipAgent
 from gossip.health.impairment import Impairment
-from gossip.health.report import (
-    SLOW_SECONDS,
-    HealthReport,
-    PathQuality,
-    pack_report,
-    path_key,
-    unpack_report,
-    with_shared_traffic,
-)
+from gossip.health.report import HealthReport, pack_report, path_key, unpack_report
 from gossip.health.verdict import MIN_NODES, Verdict, decide
 from gossip.view import MembershipView
 
 logger = logging.getLogger("anvil_site.node.cluster.health.monitor")
 
 _ROUND_SECONDS = 0.5
-_TRAFFIC_ROUNDS = 10
 
 
 class HealthMonitor:
@@ -80,32 +69,18 @@ class HealthMonitor:
                     while True:
                         await asyncio.sleep(seconds_to_next_multiple(_ROUND_SECONDS))
                         agent.set_extension(pack_report(self._report()))
+                        self._is_changing = any(probe.is_changing for probe, _ in self._probes.values())
                         self._set_peers(self._decide(agent.extensions()), session, tasks)
         finally:
             await session.close()
 
     def _report(self) -> HealthReport:
-        qualities = {probe: probe.quality for probe, _ in self._probes.values()}
-        if any(quality.worst_seconds >= SLOW_SECONDS for quality in qualities.values()):
-            self._traffic.sample()
-        else:
-            self._traffic = TrafficMeter()
-        paths = {path_key(probe.peer.node_id): self._with_traffic(probe, each) for probe, each in qualities.items()}
-        clients = self._traffic.hosts() - {probe.host for probe in qualities}
-        paths = with_shared_traffic(paths, self._traffic.bytes_per_second(clients) or 0.0)
-        for probe in qualities:
-            key = path_key(probe.peer.node_id)
-            paths[key] = probe.remember_fullness(paths[key], len(paths))
-        self._is_changing = any(probe.is_changing for probe in qualities)
+        probes = {path_key(peer.node_id): probe for peer, (probe, _) in self._probes.items()}
+        measured = self._traffic.with_traffic(
+            {key: probe.quality for key, probe in probes.items()}, {key: probe.host for key, probe in probes.items()}
+        )
+        paths = {key: probe.remember_fullness(measured[key], len(probes)) for key, probe in probes.items()}
         return HealthReport(paths, self._machine.flush, self._machine.scheduling)
-
-    def _with_traffic(self, probe: PathProbe, quality: PathQuality) -> PathQuality:
-        if quality.worst_seconds < SLOW_SECONDS:
-            return quality
-        rate = self._traffic.bytes_per_second({probe.host})
-        if rate is None:  # A slow path may be full, so only a blocked one counts.
-            rate = 0.0 if quality.seconds == math.inf else math.inf
-        return quality._replace(bytes_per_second=rate)
 
     def _decide(self, extensions: Mapping[str, bytes]) -> set[Peer]:
         """Publish the next verdict, and return the peers that take part in it."""
@@ -151,41 +126,6 @@ class HealthMonitor:
                 await asyncio.sleep(schedule.pause_seconds(len(self._probes), seconds, is_urgent=is_urgent))
         finally:
             probe.close()
-
-
-class TrafficMeter:
-    """Measures the recent TCP traffic between this machine and each other one."""
-
-    def __init__(self) -> None:
-        self._connections: Mapping[tuple[str, int], TcpStatistics] = {}
-        self._rounds: deque[tuple[float, Counter[tuple[str, str]]]] = deque(maxlen=_TRAFFIC_ROUNDS)
-
-    def sample(self) -> None:
-        try:
-            previous, self._connections = self._connections, all_connections()
-        except OSError:
-            self._rounds.clear()
-            return
-        moved: Counter[tuple[str, str]] = Counter()
-        for (host, number), after in self._connections.items():
-            before = previous.get((host, number))
-            moved[host, "sent"] += after.acknowledged_bytes - (before.acknowledged_bytes if before else 0)
-            moved[host, "received"] += after.received_bytes - (before.received_bytes if before else 0)
-        self._rounds.append((time.monotonic(), moved))
-
-    def hosts(self) -> set[str]:
-        """Return the addresses with which the machine has had connections."""
-        return {host for _, moved in self._rounds for host, _ in moved}
-
-    def bytes_per_second(self, hosts: Collection[str]) -> float | None:
-        """Return the total rate of these hosts in the busier direction, or None if it is unknown."""
-        if len(self._rounds) < 2:
-            return None
-        (began, _), *rounds = self._rounds
-        total = max(
-            sum(moved[host, direction] for _, moved in rounds for host in hosts) for direction in ("sent", "received")
-        )
-        return total / (rounds[-1][0] - began)
 
 
 def _log_changes(previous: tuple[Impairment, ...], current: tuple[Impairment, ...]) -> None:

@@ -73,12 +73,15 @@ class PathProbe:
 
     @property
     def quality(self) -> PathQuality:
-        ordered = sorted(self._samples)
-        repeated = self._samples[-1] if self._timeouts >= _REPEATS else ordered[-_REPEATS]
-        lossy = sum(each.is_lossy for each in ordered)
-        seconds = max(repeated.seconds, _LOSS_SECONDS if lossy >= _LOSSY_REPEATS else 0.0)
+        repeated = self._samples[-1] if self._timeouts >= _REPEATS else sorted(self._samples)[-_REPEATS]
+        is_lossy = self._lossy_probes >= _LOSSY_REPEATS
+        seconds = max(repeated.seconds, _LOSS_SECONDS if is_lossy else 0.0)
         worst_seconds = max(max(each.seconds, _LOSS_SECONDS if each.is_lossy else 0.0) for each in self._samples)
-        return PathQuality(seconds, worst_seconds, is_distant=repeated.is_distant and lossy < _LOSSY_REPEATS)
+        return PathQuality(seconds, worst_seconds, is_distant=repeated.is_distant and not is_lossy)
+
+    @property
+    def _lossy_probes(self) -> int:
+        return sum(each.is_lossy for each in self._samples)
 
     @property
     def is_changing(self) -> bool:
@@ -86,7 +89,7 @@ class PathProbe:
         if self.is_full:
             return False
         best, worst = min(self._samples).seconds, max(self._samples).seconds
-        is_partly_lossy = 0 < sum(each.is_lossy for each in self._samples) < _WINDOW
+        is_partly_lossy = 0 < self._lossy_probes < _WINDOW
         return self._is_doubtful or is_partly_lossy or (worst >= SLOW_SECONDS and worst > 2 * best)
 
     @property

@@ -19,9 +19,18 @@ _INET_DIAG_INFO = 2
 _ESTABLISHED = 1
 _HEADER = struct.Struct("=IHH8x")
 _REQUEST = struct.Struct("=BBBxI48x")
-_CONNECTION = struct.Struct("=24x16s4xQ20x")
-"""The remote address and the cookie within `struct inet_diag_msg`."""
+_CONNECTION = struct.Struct("=8x16s16s4xQ20x")
+"""The local address, the remote address and the cookie within `struct inet_diag_msg`."""
 _ATTRIBUTE = struct.Struct("=HH")
+
+
+class TcpConnection(NamedTuple):
+    host: str
+    """The remote address."""
+    cookie: int
+    """The kernel's unique number for the socket."""
+    is_local: bool
+    """Whether both ends are on this machine."""
 
 
 class TcpStatistics(NamedTuple):
@@ -53,19 +62,20 @@ def read_statistics(connection: socket.socket) -> TcpStatistics:
     return _parse(connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO.size))
 
 
-def all_connections() -> dict[tuple[str, int], TcpStatistics]:
-    """Return the connections of all processes, by remote address and a unique number. Raises OSError."""
+def all_connections() -> dict[TcpConnection, TcpStatistics]:
+    """Return the connections of all processes. Raises OSError."""
     found = {}
     for family in (socket.AF_INET, socket.AF_INET6):
         for message in _dump(family):
-            packed, cookie = _CONNECTION.unpack_from(message)
-            address = ipaddress.ip_address(packed[:4] if family == socket.AF_INET else packed)
+            local, remote, cookie = _CONNECTION.unpack_from(message)
+            address = ipaddress.ip_address(remote[:4] if family == socket.AF_INET else remote)
+            address = getattr(address, "ipv4_mapped", None) or address
+            connection = TcpConnection(str(address), cookie, is_local=local == remote or address.is_loopback)
             position = _CONNECTION.size
             while position < len(message):
                 size, kind = _ATTRIBUTE.unpack_from(message, position)
                 if kind == _INET_DIAG_INFO:
-                    host = str(getattr(address, "ipv4_mapped", None) or address)
-                    found[host, cookie] = _parse(message[position + _ATTRIBUTE.size : position + size])
+                    found[connection] = _parse(message[position + _ATTRIBUTE.size : position + size])
                 position += _aligned(size)
     return found
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import math
 import os
+import socket
 from collections.abc import AsyncIterator
+from contextlib import ExitStack
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -13,9 +15,9 @@ import pytest
 
 from anvil_durability.block_devices import IoCounters
 from anvil_durability.storage_layout import StorageLayout
-from anvil_site.node.cluster.health import machine, path_probe
+from anvil_site.node.cluster.health import machine, path_probe, traffic
 from anvil_site.node.cluster.health.probe_schedule import ProbeSchedule
-from anvil_site.node.cluster.health.tcp_statistics import TcpStatistics
+from anvil_site.node.cluster.health.tcp_statistics import TcpConnection, TcpStatistics, all_connections
 from gossip.health.report import (
     FULL_BYTES_PER_SECOND,
     PROBE_BYTES,
@@ -119,6 +121,30 @@ def test_probes_that_never_agree_cause_bounded_traffic(peers: int) -> None:
     for _ in range(20):
         schedule.pause_seconds(peers, 0, is_urgent=False)
     assert [schedule.pause_seconds(peers, 0, is_urgent=True) for _ in range(3)] == pauses[:3]
+
+
+def test_traffic_within_the_machine_does_not_fill_its_links(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A quiet path is credited with half of the other's traffic, and with more only if there are clients."""
+
+    def without_other_machines() -> dict[TcpConnection, TcpStatistics]:
+        return {key: value for key, value in all_connections().items() if key.host.startswith("127.")}
+
+    monkeypatch.setattr(traffic, "all_connections", without_other_machines)
+    slow, meter = PathQuality(1.0, 1.0), traffic.TrafficMeter()
+    paths, hosts = {1: slow, 2: slow}, {1: "127.0.83.1", 2: "127.0.83.2"}
+    with ExitStack() as stack:
+        ends = []
+        for host in (hosts[1], "127.0.83.3"):
+            server = stack.enter_context(socket.create_server((host, 0)))
+            sender = stack.enter_context(socket.create_connection(server.getsockname()))
+            ends.append((sender, stack.enter_context(server.accept()[0])))
+        meter.with_traffic(paths, hosts)
+        for sender, receiver in ends:
+            receiver.sendall(bytes(10_000))
+            sender.recv(10_000, socket.MSG_WAITALL)
+        busy, quiet = meter.with_traffic(paths, hosts).values()
+    assert busy.bytes_per_second > 0
+    assert quiet.bytes_per_second == pytest.approx(busy.bytes_per_second / 2)
 
 
 async def test_a_restarted_peer_is_not_blocked(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
