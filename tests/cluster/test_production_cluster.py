@@ -19,3 +19,5 @@ def test_three_machines_survive_a_cut_off_primary(tmp_path: Path) -> None:
         primary = cluster.primary
         print(f"Writes paused for {survive(load, cut_off, primary):.1f} s.")
         assert cluster.primary is not primary
+        # Nodes with IP addresses must not wait for a name server, which may be down after a power loss.
+        assert [cluster.network.name_queries(machine.host) for machine in cluster.machines] == [0, 0, 0]

@@ -31,6 +31,17 @@ _CHECK_SECONDS = 5.0
 _MAX_FAILED_CHECKS = 5
 _COPYING = re.compile(r"/pg_basebackup |/pg_rewind ")
 _PYTHON_VARIABLES = ("PYTHONPATH", "PYTHONPYCACHEPREFIX", "LD_LIBRARY_PATH")
+_LAUNCHER = """
+import socket, sys
+socket.getfqdn = lambda name="": name
+del sys.argv[0]
+from patroni.__main__ import main
+main()
+"""
+"""Runs Patroni without the reverse lookup of Python's HTTP server, whose result Patroni does not use.
+
+That lookup delays every start until it times out if the name server is down, which is likely after a power loss.
+"""
 
 
 class PatroniServer:
@@ -131,7 +142,7 @@ class PatroniServer:
             ensure_ballast(self._files.directory)
             environment = {name: os.environ[name] for name in _PYTHON_VARIABLES if name in os.environ}
             environment |= {"PGHOST": str(self._files.sockets), "HOME": str(self._files.directory)}
-            command = [sys.executable, "-P", "-m", "patroni", str(self._files.patroni_configuration)]
+            command = [sys.executable, "-P", "-c", _LAUNCHER, "patroni", str(self._files.patroni_configuration)]
             self.program.start(command, environment, [lock])
             self.needs_reload, self.needs_restart, self._failed_checks = False, False, 0
         except BlockingIOError:

@@ -43,9 +43,9 @@ class Namespace:
             _check(_libc.setns(home, _CLONE_NEWNET))
             os.close(home)
 
-    def run(self, *command: str) -> None:
+    def run(self, *command: str) -> str:
         with self.entered():
-            subprocess.run(command, check=True, capture_output=True, text=True)
+            return subprocess.run(command, check=True, capture_output=True, text=True).stdout
 
     def processes(self) -> list[int]:
         """Return the processes that were started in this namespace, including daemons that have left their parent."""

@@ -81,6 +81,14 @@ class Network:
         """As /etc/hosts has them."""
         return "".join(f"{host.address} {host.name}\n" for host in self._hosts) + "127.0.0.1 localhost\n"
 
+    def count_name_queries(self, host: Host) -> None:
+        """Start counting the host's DNS queries. No name server answers them."""
+        _place(host).run(*_TABLES, "--append", "OUTPUT", "--protocol", "udp", "--dport", "53")
+
+    def name_queries(self, host: Host) -> int:
+        """Return the number of DNS queries since `count_name_queries`."""
+        return int(_place(host).run(*_TABLES, "--list", "OUTPUT", "1", "--verbose", "--exact", "--numeric").split()[0])
+
     # -- faults
 
     @contextmanager

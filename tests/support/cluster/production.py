@@ -256,6 +256,7 @@ def production_cluster(
             if drive is not None:
                 stack.callback(drive.remove)
             machines.append(ClusterMachine(network.host(name), directory / name, drive))
+            network.count_name_queries(machines[-1].host)
             if delayable and not crashable:
                 (store := machines[-1].stores[0]).rmdir()
                 machines[-1].delayed_drive = delayed = DelayedDrive(store.parent, store.name)
