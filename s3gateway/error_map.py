@@ -9,7 +9,7 @@ from email.utils import formatdate
 from typing import Any
 
 from dataplane import errors
-from s3gateway.http.errors import S3Error, customer_key_required, no_object_lock
+from s3gateway.http.errors import ERRORS, S3Error, customer_key_required, no_object_lock
 
 Header = tuple[bytes, bytes]
 
@@ -125,6 +125,12 @@ def _hex(digest_base64: str) -> str:
         return digest_base64
 
 
+def _invalid_part(error: errors.InvalidPart) -> S3Error:
+    """Add the reason to AWS's message, which clients may search for."""
+    message = f"{ERRORS['InvalidPart'].message} {error}"
+    return S3Error("InvalidPart", message, fields={"PartNumber": str(error.part_number)})
+
+
 def _entity_too_small(error: errors.EntityTooSmall) -> S3Error:
     return S3Error(
         "EntityTooSmall",
@@ -221,7 +227,7 @@ TRANSLATIONS: dict[type[errors.DomainError], Callable[[Any], S3Error]] = {
         "EntityTooLarge", fields={"ProposedSize": str(error.size_bytes), "MaxSizeAllowed": str(error.limit_bytes)}
     ),
     errors.EntityTooSmall: _entity_too_small,
-    errors.InvalidPart: lambda error: S3Error("InvalidPart", fields={"PartNumber": str(error.part_number)}),
+    errors.InvalidPart: _invalid_part,
     errors.InvalidPartOrder: _with_default_message("InvalidPartOrder"),
     errors.MarkerNotAllowed: _marker_not_allowed,
     errors.MalformedPolicy: _with_message("MalformedPolicy"),

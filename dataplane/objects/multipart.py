@@ -341,11 +341,12 @@ def multipart_etag(etags: Sequence[str]) -> str:
 
 
 def _matching(stored: dict[int, PartRecord], requested: CompletedPart) -> PartRecord:
+    """Return the stored part. Errors do not show its ETag or checksum, because the caller may not list parts."""
     part = stored.get(requested.number)
     if part is None:
         raise InvalidPart(requested.number, "it was not uploaded, or was replaced meanwhile.")
     if part.etag != requested.etag:
-        raise InvalidPart(requested.number, f"its ETag is {part.etag}, not {requested.etag}.")
+        raise InvalidPart(requested.number, f"its ETag is not {requested.etag!r}.")
     if part.checksum is not None and part.checksum.sealed:
         return part
     if (
@@ -354,9 +355,8 @@ def _matching(stored: dict[int, PartRecord], requested: CompletedPart) -> PartRe
         and requested.checksum.algorithm is part.checksum.algorithm
     ):
         if requested.checksum.value != part.checksum.value:
-            raise InvalidPart(
-                requested.number, f"its checksum is {part.checksum.value}, not {requested.checksum.value}."
-            )
+            name = requested.checksum.algorithm.value.upper()
+            raise InvalidPart(requested.number, f"its {name} checksum is not {requested.checksum.value!r}.")
     elif requested.checksum is not None:
         raise InvalidPart(requested.number, f"no {requested.checksum.algorithm.value} checksum was kept of it.")
     return part

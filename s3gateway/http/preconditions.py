@@ -131,7 +131,9 @@ def write_conditions(headers: Mapping[bytes, bytes]) -> WriteConditions:
 def _one_etag(name: str, value: str) -> str:
     etags = parse_etags(value)
     if len(etags) != 1:
-        raise not_implemented(f"{name} with a value other than * or one ETag")
+        found = f"{value[:100]!r} has {len(etags)} valid ETags" if value.strip() else "is empty"
+        advice = f"The value {found}. Send one ETag, or omit the header."
+        raise not_implemented(f"{name} with a value other than * or one ETag", advice)
     return etags[0]
 
 

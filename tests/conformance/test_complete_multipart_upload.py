@@ -7,6 +7,7 @@ import zlib
 from typing import Any
 
 import pytest
+from botocore.exceptions import ClientError
 
 from tests.conformance.multipart_uploads import PART_BYTES, start
 from tests.support.s3_node import S3Node, refusal
@@ -81,7 +82,10 @@ def test_proven_checksums_need_not_be_repeated(s3: Any, bucket: str) -> None:
     etag, proven = upload.parts[0]["ETag"], upload.parts[0]["ChecksumSHA256"]
     other = base64.b64encode(hashlib.sha256(b"other").digest()).decode()
     upload.parts = [{"PartNumber": 1, "ETag": etag, "ChecksumSHA256": other}]
-    assert refusal(upload.complete) == (400, "InvalidPart")
+    with pytest.raises(ClientError, match=r"\(InvalidPart\).* Part 1 cannot be used: its SHA256 checksum") as refused:
+        upload.complete()
+    assert other in str(refused.value)
+    assert proven not in str(refused.value)
     upload.parts = [{"PartNumber": 1, "ETag": etag}]
     whole = base64.b64encode(hashlib.sha256(base64.b64decode(proven)).digest()).decode()
     assert upload.complete()["ChecksumSHA256"] == f"{whole}-1"
@@ -114,6 +118,8 @@ def test_conditions(s3: Any, bucket: str) -> None:
     upload = start(s3, bucket)
     upload.part(1, b"new")
     assert refusal(upload.complete, IfNoneMatch="*") == (412, "PreconditionFailed")
+    with pytest.raises(ClientError, match=r"\(NotImplemented\).* If-Match .* The value is empty"):
+        upload.complete(IfMatch="")
     assert refusal(upload.complete, IfMatch='"other"') == (412, "PreconditionFailed")
     assert s3.put_object(Bucket=bucket, Key="key", Body=b"there")["ETag"] == etag
     assert refusal(upload.complete, IfMatch=etag) == (409, "ConditionalRequestConflict")
