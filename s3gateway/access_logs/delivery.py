@@ -91,12 +91,9 @@ class LogDelivery:
             key = await self._store(target, destination, "")
         return key
 
-    async def forget(self, target_bucket: str) -> None:
-        """Discard the lines pending for a target bucket.
-
-        Call this after deleting a bucket, so that a new bucket with the same name does not receive them.
-        """
-        await self._rows.forget(target_bucket)
+    async def forget(self, target_bucket: str) -> bool:
+        """Discard the saved lines for a target bucket, and return whether there were any."""
+        return await self._rows.forget(target_bucket) > 0
 
     async def _resolve_target(
         self, destination: LogDestination, sources: Iterable[LogSource]

@@ -77,7 +77,7 @@ async def deliver_before_deletion(call: Call) -> None:
 async def discard_after_deletion(call: Call) -> None:
     """Discard the lines destined for a deleted bucket, so that a new bucket with its name does not receive them."""
     if call.services.access_logs is not None:
-        await call.services.access_logs.delivery.forget(call.bucket.name)
+        await call.services.access_logs.forget(call.bucket.name)
 
 
 async def _try_flush(call: SettingsCall, rule: LoggingRule, *, even_empty: bool) -> str | None:

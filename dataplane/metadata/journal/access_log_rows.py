@@ -105,6 +105,6 @@ class AccessLogRows:
         """Delete the rows that have been due for longer than `seconds`, and return their number."""
         return await self._pool.execute(EXPIRE, {"target_bucket": target_bucket, "seconds": seconds})
 
-    async def forget(self, target_bucket: str) -> None:
-        """Delete the rows for a deleted target bucket, so that they do not reach a new bucket of the same name."""
-        await self._pool.execute(DELETE_FOR_BUCKET, {"target_bucket": target_bucket})
+    async def forget(self, target_bucket: str) -> int:
+        """Delete the rows for a target bucket, and return their number."""
+        return await self._pool.execute(DELETE_FOR_BUCKET, {"target_bucket": target_bucket})

@@ -35,9 +35,7 @@ _MALFORMED = (
     "A policy without `Resource`, for an unknown service, or with an action for none of its resources. "
     "AWS: 400 `MalformedPolicy`."
 )
-_LOG_RECORDS = "The suite's check of the log records. Not analysed."
 _MALFORMED_CHECKSUM = "400 `BadDigest` for a checksum that is not valid base64. Here 400 `InvalidRequest`."
-_BUFFERED_RECORDS = "A recreated log bucket gets no earlier records. Here it gets those of the last 0.2 seconds."
 _CEPH_WORDS = "The text of Ceph's error message."
 _EMPTY_STUB = "An object on a tier has the size 0 unless it is restored. AWS: it keeps its size."
 _PLAINTEXT_ON_TIER = "The remote bucket holds each object under its name, in plaintext. Here it gets only ciphertext."
@@ -102,7 +100,7 @@ REMARKS: dict[str, str] = {
     "test_bucket_logging_partitioned_key": "A folder `default` for logs. Here it has the name of the region.",
     "test_bucket_logging_request_id": _SUITE_AT_FAULT,
     "test_bucket_logging_roll_time": (
-        "A record written when its log is due is in the next log. Here it is in the current one."
+        "Ceph closes a due log at the next request. Here a timer closes it, so the case passes or fails by chance."
     ),
     "test_put_bucket_logging_errors": "`NoSuchKey` for a missing target of logs. AWS: `InvalidTargetBucketForLogging`.",
     "test_bucket_logging_owner": _MALFORMED,
@@ -119,11 +117,6 @@ REMARKS: dict[str, str] = {
         ),
         "Logs under a prefix that the target's policy no longer allows. Here they are discarded.",
     ),
-    "test_bucket_logging_object_acl_required": _LOG_RECORDS,
-    "test_bucket_logging_cleanup_bucket_concurrent_deletion_j": _LOG_RECORDS,
-    "test_bucket_logging_cleanup_bucket_concurrent_deletion_s": _LOG_RECORDS,
-    "test_bucket_logging_target_cleanup_s": _BUFFERED_RECORDS,
-    "test_bucket_logging_target_cleanup_s_single": _BUFFERED_RECORDS,
     "test_put_bucket_logging_tenant_s": _TENANT_IN_NAME,
     "test_put_bucket_logging_tenant_j": _TENANT_IN_NAME,
     "test_bucket_policy_put_obj_request_obj_tag": (
