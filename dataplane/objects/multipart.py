@@ -346,7 +346,7 @@ def _matching(stored: dict[int, PartRecord], requested: CompletedPart) -> PartRe
     if part is None:
         raise InvalidPart(requested.number, "it was not uploaded, or was replaced meanwhile.")
     if part.etag != requested.etag:
-        raise InvalidPart(requested.number, f"its ETag is not {requested.etag!r}.")
+        raise InvalidPart(requested.number, f"its ETag is not {requested.etag[:100]!r}.")
     if part.checksum is not None and part.checksum.sealed:
         return part
     if (

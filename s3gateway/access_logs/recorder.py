@@ -74,8 +74,8 @@ def _report_invalid_prefix(bucket: str, prefix: str) -> None:
     )
 
 
-async def _wait_for_other_workers() -> None:
-    """Give the other workers time to write their buffers."""
+async def _wait_for_buffers() -> None:
+    """Give all workers time to write their buffers."""
     await asyncio.sleep(2 * BATCH_SECONDS)
 
 
@@ -103,7 +103,6 @@ class AccessLogRecorder:
         self._waiting: list[LoggedRequest] = []
         self._buffered_lines = 0
         self._writer_task: asyncio.Task[None] | None = None
-        self._write_lock = asyncio.Lock()
 
     def note(self, context: RequestContext, outcome: RequestOutcome, received_bytes: int) -> None:
         """Buffer a completed request.
@@ -217,7 +216,7 @@ class AccessLogRecorder:
         Raises `LogTargetError` or any error from storing the object.
         """
         await self._write()
-        await _wait_for_other_workers()
+        await _wait_for_buffers()
         destination = rule.destination(bucket, datetime.now(UTC))
         source = LogSource(bucket.name, bucket.tenant_name)
         return await self.delivery.deliver(destination, even_for=source if even_empty else None)
@@ -225,11 +224,10 @@ class AccessLogRecorder:
     async def forget(self, target_bucket: str) -> None:
         """Discard the lines for a deleted bucket, so that a new bucket with its name does not receive them.
 
-        Other workers may still buffer some. Only a bucket that has received lines waits for those.
+        Workers may still buffer some. To keep other deletions quick, only a bucket with saved lines waits for those.
         """
-        await self._write()
         if await self.delivery.forget(target_bucket):
-            await _wait_for_other_workers()
+            await _wait_for_buffers()
             if await self._directory.bucket(target_bucket) is None:  # Otherwise, some lines belong to the new bucket.
                 await self.delivery.forget(target_bucket)
 
@@ -250,20 +248,20 @@ class AccessLogRecorder:
             self._writer_task = None
 
     async def _write(self) -> None:
-        """Write the buffered lines, after any write that is in progress."""
-        async with self._write_lock:
-            logged, self._waiting = self._waiting, []
-            lines, self._buffered_lines = self._buffered_lines, 0
-            if logged:
-                await self._save(logged, lines)
-
-    async def _save(self, logged: Sequence[LoggedRequest], lines: int) -> None:
-        """On failure, the lines are counted as lost, and requests are not affected."""
+        """Write the buffered lines. On failure they are counted as lost, and requests are not affected."""
+        logged, self._waiting = self._waiting, []
+        lines, self._buffered_lines = self._buffered_lines, 0
+        if not logged:
+            return
         try:
             batches = await self._format_batches(logged)
             if batches:
                 await self._rows.add(batches)
             metrics.ACCESS_LOG_LINES.labels("written").inc(lines)
+        except asyncio.CancelledError:  # A request that is cancelled must not take the lines of others with it.
+            for each in logged:
+                self._take(each)
+            raise
         except DomainError as error:
             metrics.ACCESS_LOG_LINES.labels("lost").inc(lines)
             logger.warning("Access log lines lost", extra={"lines": lines, "reason": str(error)})

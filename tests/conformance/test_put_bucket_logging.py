@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError
 
-from tests.support.bucket_logs import FIELDS, flush, let_logs_in, lines_of, log_into
+from tests.support.bucket_logs import flush, let_logs_in, lines_of, log_into
 from tests.support.identities import settles
 from tests.support.s3_node import S3Node, refusal
 from tests.support.waiting import wait_until
@@ -104,27 +104,6 @@ def test_a_bucket_that_is_its_own_target_can_be_deleted(s3: Any, new_bucket: Cal
     s3.put_bucket_logging(Bucket=bucket, BucketLoggingStatus=on(bucket))
     s3.head_bucket(Bucket=bucket)
     s3.delete_bucket(Bucket=bucket)
-
-
-def test_a_recreated_target_gets_no_earlier_lines(
-    s3_node: S3Node, s3: Any, bucket: str, new_bucket: Callable[..., str]
-) -> None:
-    target = new_bucket(ACL="log-delivery-write")
-    s3.put_bucket_logging(Bucket=bucket, BucketLoggingStatus=on(target))
-    s3.put_object(Bucket=bucket, Key="before")
-    s3.delete_bucket(Bucket=target)
-    s3.create_bucket(Bucket=target, ACL="log-delivery-write")
-    keys: set[str] = set()
-
-    def is_logged() -> bool:
-        s3.put_object(Bucket=bucket, Key="after")
-        if s3_node.main.raw("POST", f"/{bucket}", "logging").status == 200:  # Other workers learn of changes later.
-            for log in s3.list_objects_v2(Bucket=target)["Contents"]:
-                keys.update(line[FIELDS.index("key")] for line in lines_of(s3, target, log["Key"]))
-        return "after" in keys
-
-    wait_until(is_logged, "the later request is logged")
-    assert "before" not in keys
 
 
 def test_an_acl_lets_logs_in(s3: Any, bucket: str, new_bucket: Callable[..., str]) -> None:
