@@ -7,6 +7,7 @@ import os
 import shutil
 import socket
 from collections.abc import Iterator
+from contextlib import ExitStack
 from pathlib import Path
 
 import psutil
@@ -22,6 +23,7 @@ pytestmark = [
     pytest.mark.timeout(900),
     pytest.mark.skipif(bool(missing_programs()), reason="etcd or Patroni is not installed"),
 ]
+TIMELINE = "SELECT (pg_split_walfile_name(pg_walfile_name(pg_current_wal_lsn()))).timeline_id"
 
 
 @pytest.fixture(scope="module")
@@ -41,6 +43,40 @@ def test_the_connection_limit_grows_with_the_cluster(nodes: list[DatabaseNode]) 
     assert [node.log.read_text().count("Restarting the database server") for node in nodes] == restarts
     for node in nodes:
         assert "insufficient parameter settings" not in (node.files.directory / "patroni.log").read_text()
+
+
+def test_a_primary_that_fails_just_after_its_promotion_is_rewound(nodes: list[DatabaseNode]) -> None:
+    """The next primary has not heard of that timeline, and must not begin another one with its number."""
+    primary, *standbys = settle(nodes)
+    agents = {node: psutil.Process(node.process.pid) for node in standbys if node.process is not None}
+    with ExitStack() as paused:
+        for agent in agents.values():  # Without its agent, the winner of the election waits before its promotion.
+            agent.suspend()
+            paused.callback(agent.resume)
+        primary.stop()
+        winner = eventually(lambda: next((n for n in standbys if n.files.promotion_request.exists()), None), "a winner")
+        [other] = set(standbys) - {winner}
+        for node in standbys:
+            next(child for child in agents[node].children() if "patroni" in child.cmdline()).suspend()
+        other.query("ALTER SYSTEM SET primary_conninfo = ''")
+        other.query("SELECT pg_reload_conf()")
+        eventually(lambda: not other.query("SELECT count(*) FROM pg_stat_wal_receiver"), "it cannot follow the winner")
+    eventually(lambda: not winner.files.promotion_request.exists(), "the agent has allowed the promotion")
+    assert winner.query("SELECT pg_promote()")
+    abandoned = winner.query(TIMELINE)
+    winner.query("SET synchronous_commit = local; CREATE TABLE unacknowledged ()")
+    other.query("ALTER SYSTEM RESET primary_conninfo")
+    for node in standbys:
+        node.stop()
+
+    for node in (primary, other):
+        node.start()
+    name = eventually(lambda: other.status.primary, "there is a primary")
+    assert next(node for node in nodes if node.name == name).query(TIMELINE) > abandoned
+    winner.start()
+    settle(nodes)
+    assert winner.query("SELECT to_regclass('unacknowledged')") is None
+    assert not replacements(winner)
 
 
 def replacements(node: DatabaseNode) -> int:

@@ -18,6 +18,7 @@ from anvil_durability.cluster.database.routing.gate_state import GateState
 from anvil_durability.cluster.database.routing.tunnel import TlsContexts
 from anvil_durability.cluster.database.standby import GrantWatch, ReadCheck
 from anvil_durability.cluster.database.state import DatabaseFiles
+from anvil_durability.cluster.database.timelines import TimelineFiles
 from anvil_durability.cluster.membership import Member
 
 logger = logging.getLogger("anvil_durability.cluster.database.failover")
@@ -47,6 +48,7 @@ class Failover:
             lambda: {host.name for host in hosts()[1:]},
             state,
             promotion_request=files.promotion_request,
+            timelines=TimelineFiles(files.wal, name),
         )
         self.watch = GrantWatch(name, session, store, self._is_primary)
         self.reads = ReadCheck(name, LocalSession(sockets), GrantStore(EtcdClient(tls, hosts, scope)))

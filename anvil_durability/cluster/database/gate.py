@@ -17,6 +17,7 @@ import psycopg
 from anvil_durability.cluster.database.clients import ServiceError
 from anvil_durability.cluster.database.grants import Grant, GrantStore
 from anvil_durability.cluster.database.routing.gate_state import GateState, now
+from anvil_durability.cluster.database.timelines import TimelineFiles
 from anvil_durability.databases.postgres import socket_url
 
 _MIN_GRANT_SECONDS = 1.2
@@ -30,7 +31,8 @@ _SETTLE_SECONDS = 0.5
 
 _SERVER_STATE = b"""
     SELECT current_setting('synchronous_standby_names'), CASE WHEN NOT pg_is_in_recovery()
-        THEN (pg_split_walfile_name(pg_walfile_name(pg_current_wal_lsn()))).timeline_id END
+        THEN (pg_split_walfile_name(pg_walfile_name(pg_current_wal_lsn()))).timeline_id END,
+        (coalesce(pg_last_wal_replay_lsn(), '0/0') - '0/0')::bigint
     """
 _REPLICATED_COMMIT = b"SELECT pg_logical_emit_message(true, 'anvil', '')"
 _RUNNING_WRITES = b"""
@@ -64,6 +66,7 @@ class PrimaryGate:
         state: GateState,
         *,
         promotion_request: Path,
+        timelines: TimelineFiles,
     ) -> None:
         """Control the gate that has `state`. `others` returns the names of the other database nodes."""
         self.state = state
@@ -72,6 +75,7 @@ class PrimaryGate:
         self._store = store
         self._others = others
         self._promotion_request = promotion_request
+        self._timelines = timelines
         self._lease_until = 0.0
         self._grant_seconds = _MIN_GRANT_SECONDS
 
@@ -115,18 +119,17 @@ class PrimaryGate:
 
     def _renew(self) -> None:
         store, view = self._store, self._store.view
-        [(standby_names, timeline)] = self._session.query(_SERVER_STATE)
+        [(standby_names, timeline, promoted_at)] = self._session.query(_SERVER_STATE)
         if timeline is None:
-            # A deposed Patroni can believe that it still has the leader key, so it waits for this confirmation.
-            with contextlib.suppress(OSError):  # There is usually no request, and the agent reports a failed drive.
-                self._promotion_request.unlink()
+            with contextlib.suppress(OSError):  # The agent reports a failed drive.
+                self._confirm_promotion()
         # After a restart, Patroni can run a strict primary without requiring a standby until one connects.
         if timeline is None or (view.is_strict and not standby_names):
             self._close()
             return
         if not self.state.is_open():
             is_free = view.grant.node == self._name or store.has_grant_expired
-            if not is_free or not view.is_promotion_recorded(self._name, timeline):
+            if not is_free or not view.is_promotion_recorded(self._name):
                 return
             self._session.query(_REPLICATED_COMMIT)  # A restart publishes commits that no standby has confirmed.
         asked_at = now()
@@ -136,7 +139,10 @@ class PrimaryGate:
         seconds = max(self._grant_seconds, (self.state.open_until - asked_at) / _CLOCK_MARGIN)
         others = self._others()
         standbys = sorted(others) if view.synchronous_standbys(self._name) == others else []
-        if self._lease_until > asked_at and store.renew(Grant(self._name, view.leader.revision, seconds, standbys)):
+        grant = Grant(self._name, view.leader.revision, seconds, standbys)
+        # Nothing is acknowledged on a timeline before the older ones are excluded from elections.
+        history = view.corrected_history(self._name, timeline, promoted_at)
+        if self._lease_until > asked_at and store.renew(grant, history):
             if not self.state.is_open():
                 self._publish_waiting_commits()
             self.state.leader_revision = view.leader.revision
@@ -144,6 +150,12 @@ class PrimaryGate:
         elif store.view.leader.revision != self.state.leader_revision:
             self._close()
         self._adapt(now() - asked_at)
+
+    def _confirm_promotion(self) -> None:
+        """Let Patroni promote the server if it waits for that. A deposed one may believe that it still leads."""
+        if self._promotion_request.exists() and (timeline := self._store.reserve_timeline(self._timelines.newest())):
+            self._timelines.skip_to(timeline)
+            self._promotion_request.unlink()
 
     def _publish_waiting_commits(self) -> None:
         """Let the commits finish that this server still hides, because standbys may have shown them meanwhile."""

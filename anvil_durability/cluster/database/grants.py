@@ -6,6 +6,7 @@ import contextlib
 import dataclasses
 import json
 from collections.abc import Generator, Mapping, Sequence
+from datetime import UTC, datetime
 from typing import Any
 
 from anvil_durability.cluster.database.clients import EtcdClient, EtcdValue
@@ -39,6 +40,14 @@ class Observation:
     finds_primary: bool | None = None
     is_candidate: bool = False
     """Whether the standby had this position before the election began, while all standbys were synchronous."""
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Reservation:
+    """The last timeline that a leader was allowed to begin."""
+
+    timeline: int = 0
+    term: int = 0
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -97,13 +106,28 @@ class GrantView:
         found = [self.observation(name).finds_primary for name in self.synchronous_standbys(self.grant.node)]
         return self.is_grant_of_leader and not any(found) and found.count(False) > self.quorum
 
-    def is_promotion_recorded(self, node: str, timeline: int) -> bool:
+    @property
+    def reservation(self) -> Reservation:
+        return Reservation(**self._document("timeline"))
+
+    def corrected_history(self, node: str, timeline: int, position: int) -> list[Any] | None:
+        """Return Patroni's history for a primary whose timeline begins at `position`, or None if it is correct.
+
+        Patroni elects no node whose timeline is below the successor of the last entry. It writes that entry only some
+        time after a promotion, and with too low a number if timelines were skipped. It keeps a correct one.
+        """
+        history = self._document("history") or []
+        if (history[-1][0] if history else 0) == timeline - 1:
+            return None
+        entry = [timeline - 1, position, "promoted", datetime.now(UTC).isoformat(), node]
+        return [*(each for each in history if each[0] < timeline - 1), entry] if timeline > 1 else []
+
+    def is_promotion_recorded(self, node: str) -> bool:
         """Return False while a deposed Patroni, which may not know it yet, could still win the next election."""
         # The term shows whether a successor has served since. The deposed node may still change the grant's revision.
         if self._document("deposed").get("term") != self.grant.term:
             return True
-        history = self._document("history") or [[0]]
-        return bool(self._document("sync").get("leader") == node and history[-1][0] + 1 == timeline)
+        return bool(self._document("sync").get("leader") == node)
 
     def may_read(self, node: str, position: int) -> bool:
         """Return whether a standby whose WAL ends at `position` may answer reads.
@@ -159,13 +183,21 @@ class GrantStore:
                 self._watched = value.revision, now()
                 yield GrantView({"grant": value}).grant
 
-    def renew(self, grant: Grant) -> bool:
-        """Write the grant and return True, unless it or the leader has changed since the last request.
+    def reserve_timeline(self, newest: int) -> int | None:
+        """Return a timeline above `newest` that no other leader may have begun, or None if the leader has changed."""
+        last, term = self.view.reservation, self.view.leader.revision
+        timeline = max(newest + 1, last.timeline if last.term == term else last.timeline + 1)
+        return timeline if self._change(("leader", "timeline"), {"timeline": Reservation(timeline, term)}) else None
+
+    def renew(self, grant: Grant, history: list[Any] | None = None) -> bool:
+        """Write the grant and any history, unless the grant or the leader has changed. Return whether it did.
 
         This also deletes the record of an old deposal, which an agent that has just started would take for recent.
         """
-        is_outdated = self.view.revision("deposed") and not self.is_deposal_recent
-        return self._change(("leader", "grant"), {"grant": grant, **({"deposed": None} if is_outdated else {})})
+        changes: dict[str, object] = {"grant": grant} if history is None else {"grant": grant, "history": history}
+        if self.view.revision("deposed") and not self.is_deposal_recent:
+            changes["deposed"] = None
+        return self._change(("leader", "grant"), changes)
 
     def observe(self, node: str, observation: Observation) -> None:
         self._change(("leader", "grant", "sync"), {f"observed/{node}": observation})
@@ -192,12 +224,13 @@ class GrantStore:
     def _key(self, name: str) -> str:
         return (self.etcd.prefix if name in _PATRONI_KEYS else self._prefix) + name
 
-    def _change(self, unchanged: Sequence[str], changes: Mapping[str, Grant | Observation | None]) -> bool:
+    def _change(self, unchanged: Sequence[str], changes: Mapping[str, object]) -> bool:
+        """Write each value as JSON, or delete the key for None, unless one of the `unchanged` keys has changed."""
         asked_at = now()
         succeeded, found = self.etcd.transact(
             {self._key(name): self.view.revision(name) for name in unchanged},
             {
-                self._key(name): json.dumps(dataclasses.asdict(value)) if value else None
+                self._key(name): None if value is None else json.dumps(value, default=dataclasses.asdict)
                 for name, value in changes.items()
             },
             [self._prefix, *map(self._key, _PATRONI_KEYS)],

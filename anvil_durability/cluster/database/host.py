@@ -31,12 +31,14 @@ from anvil_durability.cluster.database.report import AgentReport
 from anvil_durability.cluster.database.routing.gate_state import GateState
 from anvil_durability.cluster.database.routing.tunnel import TlsContexts
 from anvil_durability.cluster.database.state import DatabaseFiles
+from anvil_durability.cluster.database.timelines import TimelineFiles
 from anvil_durability.cluster.database.upkeep import space
 from anvil_durability.cluster.database.upkeep.handover import EtcdHandover, PrimaryHandover, start_handovers
 from anvil_durability.cluster.database.upkeep.replacement import CopyReplacement
 from anvil_durability.cluster.database.upkeep.restarts import RestartTurn, connection_limit
 from anvil_durability.cluster.membership import ClusterFiles, Member, MembershipRecord, TlsFiles
 from anvil_durability.cluster.revocations import Revocations
+from anvil_durability.databases.postgres import server_pid
 from anvil_durability.durable_files import write_private
 from anvil_durability.storage_layout import StorageLayout
 from gossip.view import MembershipView
@@ -150,6 +152,8 @@ class DatabaseHost:
             self._etcd.finish_founding()
         if not may_run:
             return
+        if server_pid(self._files.directory) is None and self._files.wal.exists():
+            TimelineFiles(self._files.wal, name).undo_skipping()
         self._measure()
         self._lost_slots.drop_if_due()
         self.replacement.step(hosts, reports, primary)

@@ -94,6 +94,7 @@ class DatabaseFiles:
     def __init__(self, layout: StorageLayout) -> None:
         self.directory = layout.postgres
         self.data = self.directory / "data"
+        self.wal = self.data / "pg_wal"
         self.control_file = layout.control_file
         self.outdated_data = self.directory / "data.outdated"
         self.etcd = self.directory / "etcd"

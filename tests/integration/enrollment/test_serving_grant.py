@@ -24,6 +24,7 @@ from anvil_durability.cluster.database.routing import gate_state
 from anvil_durability.cluster.database.routing.gate_state import GateState
 from anvil_durability.cluster.database.routing.tunnel import TlsContexts
 from anvil_durability.cluster.database.standby import GrantWatch, ReadCheck
+from anvil_durability.cluster.database.timelines import TimelineFiles
 from anvil_durability.cluster.membership import Member
 from tests.support.cluster.tunnel import certify
 from tests.support.programs.local_cluster import free_port_block
@@ -65,8 +66,17 @@ class Node(LocalSession):
         self.store = GrantStore(client)
         self.gate = GateState()
         self.promotion_request = directory / name
+        self.wal = directory / f"{name}-wal"
+        self.wal.mkdir(exist_ok=True)
+        self.timelines = TimelineFiles(self.wal, name)
         self.renewal = PrimaryGate(
-            name, self, self.store, lambda: set("PAB") - {name}, self.gate, promotion_request=self.promotion_request
+            name,
+            self,
+            self.store,
+            lambda: set("PAB") - {name},
+            self.gate,
+            promotion_request=self.promotion_request,
+            timelines=self.timelines,
         )
         self.watch = GrantWatch(name, self, self.store, lambda _: self.finds_primary)
         self.reads = ReadCheck(name, self, self.store)
@@ -74,7 +84,7 @@ class Node(LocalSession):
     def query(self, statement: bytes) -> list[Any]:
         self.commits += b"emit_message" in statement
         if b"synchronous_standby_names" in statement:
-            return [("ANY 1", self.timeline)]
+            return [("ANY 1", self.timeline, self.position)]
         return [(self.position,)] if b"receive_lsn" in statement else []
 
     def step(self) -> None:
@@ -155,10 +165,8 @@ async def test_standbys_answer_from_the_expiry_until_a_successor_serves(cluster:
 
     cluster.elect(a, timeline=2)
     a.step()
-    cluster.record_standbys("A", "B")
-    a.step()
     assert not a.gate.is_open() and await b.reads.current_state()
-    cluster.client.put_document("history", [[1, 100, "promoted"]])
+    cluster.record_standbys("A", "B")
     a.step()
     assert a.gate.is_open() and await b.reads.current_state() is None
 
@@ -171,7 +179,6 @@ def test_a_successor_waits_for_patroni_although_the_deposed_primary_ends_its_gra
     cluster.a.step()
     assert not cluster.a.gate.is_open()
     cluster.record_standbys("A", "B")
-    cluster.client.put_document("history", [[1, 100, "promoted"]])
     cluster.a.step()
     assert cluster.a.gate.is_open()
 
@@ -250,7 +257,6 @@ def test_after_a_power_loss_only_a_recent_deposal_delays_the_election(
 ) -> None:
     cluster.pass_in_silence(3)
     cluster.elect(cluster.p, timeline=2)
-    cluster.client.put_document("history", [[1, 100, "promoted"]])
     cluster.p.step()
     cluster.now += served_seconds
     cluster.p.step()
@@ -320,6 +326,43 @@ def test_a_deposed_primary_cannot_promote_itself_again(cluster: Cluster) -> None
         node.step()
     assert cluster.p.promotion_request.exists()
     assert not cluster.a.promotion_request.exists()
+
+
+def test_a_promotion_skips_the_timeline_of_an_earlier_leader_but_not_its_own(cluster: Cluster) -> None:
+    def next_timeline(node: Node) -> int:
+        node.timeline = None
+        node.promotion_request.touch()
+        node.step()
+        assert not node.promotion_request.exists()
+        return node.timelines.newest() + 1
+
+    cluster.elect(cluster.a, timeline=1)
+    assert [next_timeline(cluster.a) for _ in range(2)] == [2, 2]
+    cluster.elect(cluster.b, timeline=1)
+    assert [next_timeline(cluster.b) for _ in range(2)] == [3, 3]
+    cluster.b.timelines.undo_skipping()
+    assert not list(cluster.b.wal.iterdir())
+
+    assert next_timeline(cluster.b) == 3
+    (cluster.b.wal / "00000003.history").write_text("1\t0/64\tno recovery target specified\n")
+    cluster.b.timelines.undo_skipping()
+    assert sorted(path.name for path in cluster.b.wal.iterdir()) == ["00000002.history", "00000003.history"]
+    assert next_timeline(cluster.b) == 4
+
+
+@pytest.mark.parametrize("timeline", [2, 3])
+def test_older_timelines_cannot_be_elected_once_a_primary_serves(cluster: Cluster, timeline: int) -> None:
+    def electable_timeline() -> int:
+        return int(json.loads(GrantStore(cluster.client).read().keys["history"].text)[-1][0]) + 1
+
+    cluster.p.store.resign("P")
+    cluster.elect(cluster.a, timeline)
+    cluster.a.step()
+    assert cluster.a.gate.is_open() and electable_timeline() == timeline
+    cluster.client.put_document("history", [[1, 100, "promoted"]])  # Patroni does not list skipped timelines.
+    for _ in range(2):
+        cluster.a.step()
+    assert electable_timeline() == timeline
 
 
 def test_reads_move_at_once_when_only_the_primarys_server_fails(

@@ -21,7 +21,7 @@ _ENVIRONMENT = re.compile(
 """The causes that new data would not cure."""
 _SERVER_ERROR = re.compile(r"^\S+ \S+ UTC \[\d+\] ((?:FATAL|PANIC): .*|LOG: +new timeline .*)$", re.MULTILINE)
 _REFUSED_CLIENT = re.compile(r"the database system is|terminating |connection to client lost")
-_DIVERGED = re.compile(r"forked off current|is not a child of this server|does not contain minimum recovery point")
+_DIVERGED = re.compile(r"forked off current|is not a child of |does not contain minimum recovery point")
 _WAL_REMOVED = re.compile(r"from WAL stream: ERROR: requested WAL segment \w+ has already been removed")
 _FROM_PRIMARY = re.compile(r"WAL stream|primary server")
 _UNUSABLE_COPY = re.compile(
