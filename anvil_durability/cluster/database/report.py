@@ -136,8 +136,13 @@ def summarize(
         )
         for host in hosts
     )
-    working = sum(member.is_voter and (member.role == "primary" or member.is_synchronous) for member in members)
-    tolerated = max(0, working - len(view.voters) // 2 - 1) if view.is_strict else 0
+    working = {each.name for each in members if each.is_voter and (each.role == "primary" or each.is_synchronous)}
+    # The standbys elect among themselves. Nodes of version 0.3.0 do not report whom they reach.
+    cut_off = [
+        host for host, each in reports.items() if host.name in working and working - {*(each.reaches or working)}
+    ]
+    connected = len(working) - max(len(cut_off) - 1, bool(cut_off))  # One end of a cut link is still of use.
+    tolerated = max(0, connected - len(view.voters) // 2 - 1) if view.is_strict else 0
     problems = [problem for member in members if (problem := _member_problem(member, view, reports))]
     problems += [f"{host.name}: {text}" for host in hosts if host in reports for text in reports[host].problems]
     problems += [
@@ -223,7 +228,10 @@ def _member_problem(member: DatabaseMemberStatus, view: AgentReport, reports: Ma
     if member.role == "unreachable":
         return _unreachable_problem(member.name, view, reports)
     if view.is_primary and member.role == "starting":
-        return f"The database node {member.name} is not replicating yet: it is starting or copying the database."
+        return (
+            f"The database node {member.name} is not replicating yet: it is starting, copying the database, or gets "
+            "no data from the primary."
+        )
     if view.is_strict and not member.is_voter:
         problem = f"The database node {member.name} does not vote in etcd yet."
         if absent := sorted(set(view.voters) - {host.name for host in reports} - set(view.reaches)):
@@ -236,9 +244,10 @@ def _limits(primary: str, count: int, view: AgentReport) -> tuple[str, ...]:
     if view.is_standalone:
         return (f"The database is only on {primary} and does not survive the loss of that machine. Join two nodes.",)
     if not view.is_strict:
+        awaited = "a third database node has joined" if count < 3 else "two standbys have caught up"
         return (
-            f"There is no automatic failover before a third database node has joined. If {primary} or the drive of "
-            "its database is lost, the cluster stops until you run `anvil cluster recover`.",
+            f"There is no automatic failover before {awaited}. If {primary} or the drive of its database is lost, "
+            "the cluster stops until you run `anvil cluster recover`.",
             "While the standby is unavailable, writes are acknowledged with one copy of their metadata.",
         )
     return ("The cluster stops if either database node fails. Join a third node.",) if count < 3 else ()

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
+
 from anvil_durability.cluster.database.configuration import shared_settings
 from anvil_durability.cluster.database.report import AgentReport, find_primary, is_dispensable, next_hosts, summarize
 from anvil_durability.cluster.database.upkeep.restarts import next_to_restart
@@ -47,6 +49,14 @@ def test_a_failure_is_tolerated_only_with_three_synchronous_voters() -> None:
     assert tolerated(HEALTHY, B) == 0
     assert tolerated(replace(HEALTHY, voters=["a", "b"]), B, C) == 0
     assert tolerated(replace(HEALTHY, synchronous=["b"]), B, C) == 0
+
+
+@pytest.mark.parametrize(("of_b", "of_c", "expected"), [("abc", "abc", 1), ("ab", "ac", 0), ("ab", "abc", 0)])
+def test_no_failure_is_tolerated_while_the_standbys_cannot_reach_each_other(
+    of_b: str, of_c: str, expected: int
+) -> None:
+    reports = {A: HEALTHY, B: AgentReport(reaches=list(of_b)), C: AgentReport(reaches=list(of_c))}
+    assert summarize(HEALTHY.hosts, HEALTHY.hosts, reports, 0).tolerated_failures == expected
 
 
 def test_strict_mode_starts_with_the_second_standby_and_outlasts_it() -> None:
