@@ -16,6 +16,7 @@ from statistics import median
 
 import pytest
 
+from anvil_durability.cluster.database.routing.tunnel import TIMEOUT_SECONDS
 from tests.support.cluster import impairments as faults
 from tests.support.cluster.production import ClusterMachine, ProductionCluster, production_cluster
 from tests.support.cluster.production_load import PAUSE_SECONDS, Load, request, retry, under_load
@@ -86,6 +87,23 @@ def test_one_is_impaired(load: Load, fault: faults.Impair, role: str) -> None:
     assert pause_seconds <= MAX_PAUSE_SECONDS
     assert slowdown <= MAX_SLOWDOWN
     assert status_seconds <= MAX_STATUS_SECONDS
+
+
+def test_a_firewall_blocks_only_the_database(load: Load) -> None:
+    cluster = load.cluster
+    faults.wait_for_recovery(cluster)
+    primary, began = cluster.primary, time.monotonic()
+    cut_off, successor = cluster.others(primary)
+    with cluster.network.cut_ports(primary.host, [cut_off.host], [primary.member.postgres_port]):
+        wait_until(lambda: cut_off.database_status.primary == successor.member.name, "the primary has moved", 120, 0.5)
+        load.wait_for_writes(cluster.machines)
+        pause_seconds = load.longest_outage(cluster.machines, began) - PAUSE_SECONDS
+        print(f"\nthe database's port is blocked at the primary: pause {pause_seconds:.1f} s")
+        names = {primary.member.name, cut_off.member.name}
+        assert [set(each.names) for each in faults.impairments_at(successor)] == [names]
+        wait_until(lambda: successor.database_status.standbys[1:], "both ends of the link replicate")
+        assert successor.database_status.tolerated_failures == 0
+    assert pause_seconds <= MAX_PAUSE_SECONDS + TIMEOUT_SECONDS  # The probes wait for the agent's connection to fail.
 
 
 @pytest.mark.parametrize("links", ["lossy", "full"])

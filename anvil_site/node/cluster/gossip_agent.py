@@ -28,7 +28,6 @@ from anvil_durability.node_state.stores import load_identity
 from anvil_durability.storage_layout import StorageLayout
 from anvil_site import __version__
 from anvil_site.configuration.options import Options
-from anvil_site.node.cluster.health.machine import MachineProbe
 from anvil_site.node.cluster.health.monitor import HealthMonitor
 from anvil_site.node.cluster.invalidation_broadcast import InvalidationBroadcast, unpack_notices
 from anvil_site.node.cluster.live_secrets import LiveSecrets
@@ -90,7 +89,7 @@ async def open_cluster(
         for publish in (membership.show, feed.show, saved.show):
             publish(view)
 
-    health = HealthMonitor(node.node_id, secrets, MachineProbe(layout if node.is_member else None), show)
+    health = HealthMonitor(node.node_id, secrets, layout if node.is_member else None, show)
     registered = await _load_registered_nodes(node, health.show)
     derived = [derive(secret) for secret in secrets.accepted]
     watched = _discovery_sources(options, node, [secret.name for secret in derived])

@@ -9,6 +9,8 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 
 from anvil_durability.databases.in_thread import in_thread
+from anvil_durability.storage_layout import StorageLayout
+from anvil_site.node.cluster.health.database_ports import DatabasePorts
 from anvil_site.node.cluster.health.machine import MachineProbe
 from anvil_site.node.cluster.health.path_probe import PathProbe
 from anvil_site.node.cluster.health.probe_schedule import ProbeSchedule
@@ -33,11 +35,17 @@ _ROUND_SECONDS = 0.5
 
 class HealthMonitor:
     def __init__(
-        self, node_id: str, secrets: LiveSecrets, machine: MachineProbe, on_view: Callable[[MembershipView], None]
+        self,
+        node_id: str,
+        secrets: LiveSecrets,
+        layout: StorageLayout | None,
+        on_view: Callable[[MembershipView], None],
     ) -> None:
+        """`layout` is the primary store of a member of a self-managed cluster."""
         self._node_id = node_id
         self._secrets = secrets
-        self._machine = machine
+        self._machine = MachineProbe(layout)
+        self._database_ports = DatabasePorts(layout)
         self._on_view = on_view
         self._view: MembershipView | None = None
         self._names: Mapping[str, str] = {}
@@ -64,7 +72,7 @@ class HealthMonitor:
         session = PeerSession(PeerKeys(self._secrets.accepted), self._node_id)
         self._secrets.subscribe(session.set_secrets, session.is_draining)
         try:
-            with self._machine.running():
+            with self._machine.running(), self._database_ports.running():
                 async with asyncio.TaskGroup() as tasks:
                     while True:
                         await asyncio.sleep(seconds_to_next_multiple(_ROUND_SECONDS))
@@ -118,7 +126,8 @@ class HealthMonitor:
             while True:
                 began = time.monotonic()
                 try:
-                    await probe.measure(thoroughly=self._is_changing)
+                    database = self._database_ports.doubtful(self._names.get(probe.peer.node_id, ""), probe.peer)
+                    await probe.measure(thoroughly=self._is_changing, also_needs=database)
                 except Exception:  # A failed measurement must not stop gossip and the background jobs.
                     logger.exception("Cannot probe a node", extra={"node_id": probe.peer.node_id})
                 seconds = time.monotonic() - began

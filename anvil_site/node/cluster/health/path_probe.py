@@ -9,6 +9,7 @@ import select
 import socket
 import time
 from collections import deque
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from anvil_site.node.cluster.health.tcp_statistics import TcpStatistics, read_statistics
@@ -115,12 +116,19 @@ class PathProbe:
             self._stream.abort()
         self._stream = None
 
-    async def measure(self, *, thoroughly: bool) -> None:
-        """Send one probe. A peer whose kernel receives it has a good path, even if no process answers."""
+    async def measure(self, *, thoroughly: bool, also_needs: Sequence[tuple[str, int]] = ()) -> None:
+        """Send one probe. A peer whose kernel receives it has a good path, even if no process answers.
+
+        `also_needs` has the addresses of another service of the peer. The path is blocked unless one of them accepts.
+        """
         is_large = thoroughly or self._is_doubtful or self._samples[-1].seconds >= GOOD_SECONDS
         size, self._is_doubtful = PROBE_BYTES if is_large else _SMALL_PROBE_BYTES, False
         try:
-            stream = await self._connect()
+            if also_needs and not await self._accepts_any(also_needs):
+                self.close()
+                stream = None
+            else:
+                stream = await self._connect()
             sample = _NOT_CONNECTED if stream is None else await self._send(stream, size)
         except (PeerFailed, OSError):
             self.close()
@@ -134,8 +142,7 @@ class PathProbe:
         if self._stream is not None and self._stream.open and not self._link.is_draining:
             return self._stream
         self.close()
-        attempts = self.peer.addresses * _REPEATS  # One lost packet must not count as a blocked path.
-        if not any(await asyncio.gather(*(self._accepts(host, port) for host, port in attempts))):
+        if not await self._accepts_any(self.peer.addresses):
             return None
         if self._samples[-1] is self._samples[-2] is _NOT_CONNECTED:
             # The outage has ended. A peer that has restarted must not count as blocked until its workers answer.
@@ -147,6 +154,10 @@ class PathProbe:
             raise PeerFailed("the peer does not support the message protocol")
         self._stream = conversation.stream
         return self._stream
+
+    async def _accepts_any(self, addresses: Sequence[tuple[str, int]]) -> bool:
+        attempts = [*addresses] * _REPEATS  # One lost packet must not count as a blocked path.
+        return any(await asyncio.gather(*(self._accepts(host, port) for host, port in attempts)))
 
     async def _accepts(self, host: str, port: int) -> bool:
         """Return whether the peer's kernel accepts a connection, even if this process is too late to see it in time."""

@@ -163,6 +163,22 @@ async def test_a_restarted_peer_is_not_blocked(tmp_path: Path, monkeypatch: pyte
         assert probe.quality.seconds < SLOW_SECONDS
 
 
+async def test_a_path_is_blocked_while_another_needed_port_is(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(path_probe, "_START_SECONDS", 0.0)
+    here, peer = (PeerNode(tmp_path / f"n{number}", f"n{number}", [number]) for number in (1, 2))
+    async with running_region([here, peer]) as region:
+        probe = path_probe.PathProbe(region.session, peer.peer)
+        with socket.socket() as database:
+            database.bind(("127.0.0.1", 0))
+            for _ in range(3):
+                await probe.measure(thoroughly=False, also_needs=[database.getsockname()])
+            assert probe.quality.seconds == math.inf
+            database.listen()
+            await probe.measure(thoroughly=False, also_needs=[database.getsockname()])
+        probe.close()
+        assert probe.quality.seconds < SLOW_SECONDS
+
+
 class SimulatedPath:
     """A probe of a real peer, for which the kernel reports the given time and retransmissions."""
 
