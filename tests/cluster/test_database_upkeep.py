@@ -73,10 +73,11 @@ def test_a_primary_that_fails_just_after_its_promotion_is_rewound(nodes: list[Da
         node.start()
     name = eventually(lambda: other.status.primary, "there is a primary")
     assert next(node for node in nodes if node.name == name).query(TIMELINE) > abandoned
+    copies = (winner.files.directory / "patroni.log").read_text().count("replica has been created")
     winner.start()
     settle(nodes)
     assert winner.query("SELECT to_regclass('unacknowledged')") is None
-    assert not replacements(winner)
+    assert (winner.files.directory / "patroni.log").read_text().count("replica has been created") == copies
 
 
 def replacements(node: DatabaseNode) -> int:

@@ -21,7 +21,11 @@ _LARGE_NODE_CONNECTIONS = 256
 """This covers a node with the most workers that WORKERS=auto chooses."""
 _SLOT_SECONDS = 7 * 24 * 3600
 """The time for which WAL is kept for an absent node. `max_slot_wal_keep_size` protects the drives meanwhile."""
-_WAIT_FOR_DELETION = 'touch "$0"; while [ -e "$0" ]; do sleep 0.02; done'
+_WAIT_FOR_DELETION = (
+    'touch "$0"; tries=1500; '
+    'while [ -e "$0" ]; do [ $((tries -= 1)) -gt 0 ] || { rm -f "$0"; exit 1; }; sleep 0.02; done'
+)
+"""This fails after about 30 s, so that Patroni releases the leader key if the agent cannot prepare the promotion."""
 _API_PASSWORD = secrets.token_hex()
 PATRONI_AUTHORIZATION = "Basic " + base64.b64encode(f"anvil:{_API_PASSWORD}".encode()).decode()
 """Patroni cannot revoke certificates, so it accepts changes only from the agent process that has started it."""

@@ -9,6 +9,7 @@ import psycopg
 from anvil_durability.cluster.database.copies import WalEnd
 from anvil_durability.cluster.database.etcd import delete_member_data
 from anvil_durability.cluster.database.state import MANUAL, DatabaseFiles
+from anvil_durability.cluster.database.timelines import TimelineFiles
 from anvil_durability.databases.binaries import EmbeddedPostgresError
 from anvil_durability.databases.mirrors.directory import MirrorDamaged, MirrorDirectory
 from anvil_durability.databases.mirrors.restore import restore, restore_points
@@ -63,6 +64,7 @@ def restore_mirror(mirror: MirrorDirectory, end: WalEnd, directory: Path) -> Non
 def _remove_patroni_settings(data: Path) -> None:
     if (original := data / "postgresql.base.conf").exists():
         original.replace(data / "postgresql.conf")
+    TimelineFiles(data / "pg_wal").undo_skipping()
     write_private(data / "recovery.signal", b"", inherit_owner=True)
     for name in ("standby.signal", "patroni.dynamic.json", "postgresql.base.conf.backup", "postgresql.conf.backup"):
         (data / name).unlink(missing_ok=True)

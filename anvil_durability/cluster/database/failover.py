@@ -48,7 +48,7 @@ class Failover:
             lambda: {host.name for host in hosts()[1:]},
             state,
             promotion_request=files.promotion_request,
-            timelines=TimelineFiles(files.wal, name),
+            timelines=TimelineFiles(files.wal),
         )
         self.watch = GrantWatch(name, session, store, self._is_primary)
         self.reads = ReadCheck(name, LocalSession(sockets), GrantStore(EtcdClient(tls, hosts, scope)))

@@ -6,7 +6,7 @@ elects nobody: it holds a short grant that depends on Patroni's leader key, and 
 
 from __future__ import annotations
 
-import contextlib
+import logging
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -20,6 +20,8 @@ from anvil_durability.cluster.database.routing.gate_state import GateState, now
 from anvil_durability.cluster.database.timelines import TimelineFiles
 from anvil_durability.databases.postgres import socket_url
 
+logger = logging.getLogger("anvil_durability.cluster.database.gate")
+
 _MIN_GRANT_SECONDS = 1.2
 _MAX_GRANT_SECONDS = 8.0
 """This is less than Patroni's `retry_timeout`, so the gate closes before a demotion interrupts waiting commits."""
@@ -28,6 +30,8 @@ _LEASE_MARGIN_SECONDS = 2.0
 RENEW_SECONDS = 0.3
 _RETRY_SECONDS = 0.05
 _SETTLE_SECONDS = 0.5
+_HISTORY_SECONDS = 5.0
+"""This exceeds two of Patroni's cycles."""
 
 _SERVER_STATE = b"""
     SELECT current_setting('synchronous_standby_names'), CASE WHEN NOT pg_is_in_recovery()
@@ -76,6 +80,7 @@ class PrimaryGate:
         self._others = others
         self._promotion_request = promotion_request
         self._timelines = timelines
+        self._last_failure = ""
         self._lease_until = 0.0
         self._grant_seconds = _MIN_GRANT_SECONDS
 
@@ -121,15 +126,16 @@ class PrimaryGate:
         store, view = self._store, self._store.view
         [(standby_names, timeline, promoted_at)] = self._session.query(_SERVER_STATE)
         if timeline is None:
-            with contextlib.suppress(OSError):  # The agent reports a failed drive.
-                self._confirm_promotion()
+            self._confirm_promotion()
         # After a restart, Patroni can run a strict primary without requiring a standby until one connects.
         if timeline is None or (view.is_strict and not standby_names):
             self._close()
             return
+        # Nothing is acknowledged on a timeline before the older ones are excluded from elections.
+        history = view.corrected_history(self._name, timeline, promoted_at)
         if not self.state.is_open():
             is_free = view.grant.node == self._name or store.has_grant_expired
-            if not is_free or not view.is_promotion_recorded(self._name):
+            if not is_free or not view.is_promotion_recorded(self._name) or self._awaits_history(timeline, history):
                 return
             self._session.query(_REPLICATED_COMMIT)  # A restart publishes commits that no standby has confirmed.
         asked_at = now()
@@ -140,8 +146,6 @@ class PrimaryGate:
         others = self._others()
         standbys = sorted(others) if view.synchronous_standbys(self._name) == others else []
         grant = Grant(self._name, view.leader.revision, seconds, standbys)
-        # Nothing is acknowledged on a timeline before the older ones are excluded from elections.
-        history = view.corrected_history(self._name, timeline, promoted_at)
         if self._lease_until > asked_at and store.renew(grant, history):
             if not self.state.is_open():
                 self._publish_waiting_commits()
@@ -153,9 +157,28 @@ class PrimaryGate:
 
     def _confirm_promotion(self) -> None:
         """Let Patroni promote the server if it waits for that. A deposed one may believe that it still leads."""
-        if self._promotion_request.exists() and (timeline := self._store.reserve_timeline(self._timelines.newest())):
-            self._timelines.skip_to(timeline)
-            self._promotion_request.unlink()
+        try:
+            request = self._promotion_request
+            if request.exists() and (timeline := self._store.reserve_timeline(self._timelines.newest())):
+                self._timelines.skip_to(timeline)
+                request.unlink(missing_ok=True)
+        except OSError as error:
+            if error.strerror != self._last_failure:
+                logger.error("Cannot prepare the promotion of the database", extra={"reason": str(error)})
+            self._last_failure = error.strerror or ""
+        else:
+            self._last_failure = ""
+
+    def _awaits_history(self, timeline: int, history: list[Any] | None) -> bool:
+        """After skipped timelines, record `history` early, and return True while Patroni may still overwrite it."""
+        try:
+            if not self._timelines.follows_gap(timeline):
+                return False
+        except OSError:  # The agent reports a failed drive.
+            return True
+        if history is not None:
+            self._store.record_history(history)
+        return history is not None or self._store.unchanged_seconds("history") < _HISTORY_SECONDS
 
     def _publish_waiting_commits(self) -> None:
         """Let the commits finish that this server still hides, because standbys may have shown them meanwhile."""

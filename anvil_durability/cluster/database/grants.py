@@ -189,6 +189,9 @@ class GrantStore:
         timeline = max(newest + 1, last.timeline if last.term == term else last.timeline + 1)
         return timeline if self._change(("leader", "timeline"), {"timeline": Reservation(timeline, term)}) else None
 
+    def record_history(self, history: list[Any]) -> None:
+        self._change(("leader",), {"history": history})
+
     def renew(self, grant: Grant, history: list[Any] | None = None) -> bool:
         """Write the grant and any history, unless the grant or the leader has changed. Return whether it did.
 

@@ -152,8 +152,9 @@ class DatabaseHost:
             self._etcd.finish_founding()
         if not may_run:
             return
-        if server_pid(self._files.directory) is None and self._files.wal.exists():
-            TimelineFiles(self._files.wal, name).undo_skipping()
+        with contextlib.suppress(OSError):  # A missing or damaged copy is replaced below.
+            if server_pid(self._files.directory) is None and not self._patroni.is_copying():
+                TimelineFiles(self._files.wal).undo_skipping()
         self._measure()
         self._lost_slots.drop_if_due()
         self.replacement.step(hosts, reports, primary)

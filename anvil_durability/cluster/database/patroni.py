@@ -180,13 +180,20 @@ class PatroniServer:
 
     def is_catching_up(self) -> bool:
         """Return whether the database is being copied or rewound, or has replayed new WAL since the last call."""
+        titles, previous = self._titles(), self._last_segment
+        self._last_segment = max([previous, *re.findall(r"recovering ([0-9A-F]{24})", titles)])
+        return self._last_segment != previous or bool(_COPYING.search(titles))
+
+    def is_copying(self) -> bool:
+        """Return whether the database is being copied or rewound."""
+        return bool(_COPYING.search(self._titles()))
+
+    def _titles(self) -> str:
         titles = ""
         for process in self._descendants():
             with contextlib.suppress(psutil.Error):
                 titles += " ".join(process.cmdline()) + "\n"
-        previous = self._last_segment
-        self._last_segment = max([previous, *re.findall(r"recovering ([0-9A-F]{24})", titles)])
-        return self._last_segment != previous or bool(_COPYING.search(titles))
+        return titles
 
     def _descendants(self) -> list[psutil.Process]:
         """Return the processes of Patroni and PostgreSQL. Unlike the forwarders, they have left the agent's session."""

@@ -68,7 +68,7 @@ class Node(LocalSession):
         self.promotion_request = directory / name
         self.wal = directory / f"{name}-wal"
         self.wal.mkdir(exist_ok=True)
-        self.timelines = TimelineFiles(self.wal, name)
+        self.timelines = TimelineFiles(self.wal)
         self.renewal = PrimaryGate(
             name,
             self,
@@ -350,19 +350,32 @@ def test_a_promotion_skips_the_timeline_of_an_earlier_leader_but_not_its_own(clu
     assert next_timeline(cluster.b) == 4
 
 
-@pytest.mark.parametrize("timeline", [2, 3])
-def test_older_timelines_cannot_be_elected_once_a_primary_serves(cluster: Cluster, timeline: int) -> None:
-    def electable_timeline() -> int:
-        return int(json.loads(GrantStore(cluster.client).read().keys["history"].text)[-1][0]) + 1
+def electable_timeline(cluster: Cluster) -> int:
+    return int(json.loads(GrantStore(cluster.client).read().keys["history"].text)[-1][0]) + 1
 
+
+def test_older_timelines_cannot_be_elected_once_a_primary_serves(cluster: Cluster) -> None:
     cluster.p.store.resign("P")
-    cluster.elect(cluster.a, timeline)
+    cluster.elect(cluster.a, timeline=2)
     cluster.a.step()
-    assert cluster.a.gate.is_open() and electable_timeline() == timeline
+    assert cluster.a.gate.is_open() and electable_timeline(cluster) == 2
+
+
+def test_after_a_skipped_timeline_the_gate_waits_until_patroni_keeps_the_history(cluster: Cluster) -> None:
+    a = cluster.a
+    (a.wal / "00000003.history").write_text("1\t0/64\tno recovery target specified\n")
+    cluster.p.store.resign("P")
+    cluster.elect(a, timeline=3)
+    a.step()
+    assert not a.gate.is_open() and electable_timeline(cluster) == 3
     cluster.client.put_document("history", [[1, 100, "promoted"]])  # Patroni does not list skipped timelines.
-    for _ in range(2):
-        cluster.a.step()
-    assert electable_timeline() == timeline
+    for seconds in (4, 4):
+        cluster.now += seconds
+        a.step()
+        assert not a.gate.is_open() and electable_timeline(cluster) == 3
+    cluster.now += 1
+    a.step()
+    assert a.gate.is_open()
 
 
 def test_reads_move_at_once_when_only_the_primarys_server_fails(
