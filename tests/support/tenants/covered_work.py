@@ -122,6 +122,7 @@ EXEMPT_JOBS: Final = {
         "remember-members tell-members handover name-members"
     ),
     "It measures the machine, and reads no rows.": "measure-flush measure-scheduling",
+    "It reads a status file, and no rows.": "database-ports",
     "It processes the whole deployment by design.": "metadata-snapshot server-key-rewrap",
     "It runs only together with the snapshots, and reads their lease.": "metadata-snapshot-age",
     "It writes and prunes the audit entries of sign-ins, and reads no tenant's data.": "audit-writer",
