@@ -3,6 +3,7 @@
 The checkout is not part of this repository. Its requirements go into a virtual environment of its own; the users it
 wants are tenants and apps made with our commands; the summary goes to docs/reference/s3-tests.md unless told otherwise.
 Every area runs in a process of its own with bucket names of its own: what one leaves behind cannot fail another.
+The exit status is 1 if a case did not run, or failed for a reason that `causes.py` does not give.
 """
 
 from __future__ import annotations
@@ -30,6 +31,7 @@ from tests.conformance.s3tests.areas import (
     by_area,
     by_cause,
     merge,
+    problems,
 )
 from tests.conformance.s3tests.extras import write_extras
 from tests.conformance.s3tests.issuer import ISSUER, issuer
@@ -39,6 +41,7 @@ from tests.support.programs.other_stores import OtherStore
 
 VENV = ROOT / ".venv-s3tests"
 CASE_SECONDS = 600
+PLUGINS = ("-p", "tests.conformance.s3tests.recorder", "-p", "tests.conformance.s3tests.leftovers")
 TIERS = ("WARM", "COOL", "COLD")
 LIFECYCLE_PROCESSES = 6
 """The lifecycle cases mostly sleep, some for minutes, so they run side by side."""
@@ -181,9 +184,7 @@ class Suite:
         def run_batch(number: int) -> None:
             names = self._folder / f"cases-{number}.txt"
             names.write_text("".join(f"{one}\n" for one in node_ids[number::count]))
-            self._pytest(
-                "--tb=no", "-p", "tests.conformance.s3tests.recorder", f"--timeout={CASE_SECONDS}", f"@{names}"
-            )
+            self._pytest("--tb=no", *PLUGINS, f"--timeout={CASE_SECONDS}", f"@{names}")
 
         with ThreadPoolExecutor(processes) as pool:
             list(pool.map(run_batch, range(count)))
@@ -269,7 +270,8 @@ def main() -> int:
             configuration["webidentity"] = vouched
             add_tiers(node, remote, configuration, folder)
             suite = Suite(python, checkout, folder, configuration)
-            for area, node_ids in suite.collect(options.select).items():
+            collected = suite.collect(options.select)
+            for area, node_ids in collected.items():
                 print(f"{area}: {len(node_ids)} cases", flush=True)
                 suite.run(area, node_ids)
             cases = suite.cases()
@@ -278,7 +280,10 @@ def main() -> int:
         return 1
     options.output.write_text(document(cases, described.stdout.strip() or "?", options.select), encoding="utf-8")
     print(f"{dict(Counter(case.outcome for case in cases))}: see {options.output}")
-    return 0
+    found = problems(cases, [node_id for node_ids in collected.values() for node_id in node_ids])
+    for problem in found:
+        print(problem, file=sys.stderr)
+    return 1 if found else 0
 
 
 if __name__ == "__main__":

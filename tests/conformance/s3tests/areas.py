@@ -132,3 +132,14 @@ def by_cause(cases: Iterable[Case]) -> list[tuple[str, list[Case]]]:
         if case.outcome == "failed":
             groups.setdefault(case.cause, []).append(case)
     return sorted(groups.items(), key=lambda group: (not group[0], -len(group[1]), group[0]))
+
+
+def problems(cases: Sequence[Case], node_ids: Iterable[str]) -> list[str]:
+    """Return a line for each collected case without a result, and for each failure without a known cause."""
+    finished = {f"{case.file}::{case.name}" for case in cases}
+    names = (re.sub(r"^[^:]*/", "", node_id) for node_id in node_ids)
+    unexplained = (case for case in cases if case.outcome == "failed" and not (case.cause or case.is_known))
+    return [
+        *(f"{name} did not run." for name in names if name not in finished),
+        *(f"{case.file}::{case.name} failed without a cause in causes.py: {case.remark}" for case in unexplained),
+    ]

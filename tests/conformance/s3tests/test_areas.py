@@ -6,7 +6,7 @@ from collections import Counter
 
 import pytest
 
-from tests.conformance.s3tests.areas import by_area, by_cause, merge
+from tests.conformance.s3tests.areas import by_area, by_cause, merge, problems
 from tests.conformance.s3tests.causes import REMARKS
 
 
@@ -73,3 +73,20 @@ def test_counts_add_up() -> None:
     )
     counted = by_area(cases)
     assert counted == {"listing": Counter(passed=1, skipped=1), "IAM": Counter(passed=1)}
+
+
+def test_only_missing_cases_and_unexplained_failures_fail_the_run() -> None:
+    cases = merge(
+        [
+            record("test_passes[a/b]"),
+            record("test_sse_kms_no_key", "failed", why="assert 400 == 200"),
+            record("test_topic", "failed", file="test_sns.py", why="assert 501 == 200"),
+            record("test_new", "failed", why="assert 500 == 200"),
+        ]
+    )
+    node_ids = [f"s3tests/functional/{case.file}::{case.name}" for case in cases]
+    assert problems(cases[:3], node_ids[:3]) == []
+    assert problems(cases, [*node_ids, "s3tests/functional/test_iam.py::test_lost"]) == [
+        "test_iam.py::test_lost did not run.",
+        "test_s3.py::test_new failed without a cause in causes.py: `assert 500 == 200`",
+    ]
