@@ -13,6 +13,7 @@ from pathlib import Path
 import psycopg
 import pytest
 
+from anvil_durability.databases.inventory import INVENTORY_FILE
 from tests.faults.kill_cases import MIRROR_POINTS, RECOVERY_POINTS
 from tests.support.crashes.crashable_drive import CrashableDrive, why_not
 from tests.support.crashes.damaged_node import MIB, can_mount, small_drive
@@ -291,5 +292,10 @@ def test_a_node_starts_on_a_drive_that_others_have_filled(tmp_path: Path) -> Non
         assert node.app.s3().get_object(Bucket=BUCKET, Key="large")["Body"].read() == bytes(MIB)
         node.app.s3().delete_object(Bucket=BUCKET, Key="large")
         node.stop()
-        fill(node.primary)
+        # A start removes the inventory, and that space would be enough. A stop on a full drive leaves none either.
+        (node.primary / "postgres" / "data" / INVENTORY_FILE).unlink()
+        filler = fill(node.primary)
         assert f"The drive of {node.primary / 'postgres'} is full" in node.refusal()
+        filler.unlink()
+        node.start()
+        assert node.app.s3().list_objects_v2(Bucket=BUCKET)["KeyCount"] == 0
