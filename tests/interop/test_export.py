@@ -204,6 +204,7 @@ def test_drives_with_two_histories_fail_the_export(tmp_path: Path) -> None:
         assert "Export that history separately" in export(*node.paths, tmp_path / "out", status=1).stderr
 
 
+@pytest.mark.long
 def test_a_second_run_corrects_metadata_and_names_leftovers_and_other_regions(tmp_path: Path) -> None:
     folder, backups = tmp_path / "out", tmp_path / "backups"
 

@@ -360,6 +360,7 @@ def test_a_deleted_key_stays_deleted_when_the_importing_key_changes_with_the_upg
     assert "upgraded-key" not in admin(move.target, "list-users")
 
 
+@pytest.mark.long
 def test_deletions_hold_under_another_url_and_for_the_volume(move: Move) -> None:
     with move.volume.minio() as minio, admin_session(minio) as old:
         kept, deleted = make_bucket(minio.s3()), make_bucket(minio.s3())
@@ -387,6 +388,7 @@ def test_deletions_hold_under_another_url_and_for_the_volume(move: Move) -> None
     assert "moved-key" not in admin(move.target, "list-users")
 
 
+@pytest.mark.long
 def test_server_settings_are_reported_and_later_changes_stop_a_removal(
     move: Move, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -436,6 +438,7 @@ def rewrite_version(minio: App, bucket: str, key: str, version_id: str) -> None:
     s3.meta.events.unregister("before-sign.s3.CopyObject", add_version)
 
 
+@pytest.mark.long
 def test_a_version_that_minio_rewrote_is_imported_as_the_report_advises(move: Move) -> None:
     with move.volume.minio() as minio:
         old, new, bucket = minio.s3(), move.target.s3(), f"rewritten-{uuid.uuid4().hex[:12]}"

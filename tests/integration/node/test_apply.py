@@ -133,6 +133,7 @@ def test_a_second_run_and_the_description_change_nothing(operator: Operator) -> 
     assert "Date: '2040-01-01" in described
 
 
+@pytest.mark.long
 def test_the_description_sets_up_an_equal_deployment(operator: Operator, tmp_path: Path) -> None:
     acme = yaml.safe_load(operator.describe())["tenants"]["acme"]
     written = yaml.safe_load(EXAMPLE.read_text())["tenants"]["acme"]
