@@ -39,16 +39,12 @@ SCENARIOS = {
 @pytest.mark.long
 def test_every_cell_is_measured_without_errors(tmp_path: Path) -> None:
     output = tmp_path / "result.md"
-    finished = subprocess.run(
-        [sys.executable, "-m", "benchmarks.bench", *SHORT, "--output", str(output)],
-        cwd=ROOT,
-        stdin=subprocess.DEVNULL,
-        capture_output=True,
-        text=True,
-        timeout=240,
-        check=False,
-    )
-    assert finished.returncode == 0, finished.stdout + finished.stderr
+    command = [sys.executable, "-m", "benchmarks.bench", *SHORT, "--output", str(output)]
+    with subprocess.Popen(command, cwd=ROOT, stdin=subprocess.DEVNULL) as benchmark:
+        try:
+            assert benchmark.wait() == 0
+        finally:
+            benchmark.terminate()  # If the test times out, SIGKILL would leave the benchmark's nodes running.
     text = output.read_text()
     assert "minio was not measured: no command '/nowhere/minio'" in text
     everything = text[text.index("| operation") :]
