@@ -238,7 +238,9 @@ def test_a_sqlite_file_is_shared_over_any_node_while_one_dies(cluster: Cluster, 
     assert devices[1].anvil("verify", "notes.db")[0]["entries"] == head() == 4
 
     with psycopg.connect(cluster.databases.regional_url) as connection:
-        connection.execute("UPDATE personaldb_entry SET payload = overlay(payload PLACING 'x' FROM 9) WHERE index = 3")
+        connection.execute(
+            "UPDATE personaldb_entry SET payload = set_byte(payload, 8, 255 - get_byte(payload, 8)) WHERE index = 3"
+        )
     refusal = devices[0].refusal("sync", "new.db", "--group", "team/notes")
     assert "entry 3: its changes are not those that were agreed" in refusal
     assert not (devices[0].folder / "new.db").exists()
