@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from contextlib import suppress
 from typing import Any
 
 import grpc
@@ -45,10 +46,16 @@ def test_a_bucket_policy_lets_an_app_watch_a_folder(start_node: StartNode) -> No
             call.cancel()
             return None
 
+        def accepted_watch() -> Any:
+            call = watch("in/")
+            with suppress(grpc.RpcError):
+                next(call)
+                return call
+            return None
+
         wait_until(lambda: refusal("in/") is None, "the worker knows the policy")
         assert refusal("") is DENIED
-        call = wait_until(lambda: refusal("in/") is None and watch("in/"), "the watch before is free")
-        next(call)
+        call = wait_until(accepted_watch, "the node has noticed that the first watch was cancelled")
         assert refusal("in/") is EXHAUSTED
         s3.put_object(Bucket="photos", Key="out/1")
         s3.put_object(Bucket="photos", Key="in/1")
