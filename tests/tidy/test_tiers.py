@@ -19,14 +19,14 @@ def test_the_makefile_and_the_plugin_agree_on_the_quick_tiers() -> None:
     assert sorted(listed.split()) == sorted(f"tests/{tier}" for tier in QUICK_TIERS)
 
 
-SAMPLE = """
+SAMPLE = f"""
 import random
 
 import pytest
 from hypothesis import given, strategies
 
 @pytest.mark.long
-@pytest.mark.parametrize("number", range(80))
+@pytest.mark.parametrize("number", range({2 * SLICES}))
 def test_long(number): pass
 
 def test_short(): pass
@@ -54,7 +54,7 @@ def run_sample(folder: Path, *arguments: str, seed: str = "") -> str:
 
 
 def test_every_long_test_is_in_exactly_one_slice() -> None:
-    tests = [f"test_{number}" for number in range(40)]
+    tests = [f"test_{number}" for number in range(SLICES + 8)]
     assert sorted(test for number in range(SLICES) for test in slice_of(tests, number, {})) == sorted(tests)
 
 
@@ -70,7 +70,7 @@ def test_a_commit_selects_some_long_tests_and_all_others(tmp_path: Path) -> None
 
 
 def test_a_number_beyond_the_last_slice_is_refused(tmp_path: Path) -> None:
-    assert "'31' is not a slice" in run_sample(tmp_path, "--collect-only", "--slice", "31")
+    assert f"'{SLICES:x}' is not a slice" in run_sample(tmp_path, "--collect-only", "--slice", f"{SLICES:x}")
 
 
 def test_the_printed_command_repeats_the_random_values_of_a_failed_run(tmp_path: Path) -> None:
