@@ -67,7 +67,7 @@ def laptop(s3_node: S3Node, bucket: str, tmp_path: Path, monkeypatch: pytest.Mon
     return device
 
 
-@pytest.mark.slow
+@pytest.mark.long
 def test_the_client_wheel_works_without_the_server_package(
     s3_node: S3Node, s3: Any, bucket: str, tmp_path: Path
 ) -> None:

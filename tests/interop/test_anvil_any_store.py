@@ -30,7 +30,7 @@ from tests.support.s3_node import S3Node
 
 __all__ = ["anvil", "garage", "minio", "seaweedfs"]
 
-REAL_STORES = ("anvil_store", "minio", "seaweedfs", "garage")
+REAL_STORES = ("anvil_store", "minio", pytest.param("seaweedfs", marks=pytest.mark.long), "garage")
 SEEDS = range(int(os.environ.get("CLIENT_TREES", "2")))
 STEPS = ("a", "a b", "a+b", "a-", "a.txt", "a0", "a%20b", "A", "ü", "u\u0308x", "x&y=<z>", "q?#", "[1]", "😀", "~")
 """Names that differ in their encoding, or that sort on either side of the slash after `a`."""

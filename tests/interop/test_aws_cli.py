@@ -115,6 +115,7 @@ def test_a_website(clients: Clients, bucket: str) -> None:
     assert kept == {"IndexDocument": {"Suffix": "index.html"}, "ErrorDocument": {"Key": "error.html"}}
 
 
+@pytest.mark.long
 def test_a_profile_assumes_a_role(clients: Clients, tmp_path: Path) -> None:
     """As typed from the page on IAM; the CLI asks STS by itself."""
     everybody = trust({"AWS": "*"})

@@ -59,7 +59,7 @@ def minio_place(minio: OtherStore, folder: Path, *, has_lock: bool = True, has_d
     return Place(root, App(minio.url, minio.region, bucket, "backup-secret"), bucket)
 
 
-@pytest.fixture(params=[pytest.param("anvil", marks=pytest.mark.long), "minio"])
+@pytest.fixture(params=["anvil", "minio"])
 def place(request: pytest.FixtureRequest, s3_node: S3Node, tmp_path: Path) -> Place:
     if request.param == "minio":
         return minio_place(request.getfixturevalue("minio"), tmp_path)
@@ -92,6 +92,7 @@ def backup(node: RunningNode, app: App, *arguments: str) -> subprocess.Completed
     return result
 
 
+@pytest.mark.long
 def test_the_key_makes_and_prunes_backups_but_destroys_no_version(
     source: RunningNode, place: Place, tmp_path: Path
 ) -> None:

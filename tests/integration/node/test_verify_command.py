@@ -77,6 +77,7 @@ def test_verify_reports_a_missing_shard_by_exit_status_and_in_every_format(node:
     assert totals_of(out)["objects"] == 1
 
 
+@pytest.mark.long
 def test_an_empty_part_is_not_lost_with_its_shards(node: Node, tmp_path: Path) -> None:
     s3, others = node.s3(), set(tmp_path.glob("?/shards/*/*/*"))
     upload = {"Bucket": "photos", "Key": "empty"}

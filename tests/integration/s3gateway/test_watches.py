@@ -133,6 +133,7 @@ async def test_a_restored_database_ends_watches_with_the_oldest_token(
     assert (await keys_after(watches, bucket, refusal.value.oldest, 1))[0] == ["before"]
 
 
+@pytest.mark.long
 async def test_clients_of_minio_listen(
     store: MetadataStore, databases: Databases, monkeypatch: pytest.MonkeyPatch
 ) -> None:
