@@ -130,9 +130,14 @@ def test_one_pod_without_values_becomes_a_cluster(release: Release) -> None:
     wrong = release.try_helm("upgrade", "--reuse-values", configuration="tenants:\n  acme:\n    quota: 1\n")
     assert wrong.returncode and "standard input:3: tenants.acme.quota" in release.log("job/anvil-apply")
     assert release.anvil("admin", "apps", "disable", "gallery").returncode == 0
-    values["configuration"]["tenants"]["default"]["apps"]["gallery"]["enabled"] = True
+    gallery = values["configuration"]["tenants"]["default"]["apps"]["gallery"]
+    gallery["enabled"] = True
+    refused = release.try_helm("upgrade", "--reset-values", **values)
+    assert refused.returncode and "a file does not undo that" in release.log("job/anvil-apply")
+    assert release.anvil("admin", "apps", "enable", "gallery").returncode == 0
+    gallery["enabled"] = False
     release.helm("upgrade", "--reset-values", **values)
-    assert "false -> true" in release.log("job/anvil-apply") and release.uids() == uids
+    assert "true -> false" in release.log("job/anvil-apply") and release.uids() == uids
 
     release.change(replicas=3)
     assert release.settle(3)["cluster_database"]["primary"]
