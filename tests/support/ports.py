@@ -7,8 +7,11 @@ one process reserves for as long as it runs.
 
 from __future__ import annotations
 
+import fcntl
 import itertools
+import os
 import socket
+import struct
 import threading
 from collections.abc import Iterator
 
@@ -20,14 +23,18 @@ _REFUSED_PORTS = frozenset({10_080, 13_333})
 
 
 def _reserve(first_port: int) -> bool:
-    """Claim a block by binding an abstract socket, which the kernel releases when this process exits."""
-    with socket.socket(socket.AF_UNIX) as claim:
-        try:
-            claim.bind(f"\0anvil-test-ports-{first_port}")
-        except OSError:
-            return False
-        claim.detach()
-        return True
+    """Claim a block by locking its range of bytes in /dev/null, which the kernel releases when this process exits.
+
+    The lock holds in all network namespaces, because a test may ask for a port while it is in one of its own.
+    """
+    descriptor = os.open(os.devnull, os.O_WRONLY)
+    lock = struct.pack("hhqqi", fcntl.F_WRLCK, os.SEEK_SET, first_port, BLOCK_SIZE, 0)
+    try:
+        fcntl.fcntl(descriptor, fcntl.F_OFD_SETLK, lock)
+    except BlockingIOError:
+        os.close(descriptor)
+        return False
+    return True
 
 
 def _is_free(port: int) -> bool:
