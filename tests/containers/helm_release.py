@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import socket
 import subprocess
 from pathlib import Path
 from typing import Any
@@ -84,15 +85,23 @@ class Release:
             raise
         return json.loads(last[0].stdout)
 
-    @property
-    def url(self) -> str:
-        return f"http://{self.get('service', 'anvil')['spec']['clusterIP']}:50051"
+    def service_url(self) -> str:
+        """Wait until the Service accepts connections: kube-proxy routes to a pod only a moment after it is ready."""
+        address = self.get("service", "anvil")["spec"]["clusterIP"]
+
+        def accepts_connections() -> bool:
+            with self.sandbox.network(), socket.socket() as connection:
+                connection.settimeout(5)
+                return connection.connect_ex((address, 50051)) == 0
+
+        self.wait(accepts_connections, "the Service accepts connections")
+        return f"http://{address}:50051"
 
     def root_keys(self) -> list[str]:
         return self.kubectl("exec", "anvil-0", "--", "printenv", "ROOT_USER", "ROOT_PASSWORD").split()
 
     def client(self) -> Client:
-        return Client(self.sandbox, self.url, *self.root_keys())
+        return Client(self.sandbox, self.service_url(), *self.root_keys())
 
     def evict(self, pod: str) -> bool:
         """Ask for an eviction as `kubectl drain` does, and return whether the disruption budget allows it."""

@@ -121,10 +121,11 @@ def test_one_pod_without_values_becomes_a_cluster(release: Release) -> None:
     release.kubectl("create", "secret", "generic", "gallery", "--from-literal=secret=a-secret-of-my-own")
     release.helm("install", **values)
     assert release.root_keys() == keys
-    client.connect(release.url)
+    url = release.service_url()
+    client.connect(url)
     client.check_all()
     with release.sandbox.network():
-        Client(release.sandbox, release.url, "gallery", "a-secret-of-my-own").s3.put_object(Bucket="photos", Key="a")
+        Client(release.sandbox, url, "gallery", "a-secret-of-my-own").s3.put_object(Bucket="photos", Key="a")
 
     uids = release.uids()
     wrong = release.try_helm("upgrade", "--reuse-values", configuration="tenants:\n  acme:\n    quota: 1\n")
@@ -165,7 +166,7 @@ def test_three_pods_with_two_volumes_each(release: Release) -> None:
     release.uninstall()
     release.helm("install", **values)
     release.settle(3)
-    client.connect(release.url)
+    client.connect(release.service_url())
     client.check_all()
     assert "acme" in release.anvil("admin", "tenants", "list").stdout
 
