@@ -79,7 +79,12 @@ def test_a_surviving_node_stays_ready_during_a_failover(load: Load, fault: fault
     assert all(results)
 
 
-def test_one_standby_cannot_depose_the_primary(load: Load) -> None:
-    primary = load.cluster.primary
-    faults.survive(load, faults.cut_from_one, primary)
-    assert load.cluster.primary is primary
+def test_the_primary_moves_away_from_a_cut_link(load: Load) -> None:
+    """The primary gives up its role itself. The one standby that misses it must not be able to depose it."""
+    cluster, primary = load.cluster, load.cluster.primary
+    _, well_reached = cluster.others(primary)
+    earlier_log = primary.log.read_text()
+    with repeating(dict(small_requests(cluster, well_reached))):
+        faults.survive(load, faults.cut_from_one, primary)
+    assert cluster.primary is well_reached
+    assert "Gave up the primary role" in primary.log.read_text().removeprefix(earlier_log)

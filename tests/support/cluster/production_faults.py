@@ -89,10 +89,11 @@ def restarted(load: Load, victim: ClusterMachine) -> Iterator[None]:
 
 @contextmanager
 def cut_from_one(load: Load, victim: ClusterMachine) -> Iterator[None]:
-    """Separate the machine from only one other for a while. That one cannot write if the machine is the primary."""
+    """Separate the machine from only the first of the others. All three must write again while the cut lasts."""
     with load.cluster.network.cut([victim.host], [load.cluster.others(victim)[0].host]):
         _wait_until_time(time.monotonic() + RECENT_SECONDS)
-    yield
+        load.wait_for_writes(load.cluster.machines)
+        yield
 
 
 @contextmanager
