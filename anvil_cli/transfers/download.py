@@ -33,6 +33,7 @@ _READ_AHEAD_PARTS: Final = 4
 _PART_DONE: Final = b"\1"
 _MD5: Final = re.compile(r"[0-9a-f]{32}")
 _CHECKSUM_MODE: Final = {"x-amz-checksum-mode": "ENABLED"}
+_CHECK_PROXIES: Final = "try again, and check that no proxy changes the content"
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,6 +84,8 @@ class Downloader:
 
     def small(self, place: ObjectPath, found: StoredObject) -> bytes:
         reply, body = self.store.read(place, _CHECKSUM_MODE | _if_match(found))
+        if len(body) != found.size:
+            raise CommandFailed(f"the store sent {len(body):,} bytes for an object of {found.size:,}: {_CHECK_PROXIES}")
         if not _matches_checksum(reply, body):
             raise CommandFailed("what arrived does not have the object's checksum: try again")
         return body
@@ -118,7 +121,7 @@ class Downloader:
         os.ftruncate(descriptor, found.size)
         if expected:
             is_intact = expected[0].text(expected[0].joined(parts)) == expected[1]
-        elif is_only_copy and _has_md5_etag(description):
+        elif is_only_copy and has_md5_etag(description):
             is_intact = checksums.md5(read_blocks(descriptor, PartRange(1, 0, found.size))).hex() == found.etag
         else:
             is_intact = True
@@ -137,6 +140,7 @@ class Downloader:
             arrived = 0
             if reply.status != http.client.PARTIAL_CONTENT:
                 raise CommandFailed("the store does not send parts of objects")
+            _require_span(reply.headers.get("content-range", ""), found, span)
             for count in write_body(reply, descriptor, span.start, span.length):
                 arrived += count
                 advance(count)
@@ -147,10 +151,18 @@ class Downloader:
 
 
 def read_span(store: S3Client, place: ObjectPath, found: StoredObject, span: PartRange) -> bytes:
-    body = store.read(place, {"range": span.range} | _if_match(found))[1]
+    reply, body = store.read(place, {"range": span.range} | _if_match(found))
+    _require_span(reply.header("content-range"), found, span)
     if len(body) != span.length:
         raise CommandFailed(f"the store sent {len(body)} bytes for {span.range}")
     return body
+
+
+def _require_span(content_range: str, found: StoredObject, span: PartRange) -> None:
+    """Raise `CommandFailed` if a reply has another range, or a range of an object with another size."""
+    wanted = span.range.replace("=", " ")
+    if content_range not in ("", f"{wanted}/{found.size}", f"{wanted}/*"):
+        raise CommandFailed(f"the store sent {content_range} instead of {wanted}/{found.size}: {_CHECK_PROXIES}")
 
 
 def _if_match(found: StoredObject) -> dict[str, str]:
@@ -164,13 +176,13 @@ def _matches_checksum(reply: BufferedResponse, body: bytes) -> bool:
     """
     if expected := full_object_checksum(reply, (checksums.CRC32,)):
         return checksums.CRC32.text(checksums.CRC32.of((body,))) == expected[1]
-    if _has_md5_etag(reply):
+    if has_md5_etag(reply):
         return checksums.md5((body,)).hex() == reply.header("etag").strip('"')
     expected = full_object_checksum(reply, checksums.supported_algorithms())
     return expected is None or expected[0].text(expected[0].of((body,))) == expected[1]
 
 
-def _has_md5_etag(reply: BufferedResponse) -> bool:
+def has_md5_etag(reply: BufferedResponse) -> bool:
     return is_md5(reply.header("etag").strip('"')) and not reply.header("x-amz-server-side-encryption")
 
 
@@ -212,7 +224,7 @@ def _write_whole(body: bytes, target: str, found: StoredObject) -> None:
 
 
 def _finish(temporary: str, target: str, found: StoredObject) -> None:
-    """Rename a download into place with the object's modification time, so that `sync` sees it as unchanged."""
+    """Rename a download into place with the object's modification time."""
     if found.modified:
         os.utime(temporary, (found.modified, found.modified))
     try:

@@ -13,7 +13,7 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Final
 from urllib.parse import urlsplit
@@ -23,6 +23,7 @@ from anvil.s3.errors import CommandFailed, FatalError, FatalResponseError, NotFo
 from anvil.s3.protocol import build_request, is_error_document, is_truncated_document, read_error
 from anvil.s3.request_signing import UNSIGNED_PAYLOAD, encoded_path, encoded_query, presigned_query
 from anvil.s3.routes import SOCKET_TIMEOUT_SECONDS, BucketRoute, BucketRouter
+from anvil.s3.transcoding import ACCEPT_GZIP, may_be_compressed_in_transit, may_be_unpacked, reads_object
 from anvil.s3.wire import request_head
 
 Body = bytes | Callable[[], Iterable[bytes]]
@@ -64,6 +65,8 @@ class _PreparedRequest:
     headers: Mapping[str, str]
     body: Body
     length: int
+    reads_object: bool
+    accepts_gzip: bool = False
 
 
 @dataclass(slots=True)
@@ -234,7 +237,11 @@ class S3Connection:
         lines = {"x-amz-content-sha256": payload, **headers, "host": route.host}
         length = len(body) if isinstance(body, bytes) else size or 0
         encoded = encoded_path(route.base + slash + key if bucket else route.base + "/") or "/"
-        return _PreparedRequest(method, route, encoded, encoded_query(query) if query else "", lines, body, length)
+        pairs = list(query)
+        is_read = reads_object(method, path, (name for name, _ in pairs))
+        return _PreparedRequest(
+            method, route, encoded, encoded_query(pairs) if pairs else "", lines, body, length, is_read
+        )
 
     def _retry_delay(self, error: Exception, retries: _RetryState) -> float | None:
         from anvil.s3.retries import retry_delay  # noqa: PLC0415 - loads botocore
@@ -312,6 +319,8 @@ class S3Connection:
     ) -> BufferedResponse:
         reply, fully_sent = self._send(call)
         self._has_connected = True
+        if call.reads_object and reply.status < 300 and may_be_unpacked(reply.headers):
+            reply = self._request_stored_bytes(call)
         if reply.status >= 300:
             refused = self._add_key_source(read_error_response(reply))
             if not fully_sent:
@@ -325,6 +334,15 @@ class S3Connection:
         if (returns_document or call.method != "GET") and is_error_document(document):
             raise _parse_error(reply, document)
         return BufferedResponse(reply.status, reply.headers, document)
+
+    def _request_stored_bytes(self, call: _PreparedRequest) -> http.client.HTTPResponse:
+        """Repeat a read whose reply may have been unpacked, and return a reply with the object as it is stored."""
+        self.close()
+        reply, _ = self._send(replace(call, accepts_gzip=True))
+        if may_be_compressed_in_transit(reply.headers):
+            self.close()
+            reply, _ = self._send(call)
+        return reply
 
     def _add_key_source(self, refused: S3ResponseError) -> S3ResponseError:
         """Name the access key and its origin if the key may be the cause. The reply to HEAD has no error code."""
@@ -360,6 +378,8 @@ class S3Connection:
             headers=call.headers,
             length=call.length,
         )
+        if call.accepts_gzip:
+            headers = {**headers, **ACCEPT_GZIP}
         if route.proxy and not route.is_secure:
             target, headers = f"http://{route.host}{target}", {**headers, **route.proxy.headers}
         head = request_head(method, target, headers)

@@ -35,13 +35,22 @@ DOMAIN = "s3.test"
 _AUTHORIZATION = re.compile(r"Credential=([^/]+)/\d+/([^/]+)/\w+/aws4_request, SignedHeaders=(\S+), Signature=(\w+)")
 _STORAGE_HEADERS = ("x-amz-server-side-encryption", "x-amz-storage-class")
 """A copy takes these from the request, never from its source."""
-_STORED_HEADERS = ("content-type", "cache-control", "expires", "x-amz-meta-", "x-amz-website-", *_STORAGE_HEADERS)
+_STORED_HEADERS = (
+    "content-type",
+    "content-encoding",
+    "cache-control",
+    "expires",
+    "x-amz-meta-",
+    "x-amz-website-",
+    *_STORAGE_HEADERS,
+)
 
 
 class Response(NamedTuple):
     status: int = 200
     body: bytes = b""
     headers: Mapping[str, str] = {}
+    is_chunked: bool = False
 
 
 @dataclass(frozen=True)
@@ -243,11 +252,14 @@ class _Handler(BaseHTTPRequestHandler):
         else:
             response = self.server.s3.answer(request)
         self.send_response_only(response.status)
-        for name, value in {**response.headers, "content-length": str(len(response.body))}.items():
+        content, framing = response.body, {"content-length": str(len(response.body))}
+        if response.is_chunked:
+            content, framing = b"%x\r\n%b\r\n0\r\n\r\n" % (len(content), content), {"transfer-encoding": "chunked"}
+        for name, value in {**response.headers, **framing}.items():
             self.send_header(name, value)
         self.end_headers()
         if self.command != "HEAD":
-            self.wfile.write(response.body)
+            self.wfile.write(content)
 
     do_HEAD = do_PUT = do_POST = do_DELETE = do_GET
 

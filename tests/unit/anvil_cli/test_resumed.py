@@ -67,7 +67,7 @@ class MemoryStore:
             buffer[:count], rest = rest[:count], rest[count:]
             return count
 
-        receive(SimpleNamespace(status=206, readinto=readinto))
+        receive(SimpleNamespace(status=206, headers={}, readinto=readinto))
 
     def _move(self, number: int) -> None:
         if self.fails and number == 3:
