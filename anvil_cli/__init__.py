@@ -11,7 +11,7 @@ COMMANDS: Final = {
     "ls": "list buckets, or what is in one",
     "cp": "copy files to a store, from it, or inside it",
     "mv": "copy, verify the copy, then remove the source",
-    "sync": "copy what is new or newer below a folder",
+    "sync": "copy what is new or changed below a folder",
     "rm": "remove objects",
     "undelete": "restore the objects that were deleted since a time",
     "rewind": "return a folder or an object to its state at a time",

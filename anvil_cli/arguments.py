@@ -39,10 +39,6 @@ def parser() -> argparse.ArgumentParser:
     subparsers["sync"].add_argument("source", help=f"a folder, {_LOCATION_HELP}")
     subparsers["sync"].add_argument("target", help="the same")
     subparsers["sync"].add_argument("--delete", action="store_true", help="then remove what only the target has")
-    subparsers["sync"].add_argument("--checksum", action="store_true", help="compare contents instead of size and time")
-    subparsers["diff"].add_argument(
-        "--checksum", action="store_true", help="compare contents, not only names and sizes"
-    )
     subparsers["rm"].add_argument("places", nargs="+", metavar="place", help=_LOCATION_HELP)
     subparsers["rm"].add_argument("-r", "--recursive", action="store_true", help="everything below")
     subparsers["rm"].add_argument(
@@ -64,6 +60,7 @@ def parser() -> argparse.ArgumentParser:
     subparsers["share"].add_argument("--upload", action="store_true", help="for a PUT of this object instead of a GET")
     for name in ("mb", "rb"):
         subparsers[name].add_argument("places", nargs="+", metavar="bucket", help="s3://BUCKET or ALIAS:BUCKET")
+    _add_comparison_options(subparsers)
     _add_lookup_options(subparsers)
     _add_history_options(subparsers)
     _add_common_options(subparsers)
@@ -80,6 +77,13 @@ def add_endpoint_url(command: argparse.ArgumentParser) -> None:
     command.add_argument(
         "--endpoint-url", type=_not_empty, metavar="URL", help="the store for s3://; overrides AWS_ENDPOINT_URL"
     )
+
+
+def _add_comparison_options(subparsers: Mapping[str, argparse.ArgumentParser]) -> None:
+    for name in ("sync", "diff"):
+        group = subparsers[name].add_mutually_exclusive_group()
+        group.add_argument("--checksum", action="store_true", help="compare again what an earlier run found equal")
+        group.add_argument("--size-only", action="store_true", help="compare only names and sizes, not contents")
 
 
 def _add_lookup_options(subparsers: dict[str, argparse.ArgumentParser]) -> None:

@@ -137,10 +137,14 @@ def _personaldb() -> Callable[[CommandSession, Namespace], int | None]:
 
 
 def _command(name: str) -> Callable[[CommandSession, Namespace, NameFilter], int | None]:
-    if name in ("ls", "cat", "find", "diff", "share"):
+    if name in ("ls", "cat", "find", "share"):
         from anvil_cli.commands import read  # noqa: PLC0415
 
         return getattr(read, name)  # type: ignore[no-any-return]
+    if name == "diff":
+        from anvil_cli.commands.diff import diff  # noqa: PLC0415
+
+        return diff
     if name == "du":
         from anvil_cli.commands.usage import du  # noqa: PLC0415
 

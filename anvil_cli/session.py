@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import datetime
 from functools import cached_property
@@ -65,6 +66,11 @@ class CommandSession:
     @cached_property
     def _upload_state(self) -> Path:
         return Path(self._environment.get("XDG_STATE_HOME") or Path.home() / ".local" / "state") / "anvil" / "uploads"
+
+    @cached_property
+    def cache_folder(self) -> Path:
+        home = os.path.expanduser("~")  # noqa: PTH111 - pathlib raises an error for a user without a home
+        return Path(self._environment.get("XDG_CACHE_HOME") or Path(home, ".cache"), "anvil")
 
     def location(self, text: str) -> Location:
         return parse_location(text, self._aliases)

@@ -21,6 +21,8 @@ class TreeEntry:
     """True for a symbolic link, and for an empty object, which is how Anvil lists a link."""
     version: str = ""
     """The version ID, if the entry comes from a listing of a past time."""
+    changed_ns: int = 0
+    """A file's status change time. Unlike `modified`, programs cannot set it."""
 
     @property
     def is_folder_marker(self) -> bool:
@@ -57,12 +59,5 @@ def pair_entries(sources: Iterable[TreeEntry], targets: Iterable[TreeEntry]) -> 
 
 
 def is_newer(source: TreeEntry, target: TreeEntry) -> bool:
-    """Return whether the source is newer than the target or differs in size.
-
-    Times are compared in whole seconds, because stores and file systems truncate them differently.
-    """
-    return source.size != target.size or int(source.modified) > int(target.modified)
-
-
-def is_same_second(source: TreeEntry, target: TreeEntry) -> bool:
-    return int(source.modified) == int(target.modified)
+    """Compare modification times in whole seconds, because stores truncate them differently."""
+    return int(source.modified) > int(target.modified)

@@ -43,6 +43,8 @@ class Copier:
     content_type: str = ""
     copies_tags: bool = True
     has_failed: bool = False
+    on_copied: Callable[[TreeEntry, UploadResult | None], None] = lambda source, written: None
+    """Receives each source as it was copied, and the new object, or None after a download."""
 
     def check(self, source: Location, target: Location) -> None:
         """Raise `UsageError` if the command does not support this combination of source and target."""
@@ -146,6 +148,7 @@ class Copier:
                 uploader.stream(stream, target.place, headers, advance)
             return
         written, fingerprint = uploader.file(path, target.place, headers, advance)
+        self.on_copied(entry, written)
         if self.moves:
             self._verify(target, written)
             if not fingerprint.is_current():
@@ -159,6 +162,7 @@ class Copier:
         if self.moves or entry.may_be_link:
             current, description = self._describe(source)
             found = replace(current, modified=found.modified) if current.etag == found.etag else current
+        written = None
         if isinstance(target, RemoteLocation):
             written = self._relay(source, target).copy(source.place, found, target.place, description)
             if self.moves:
@@ -167,6 +171,7 @@ class Copier:
             if self.moves and description is not None:
                 wait_for_later_date(target.path, description)
             self._download(source, found, target.path)
+        self.on_copied(replace(entry, size=found.size, modified=found.modified, etag=found.etag), written)
         if self.moves:
             assert description is not None
             self._remove_source(source, description, target)

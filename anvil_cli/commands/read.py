@@ -1,4 +1,4 @@
-"""The read-only commands: `ls`, `cat`, `find`, `diff` and `share`."""
+"""The read-only commands: `ls`, `cat`, `find` and `share`."""
 
 from __future__ import annotations
 
@@ -12,16 +12,12 @@ from itertools import chain
 from anvil.s3.client import ListedPrefix, StoredObject
 from anvil.s3.errors import CommandFailed, UsageError
 from anvil.s3.protocol import Version
-from anvil_cli.commands.content_compare import ComparisonSide, resolve_link, same_content
 from anvil_cli.names import escape_unprintable
 from anvil_cli.output import iso_time, readable_size
 from anvil_cli.patterns import NameFilter, matches_file_name
 from anvil_cli.s3.locations import RemoteLocation
 from anvil_cli.s3.past import folder_at, require_history, versions_at
 from anvil_cli.session import CommandSession
-from anvil_cli.tree_diff import pair_entries
-
-DIFFERENT = 1
 
 
 def ls(session: CommandSession, arguments: Namespace, name_filter: NameFilter) -> None:
@@ -123,38 +119,6 @@ def find(session: CommandSession, arguments: Namespace, name_filter: NameFilter)
             found = requested.at(entry.key)
             fields = {"name": str(found), "size": entry.size, "modified": iso_time(entry.modified), "etag": entry.etag}
             session.output.result(escape_unprintable(str(found)), **fields)
-
-
-def diff(session: CommandSession, arguments: Namespace, name_filter: NameFilter) -> int:
-    """Print the differences between two folders. Like diff(1), return exit status 1 if there are any."""
-    from anvil_cli.spool import ListingSpool  # noqa: PLC0415 - the other commands need no database
-
-    first, second = (session.location(text) for text in (arguments.source, arguments.target))
-    status = 0
-    with ListingSpool() as firsts, ListingSpool() as seconds:
-        firsts.extend(session.entries(first, name_filter))
-        seconds.extend(session.entries(second, name_filter))
-        for pair in pair_entries(firsts, seconds):
-            if not name_filter(pair.name):
-                continue
-            if pair.source is None or pair.target is None:
-                difference = "only second" if pair.source is None else "only first"
-            else:
-                difference = _difference(session, (first, pair.source), (second, pair.target), arguments.checksum)
-            if difference:
-                status = DIFFERENT
-                session.output.result(
-                    f"{difference:<12} {escape_unprintable(pair.name)}", name=pair.name, difference=difference
-                )
-    return status
-
-
-def _difference(session: CommandSession, first: ComparisonSide, second: ComparisonSide, by_content: bool) -> str:
-    if by_content or first[1].size != second[1].size:
-        first, second = ((side[0], resolve_link(session, side) or side[1]) for side in (first, second))
-    if first[1].size != second[1].size:
-        return "size"
-    return "content" if by_content and not same_content(session, first, second) else ""
 
 
 def share(session: CommandSession, arguments: Namespace, name_filter: NameFilter) -> None:

@@ -13,14 +13,15 @@ from typing import Final
 
 from anvil.s3.errors import CommandFailed
 from anvil_cli.commands.batch_delete import batches, remove_file, remove_objects
-from anvil_cli.commands.content_compare import link_target, resolve_link, same_content
+from anvil_cli.commands.content_compare import NotComparable, link_target
 from anvil_cli.commands.copier import Copier, TransferTask, join_location
+from anvil_cli.commands.folder_comparison import ComparisonMode, FolderComparison
 from anvil_cli.names import escape_unprintable, parents
 from anvil_cli.patterns import NameFilter
 from anvil_cli.s3.locations import LocalLocation, Location, RemoteLocation
 from anvil_cli.spool import ListingSpool
 from anvil_cli.transfers.local_files import SkipReason, is_absent, remove_empty_folders
-from anvil_cli.tree_diff import EntryPair, TreeEntry, is_newer, is_same_second, pair_entries
+from anvil_cli.tree_diff import EntryPair, TreeEntry, is_newer, pair_entries
 
 _DELETE_BATCH_SIZE: Final = 50
 """The size of a batch of deletions. It is small because each name is checked shortly before its batch is sent."""
@@ -35,7 +36,7 @@ class FolderSync:
         name_filter: NameFilter,
         *,
         delete: bool,
-        by_content: bool,
+        mode: ComparisonMode,
     ) -> None:
         copier.check(source, target)
         if isinstance(source, LocalLocation) and not Path(source.path).is_dir():
@@ -43,7 +44,12 @@ class FolderSync:
         copier.check_folders(source, target, deletes=delete)
         self._copier, self._session = copier, copier.session
         self._source, self._target, self._name_filter = source, target, name_filter
-        self._delete, self._by_content = delete, by_content
+        self._delete = delete
+        self._comparison = FolderComparison(self._session, source, target, mode)
+        self._copies_newer = mode is ComparisonMode.CONTENT and all(
+            isinstance(side, RemoteLocation) for side in (source, target)
+        )
+        copier.on_copied = self._comparison.record_copy
         self._resolve_target = copier.target_resolver(target, deletes=delete)
         self._is_incomplete = False
 
@@ -52,7 +58,13 @@ class FolderSync:
 
         A file that replaces a folder, or the reverse, is copied after the deletions.
         """
-        with ListingSpool() as sources, ListingSpool() as targets, ListingSpool() as surplus, ListingSpool() as blocked:
+        with (
+            self._comparison,
+            ListingSpool() as sources,
+            ListingSpool() as targets,
+            ListingSpool() as surplus,
+            ListingSpool() as blocked,
+        ):
             sources.extend(self._session.entries(self._source, self._name_filter, self._on_source_skipped))
             if self._delete and not any(map(self._proves_source_exists, sources)):
                 names = escape_unprintable(str(self._source)), escape_unprintable(str(self._target))
@@ -68,6 +80,7 @@ class FolderSync:
                 self._session.run(partial(self._remove, batch) for batch in batches(surplus, _DELETE_BATCH_SIZE))
                 self._remove_folders(sources, surplus, blocked)
             self._session.run(map(self._copy, blocked))
+            self._comparison.forget_others(sources)
 
     def _proves_source_exists(self, entry: TreeEntry) -> bool:
         """Return whether this entry proves that the source is not empty.
@@ -99,10 +112,17 @@ class FolderSync:
                     blocked.extend((source,))
                 else:
                     yield self._copy(source)
-            elif self._needs_detailed_comparison(source, target) or (target.may_be_link and not surplus.is_empty):
-                yield partial(self._copy_if_different, source, target, deletes=not surplus.is_empty)
-            elif is_newer(source, target):
+                continue
+            difference = self._comparison.listed_difference(source, target)
+            if difference or self._may_have_new_metadata(source, target):
                 yield self._copy(source)
+            elif difference is None or (target.may_be_link and not surplus.is_empty):
+                yield partial(self._copy_if_different, source, target, deletes=not surplus.is_empty)
+
+    def _may_have_new_metadata(self, source: TreeEntry, target: TreeEntry) -> bool:
+        """Return whether an object was written again after its copy. Its ETag does not show a change of metadata."""
+        is_rewritten = self._copies_newer and source.size == target.size and is_newer(source, target)
+        return is_rewritten and not self._comparison.was_copied(source, target)
 
     def _is_local_folder(self, name: str) -> bool:
         return isinstance(self._target, LocalLocation) and os.path.isdir(str(join_location(self._target, name)))  # noqa: PTH112
@@ -115,36 +135,16 @@ class FolderSync:
         place, to_disk = partial(self._resolve_target, entry.name), isinstance(self._target, LocalLocation)
         return self._copier.task(join_location(self._source, entry.name), entry, place, to_disk=to_disk)
 
-    def _needs_detailed_comparison(self, source: TreeEntry, target: TreeEntry) -> bool:
-        sides = ((self._source, source), (self._target, target))
-        may_be_link = any(isinstance(folder, RemoteLocation) and entry.may_be_link for folder, entry in sides)
-        return may_be_link or (source.size == target.size and self._compares_content(source, target))
-
-    def _compares_content(self, source: TreeEntry, target: TreeEntry) -> bool:
-        """Return whether the entries must be compared by content instead of by time.
-
-        Times within the same second do not show which is newer, unless a download has set the time of the file.
-        """
-        if self._by_content or not is_same_second(source, target):
-            return self._by_content
-        if isinstance(self._source, RemoteLocation) and isinstance(self._target, RemoteLocation):
-            return True
-        has_whole_seconds = isinstance(self._target, LocalLocation) and target.modified.is_integer()
-        return not has_whole_seconds and abs(source.modified - target.modified) > 0.0005
-
     def _copy_if_different(self, source: TreeEntry, target: TreeEntry, *, deletes: bool) -> None:
         with self._copier.reporting(join_location(self._source, source.name)):
             if not self._is_current(source, target) or (deletes and target.may_be_link and self._will_break(target)):
                 self._copy(source)()
 
     def _is_current(self, source: TreeEntry, target: TreeEntry) -> bool:
-        linked = (
-            resolve_link(self._session, (self._source, source)),
-            resolve_link(self._session, (self._target, target)),
-        )
-        if not any(linked) and not self._compares_content(source, target):
-            return not is_newer(source, target)
-        return same_content(self._session, (self._source, linked[0] or source), (self._target, linked[1] or target))
+        try:
+            return not self._comparison.difference(source, target)
+        except NotComparable:
+            return False
 
     def _will_break(self, link: TreeEntry) -> bool:
         """Return whether this is a link in the target to something that `--delete` may remove."""

@@ -12,6 +12,7 @@ from anvil.s3.errors import CommandFailed, UsageError
 from anvil_cli.commands.batch_delete import batches, remove_objects
 from anvil_cli.commands.copier import Copier, TransferTask
 from anvil_cli.commands.copy import copy_all, copy_stream
+from anvil_cli.commands.folder_comparison import ComparisonMode
 from anvil_cli.commands.pattern_checks import refuse_misplaced_patterns
 from anvil_cli.commands.sync import FolderSync
 from anvil_cli.names import escape_unprintable, unicode_variants
@@ -41,7 +42,7 @@ mv = cp
 def sync(session: CommandSession, arguments: Namespace, chosen: NameFilter) -> None:
     source, target = session.location(arguments.source), session.location(arguments.target)
     copier = _copier(session, arguments)
-    planned = FolderSync(copier, source, target, chosen, delete=arguments.delete, by_content=arguments.checksum)
+    planned = FolderSync(copier, source, target, chosen, delete=arguments.delete, mode=ComparisonMode.of(arguments))
     refuse_misplaced_patterns(session, chosen, (source, target))
     planned.run()
 

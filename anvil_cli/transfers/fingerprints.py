@@ -12,7 +12,7 @@ from anvil.s3.part_plan import PartRange
 from anvil.s3.routes import BLOCK_BYTES
 from anvil_cli.s3 import checksums
 
-_TIMESTAMP_GRANULARITY_SECONDS: Final = 2.0
+TIMESTAMP_GRANULARITY_SECONDS: Final = 2.0
 """Two writes this close together can leave the same timestamps; FAT's are the coarsest."""
 
 
@@ -49,7 +49,7 @@ class FileFingerprint:
 
     def _save_status(self, status: os.stat_result) -> None:
         self._version = _version(status)
-        self._is_settled = abs(time.time() - status.st_ctime) > _TIMESTAMP_GRANULARITY_SECONDS
+        self._is_settled = abs(time.time() - status.st_ctime) > TIMESTAMP_GRANULARITY_SECONDS
 
 
 def read_blocks(descriptor: int, span: PartRange) -> Iterator[bytes]:

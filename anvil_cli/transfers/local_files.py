@@ -67,7 +67,7 @@ def walk_files(folder: str, name_filter: NameFilter, report: SkipReporter, prefi
                 report(f"{escape_unprintable(entry.path)} cannot be read: {error.strerror}", gap)
             continue
         if stat.S_ISREG(status.st_mode):
-            yield TreeEntry(name, status.st_size, status.st_mtime, file_version(status), entry.is_symlink())
+            yield file_entry(name, status, is_link=entry.is_symlink())
         elif stat.S_ISDIR(status.st_mode) and name_filter.may_match_below(name):
             report(
                 f"{escape_unprintable(entry.path)} is left out: it is a link to a folder; copy it alone, or exclude it",
@@ -75,6 +75,10 @@ def walk_files(folder: str, name_filter: NameFilter, report: SkipReporter, prefi
             )
         elif not stat.S_ISDIR(status.st_mode) and name_filter(name):
             report(f"{escape_unprintable(entry.path)} is left out: it is a pipe, socket or device", SkipReason.SPECIAL)
+
+
+def file_entry(name: str, status: os.stat_result, *, is_link: bool = False) -> TreeEntry:
+    return TreeEntry(name, status.st_size, status.st_mtime, file_version(status), is_link, "", status.st_ctime_ns)
 
 
 def file_version(status: os.stat_result) -> str:
