@@ -55,9 +55,8 @@ from anvil_site.node.features.queries.search_backend import open_search_backend
 from anvil_site.node.features.queries.tenant_vectors import tenant_vectors_job
 from anvil_site.node.features.queries.text_indexing import document_indexer
 from anvil_site.node.features.storage.backups import backup_source, backup_task
-from anvil_site.node.features.storage.deletions import deletion_handler
+from anvil_site.node.features.storage.deletions import deletions
 from anvil_site.node.features.storage.packing import packing_jobs
-from anvil_site.node.features.storage.past_states import recovery_window
 from anvil_site.node.features.storage.repairs import open_repairs
 from anvil_site.node.features.storage.store_passes import open_store_passes
 from anvil_site.node.features.storage.tiering import tiering_jobs, tiering_tasks
@@ -141,10 +140,10 @@ async def open_steward(
         delegation = await stack.enter_async_context(open_delegation(options, engine, node.node_id))
         event_jobs, other_tasks = _event_jobs(options, engine, delegation.delegates, keeper, stack)
         uploads, journal = UploadCleanup(pool), _journal(options, pool)
-        window = recovery_window(options, pool)
+        deleter, deletion_jobs = deletions(options, engine)
         other_tasks += [*tiering_tasks(options, engine, repairs.throttle), lifecycle_task(options, pool)]
         other_tasks += [repairs.moves, backup_task(options, engine)]
-        tasks = steward_tasks(deletion_handler(options, engine, window), uploads, repairs.blobs, *other_tasks)
+        tasks = steward_tasks(deleter, uploads, repairs.blobs, *other_tasks)
         periodic = [
             *membership_jobs,
             *([succession_job(node.node_id, membership)] if options.stateful_set else []),
@@ -157,7 +156,7 @@ async def open_steward(
                 abandoned_upload_seconds=options.abandoned_upload_seconds,
                 completed_upload_seconds=options.completed_upload_seconds,
             ),
-            window.periodic_job(options.delete_grace_seconds),
+            *deletion_jobs,
             *passes.periodic(),
             *repairs.periodic,
             LostVersionRecheck(pool, engine.shard_reader, partial(in_thread, retry_now)).periodic_job(keeper),

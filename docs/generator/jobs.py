@@ -36,7 +36,8 @@ TASKS: Final[Mapping[TaskKind, tuple[str, str]]] = {
     TaskKind.DELETE_OBJECT: (
         "a delete, overwrite or replaced part",
         "removes the shards after `DELETE_GRACE_SECONDS` and the [recovery window](../operate/older-database.md), "
-        "and not while a download, a backup or a snapshot of a table needs them",
+        "and not while a download, a backup or a [metadata snapshot](../operate/recover.md#deleted-content) "
+        "needs them",
     ),
     TaskKind.DELETE_BUCKET: ("deleting a bucket", "aborts its multipart uploads"),
     TaskKind.APPLY_LIFECYCLE: (

@@ -146,7 +146,8 @@ def disaster(tmp_path_factory: pytest.TempPathFactory) -> Disaster:
             app.s3().put_object(Bucket="later", Key="later", Body=content("later", 330_000))
             deleted = files_of(databases, stores, "deleted-later")
             app.s3().delete_object(Bucket="data", Key="deleted-later")
-            wait_until(lambda: not any(file.exists() for file in deleted), "the deleted object's shards are gone")
+            for file in deleted:  # As on nearly full drives, which hold nothing for the snapshots.
+                file.unlink()
             wait_until(lambda: min(map(snapshots.snapshot_age, nodes)) > 2, "the age grows on all nodes")
             later = [file.relative_to(directory) for file in files_of(databases, stores, "later")]
             moved = files_of(databases, stores, "moved")

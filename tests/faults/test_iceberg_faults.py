@@ -80,14 +80,14 @@ def test_files_that_a_warehouse_loses_after_a_snapshot_are_recovered(tmp_path: P
         wait_until(lambda: not rows(url, NOT_YET_HELD), "the deletions in the warehouse wait")
         for key in ("deleted", "copy"):
             s3.delete_object(Bucket="plain", Key=key)
-        wait_until(lambda: not rows(url, NOT_YET_HELD), "the other deletions have run")
+        wait_until(lambda: not rows(url, NOT_YET_HELD), "the other deletions wait")
     with postgres.test_cluster().databases() as empty:
-        snapshots.recover(site.environ(empty), status=4)
+        snapshots.recover(site.environ(empty), status=0)
         with site.running(empty) as node:
             app = app_of(node, issued)
             assert Catalog(app, "lake").call("GET", ORDERS)["metadata"] == saved["metadata"]
             assert {key: app.raw("GET", f"/lake/{key}").body for key in files} == files
-            assert app.raw("GET", "/plain/deleted").status == 503, "other buckets get their space back at once"
+            assert app.raw("GET", "/plain/deleted").body == large
             before = snapshots.object_files(tmp_path.iterdir())
             app.raw("DELETE", "/lake/deleted")
             wait_until(lambda: before - snapshots.object_files(tmp_path.iterdir()), "newer snapshots end the hold")

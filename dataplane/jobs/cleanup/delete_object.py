@@ -13,9 +13,8 @@ from uuid import UUID
 
 from dataplane.contracts.storage import BlobRecord
 from dataplane.jobs.cleanup.recovery_window import RecoveryWindow
-from dataplane.jobs.packing.compaction import SnapshotPeriod
+from dataplane.jobs.cleanup.snapshot_holds import Lifetime, SnapshotHolds
 from dataplane.jobs.redundancy.repair_throttle import DRIVE_SHARE
-from dataplane.metadata.redundancy.recode_rows import HELD_PRIORITY
 from dataplane.objects.metadata_port import ReleasedBlobs
 from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.failpoints import hit
@@ -32,7 +31,6 @@ GRACE_SECONDS = 60.0
 
 HELD_SECONDS = 60.0
 """The delay before retrying a blob that a backup is still reading."""
-MAX_SNAPSHOT_WAIT_SECONDS = 3600.0
 
 BATCH_TASKS = 256
 MAX_GATHER_SECONDS = 5.0
@@ -56,7 +54,7 @@ class DeleteObjectHandler:
         *,
         grace_seconds: float = GRACE_SECONDS,
         held: HeldBlobs | None = None,
-        snapshot_period: SnapshotPeriod | None = None,
+        snapshots: SnapshotHolds | None = None,
         window: RecoveryWindow | None = None,
         should_yield: Callable[[float], Awaitable[bool]] | None = None,
     ) -> None:
@@ -69,7 +67,7 @@ class DeleteObjectHandler:
         self._transport = transport
         self._grace_seconds = grace_seconds
         self._held = held
-        self._snapshot_period = snapshot_period
+        self._snapshots = snapshots
         self._window = window
         self._should_yield = should_yield
 
@@ -93,9 +91,12 @@ class DeleteObjectHandler:
     async def run_batch(self, payloads: Sequence[TaskPayload]) -> list[Exception | None]:
         """Run several tasks, and return for each the exception that `run` would raise, or None."""
         batch_began = time.monotonic()
-        checked = await self._check_payloads(payloads)
+        checked, required = _parse(payloads)
         blobs = await self._blobs.released_blobs([each for each in checked if isinstance(each, UUID)])
         errors: dict[UUID, Exception] = {}
+        if (blobs or required) and self._snapshots is not None:  # A required hold lasts even if the blob is referenced.
+            errors |= await self._snapshots.postponements(blobs, required)
+            blobs = [blob for blob in blobs if blob.id not in errors]
         if blobs and self._held is not None:
             held = await self._held([blob.id for blob in blobs])
             errors |= dict.fromkeys(held, TaskPostponed("a backup still reads the blob", HELD_SECONDS))
@@ -109,31 +110,6 @@ class DeleteObjectHandler:
             if await self._should_yield(len(payloads) / (time.monotonic() - batch_began + pause_seconds)):
                 await asyncio.sleep(pause_seconds)
         return [errors.get(each) if isinstance(each, UUID) else each for each in checked]
-
-    async def _check_payloads(self, payloads: Sequence[TaskPayload]) -> list[UUID | Exception]:
-        """Return each task's blob ID, or the reason why it cannot run."""
-        period = None
-        if self._snapshot_period is not None and any("in_use" in payload for payload in payloads):
-            period = await self._snapshot_period()
-        checked: list[UUID | Exception] = []
-        for payload in payloads:
-            try:
-                if period is not None and "in_use" in payload:  # The hold must last even if the blob has a reference.
-                    self._require_unused_by_snapshots(period, *payload["in_use"])
-                checked.append(UUID(payload["blob_id"]))
-            except (TaskPostponed, *PERMANENT_ERRORS) as error:
-                checked.append(error)
-        return checked
-
-    def _require_unused_by_snapshots(self, period: tuple[float, float], created: float, moved: float) -> None:
-        """Postpone the task if a metadata snapshot dates from the time in which the blob was at this location."""
-        start, end = period
-        # A blob that seems to have been created after it moved dates from a time when the clock was ahead.
-        if start <= moved + self._grace_seconds and (created <= end or (moved < created and start <= end)):
-            # The delay grows with the wait, because the snapshots of a large region are hours apart.
-            seconds = min(MAX_SNAPSHOT_WAIT_SECONDS, max(1.0, (time.time() - moved) / 4))
-            reason = "a metadata snapshot still refers to the blob's previous location"
-            raise TaskPostponed(reason, seconds, priority=HELD_PRIORITY)
 
     async def _remove(self, blobs: Sequence[BlobRecord]) -> dict[UUID, ShardDeletionError]:
         """Remove the blobs' shards and rows, and return the errors of those with remaining shards."""
@@ -153,3 +129,19 @@ class DeleteObjectHandler:
             await self._blobs.delete_blob_rows(removed)
             hit("jobs.blob_forgotten")
         return errors
+
+
+def _parse(payloads: Sequence[TaskPayload]) -> tuple[list[UUID | Exception], dict[UUID, Lifetime]]:
+    """Return each task's blob ID or the reason why it cannot run, and the lifetimes that the tasks name."""
+    checked: list[UUID | Exception] = []
+    required: dict[UUID, Lifetime] = {}
+    for payload in payloads:
+        try:
+            blob_id = UUID(payload["blob_id"])
+            if "in_use" in payload:
+                created, released = payload["in_use"]
+                required[blob_id] = float(created), float(released)
+            checked.append(blob_id)
+        except PERMANENT_ERRORS as error:
+            checked.append(error)
+    return checked, required

@@ -21,7 +21,6 @@ from tests.support.manual.deployment import (
 from tests.support.manual.machine import Machine, temporary_machine
 from tests.support.postgres import Cluster, Databases
 from tests.support.snapshots import block_snapshots, database_options, object_files, wait_for_snapshot
-from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
 
@@ -88,7 +87,8 @@ def test_recover(machines: list[Machine], databases: Databases, postgres_cluster
         wait_for_snapshot(databases)
         block_snapshots(databases)
         s3.delete_object(Bucket="data", Key="deleted-later")
-        wait_until(lambda: object_files(stores) == kept, "the shards are deleted", pause_seconds=0.5)
+        for file in object_files(stores) - kept:  # As on nearly full drives, which hold nothing for the snapshots.
+            file.unlink()
         s3.put_object(Bucket="data", Key="written-later", Body=PHOTO)
 
     new = empty_databases(postgres_cluster, "recovered")
