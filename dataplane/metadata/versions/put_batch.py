@@ -43,10 +43,15 @@ from dataplane.metadata.versions.blob_refs import BLOB_IS_VISIBLE, new_blobs, re
 from dataplane.metadata.versions.preconditions.group_payloads import is_payload_key
 from dataplane.telemetry.metrics import DATABASE_PUT
 
+_KEPT = ("id", "bucket_id", "key", "version_id", "is_current")
+"""The columns that identify the row of a key."""
+_COMPUTED = ("change", "released_size", "released_blob_id")
+_REPLACED = [field.column for field in ObjectVersionRow._meta.concrete_fields if field.column not in _KEPT + _COMPUTED]
+"""The columns that an overwrite takes from the row that it would have inserted, whether or not the put sets them."""
+
 
 def _put_statement(*, with_blobs: bool) -> Statement:
     types = ITEM_TYPES if with_blobs else {name: kind for name, kind in ITEM_TYPES.items() if name != "blob_id"}
-    replaced = [name for name in types if name not in ("bucket_id", "key")]
     new_blob_ids = "ARRAY(SELECT blob_id FROM upsert WHERE blob_id IS NOT NULL)"
     blob_rows = f", new_blob AS ({new_blobs(f'b.id = ANY ({new_blob_ids})')})"
     return statement(
@@ -64,14 +69,7 @@ def _put_statement(*, with_blobs: bool) -> Statement:
             FROM (SELECT {unnest_items(types)}) i
             WHERE i.bucket_id = ANY (ARRAY(SELECT bucket_id FROM state))
             ON CONFLICT (bucket_id, key) WHERE is_current DO UPDATE SET
-                {", ".join(f"{name} = excluded.{name}" for name in replaced)},
-                {"" if with_blobs else "blob_id = NULL,"}
-                checksum_type = NULL,
-                acl = NULL,
-                seal = NULL,
-                restored_until = NULL,
-                pack_id = NULL, pack_offset = NULL, pack_checksum = NULL, original_blob_id = NULL,
-                created = excluded.created,
+                {", ".join(f"{name} = excluded.{name}" for name in _REPLACED)},
                 change = nextval('{JOURNAL_SEQUENCE}'),
                 released_size = v.size,
                 released_blob_id = v.blob_id
