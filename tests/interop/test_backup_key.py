@@ -19,11 +19,11 @@ from tests.support.identities import document, name, new_user
 from tests.support.manual.policies import printed_policy
 from tests.support.node_process import READY_SECONDS, RunningNode, running_node
 from tests.support.programs.mc_admin import McAdmin
-from tests.support.programs.other_stores import OtherStore, minio
+from tests.support.programs.other_stores import OtherStore, garage, minio
 from tests.support.s3_node import App, S3Node, refusal
 from tests.support.waiting import wait_until
 
-__all__ = ["minio"]
+__all__ = ["garage", "minio"]
 
 
 @dataclass(frozen=True)
@@ -133,6 +133,13 @@ def test_a_minio_bucket_needs_versioning_and_object_lock(minio: OtherStore, tmp_
     kept = minio.s3().put_object(Bucket=place.bucket, Key="anvil/kept")["VersionId"]
     assert "has object lock enabled" in place.risk(place.key)
     assert place.versions() == {("anvil/kept", kept)}
+
+
+def test_a_version_id_does_not_prove_that_versions_are_kept(garage: OtherStore) -> None:
+    root, bucket = App(garage.url, garage.region, garage.access_key, garage.secret_key), name("backups")
+    garage.s3().create_bucket(Bucket=bucket)
+    assert garage.s3().put_object(Bucket=bucket, Key="other")["VersionId"]
+    assert "keeps no versions" in Place(root, root, bucket).risk(root)
 
 
 def test_a_retention_does_not_hide_a_missing_deny(minio: OtherStore, tmp_path: Path) -> None:

@@ -22,7 +22,7 @@ def find_deletion_risk(store: S3Client, folder: ObjectPath) -> str | None:
     probe = ObjectPath(folder.bucket, f"{folder.key}deletion-test-{secrets.token_hex(8)}")
     version = probe._replace(version=store.put(probe, b"", 0, content_md5(b"")).header(_VERSION_HEADER))
     deletion = _try_delete(store, probe)
-    if version.version in ("", "null"):
+    if version.version in ("", "null") or not _keeps_version(store, version, deletion):
         return "The bucket keeps no versions. Enable versioning, and deny the key s3:DeleteObjectVersion."
     may_delete = _try_delete(store, version) is not None
     # A retention protects the new version only for a time. It never protects a marker, which shows the key's rights.
@@ -40,6 +40,20 @@ def find_deletion_risk(store: S3Client, folder: ObjectPath) -> str | None:
                     "that has object lock enabled."
                 )
     return None
+
+
+def _keeps_version(store: S3Client, version: ObjectPath, deletion: BufferedResponse | None) -> bool:
+    """Return whether the empty `version` outlasts its key's `deletion`, or an overwrite if that was refused.
+
+    A version ID alone proves nothing, because R2 and Garage give one to every object and keep no versions.
+    """
+    if deletion is not None:
+        return deletion.header("x-amz-delete-marker").lower() == "true"
+    try:
+        store.put(version._replace(version=""), b"x", 1, content_md5(b"x"))
+        return store.head(version)[0].size == 0
+    except S3ResponseError as error:
+        return error.http_status == 403  # The key may not overwrite objects, or may not read versions.
 
 
 def _try_delete(
