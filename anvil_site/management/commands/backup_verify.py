@@ -25,8 +25,8 @@ if TYPE_CHECKING:
 class Command(BackupCommand):
     help = (
         "Read every byte of a backup and name the files that are missing or have changed. The next backup copies "
-        "damaged content again. Without --repair it needs no node and no key, but if it is given a server key or finds "
-        "the node's, it checks that the key opens the backup. Exit 0 if all is intact in the end and no key is wrong."
+        "damaged content again. It also checks that the server key that is given, or else the node's, opens the "
+        "backup. Without --repair it needs no node. Exit 0 if all is intact in the end and the key opens the backup."
     )
 
     def arguments(self, parser: ArgumentParser) -> None:
@@ -34,6 +34,9 @@ class Command(BackupCommand):
         add_backup_argument(parser)
         parser.add_argument(
             "--repair", action="store_true", help="copy damaged content again now; run it on a node that owns PLACE"
+        )
+        parser.add_argument(
+            "--without-key", action="store_true", help="exit 0 for intact files even if there is no server key to check"
         )
 
     def run(self, **given: Any) -> None:
@@ -74,10 +77,14 @@ class Command(BackupCommand):
                 "server_key": key_report.result.value,
             }
         )
-        self.stderr.write(key_report.message, style_func=None if key_report.result is KeyResult.WRONG else str)
+        lacks_key = key_report.result is KeyResult.NOT_CHECKED and not given["without_key"]
+        has_key_problem = lacks_key or key_report.result is KeyResult.WRONG
+        self.stderr.write(key_report.message, style_func=None if has_key_problem else str)
+        if lacks_key:
+            self.stderr.write("To check only the files, add --without-key.")
         if damaged and not given["repair"]:
             self.stderr.write("Add --repair to copy content again. Damaged metadata needs a new backup.")
-        if damaged or key_report.result is KeyResult.WRONG:
+        if damaged or has_key_problem:
             sys.exit(EXIT_FAILURE)
 
 

@@ -118,10 +118,12 @@ def test_a_backup_has_the_region_and_all_stores_of_the_node_and_names_its_key(no
     for keys, status, result, sentence in (
         (RIGHT, 0, "opens", "opens this backup"),
         (WRONG, 1, "wrong", "does not open this backup"),
-        ({}, 0, "not-checked", "was not checked"),
+        ({}, 1, "not-checked", "was not checked"),
     ):
         done = shell(node, "backup_verify", tmp_path, "--format", "json", **keys)
         assert (output(done, status)["server_key"], sentence in done.stderr) == (result, True)
+    assert shell(node, "backup_verify", tmp_path, "--without-key").returncode == 0
+    assert shell(node, "backup_verify", tmp_path, "--without-key", **WRONG).returncode == 1
 
 
 def test_commands_inherit_options_and_refuse_conflicts_that_concern_them(node: Node, tmp_path: Path) -> None:
@@ -164,7 +166,7 @@ def test_an_empty_node_takes_the_saved_key_for_a_restore(node: Node, start_node:
     assert read(new) == BODY
     # The key file now holds a key that the node does not use, as on every node of version 0.2 with a configured key.
     assert f"has read its key from {new.storage / KEY_FILE}" in refusal(shell(new, "backup_create", own_place))
-    assert output(shell(new, "backup_verify", place, "--format", "json"))["server_key"] == "not-checked"
+    assert output(shell(new, "backup_verify", place, "--format", "json"), 1)["server_key"] == "not-checked"
     done = shell(new, "backup_verify", own_place)
     assert (done.returncode, f"made with the key in {new.storage / KEY_FILE}" in done.stderr) == (1, True)
     assert new.stop() == 0

@@ -156,7 +156,7 @@ def test_no_plaintext_key_remains_and_backups_name_vault(site: Site, vault: Vaul
     assert files_with(folder, [server_key, named_key]) == []
     assert keys_in_shares(node, site.stores) == {node.environ[SERVER_KEY]}
     with vault.sealed():
-        verified = node.command("backup_verify", str(folder / "backup"), "--format", "json")
+        verified = node.command("backup_verify", str(folder / "backup"), "--without-key", "--format", "json")
     assert set(json.loads(verified.stdout)["vault_keys"]) == {site.transit_key, node.environ["VAULT_TRANSIT_KEY"]}
     assert "depends on Vault" in verified.stderr
 
