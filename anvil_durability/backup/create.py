@@ -10,6 +10,7 @@ import asyncio
 import math
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Final
 
 from psycopg import sql
@@ -20,13 +21,16 @@ from anvil_durability.backup.content.blob_copy import BlobCopyResult, CopySharin
 from anvil_durability.backup.content.shared_copy import seal_place
 from anvil_durability.backup.content.stored_blobs import StoredBlob, stored_blobs
 from anvil_durability.backup.deployment import DeploymentIdentity
+from anvil_durability.backup.folder_check import FolderCheck
 from anvil_durability.backup.manifest import (
     Manifest,
     VaultDependency,
     backup_folder,
     backup_time,
+    blob_file,
     complete_backups,
     completion_times,
+    manifest_file,
     new_id,
     write_manifest,
 )
@@ -37,7 +41,8 @@ from anvil_durability.backup.retention import PruneResult, Retention, prune_back
 from anvil_durability.backup.rows.snapshot import consistent_snapshot
 from anvil_durability.backup.rows.table_files import write_lines, write_tables
 from anvil_durability.backup.rows.tables import BLOB_LIST, BLOBS_WITHOUT_ROW, DATABASES, dump_query, tables_of
-from anvil_durability.backup.targets.base import BackupFailed, BackupTarget
+from anvil_durability.backup.targets.base import BackupFailed, BackupTarget, FolderTarget
+from anvil_durability.backup.targets.lifecycle import find_lifecycle_problem
 from anvil_durability.backup.targets.lock import run_exclusively
 from anvil_durability.backup.vault_keys import find_vault_dependencies
 from anvil_durability.backup.verify import verify_metadata
@@ -87,16 +92,21 @@ async def create(
     keep: Retention | None = None,
     verify: bool = False,
     adopt: bool = False,
+    accept_folder: bool = False,
     place: BackupDestination | None = None,
 ) -> BackupResult:
     """Create a backup, verify it if `verify` is set, and then remove the backups that `keep` does not cover.
 
-    `progress` counts the data written. With `place`, the location of `target`, other nodes share the copying.
+    `progress` counts the data written. With `place`, the location of `target`, other nodes share the copying, and the
+    bucket's lifecycle rules are checked. `accept_folder` overrides the signs that a folder's drive is not mounted.
     May raise `BackupFailed`, `LeaseLostError` or `MetadataUnavailable`.
     """
 
     async def work(leases: LeaseRows, lease: HeldLease) -> BackupResult:
         deployment = await asyncio.to_thread(DeploymentIdentity.of, source.options)
+        folder = FolderCheck(deployment.region, target) if isinstance(target, FolderTarget) else None
+        if folder is not None:
+            await in_thread(partial(folder.require_mounted, accept=accept_folder))
         await asyncio.to_thread(claim, target, deployment, adopt=adopt)
         backup = _Backup(source, target, progress)
         manifest = await backup.copy(leases, lease, place)
@@ -104,8 +114,11 @@ async def create(
         holdings = await asyncio.to_thread(claim, target, deployment)
         await asyncio.to_thread(write_manifest, target, manifest, deployment.id, backup.vault_keys)
         await release_content(leases, lease)
+        if folder is not None:
+            await in_thread(folder.record_backup, manifest.id)
         repair, pruned = await backup.check(manifest, everything=verify, metadata=keep is not None), PruneResult()
         problems = [*backup.copied.problems, *repair.problems]
+        problems += filter(None, [place and await asyncio.to_thread(backup.lifecycle_problem, place, manifest)])
         problems += map(_describe_missing_key, await in_thread(source.missing_server_keys))
         if keep is not None and not problems:
             holdings = await asyncio.to_thread(claim, target, deployment)
@@ -149,6 +162,9 @@ class _Backup:
         self._previous_end = math.inf
         self._latest_reused = -math.inf
         """The latest modification time of the files reused from earlier backups."""
+        self._archived = 0
+        self._samples: dict[int, str] = {}
+        """The oldest blob of each order of size, because lifecycle rules select by age and size."""
         self.copied = BlobCopyResult()
         self.vault_keys: list[VaultDependency] = []
 
@@ -201,6 +217,10 @@ class _Backup:
 
         return await check_and_repair(self._source, self._target, manifest, BackupProgress(), is_wanted)
 
+    def lifecycle_problem(self, place: BackupDestination, manifest: Manifest) -> str | None:
+        files = [manifest_file(manifest.id), *map(blob_file, self._samples.values())]
+        return find_lifecycle_problem(place, files, self._archived)
+
     def _sharing(self, lease: HeldLease, place: BackupDestination | None, manifest: Manifest) -> CopySharing | None:
         if place is None:
             return None
@@ -212,6 +232,8 @@ class _Backup:
         for blob in stored_blobs(self._target, manifest.blobs):
             if blob.is_usable:
                 self._latest_reused = max(self._latest_reused, blob.modified or 0.0)
+            self._archived += blob.is_archived
+            self._samples.setdefault(blob.size.bit_length(), blob.id)
             yield blob
 
 

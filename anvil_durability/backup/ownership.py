@@ -71,6 +71,10 @@ def claim(target: BackupTarget, claimant: ClaimingDeployment, *, adopt: bool = F
     return holdings
 
 
+def has_owner(target: BackupTarget) -> bool:
+    return _read_owner(target) is not None
+
+
 def _decide(
     target: BackupTarget, claimant: ClaimingDeployment, owner: _Owner | None, *, adopt: bool
 ) -> tuple[_Owner, BackupsByOwner]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from control.models.admin_user import AdminUser, Role
 from control.models.audit import AuditEntry
+from control.models.backup_folder import BackupFolder
 from control.models.backup_schedule import BackupSchedule
 from control.models.bucket import Bucket, BucketPhase
 from control.models.bucket_access import AccessLevel, BucketAccess
@@ -43,6 +44,7 @@ __all__ = [
     "AppliedDeactivation",
     "AppliedFile",
     "AuditEntry",
+    "BackupFolder",
     "BackupSchedule",
     "Bucket",
     "BucketAccess",

@@ -13,7 +13,7 @@ from dataplane.errors import TierCopyDamaged, TierUnavailable
 from dataplane.metadata.models import TierRow
 from dataplane.runtime.piece_buffer import in_blocks
 from dataplane.telemetry import metrics
-from dataplane.tiers.layout import BLOCK_BYTES, SEALED_BLOCK_BYTES, CopyLayout, RemoteExtent
+from dataplane.tiers.layout import BLOCK_BYTES, FORMAT, SEALED_BLOCK_BYTES, CopyLayout, RemoteExtent
 from dataplane.tiers.remote_rules import harmful_rule
 from dataplane.tiers.requests import RemoteObjectMissing, TierRequests
 from dataplane.tiers.retries import CHECK, PATIENT, RetryLimits
@@ -128,7 +128,7 @@ class TierBucket:
     async def harmful_rule(self) -> str | None:
         """Return the ID of a lifecycle rule that would take the data away, if the key may read the rules."""
         response = await self._ask("GetBucketLifecycleConfiguration", {"lifecycle": ""})
-        return None if response is None else harmful_rule(response.body, self.tier.prefix)
+        return None if response is None else harmful_rule(response.body, f"{self.tier.prefix}{FORMAT}/")
 
     async def _ask(self, operation: str, query: Mapping[str, str]) -> RemoteResponse | None:
         """Read something about the bucket, or return None if the store refuses."""

@@ -71,7 +71,7 @@ async def copy_missing_blobs(
     progress: BackupProgress,
     sharing: CopySharing | None = None,
 ) -> BlobCopyResult:
-    """Copy the blobs whose files are missing or damaged in the target."""
+    """Copy the blobs whose files are missing, damaged or archived in the target."""
     async with source.open_stores() as opened:
         copier = BlobCopier(target, opened, Envelope(KeyRing(*source.options.secret_keys)), progress)
         await copier.copy_missing(blobs, sharing if opened.transport.spans_nodes else None)
@@ -103,7 +103,8 @@ class BlobCopier:
 
         async def batches() -> AsyncIterator[TaskPayload]:
             while page := await asyncio.to_thread(lambda: next(pages, None)):
-                yield {"blobs": page, "place": sharing.sealed_place if sharing else None}
+                blobs = [(blob.id, blob.modified, blob.is_damaged, blob.size) for blob in page]
+                yield {"blobs": blobs, "place": sharing.sealed_place if sharing else None}
 
         rows, was_shared = SharedBatchRows(self._stores.pool, TaskKind.BACK_UP_BLOBS), False
         async with aclosing(

@@ -28,10 +28,11 @@ class StoredBlob(NamedTuple):
     """Whether the file is marked as damaged or has the wrong length."""
     size: int = 0
     """The length of the blob's content."""
+    is_archived: bool = False
 
     @property
     def is_usable(self) -> bool:
-        return self.modified is not None and not self.is_damaged
+        return self.modified is not None and not self.is_damaged and not self.is_archived
 
 
 def blob_id_of(name: str) -> str | None:
@@ -57,13 +58,14 @@ def find_files(target: BackupTarget, blobs: Iterable[tuple[str, int]]) -> Iterat
     entries = target.entries(BLOBS)
     entry = next(entries, None)
     for blob_id, size in blobs:
-        name, modified, is_damaged = blob_file(blob_id), None, False
+        name, modified, is_damaged, is_archived = blob_file(blob_id), None, False, False
         while entry is not None and entry.name <= name + DAMAGE_MARK:
             if entry.name == name:
                 modified, is_damaged = entry.modified, entry.size != size + OVERHEAD_BYTES
+                is_archived = entry.is_archived
             is_damaged |= entry.name == name + DAMAGE_MARK
             entry = next(entries, None)
-        yield StoredBlob(blob_id, modified, is_damaged, size)
+        yield StoredBlob(blob_id, modified, is_damaged, size, is_archived)
 
 
 def mark_damaged(target: BackupTarget, blob_id: str) -> None:

@@ -11,7 +11,7 @@ import os
 import re
 import secrets
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from io import FileIO
 from pathlib import Path
@@ -40,6 +40,8 @@ class TargetEntry(NamedTuple):
     size: int
     modified: float
     """The modification time in Unix seconds, according to the target's clock."""
+    is_archived: bool = False
+    """Whether the store has moved the file to a class that must be restored before it can be read."""
 
 
 class TargetWriter(Protocol):
@@ -105,17 +107,22 @@ def read_file(target: FileSource, name: str) -> bytes:
 
 
 class FolderTarget:
+    """A backup target in a folder. Once it has seen the folder, it fails if that vanishes or another takes its path."""
+
     def __init__(self, root: Path) -> None:
-        self._root = root
+        self.root = root
+        self._identity: tuple[int, int] | None = None
 
     def __str__(self) -> str:
-        return str(self._root)
+        return str(self.root)
 
     def entries(self, folder: str) -> Iterator[TargetEntry]:
         try:
-            yield from _walk(self._root / folder, f"{folder}/")
+            self._require_same_folder()
+            yield from _walk(self.root / folder, f"{folder}/")
+            self._require_same_folder()
         except OSError as error:
-            raise BackupFailed(f"{self._root / folder} cannot be read: {error}") from error
+            raise BackupFailed(f"{self.root / folder} cannot be read: {error}") from error
 
     def read(self, name: str) -> Iterator[bytes]:
         with self._open(name) as file:
@@ -129,34 +136,55 @@ class FolderTarget:
     @contextmanager
     def _open(self, name: str) -> Iterator[FileIO]:
         try:
-            with open(self._root / name, "rb", buffering=0) as file:
+            with open(self.root / name, "rb", buffering=0) as file:
+                self._require_same_folder()
                 yield file
         except FileNotFoundError as error:
-            raise DamagedFile(f"{self._root / name} is missing") from error
+            self._require_same_folder()
+            raise DamagedFile(f"{self.root / name} is missing") from error
         except OSError as error:
             failure = DamagedFile if error.errno == errno.EIO else BackupFailed
-            raise failure(f"{self._root / name} cannot be read: {error}") from error
+            raise failure(f"{self.root / name} cannot be read: {error}") from error
 
     def create(self, name: str) -> TargetWriter:
         try:
-            return _FileWriter(self._root / name)
+            self._require_same_folder()
+            return _FileWriter(self.root / name, self._require_same_folder)
         except OSError as error:
-            raise BackupFailed(f"{self._root / name} cannot be written: {error}") from error
+            raise BackupFailed(f"{self.root / name} cannot be written: {error}") from error
 
     def remove(self, name: str) -> None:
-        path = self._root / name
+        path = self.root / name
+        self._require_same_folder()
         try:
             path.unlink(missing_ok=True)
             for folder in Path(name).parents[:-2]:  # The top folders stay.
-                (self._root / folder).rmdir()  # This is cheaper than checking whether it is empty.
+                (self.root / folder).rmdir()  # This is cheaper than checking whether it is empty.
         except OSError as error:
             if error.errno not in (errno.ENOENT, errno.ENOTEMPTY, errno.EEXIST):
                 raise BackupFailed(f"{path} cannot be removed: {error}") from error
 
+    def _require_same_folder(self) -> None:
+        try:
+            status = self.root.stat()
+            identity = status.st_dev, status.st_ino
+        except FileNotFoundError:
+            identity = None
+        except OSError as error:
+            raise BackupFailed(f"{self} cannot be read: {error}") from error
+        if self._identity is None:
+            self._identity = identity
+        elif identity != self._identity:
+            raise BackupFailed(
+                f"{self} was unmounted, removed or replaced while it was in use. Mount its drive or share, and run the "
+                "command again."
+            )
+
 
 class _FileWriter:
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, check_folder: Callable[[], None]) -> None:
         make_durable_directory(path.parent, 0o700)
+        self._check_folder = check_folder
         self._path = path
         self._temporary = path.with_name(f"{_UNFINISHED}{path.name}.{secrets.token_hex(4)}")
         self._file = self._temporary.open("xb")
@@ -176,6 +204,8 @@ class _FileWriter:
             sync_directory(self._path.parent)
         except OSError as error:
             raise BackupFailed(f"{self._path} cannot be written: {error}") from error
+        finally:
+            self._check_folder()
 
     def abandon(self) -> None:
         self._file.close()

@@ -12,6 +12,7 @@ from anvil.s3.client import ObjectPath, S3Client, UploadHandle
 from anvil.s3.errors import CommandFailed, NotFoundError, S3ResponseError
 from anvil.s3.protocol import StoredPart, content_md5, is_error_document, read_content_range
 from anvil_durability.backup.targets.base import BackupFailed, DamagedFile, TargetEntry, TargetWriter
+from dataplane.contracts.objects import ARCHIVE_CLASSES
 
 PART_BYTES: Final = 16 << 20
 """The part size. With 10,000 parts it allows files of 156 GiB, thirty times the size of the largest blob."""
@@ -36,7 +37,7 @@ class S3Target:
         start = len(self._place.key)
         try:
             for one in self._store.objects(self._object_path(f"{folder}/")):
-                yield TargetEntry(one.key[start:], one.size, one.modified)
+                yield TargetEntry(one.key[start:], one.size, one.modified, one.storage_class in ARCHIVE_CLASSES)
         except CommandFailed as error:
             raise BackupFailed(f"{self} cannot be listed: {error}") from error
 

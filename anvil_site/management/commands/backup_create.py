@@ -21,7 +21,8 @@ class Command(BackupCommand):
     help = (
         "Back up everything while the nodes run, as of one instant. Content that PLACE has already is not copied "
         "again. Keep the server key (ANVIL_SECRET_ENCRYPTION_KEY) elsewhere: without it nothing can be restored. Exit "
-        "1 if objects were unreadable, damage remains, or PLACE belongs to another deployment."
+        "1 if objects were unreadable, damage remains, or PLACE is not mounted, belongs to another deployment or has "
+        "a lifecycle rule that expires or archives its files."
     )
 
     def arguments(self, parser: ArgumentParser) -> None:
@@ -31,6 +32,11 @@ class Command(BackupCommand):
             "--verify", action="store_true", help="read the new backup again and repair it, before any is removed"
         )
         add_adopt_argument(parser)
+        parser.add_argument(
+            "--accept-folder",
+            action="store_true",
+            help="use a folder although its earlier backups are gone, or its mount point has nothing mounted",
+        )
 
     def run(self, **given: Any) -> None:
         from anvil_durability.backup.create import create
@@ -45,7 +51,16 @@ class Command(BackupCommand):
         keep = None if given["keep"] is None else Retention(given["keep"])
         source = backup_source(load_options(os.environ))
         result = run_with_progress(
-            create(source, target, progress, keep=keep, verify=given["verify"], adopt=given["adopt"], place=place),
+            create(
+                source,
+                target,
+                progress,
+                keep=keep,
+                verify=given["verify"],
+                adopt=given["adopt"],
+                accept_folder=given["accept_folder"],
+                place=place,
+            ),
             progress,
         )
         manifest = result.manifest

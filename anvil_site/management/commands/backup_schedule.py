@@ -5,11 +5,12 @@ from __future__ import annotations
 import os
 import re
 from argparse import ArgumentParser, ArgumentTypeError
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from django.core.management.base import CommandError
 
-from anvil_durability.backup.targets.base import BackupFailed
+from anvil_durability.backup.targets.base import BackupFailed, FolderTarget
 from anvil_site.management.backup_command import BackupCommand, add_adopt_argument, location_from_argument
 from control.backup_destination import BackupDestination
 from control.management.arguments import limit
@@ -51,6 +52,9 @@ class Command(BackupCommand):
         only.add_argument("--resume", action="store_true", help="resume a schedule that a restore has paused")
 
     def run(self, **given: Any) -> None:
+        from anvil_durability.backup.folder_check import FolderCheck
+        from anvil_durability.backup.ownership import OWNER_FILE
+        from anvil_durability.backup.targets.lifecycle import find_lifecycle_problem
         from anvil_site.configuration.option_sources import load_options
         from anvil_site.node.command_keys import require_server_keys
         from control.models import Region
@@ -82,7 +86,11 @@ class Command(BackupCommand):
             )
         node_id = _node_id() if place.is_local else ""
         backup_schedules.validate_period(given["every"])
+        if place.is_local:
+            FolderCheck(options.region, FolderTarget(Path(place.text))).require_mounted()
         if self._check_owner(options, place, adopt=given["adopt"]) and not place.is_local:
+            if problem := find_lifecycle_problem(place, [OWNER_FILE]):
+                raise BackupFailed(problem)
             self._warn_if_destructible(place)
         schedule = backup_schedules.put(
             region, place, settings, node_id=node_id, resume=given["resume"], key_ring=key_ring, origin=origin

@@ -7,7 +7,7 @@ import posixpath
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from itertools import takewhile
@@ -59,6 +59,8 @@ class StoredObject:
     modified: float
     """The modification time as a Unix timestamp."""
     etag: str
+    storage_class: str = field(default="", compare=False)
+    """The storage class, if the object comes from a listing."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,7 +100,8 @@ class S3Client:
                     f"the endpoint answers with {page.root_tag!r} instead of ListBucketResult: check its URL"
                 )
             found: list[StoredObject | ListedPrefix] = [
-                StoredObject(one.key, one.size, one.modified.timestamp(), one.etag) for one in page.objects
+                StoredObject(one.key, one.size, one.modified.timestamp(), one.etag, one.storage_class)
+                for one in page.objects
             ]
             found += map(ListedPrefix, page.folders)
             yield from sorted(found, key=_name) if delimiter else found

@@ -12,7 +12,7 @@ import pytest
 from anvil_durability.backup.manifest import read_manifest, select_manifest
 from anvil_durability.backup.server_keys import key_check_values, require_keys
 from anvil_durability.backup.targets import external_sort
-from anvil_durability.backup.targets.base import BackupFailed, FolderTarget
+from anvil_durability.backup.targets.base import BackupFailed, FolderTarget, write_file
 from anvil_durability.backup.targets.packed_files import SEGMENT_BYTES, PackedFile, lines, read_unpacked
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
@@ -116,3 +116,24 @@ def test_a_wrong_server_key_is_named_by_its_option() -> None:
         require_keys(proofs, "primary", {"primary": b"o" * 32}, "one")
     with pytest.raises(BackupFailed, match="needs the server key 'primary', which no option names"):
         require_keys(proofs, "new", {"new": b"n" * 32}, "one")
+
+
+@pytest.mark.parametrize("is_replaced", [False, True])
+def test_a_folder_that_vanishes_is_neither_written_nor_taken_for_empty(tmp_path: Path, is_replaced: bool) -> None:
+    target = FolderTarget(tmp_path / "nas")
+    write_file(target, "blobs/first", b"1")
+    writer = target.create("blobs/second")
+    target.root.rename(tmp_path / "detached")
+    if is_replaced:
+        target.root.mkdir()
+    for action in (
+        writer.commit,
+        lambda: write_file(target, "blobs/third", b"3"),
+        lambda: list(target.entries("blobs")),
+        lambda: list(target.read("blobs/first")),
+        lambda: target.remove("blobs/first"),
+    ):
+        with pytest.raises(BackupFailed, match="was unmounted, removed or replaced"):
+            action()
+    writer.abandon()
+    assert not list(target.root.glob("*"))
