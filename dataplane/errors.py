@@ -508,7 +508,7 @@ class QuorumNotReached(Unavailable):
 
 class StorageFull(Unavailable):
     def __init__(self, needed_bytes: int) -> None:
-        super().__init__(f"No store has free space for another {needed_bytes} bytes; delete objects or add a store.")
+        super().__init__(f"Too few drives have room for another {needed_bytes} bytes; delete objects or add a store.")
         self.needed_bytes = needed_bytes
 
 

@@ -37,7 +37,7 @@ async def place_snapshot(
 ) -> SnapshotLayout:
     """Choose the profile and the stores as for an object of the expected size. Raise `BackupFailed` if none fit."""
     live = [store for store in await transport.writable(0) if store.number not in avoided]
-    stripes = list(transport.policy.stripes(Topology(live), floor=floor))
+    stripes = list(transport.policy.equally_safe_stripes(Topology(live), floor=floor, at_any_cost=True))
     for stripe in stripes:
         profile = stripe.profile
         needed_bytes = max(expected_bytes, PIECE_BYTES) // profile.k

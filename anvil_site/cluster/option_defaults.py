@@ -15,8 +15,6 @@ from anvil_site.configuration.options import OPTIONS, Options
 from dataplane.contracts.storage import ErasureProfile
 
 CLUSTER_MIN_PROFILE = ErasureProfile(1, 1)
-PENDING_MIN_PROFILE_VARIABLE = "ANVIL_INTERNAL_PENDING_MIN_PROFILE"
-"""The variable that makes the only member of a cluster apply `CLUSTER_MIN_PROFILE` as soon as it has a peer."""
 _NOT_REMEMBERED = ("STORAGE_PATH", "CLUSTER_LISTEN_ADDR", "ALLOW_EMPTY_DATABASE")
 
 
@@ -50,8 +48,6 @@ def member_variables(member: MemberConfiguration, environ: Mapping[str, str]) ->
         problems.append(f"CLUSTER_LISTEN_ADDR: has the port {port}, but this member's port is {record.node.port}")
     if problems:
         raise InvalidOptions(problems)
-    if not is_option_set("MIN_PROFILE", complete):
-        added[PENDING_MIN_PROFILE_VARIABLE] = "1"
     return added
 
 

@@ -276,11 +276,12 @@ class Options(SignInOptions):
         "Use native code to hash, encode and read large objects and to write small shards, which saves processor "
         "time. It is built during installation if a C compiler is available. Everything also works without it.",
     )
-    min_profile: ErasureProfile = _option(
+    min_profile: ErasureProfile | None = _option(
         "MIN_PROFILE",
         kinds.PROFILE,
-        "1+0",
-        "Minimum redundancy of new objects; writes fail with 503 while too few stores are available for it.",
+        "",
+        "Minimum redundancy of new objects; writes fail with 503 while too few stores are available for it. By "
+        "default, a deployment with several stores refuses writes without any redundancy, which 1+0 allows.",
     )
     delete_grace_seconds: float = _option(
         "DELETE_GRACE_SECONDS",

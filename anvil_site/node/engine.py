@@ -16,15 +16,20 @@ from anvil_durability.cluster.database.state import DatabaseFiles, standby_url
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import REGIONAL_ALIAS
 from anvil_durability.databases.in_thread import in_thread
+from anvil_durability.databases.mirrors.status import read_database_status
 from anvil_durability.databases.postgres import REGIONAL_DATABASE
 from anvil_durability.node_state.primary_store import find_layout
-from anvil_site.cluster.option_defaults import CLUSTER_MIN_PROFILE, PENDING_MIN_PROFILE_VARIABLE
 from anvil_site.configuration.options import Options
 from anvil_site.configuration.resources import usable_resources
 from anvil_site.node.cluster.live_secrets import LiveSecrets, open_secrets
 from anvil_site.node.cluster.peers import PeersCallback, region_transport
 from anvil_site.node.connection_budget import SMALL_IDLE_SECONDS
-from anvil_site.node.drives.reserved_space import cluster_space_check, database_space_check, reserves_by_device
+from anvil_site.node.drives.reserved_space import (
+    MirrorCheck,
+    cluster_space_check,
+    database_space_check,
+    reserves_by_device,
+)
 from anvil_site.node.drives.store_states import StoreStateCache
 from anvil_site.node.processes.running_node import RunningNode
 from control.directory.lookups import bucket_ids_of
@@ -48,7 +53,7 @@ from dataplane.objects.store import ObjectStore
 from dataplane.shards.reading.fragments import OnDamage
 from dataplane.shards.reading.reader import ReadSettings, ShardReader
 from dataplane.shards.store.files import StoreDirectory
-from dataplane.shards.writing.store_selection import WriteSettings
+from dataplane.shards.writing.store_selection import WriteSettings, minimum_redundancy
 from dataplane.shards.writing.writer import COPIES_OF_A_SEGMENT, ShardWriter
 from dataplane.tiers.retries import FAIL_FAST, RetryLimits
 from dataplane.tiers.store import TierStore
@@ -138,7 +143,7 @@ async def _open_engine(
         _object_settings(options),
         exclude_old_nodes=partial(_exclude_old_nodes, options.region, FORMATS_OF_0_2),
         spool_drives=own_stores.spool_drive,
-        require_space=_space_check(options, node, own_stores),
+        require_space=_space_check(options, node, own_stores, writer),
         quotas=QuotaEnforcer(UsageRows(metadata.pool), buckets_of or tenant_buckets_lookup(options.region)),
     )
     try:
@@ -149,8 +154,6 @@ async def _open_engine(
             if region is not None:
                 region.set_peers(peers)
                 watch.refresh_soon()
-            if peers and PENDING_MIN_PROFILE_VARIABLE in os.environ:
-                writer.settings = replace(writer.settings, floor_profile=CLUSTER_MIN_PROFILE)
 
         def is_transferring() -> bool:
             return objects.is_reading or writer.memory.used_bytes > 0
@@ -229,12 +232,28 @@ def tenant_buckets_lookup(region: str) -> BucketsOf:
     return buckets_of
 
 
-def _space_check(options: Options, node: RunningNode, own_stores: LocalTransport) -> Callable[[], Awaitable[None]]:
+def _space_check(
+    options: Options, node: RunningNode, own_stores: LocalTransport, writer: ShardWriter
+) -> Callable[[], Awaitable[None]]:
     layout = find_layout(options.storage_paths)
     if node.is_member:
         return cluster_space_check(DatabaseFiles(layout).full)
-    numbers = (store.number for store in node.stores if node.embedded_database and store.path == str(layout.root))
-    return database_space_check(own_stores, next(numbers, None))
+    others = {store.path: store.number for store in node.stores} if node.embedded_database else {}
+    check_database = database_space_check(own_stores, others.pop(str(layout.root), None))
+    if not node.embedded_database or options.embedded_database_mirrors == "off":
+        return check_database
+
+    def needs_redundancy() -> bool:
+        floor, _ = minimum_redundancy(writer.transport, writer.settings)
+        return floor is not None and floor.m > 0
+
+    mirrors = MirrorCheck(own_stores, others, partial(read_database_status, layout), needs_redundancy)
+
+    async def require() -> None:
+        await check_database()
+        await mirrors.require()
+
+    return require
 
 
 def _directories(options: Options, node: RunningNode) -> list[tuple[StoreRecord, StoreDirectory]]:

@@ -34,7 +34,7 @@ class StripePolicy:
     configured: Tolerance | None = None
     """The tolerance that an operator has set, or None for the default."""
     floor: ErasureProfile | None = None
-    """The value of MIN_PROFILE. In a cluster, its parity count is a number of nodes."""
+    """The value of MIN_PROFILE, if it is set. In a cluster, its parity count is a number of nodes."""
     has_old_nodes: bool = False
     """Whether a node runs a version whose repair and rebalancing do not keep the caps."""
     class_drives: tuple[tuple[str, str], ...] = ()
@@ -92,6 +92,11 @@ class StripePolicy:
                     return next(stripe for stripe, space in usable.items() if space >= enough)
         return next(_ladder(self.topology, self.floor, None), None)
 
+    @cached_property
+    def has_redundancy(self) -> bool:
+        """Whether new blobs have parity while all stores work."""
+        return self.target is not None and self.target.profile.m > 0
+
     def meets_goal(self, stripe: Stripe | None) -> bool:
         return stripe is not None and self.goal.nodes * stripe.node_cap + self.goal.drives <= stripe.profile.m
 
@@ -107,6 +112,29 @@ class StripePolicy:
             if stripe is not None and (stripe.node_cap == 1 or self.meets_goal(stripe)):
                 yield stripe
         yield from (stripe for stripe in self._target_and_narrower if stripe.fits(available))
+
+    def equally_safe_stripes(
+        self,
+        available: Topology,
+        *,
+        floor: ErasureProfile | None = None,
+        wanted: ErasureProfile | None = None,
+        at_any_cost: bool = False,
+    ) -> Iterator[Stripe]:
+        """Yield the best stripe for the available stores, and then those that protect as well on fewer of them.
+
+        A writer tries them in turn when stores are full. Beyond the usual stripes, they give up data shards until the
+        blob takes twice its size or, with `at_any_cost`, until it is mirrored.
+        """
+        stripes = self.stripes(available, floor=floor, wanted=wanted)
+        if (best := next(stripes, None)) is None:
+            return
+        yield best
+        yield from (stripe for stripe in stripes if stripe.protects_as_well_as(best))
+        parity = best.profile.m
+        min_data_shards = 1 if at_any_cost else max(1, parity)
+        for data_shards in reversed(range(min_data_shards, best.profile.k)):
+            yield replace(best, profile=ErasureProfile(data_shards, parity))
 
     def allows(self, wanted: ErasureProfile) -> bool:
         """Return whether a bucket's own profile is used while all stores work."""

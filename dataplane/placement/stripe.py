@@ -77,6 +77,14 @@ class Stripe:
     def fits(self, topology: Topology) -> bool:
         return sum(map(self._cell_limit, topology.cells)) >= self.profile.shards
 
+    def protects_as_well_as(self, other: Stripe) -> bool:
+        """Return whether this stripe survives the loss of as many drives, nodes and cells as `other`."""
+        parity, other_parity = self.profile.m, other.profile.m
+        return parity // self.cell_cap >= other_parity // other.cell_cap and all(
+            parity - nodes * self.node_cap >= other_parity - nodes * other.node_cap
+            for nodes in range(other_parity // other.node_cap + 1)
+        )
+
     def admits(self, store: StoreRecord, holders: Sequence[StoreRecord]) -> bool:
         """Return whether `store` may take a shard if the others are on `holders`."""
         return (

@@ -17,6 +17,7 @@ from tests.support.postgres import Databases
 from tests.support.snapshots import wait_for_snapshot
 from tests.support.waiting import wait_until
 
+WRITES_ALONE = {"MIN_PROFILE": "1+0"}
 ACCEPT = "--accept-data-loss"
 
 
@@ -66,7 +67,7 @@ def test_six_stores_survive_losing_the_database_and_a_mirror_twice(tmp_path: Pat
 def test_smaller_profiles_survive_losing_the_database_drive(
     stores: int, parity: int, killed: bool, tmp_path: Path
 ) -> None:
-    with drive_node(tmp_path, stores) as node:
+    with drive_node(tmp_path, stores, WRITES_ALONE) as node:
         node.start()
         lost = [node.primary, *node.mirrors()][:parity]
         lose(node, DriveLoad(node.app), lost, killed=killed)
@@ -138,7 +139,7 @@ def test_a_mirror_that_may_lack_writes_is_used_only_when_the_loss_is_accepted(tm
 
 @pytest.mark.long
 def test_diverged_database_copies_are_refused_until_the_operator_chooses(tmp_path: Path) -> None:
-    with drive_node(tmp_path, 2) as node:
+    with drive_node(tmp_path, 2, WRITES_ALONE) as node:
         left, right = node.paths
         node.start()
         node.app.s3().create_bucket(Bucket=BUCKET)

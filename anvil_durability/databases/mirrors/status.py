@@ -35,6 +35,8 @@ class DatabaseStatus:
     """A message to the operator for each problem, with the affected path and the remedy."""
     notices: tuple[str, ...] = ()
     """Messages about conditions that need a decision but do not reduce redundancy, such as a set-aside database."""
+    mirror_needs_bytes: int = 0
+    """The free space that a store needs for a mirror, while there are too few."""
 
     @property
     def current_mirrors(self) -> int:
@@ -59,4 +61,5 @@ def read_database_status(layout: StorageLayout) -> DatabaseStatus | None:
         mirrors=tuple(MirrorStatus(**mirror) for mirror in document["mirrors"]),
         problems=tuple(document["problems"]),
         notices=tuple(document["notices"]),
+        mirror_needs_bytes=document.get("mirror_needs_bytes", 0),
     )

@@ -8,14 +8,17 @@ rejected. The other half is for the WAL at its maximum size, and for deletions.
 from __future__ import annotations
 
 import asyncio
+import math
 import os
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 
+from anvil_durability.databases.mirrors.status import DatabaseStatus
 from anvil_durability.drive_calls import call_on_drives
-from dataplane.errors import StorageFull
+from dataplane.errors import QuorumNotReached, StorageFull
 from dataplane.shards.store.files import RESERVE_BYTES
+from dataplane.shards.writing.store_selection import WITHOUT_REDUNDANCY_ADVICE
 from dataplane.transport.base import ShardFailure, StoreSpace
 from dataplane.transport.local import LocalTransport
 
@@ -43,8 +46,7 @@ def reserves_by_device(root: Path, others: Sequence[Path]) -> dict[int, int]:
     def reserve(path: Path) -> tuple[int, int]:
         space = os.statvfs(path)
         total_bytes = space.f_blocks * space.f_frsize
-        share = max(min(total_bytes // RESERVE_DIVISOR, MAX_BYTES), RESERVE_BYTES)
-        return path.stat().st_dev, database_reserve(total_bytes) if path == root else share
+        return path.stat().st_dev, database_reserve(total_bytes) if path == root else mirror_reserve(total_bytes)
 
     return dict(found for found in call_on_drives([*others, root], reserve).values() if not isinstance(found, OSError))
 
@@ -72,6 +74,53 @@ def database_space_check(transport: LocalTransport, store: int | None) -> Callab
     return require
 
 
+class MirrorCheck:
+    """Rejects new rows that would have fewer mirrors for lack of space, or none at all.
+
+    Rows hold small objects and the only record of large ones, so they need the same redundancy as shards.
+    """
+
+    def __init__(
+        self,
+        transport: LocalTransport,
+        stores: Mapping[str, int],
+        read_status: Callable[[], DatabaseStatus | None],
+        needs_redundancy: Callable[[], bool],
+    ) -> None:
+        """Create the check. `stores` has the numbers of the stores that may hold a mirror, by path."""
+        self._transport = transport
+        self._stores = stores
+        self._read_status = read_status
+        self._needs_redundancy = needs_redundancy
+        self._status: DatabaseStatus | None = None
+        self._read_at = -math.inf
+
+    async def require(self) -> None:
+        """Raise `StorageFull` or `QuorumNotReached`. This waits for the drives only if the cached state is bad."""
+        if time.monotonic() - self._read_at >= _MARKER_SECONDS:
+            self._read_at = time.monotonic()
+            self._status = await asyncio.to_thread(self._read_status)
+        if self._refusal(self._transport.known_spaces()) and (error := self._refusal(await self._transport.spaces())):
+            raise error
+
+    def _refusal(self, found: Spaces) -> StorageFull | QuorumNotReached | None:
+        working = {
+            path: space for path, number in self._stores.items() if isinstance(space := found.get(number), StoreSpace)
+        }
+        if not working and self._needs_redundancy():
+            reason = f"no store can mirror the database; {WITHOUT_REDUNDANCY_ADVICE}"
+            return QuorumNotReached(1, 2, reason)
+        if (status := self._status) is None:
+            return None
+        holders = {mirror.path for mirror in status.mirrors}
+        with_room = sum(
+            space.kept_bytes >= mirror_reserve(space.total_bytes) // 2
+            and (path in holders or space.free_bytes + space.kept_bytes >= status.mirror_needs_bytes)
+            for path, space in working.items()
+        )
+        return StorageFull(1) if with_room < min(status.wanted_mirrors, len(working)) else None
+
+
 def cluster_space_check(marker: Path) -> Callable[[], Awaitable[None]]:
     """Return a check that raises `StorageFull` while the database agent's marker exists.
 
@@ -92,3 +141,7 @@ def cluster_space_check(marker: Path) -> Callable[[], Awaitable[None]]:
 
 def database_reserve(total_bytes: int) -> int:
     return min(max(total_bytes // RESERVE_DIVISOR, MIN_BYTES), MAX_BYTES)
+
+
+def mirror_reserve(total_bytes: int) -> int:
+    return min(max(total_bytes // RESERVE_DIVISOR, RESERVE_BYTES), MAX_BYTES)

@@ -91,8 +91,7 @@ def _distributions(
         counted.append(Distribution.of(policy.target, policy.topology))  # This covers writes since the count.
     found = [each.after_losing(newly_lost.values()) for each in counted]
     found += [Distribution(each.spare, each.per_node) for each in layouts_awaiting_repair(node_by_store, lost)]
-    full = {store.number for store in stores if store.last_seen_at is not None and not store.free_bytes}
-    available = Topology(store for store in policy.stores if store.number not in lost and store.number not in full)
+    available = Topology(store for store in policy.stores if store.number not in lost)
     if (stripe := next(policy.stripes(available, floor=policy.floor), None)) is not None:
         found.append(Distribution.of(stripe, available))
     return found or [Distribution(0, ())]

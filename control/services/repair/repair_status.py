@@ -217,7 +217,7 @@ class RepairStatus:
         found += [
             HealthIssue(
                 f"Store {store.number} is full.",
-                "It takes no new shards. Add a store, or delete objects; a full cluster answers writes with 507.",
+                "Add a store, or delete objects. Writes fail with 507 if the others cannot give them full parity.",
             )
             for store in self.full
         ]

@@ -27,6 +27,7 @@ from dataplane.jobs.redundancy.recode import BlobRecoder
 from dataplane.jobs.redundancy.repair_throttle import RepairThrottle
 from dataplane.jobs.scans.pass_names import REBALANCE
 from dataplane.jobs.scans.passes import PassInterrupted, PassProgress, PassRunner, PassState
+from dataplane.jobs.store_metrics import FULL_BYTES
 from dataplane.metadata.tasks.shared_batch_rows import SharedBatchRows
 from dataplane.placement.balance import RebalancePlanner
 from dataplane.runtime.failpoints import hit
@@ -128,6 +129,8 @@ class RebalanceJob:
         self._seen_since = 0.0
         self._last_outage_at = passes.now()
         """The last time, in Unix seconds, that a store expected to be writable was not. A start counts as such."""
+        self._last_full_at = float("-inf")
+        """The last time that such a store was full."""
 
     def periodic_job(self) -> PeriodicJob:
         return PeriodicJob(REBALANCE, self.run, POLL_SECONDS, REST_SECONDS)
@@ -197,13 +200,16 @@ class RebalanceJob:
         live = {store.number for store in await self._transport.writable(0) if store.node_id not in impaired}
         if not live.issuperset(store.number for store in stores):
             self._last_outage_at = self._passes.now()
+        with_space = {store.number for store in await self._transport.writable(FULL_BYTES, keep_headroom=True)}
+        if not with_space.issuperset(store.number for store in stores):
+            self._last_full_at = self._passes.now()
 
     def _had_outage(self, state: PassState) -> bool:
-        """Return whether blobs written since the last pass may have missed stores that are now available again."""
-        if self._recode is None or state.last is None or state.last.began > self._last_outage_at:
+        """Return whether blobs written since the last pass may have missed stores that now work and have space."""
+        now, last = self._passes.now(), state.last
+        if self._recode is None or last is None or now - last.ended < OUTAGE_INTERVAL_SECONDS:
             return False
-        now = self._passes.now()
-        return now - self._last_outage_at >= self._settle_seconds and now - state.last.ended >= OUTAGE_INTERVAL_SECONDS
+        return any(last.began <= at <= now - self._settle_seconds for at in (self._last_outage_at, self._last_full_at))
 
     def _planner(self) -> RebalancePlanner:
         return RebalancePlanner(self._transport.policy, self._conditions())

@@ -31,9 +31,10 @@ from dataplane.transport.base import ShardFailure, ShardTransport
 logger = logging.getLogger("dataplane.jobs.redundancy.recode")
 
 SPARE_BYTES = 1 << 30
-"""The space to leave free on each store.
+"""The space to leave free on each store, unless the blob gains parity.
 
-A blob is stored twice until its old shards are deleted, and requests need space in the meantime.
+A blob is stored twice until its old shards are deleted, and requests need space in the meantime. A blob that lacks
+parity needs the space as much as a request does.
 """
 
 
@@ -92,12 +93,12 @@ class BlobRecoder:
         self, new: BlobRecord, stripes: Sequence[Stripe], stores: Collection[int]
     ) -> BlobRecord | None:
         """Return the blob with a profile and stores assigned, or None if too few stores have space."""
+        parity = new.profile.m
         for stripe in stripes:
             new = replace(new, profile=stripe.profile)
-            needed_bytes = StripeLayout.of(new).shard_bytes + self._spare_bytes
-            writable = Topology(
-                [each for each in await self._transport.writable(needed_bytes) if each.number in stores]
-            )
+            needed_bytes = StripeLayout.of(new).shard_bytes + (0 if stripe.profile.m > parity else self._spare_bytes)
+            with_space = await self._transport.writable(needed_bytes, keep_headroom=True)
+            writable = Topology(each for each in with_space if each.number in stores)
             if self._transport.spans_nodes and len(writable.nodes) < 2:
                 continue  # More parity on a single node is no substitute for shards on several nodes.
             if stripe.fits(writable):

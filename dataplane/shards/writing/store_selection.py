@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -15,6 +15,9 @@ from dataplane.placement.policy import StripePolicy
 from dataplane.placement.stripe import Stripe, Topology
 from dataplane.transport.base import ShardTransport
 
+WITHOUT_REDUNDANCY_ADVICE = "bring the others back, replace or remove them, or set MIN_PROFILE=1+0 to accept the risk"
+_REDUNDANT = ErasureProfile(1, 1)
+
 
 @dataclass(frozen=True, slots=True)
 class WriteSettings:
@@ -25,7 +28,10 @@ class WriteSettings:
     wanted_profile: ErasureProfile | None = None
     """The region's configured erasure coding profile, or None to choose one from the profile ladder."""
     floor_profile: ErasureProfile | None = None
-    """The minimum profile. Writes that would tolerate fewer lost shards are rejected."""
+    """The minimum profile. Writes that would tolerate fewer lost shards are rejected.
+
+    If it is None, a region that has redundancy rejects writes without any, unless their bucket asks for none.
+    """
     max_bytes_in_flight: int = 48 << 20
     """The process-wide memory limit for segments being written, including their encrypted and encoded copies."""
     max_batched_bytes: int = 36 << 20
@@ -44,34 +50,42 @@ async def choose_stores(
     avoided: Collection[int] = (),
     *,
     storage_class: str | None = None,
+    full: Collection[int] = (),
 ) -> tuple[Topology, Stripe]:
     """Return the eligible stores and the stripe for a blob of `size` bytes, which is None if unknown.
 
-    The result is the best stripe for which enough stores are available and have space. The bucket's profile `wanted`
-    takes precedence over the region's. The `avoided` stores are left out if the others span enough nodes.
+    The stripe protects as well as the available stores allow, whatever their free space. The bucket's profile `wanted`
+    takes precedence over the region's. The `avoided` stores are left out if the others span enough nodes, and the
+    `full` ones have no space, even if they last reported some.
     The drives of the storage class are used unless they are full or would protect less. Impaired nodes are left
     out if the blob then survives as many failures.
 
     Raises `StorageFull` or `QuorumNotReached`.
     """
-    choose = partial(_choose, transport, size, settings, wanted, storage_class=storage_class)
+    choose = partial(
+        _choose, transport, size, settings, wanted or settings.wanted_profile, storage_class=storage_class, full=full
+    )
     topology, stripe = await choose(avoided)
     if (impaired := transport.impaired_nodes) and any(store.node_id in impaired for store in topology.stores):
         numbers = {store.number for store in await transport.writable(0) if store.node_id in impaired}
         with suppress(StorageFull, QuorumNotReached):
             others, narrower = await choose({*avoided, *numbers})
-            if numbers.isdisjoint(store.number for store in others.stores) and _protects_as_well(narrower, stripe):
+            if numbers.isdisjoint(store.number for store in others.stores) and narrower.protects_as_well_as(stripe):
                 return others, narrower
     return topology, stripe
 
 
-def _protects_as_well(stripe: Stripe, other: Stripe) -> bool:
-    """Return whether `stripe` survives the loss of as many drives, nodes and cells as `other`."""
-    parity, other_parity = stripe.profile.m, other.profile.m
-    return parity // stripe.cell_cap >= other_parity // other.cell_cap and all(
-        parity - nodes * stripe.node_cap >= other_parity - nodes * other.node_cap
-        for nodes in range(other_parity // other.node_cap + 1)
-    )
+def minimum_redundancy(
+    transport: ShardTransport, settings: WriteSettings, wanted: ErasureProfile | None = None
+) -> tuple[ErasureProfile | None, int]:
+    """Return the minimum profile of a new blob, and the number of nodes that must be able to store shards.
+
+    In a cluster, the minimum refers to nodes, so the drives of one node cannot satisfy it.
+    """
+    floor = settings.floor_profile
+    if floor is None and (transport.spans_nodes or transport.policy.has_redundancy) and (wanted is None or wanted.m):
+        floor = _REDUNDANT
+    return floor, floor.m + 1 if floor is not None and floor.m and transport.spans_nodes else 0
 
 
 async def _choose(
@@ -82,45 +96,50 @@ async def _choose(
     avoided: Collection[int],
     *,
     storage_class: str | None,
+    full: Collection[int],
 ) -> tuple[Topology, Stripe]:
     live = await transport.writable(0)
-    floor = settings.floor_profile
-    # In a cluster, the minimum redundancy refers to nodes, so the drives of one node cannot satisfy it.
-    needed_nodes = floor.m + 1 if floor is not None and floor.m and transport.spans_nodes else 0
+    floor, needed_nodes = minimum_redundancy(transport, settings, wanted)
     if needed_nodes and (nodes := node_count(live)) < needed_nodes:
-        raise QuorumNotReached(
-            nodes,
-            needed_nodes,
-            f"MIN_PROFILE is {floor} and only {nodes} of the nodes can store shards; bring nodes back or lower it",
-        )
+        raise QuorumNotReached(nodes, needed_nodes, _shortage(settings, f"only {nodes} of the nodes can store shards"))
     if avoided and node_count(store for store in live if store.number not in avoided) < max(2, needed_nodes):
         avoided = ()
     available, is_full = Topology.cached([store for store in live if store.number not in avoided]), False
+
+    async def with_space(stripe: Stripe) -> list[StoreRecord]:
+        needed_bytes = shard_bytes(size, stripe.profile, settings)
+        found = await transport.writable(needed_bytes, keep_headroom=settings.keep_headroom)
+        return [each for each in found if each.number not in avoided and each.number not in full]
+
     policy = transport.policy.for_class(storage_class)
     if policy.drive_type:
         of_class = Topology.cached([store for store in available.stores if store.number in policy.numbers])
-        for stripe in _stripes_of_class(policy, of_class, floor, wanted or settings.wanted_profile):
-            needed_bytes = shard_bytes(size, stripe.profile, settings)
-            found = await transport.writable(needed_bytes, keep_headroom=settings.keep_headroom)
-            with_space = Topology.cached(
-                [each for each in found if each.number in policy.numbers and each.number not in avoided]
-            )
-            if stripe.fits(with_space):
-                return with_space, stripe
-    for stripe in transport.policy.stripes(available, floor=floor, wanted=wanted or settings.wanted_profile):
-        found = await transport.writable(
-            shard_bytes(size, stripe.profile, settings), keep_headroom=settings.keep_headroom
-        )
-        with_space = available if found == live else Topology(each for each in found if each.number not in avoided)
-        if stripe.fits(with_space):
-            return with_space, stripe
+        for stripe in _stripes_of_class(policy, of_class, floor, wanted):
+            topology = Topology.cached([each for each in await with_space(stripe) if each.number in policy.numbers])
+            if stripe.fits(topology):
+                return topology, stripe
+    # Compaction is what frees space on a full store, so it may spend more of the other stores' space.
+    for stripe in transport.policy.equally_safe_stripes(
+        available, floor=floor, wanted=wanted, at_any_cost=not settings.keep_headroom
+    ):
+        topology = available if (found := await with_space(stripe)) == live else Topology(found)
+        if stripe.fits(topology):
+            return topology, stripe
         is_full = True
     if is_full:
         # A store that has timed out meanwhile is not full, and clients do not repeat a request that found no space.
         if lost := {store.number for store in live} - {store.number for store in await transport.writable(0)}:
             raise QuorumNotReached(len(live) - len(lost), len(live), "stores have stopped responding; try again")
         raise StorageFull(settings.segment_bytes if size is None else size)
-    raise _too_few_stores(live, floor)
+    if floor is None or not live:
+        raise QuorumNotReached(0, 1, "no store of this node is available; the log has the reason for each")
+    raise QuorumNotReached(len(live), floor.shards, _shortage(settings, f"only {len(live)} of the stores work"))
+
+
+def _shortage(settings: WriteSettings, finding: str) -> str:
+    if settings.floor_profile is not None:
+        return f"MIN_PROFILE is {settings.floor_profile} and {finding}; bring them back or lower it"
+    return f"the write would have no redundancy, because {finding}; {WITHOUT_REDUNDANCY_ADVICE}"
 
 
 def _stripes_of_class(
@@ -141,13 +160,3 @@ def shard_bytes(size: int | None, profile: ErasureProfile, settings: WriteSettin
     """Return the space that each shard file of a new blob may need. If `size` is None, assume one segment."""
     plain = settings.segment_bytes if size is None else size
     return StripeLayout(plain, settings.segment_bytes, profile, sealed=True, chunk_bytes=CHUNK_BYTES).shard_bytes
-
-
-def _too_few_stores(stores: Sequence[StoreRecord], floor: ErasureProfile | None) -> QuorumNotReached:
-    if floor is None:
-        return QuorumNotReached(0, 1, "no store of this node is available; the log has the reason for each")
-    return QuorumNotReached(
-        len(stores),
-        floor.shards,
-        f"MIN_PROFILE is {floor} and {len(stores)} stores are available; bring stores back or lower it",
-    )

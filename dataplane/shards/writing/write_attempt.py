@@ -5,6 +5,7 @@ write group is the set of shards that go to one drive or peer.
 
 A wide stripe survives the promised failures only with all its shards. If one fails on the first segment, the attempt
 fails. After that, it continues while k shards are left, from which the writer can store the blob again.
+The same applies to any stripe with a shard that found no space, because repair would find none either.
 """
 
 from __future__ import annotations
@@ -70,6 +71,8 @@ class WriteAttempt:
         if self.is_wide:
             self.plan.quorum = profile.shards
         self.failed_stores: set[int] = set()
+        self.full_stores: set[int] = set()
+        """The failed stores that had no space."""
         self._is_final = is_final
         self._stripe = stripe
         self._topology = topology
@@ -107,6 +110,15 @@ class WriteAttempt:
     def data_shards(self) -> int:
         return self._profile.k
 
+    @property
+    def is_incomplete(self) -> bool:
+        """Whether a finished blob lacks shards that cannot be left to repair."""
+        return self._lacks_space or (self.is_wide and bool(self.plan.owed()))
+
+    @property
+    def _lacks_space(self) -> bool:
+        return any(self._stores[shard].number in self.full_stores for shard in self.plan.failed)
+
     async def send(self, frames: Frames, count: int, *, final_size: int | None) -> None:
         """Send the frames of the next `count` segments to all shards. `final_size` marks the end of the blob.
 
@@ -123,6 +135,9 @@ class WriteAttempt:
         while sending:
             failures, late = await self._send_to(sending, frames, headers, grace_seconds)
             self.failed_stores.update(self._stores[shard].number for shard in (*failures, *late))
+            self.full_stores.update(
+                self._stores[shard].number for shard, failure in failures.items() if isinstance(failure, StoreFull)
+            )
             replaced = self._replace(failures) if is_first else {}
             for shard in (failures.keys() - replaced.keys()) | late:
                 self.plan.fail(shard)
@@ -132,6 +147,8 @@ class WriteAttempt:
             for shard in headers.keys() - self.plan.failed:
                 self.plan.ack(shard)
         self._require_quorum()
+        if self._lacks_space and (is_first or self._is_final):
+            raise StorageFull(self._expected_bytes)
         if self.is_wide and not self._is_final:
             self.plan.quorum = self._profile.k
 

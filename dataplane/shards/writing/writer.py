@@ -9,7 +9,7 @@ for repair. Shards that are still pending at quorum are owed too after a grace p
 unless their link is much slower than the others.
 
 A wide stripe never owes a shard. If it ends incomplete, the blob is read back and written to the stores that work,
-before the write is acknowledged.
+before the write is acknowledged. So is any blob that lacks a shard because a store has filled up.
 """
 
 from __future__ import annotations
@@ -133,6 +133,7 @@ class BlobWriter:
         self._placement: WriteAttempt | None = None
         self._attempts = 0
         self._avoided: set[int] = set()
+        self._full: set[int] = set()
         self._sending: asyncio.Task[None] | None = None
         """The running send. Keeping a failed one would form a cycle with its traceback, which holds the batch."""
         self._size = 0
@@ -196,7 +197,7 @@ class BlobWriter:
             # An empty blob gets header-only shards, so that their loss is still detected.
             await self._send({}, last=True)
         assert self._placement is not None
-        while self._placement.is_wide and self._placement.plan.owed():
+        while self._placement.is_incomplete:
             await self._write_again(self._placement)
         placement = self._placement
         owed = placement.plan.owed()
@@ -211,7 +212,7 @@ class BlobWriter:
     async def _write_again(self, incomplete: WriteAttempt) -> None:
         """Write the blob from the shards of an incomplete attempt to a new stripe, and remove those shards."""
         blob = incomplete.record(self._size, b"")
-        self._avoided |= incomplete.failed_stores
+        self._note_failures(incomplete)
         self._placement, self._declared_size, self._size, self._segments, self._ended = None, blob.size, 0, 0, False
         try:
             async with aclosing(read_content(self._owner.transport, blob, suspect=incomplete.plan.failed)) as segments:
@@ -266,11 +267,16 @@ class BlobWriter:
             except DomainError:
                 if self._attempts >= MAX_PLACEMENTS:
                     raise
-                if self._placement.is_wide:
-                    self._avoided |= self._placement.failed_stores
+                self._note_failures(self._placement)
                 await self._placement.discard()
             else:
                 return
+
+    def _note_failures(self, attempt: WriteAttempt) -> None:
+        """Keep the next attempt off the stores that failed. A full store still counts for the blob's protection."""
+        self._full |= attempt.full_stores
+        if attempt.is_wide:
+            self._avoided |= attempt.failed_stores - attempt.full_stores
 
     def _encode(self, placement: WriteAttempt, batch: dict[int, bytes], last: bool) -> Frames:
         """Remove the segments from `batch` and return their frames. The object key, if any, is applied first."""
@@ -292,6 +298,7 @@ class BlobWriter:
             self._profile,
             self._avoided,
             storage_class=self._storage_class,
+            full=self._full,
         )
         return WriteAttempt(
             owner.transport,

@@ -21,6 +21,7 @@ from dataplane.transport.base import (
     ShardFailures,
     ShardName,
     ShardReadResult,
+    StoreFull,
     StoreTimedOut,
 )
 from dataplane.transport.peers.bulk_window import BulkMessage
@@ -169,7 +170,9 @@ class PeerWriteGroup:
         else:
             failures = {index: failure for reply in replies for index, failure in _failures(reply).items()}
             for index in self._remaining if replies else ():
-                self._link.report_health(self._stores[index], index not in failures)
+                # A full store works. If it counted as failed, new blobs would get the parity of a smaller region.
+                is_working = index not in failures or isinstance(failures[index], StoreFull)
+                self._link.report_health(self._stores[index], is_working)
         self._remaining -= failures.keys()
         if self._stream is not None and not self._remaining:
             self._stream.close()

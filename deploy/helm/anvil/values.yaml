@@ -98,7 +98,7 @@ networkPolicy:
   consoleFrom: [{podSelector: {}}]
 
 # Options of docs/reference/options.md, as strings. They override the options that the chart derives.
-# With three or more nodes (two with cloudNativePG), MIN_PROFILE defaults to 1+1: writes without redundancy are refused.
+# Writes without redundancy are refused unless MIN_PROFILE is 1+0, so two nodes do not write while one of them is down.
 options:
   WORKERS: "2"
   DRAIN_NOTICE_SECONDS: "10"

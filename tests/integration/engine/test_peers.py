@@ -14,7 +14,7 @@ import pytest
 
 from dataplane.contracts.storage import BlobRecord, ErasureProfile, StoreCondition, StoreState
 from dataplane.crypto.envelope import Envelope
-from dataplane.errors import QuorumNotReached
+from dataplane.errors import QuorumNotReached, StorageFull
 from dataplane.shards.blob_ids import new_blob_id
 from dataplane.shards.reading.hedging import FragmentTimeouts
 from dataplane.shards.reading.reader import ReadSettings, ShardReader
@@ -219,7 +219,7 @@ async def test_a_new_process_waits_for_the_first_membership_view(make_region: Ma
         assert await reading == data_of(1000)
 
 
-async def test_writes_lose_redundancy_only_if_peers_are_known_to_be_gone(make_region: MakeRegion) -> None:
+async def test_the_last_node_does_not_write_without_redundancy(make_region: MakeRegion) -> None:
     async with make_region(3) as region:
         region.discard_and_rebuild(first_word_seconds=0.01)
         with pytest.raises(QuorumNotReached):
@@ -230,7 +230,8 @@ async def test_writes_lose_redundancy_only_if_peers_are_known_to_be_gone(make_re
         with pytest.raises(QuorumNotReached):
             await put(region, data_of(1000))
         region.without("n2", "n3")
-        assert (await put(region, data_of(1000))).blob.profile == ErasureProfile(1, 0)
+        with pytest.raises(QuorumNotReached, match="would have no redundancy"):
+            await put(region, data_of(1000))
 
 
 async def test_a_full_store_of_a_peer_is_skipped(tmp_path: Path) -> None:
@@ -240,6 +241,15 @@ async def test_a_full_store_of_a_peer_is_skipped(tmp_path: Path) -> None:
         assert (written.blob.profile, written.owed) == (ErasureProfile(1, 1), ())
         assert sorted(written.blob.stores) == [1, 3]
         await is_clean(region, files=2)
+
+
+async def test_a_peer_that_has_just_filled_up_does_not_lower_the_parity(tmp_path: Path) -> None:
+    nodes = [PeerNode(tmp_path / f"n{n}", f"n{n}", [n], reserve_bytes=1 << 60 if n == 2 else 0) for n in range(1, 5)]
+    async with running_region(nodes) as region:
+        for _ in range(3):
+            with pytest.raises(StorageFull):
+                await put(region, data_of(1000))
+        await is_clean(region)
 
 
 async def test_discarding_a_blob_removes_its_published_shards(make_region: MakeRegion) -> None:

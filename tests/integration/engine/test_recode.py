@@ -237,17 +237,16 @@ async def test_a_damaged_blob_is_not_re_encoded(databases: Databases, tmp_path: 
         assert_consistent(ground.bench.url)
 
 
-async def test_re_encoding_without_room_uses_a_smaller_profile_or_is_skipped(
-    databases: Databases, tmp_path: Path
-) -> None:
+async def test_re_encoding_without_spare_room_happens_only_to_gain_parity(databases: Databases, tmp_path: Path) -> None:
     async with grown(databases, tmp_path, "one segment") as ground:
         old = await ground.blob("one segment")
-        await ground.rebalance(ground.recode(spare_bytes=1 << 60)).run()
-        assert await ground.blob("one segment") == old
         lease = take_lease(ground.bench.url, "test")
-        recode = ground.recode()
-        assert await recode.run(lease, old, better(old, ground.bench.engine.stores.records), (1, 2, 3))
-        assert (await ground.blob("one segment")).profile == ErasureProfile(2, 1)
+        recode = ground.recode(spare_bytes=1 << 60)
+        assert await recode.run(lease, old, better(old, ground.bench.engine.stores.records), (1, 2, 3, 4))
+        narrow = await ground.blob("one segment")
+        assert narrow.profile == ErasureProfile(2, 2)
+        await ground.rebalance(recode).run()
+        assert await ground.blob("one segment") == narrow
 
 
 async def test_re_encoding_that_loses_a_race_leaves_no_shards(

@@ -271,7 +271,7 @@ def test_a_child_gets_the_flags_as_variables() -> None:
 @pytest.mark.parametrize("name", ["api_listen", "storage_paths", "min_profile", "drain_seconds", "encrypt_at_rest"])
 def test_a_value_as_text_is_that_value_again(name: str) -> None:
     option = next(option for option in OPTIONS if option.name == name)
-    value = getattr(load_options({}), name)
+    value = getattr(load_options({"MIN_PROFILE": "4+2"}), name)
     assert option.kind.parse(format_option_value(value)) == value
 
 

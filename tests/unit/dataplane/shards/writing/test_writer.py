@@ -122,7 +122,7 @@ async def test_all_stores_failing_is_refused() -> None:
 async def test_the_minimum_profile_refuses_weaker_writes() -> None:
     transport = MemoryTransport(3)
     writer = writer_over(transport, floor_profile=ErasureProfile(2, 2))
-    with pytest.raises(QuorumNotReached, match=r"MIN_PROFILE is 2\+2 and 3 stores are available"):
+    with pytest.raises(QuorumNotReached, match=r"MIN_PROFILE is 2\+2 and only 3 of the stores work"):
         await write(writer, b"data")
 
 
@@ -135,12 +135,62 @@ async def test_full_stores_take_no_shard() -> None:
     assert await read(transport, written) == data
 
 
-async def test_full_stores_do_not_cause_a_write_without_redundancy() -> None:
-    """One of two stores is full: a blob without a spare would be written although two stores live."""
-    transport = MemoryTransport(2)
+@pytest.mark.parametrize("fills_at", [None, 0, 1], ids=["known", "at once", "midway"])
+@pytest.mark.parametrize(
+    ("stores", "nodes", "full", "profile"),
+    [
+        (2, None, (1,), None),
+        (3, None, (1, 2), None),
+        (4, None, (1,), None),
+        (4, 4, (1,), None),
+        (5, None, (1,), "2+2"),
+        (6, None, (1,), "2+2"),
+        (6, None, (1, 2, 3), None),
+        (9, None, (1,), "5+3"),
+        (12, 12, (1,), "7+4"),
+        (12, 3, (1,), "7+4"),
+        (8, 2, (1,), "3+4"),
+        (8, 2, (1, 3, 5), None),
+    ],
+)
+async def test_a_lack_of_space_never_lowers_the_parity(
+    stores: int, nodes: int | None, full: tuple[int, ...], profile: str | None, fills_at: int | None
+) -> None:
+    transport, data = MemoryTransport(stores, nodes=nodes), data_of(3 * SEGMENT)
+    for number in full:
+        if fills_at is None:
+            transport.stores[number].free_bytes = 0
+        else:
+            transport.stores[number].fails_from, transport.stores[number].failure = fills_at, StoreFull("full")
+    if profile is None:
+        with pytest.raises(StorageFull):
+            await write(writer_over(transport), data)
+        assert transport.kept() == []
+        return
+    written = await write(writer_over(transport), data)
+    assert (str(written.blob.profile), written.owed) == (profile, ())
+    assert [blob_id for _, blob_id, _ in transport.kept()] == [written.blob.id] * written.blob.profile.shards
+    assert await read(transport, written) == data
+
+
+async def test_compaction_keeps_the_parity_at_any_cost() -> None:
+    transport = MemoryTransport(4)
     transport.stores[1].free_bytes = 0
-    with pytest.raises(StorageFull):
-        await write(writer_over(transport), data_of(SEGMENT))
+    written = await write(writer_over(transport, keep_headroom=False), b"data")
+    assert written.blob.profile == ErasureProfile(1, 2)
+
+
+@pytest.mark.parametrize(("stores", "nodes", "left"), [(2, None, [1]), (6, None, [1]), (2, 2, [1]), (4, 2, [1, 3])])
+async def test_a_region_with_redundancy_writes_without_it_only_if_told_to(
+    stores: int, nodes: int | None, left: list[int]
+) -> None:
+    transport = MemoryTransport(stores, nodes=nodes)
+    for number, store in transport.stores.items():
+        store.live = number in left
+    with pytest.raises(QuorumNotReached, match=r"would have no redundancy, because only 1 of .*MIN_PROFILE=1\+0"):
+        await write(writer_over(transport), b"data")
+    await write(writer_over(transport, floor_profile=ErasureProfile(1, 0)), b"data")
+    await write(writer_over(transport, wanted_profile=ErasureProfile(1, 0)), b"data")
 
 
 async def test_stores_that_time_out_during_their_selection_are_not_reported_as_full() -> None:
@@ -166,10 +216,10 @@ async def test_stores_that_fill_up_during_a_write_raise_storage_full() -> None:
 
 
 async def test_larger_shards_of_a_lower_profile_need_more_room() -> None:
-    """4+2 does not fit on all six, and the shards of 2+2 do not fit on the rest: refused, not squeezed in."""
+    """4+2 does not fit on all six, and those of 3+2 or 2+2 do not fit on the rest: refused, not squeezed in."""
     transport = MemoryTransport(6)
     for store in transport.stores.values():
-        store.free_bytes = 1500
+        store.free_bytes = 1300
     transport.stores[6].free_bytes = 0
     with pytest.raises(StorageFull):
         await write(writer_over(transport), data_of(SEGMENT))
@@ -179,9 +229,10 @@ async def test_a_wanted_profile_is_used_while_it_fits() -> None:
     transport = MemoryTransport(6)
     writer = writer_over(transport, wanted_profile=ErasureProfile(1, 5))
     assert (await write(writer, data_of(SEGMENT))).blob.profile == ErasureProfile(1, 5)
-    # Whole copies fit on five stores only; fragments fit on all.
+    # Whole copies fit on five stores only. Fragments fit on all, but would survive less.
     transport.stores[6].free_bytes = 3000
-    assert (await write(writer, data_of(SEGMENT))).blob.profile == ErasureProfile(4, 2)
+    with pytest.raises(StorageFull):
+        await write(writer, data_of(SEGMENT))
     unspared = writer_over(transport, wanted_profile=ErasureProfile(1, 0))
     assert (await write(unspared, data_of(SEGMENT))).blob.profile == ErasureProfile(1, 0)
 
