@@ -11,7 +11,10 @@ from dataplane.contracts.pages import ListedVersion
 METADATA_SUFFIX: Final = ".anvil.json"
 RENAMED: Final = "_renamed"
 VERSIONS: Final = "_versions"
-"""Like `RENAMED`, this cannot be the name of a bucket."""
+PERSONALDB: Final = "_personaldb"
+ICEBERG: Final = "_iceberg"
+VECTORS: Final = "_vectors"
+"""Like the folders above, this cannot be the name of a bucket."""
 _MAX_NAME_BYTES: Final = 255
 _UNSAFE: Final = re.compile(r"[^A-Za-z0-9_.-]+")
 _VERSION_FILE: Final = re.compile(r"/[0-9]{8}T[0-9]{6}\.[0-9]{6}Z-", re.IGNORECASE)
@@ -39,9 +42,19 @@ def has_room_for_metadata(name: str) -> bool:
 
 def substitute_name(bucket: str, version: ListedVersion) -> str:
     """Return a path that every file system accepts, and that no other version gets. It keeps the end of the key."""
-    digest = hashlib.sha256(f"{version.key}\0{version.version_id}".encode()).hexdigest()[:24]
-    ending = _UNSAFE.sub("_", version.key)[-_KEPT_CHARACTERS:].rstrip(".")
-    return f"{RENAMED}/{bucket}/{digest}-{ending}"
+    return f"{RENAMED}/{bucket}/{_hashed_name(version.key, version.version_id)}"
+
+
+def content_names(top: str, name: str, suffix: str) -> list[str]:
+    """Return the paths for something that is not an object, best first. No other name gets either of them."""
+    hashed = f"{top}/{RENAMED}/{_hashed_name(name, '')}{suffix}"
+    may_collide = f"{suffix}/" in name.lower() or name.lower().startswith(RENAMED)
+    return [hashed] if may_collide else [f"{top}/{name}{suffix}", hashed]
+
+
+def _hashed_name(key: str, version_id: str) -> str:
+    digest = hashlib.sha256(f"{key}\0{version_id}".encode()).hexdigest()[:24]
+    return f"{digest}-{_UNSAFE.sub('_', key)[-_KEPT_CHARACTERS:].rstrip('.')}"
 
 
 def metadata_name(name: str) -> str:

@@ -6,6 +6,7 @@ So a file with the right size and time needs no other record, and an export resu
 from __future__ import annotations
 
 import enum
+import filecmp
 import itertools
 import json
 import os
@@ -13,7 +14,7 @@ import re
 import shutil
 import stat
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
@@ -100,6 +101,18 @@ class ExportFolder:
             Path(temporary).unlink(missing_ok=True)
             raise
         self._staged.append((temporary, path))
+
+    def add(self, path: str, content: Iterable[bytes]) -> bool:
+        """Write a file that has no time of its own to be recognized by. Return False if `path` has other content."""
+        temporary = self._work / str(next(self._numbers))
+        with temporary.open("xb") as file:
+            file.writelines(content)
+        if not os.path.lexists(path):
+            self._staged.append((str(temporary), path))
+            return True
+        is_same = not Path(path).is_symlink() and filecmp.cmp(temporary, path, shallow=False)
+        temporary.unlink()
+        return is_same
 
     def commit(self) -> None:
         """Flush the finished files with one call, and name them. Raises OSError."""

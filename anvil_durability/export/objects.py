@@ -22,7 +22,8 @@ from dataplane.contracts.seals import NamedKey
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.crypto.vault import VaultTransit
-from dataplane.errors import CustomerKeyNeeded, NamedKeyMissing
+from dataplane.errors import BrokenLink, CustomerKeyNeeded, MarkerNotAllowed, NamedKeyMissing, NoSuchKey, NoSuchVersion
+from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.store import MetadataStore
 from dataplane.objects.get import GetService
 from dataplane.objects.reader import ObjectReader
@@ -31,6 +32,8 @@ from dataplane.shards.store.files import StoreDirectory
 from dataplane.tiers.retries import FAIL_FAST
 from dataplane.tiers.store import TierStore
 from dataplane.transport.local import LocalTransport
+from s3gateway.http.headers import parse_version_id
+from s3gateway.operations.links import is_link, target_name
 
 _POOL_SIZE: Final = 4
 _STATEMENT_SECONDS: Final = 600.0
@@ -54,11 +57,14 @@ async def open_objects(source: ExportSource, ring: KeyRing, vault: VaultTransit 
         await metadata.open()
         envelope = Envelope(ring)
         reader = ObjectReader(metadata, GetService(metadata, source.open_reader(transport, envelope, tiers), envelope))
-        yield SourceObjects(source, reader, ring, vault_keys)
+        yield SourceObjects(source, metadata.pool, reader, ring, vault_keys)
 
 
 class SourceObjects:
-    def __init__(self, source: ExportSource, reader: ObjectReader, ring: KeyRing, vault_keys: VaultKeyCache) -> None:
+    def __init__(
+        self, source: ExportSource, pool: MetadataPool, reader: ObjectReader, ring: KeyRing, vault_keys: VaultKeyCache
+    ) -> None:
+        self.pool = pool
         self.reader = reader
         self._verify = source.verify
         self._ring = ring
@@ -87,12 +93,28 @@ class SourceObjects:
                 return
             after_key, after_id = page.next_key, page.next_version_id
 
-    async def open(self, bucket: BucketRecord, listed: ListedVersion) -> ObjectVersion:
+    async def link_target(self, bucket: BucketRecord, listed: ListedVersion) -> ObjectVersion | None:
+        """Return the opened target if the version is a link. Raises `BrokenLink`, and the errors of `open`."""
+        if listed.size or listed.delete_marker:
+            return None
+        link = await self.reader.head(bucket, listed.key, version_to_read(listed))
+        if not is_link(link):
+            return None
+        key, version_text = target_name(bucket.name, link.key, link.user_metadata)
+        try:
+            target = await self.open(bucket, key, version_text and parse_version_id(version_text))
+        except (NoSuchKey, NoSuchVersion, MarkerNotAllowed):
+            raise BrokenLink(link.key, key, "does not exist") from None
+        if is_link(target):
+            raise BrokenLink(link.key, key, "is a link itself")
+        return target
+
+    async def open(self, bucket: BucketRecord, key: str, version_id: str | None = None) -> ObjectVersion:
         """Return a version that `reader` can read. Raises `DomainError` or `BackupFailed`."""
-        version = await self.reader.open(bucket, listed.key, None if listed.is_current else listed.version_id)
+        version = await self.reader.open(bucket, key, version_id)
         if version.seal is not None:
             if not version.seal.holder_key:
-                raise CustomerKeyNeeded(listed.key)
+                raise CustomerKeyNeeded(key)
             version = self._seals.unlock(version, await self._named_key(bucket.tenant_id, version.seal.holder_key))
         if self._verify is not None and (version.blob or version.parts):
             await asyncio.to_thread(self._verify, version)
@@ -106,6 +128,10 @@ class SourceObjects:
         if (key := self._named_keys[tenant_id, arn]) is None:
             raise NamedKeyMissing(arn)
         return await self._vault_keys.unwrap(key) if key.vault_key else key
+
+
+def version_to_read(listed: ListedVersion) -> str | None:
+    return None if listed.is_current else listed.version_id
 
 
 def describe_version(bucket: str, listed: ListedVersion, version: ObjectVersion | None) -> dict[str, Any]:

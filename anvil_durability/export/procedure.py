@@ -8,39 +8,42 @@ import os
 import time
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from contextlib import aclosing
-from dataclasses import dataclass
+from contextlib import AsyncExitStack, aclosing
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from anvil_cli.names import escape_unprintable
-from anvil_cli.output import CommandOutput
+from anvil_cli.output import CommandOutput, counted
 from anvil_cli.spool import ListingSpool
-from anvil_durability.backup.rows.snapshot import open_connection
+from anvil_durability.backup.rows.snapshot import disable_timeouts, open_connection
 from anvil_durability.backup.targets.base import DamagedFile
 from anvil_durability.databases.db_router import REGIONAL_ALIAS
 from anvil_durability.export import file_names
+from anvil_durability.export.database_contents import DatabaseContents
 from anvil_durability.export.folder import ExportFolder, FileState, file_time
 from anvil_durability.export.leftovers import LeftoverFiles
-from anvil_durability.export.objects import SourceObjects, describe_version, open_objects
+from anvil_durability.export.objects import SourceObjects, describe_version, open_objects, version_to_read
 from anvil_durability.export.source import ExportFailed, ExportRequest, ExportSource
 from control.directory.lookups import load_bucket
 from control.models import Bucket
 from dataplane.contracts.buckets import BucketRecord
-from dataplane.contracts.objects import LINK_METADATA, ObjectVersion
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.contracts.pages import ListedVersion
 from dataplane.crypto.keys import KeyRing
 from dataplane.crypto.vault import VaultTransit
 from dataplane.errors import CustomerKeyNeeded, DomainError, MetadataUnavailable, ObjectDamaged
-from dataplane.metadata.database.tables import OBJECT_VERSION
+from dataplane.metadata.database.tables import OBJECT_VERSION, UPLOAD
 from dataplane.transport.base import ShardFailure
 
 _CONCURRENT_VERSIONS: Final = 16
 _COMMIT_SECONDS: Final = 5.0
 """The time after which finished files get their names, which bounds the work that an interruption repeats."""
 _OUTCOMES: Final = {"written": "written", "there": "were there", "renamed": "renamed", "failed": "failed"}
-_TOTAL_BYTES: Final = f"""
-    SELECT coalesce(sum(size), 0)::bigint FROM {OBJECT_VERSION}
-    WHERE bucket_id = ANY (%s) AND starts_with(key, %s) AND (is_current OR %s)
+_SELECTED: Final = "bucket_id = ANY (%(ids)s) AND starts_with(key, %(prefix)s)"
+_TOTALS: Final = f"""
+    SELECT coalesce(sum(size) FILTER (WHERE is_current OR %(versions)s), 0)::bigint,
+        count(*) FILTER (WHERE NOT (is_current OR %(versions)s)), (SELECT count(*) FROM {UPLOAD} WHERE {_SELECTED})
+    FROM {OBJECT_VERSION} WHERE {_SELECTED}
     """  # noqa: S608
 
 
@@ -64,7 +67,8 @@ class Exporter:
             self.output.failure(bucket.name, f"the bucket is in the region {bucket.region}; {advice}")
         with open_connection(self.source.urls[REGIONAL_ALIAS]) as connection:
             ids = [bucket.id for bucket in buckets]
-            [(total,)] = connection.execute(_TOTAL_BYTES, [ids, request.prefix, request.with_versions])
+            selection = {"ids": ids, "prefix": request.prefix, "versions": request.with_versions}
+            [(total, noncurrent, uploads)] = connection.execute(_TOTALS, selection)
         self.output.expect(total)
         self.output.finalize_total()
         try:
@@ -81,6 +85,9 @@ class Exporter:
         self.folder.flush()
         if request.prefix and not found:
             raise ExportFailed(f"No key begins with {request.prefix!r}. A prefix does not include the bucket's name.")
+        omitted = [f"{counted(noncurrent, 'noncurrent version')} (add --versions)"] if noncurrent else []
+        omitted += [counted(uploads, "unfinished upload")] if uploads else []
+        self.output.notice(f"not exported: {', '.join([*omitted, 'settings and identities (see `anvil describe`)'])}")
 
     def _buckets(self) -> tuple[list[BucketRecord], list[BucketRecord]]:
         """Return the selected buckets of the source's region, and those of other regions."""
@@ -95,15 +102,25 @@ class Exporter:
     async def _export(
         self, buckets: Sequence[BucketRecord], leftovers: LeftoverFiles, ring: KeyRing, vault: VaultTransit | None
     ) -> int:
-        total = 0
-        async with open_objects(self.source, ring, vault) as objects:
+        total, prefix = 0, self.request.prefix
+        async with AsyncExitStack() as stack:
+            objects = await stack.enter_async_context(open_objects(self.source, ring, vault))
+            connection = stack.enter_context(open_connection(self.source.urls[REGIONAL_ALIAS]))
+            disable_timeouts(connection)
+            contents = DatabaseContents(connection, objects, self.folder, self.output)
+            stack.push_async_callback(contents.aclose)
             for bucket in buckets:
                 counts = await _BucketExport(self, objects, bucket).run(leftovers)
                 summary = ", ".join(f"{counts[name]:,} {words}" for name, words in _OUTCOMES.items())
                 self.output.result(
                     f"{bucket.name}: {summary}", bucket=bucket.name, **{name: counts[name] for name in _OUTCOMES}
                 )
-                total += counts.total()
+                total += counts.total() + await contents.export_groups(bucket, prefix)
+                total += contents.export_catalog(bucket, prefix)
+                self.folder.commit()
+            if not (self.request.buckets or prefix):
+                await contents.export_vectors()
+                self.folder.commit()
         return total
 
 
@@ -151,45 +168,53 @@ class _BucketExport:
                 self._commit_at = time.monotonic() + _COMMIT_SECONDS
 
     async def _export_version(self, listed: ListedVersion, *, is_also_folder: bool) -> None:
-        name = file_names.natural_name(self._bucket.name, listed)
-        is_usable = not is_also_folder and file_names.is_usable(name, listed)
-        is_usable &= not self._request.with_metadata or file_names.has_room_for_metadata(name)
-        path = self._folder.path(name) if is_usable else None
-        nanoseconds = file_time(listed.last_modified)
-        if (
-            path
-            and not name.endswith("/")
-            and self._folder.state(path, listed.size, nanoseconds) is FileState.DIRECTORY
-        ):
-            path = None  # An earlier export has made it for keys that are gone.
-        if is_renamed := path is None:
-            path = self._folder.path(name := file_names.substitute_name(self._bucket.name, listed))
-        if path is None:
-            raise _NameTakenError(name)
+        # The file of a link has the content and the time of its target, as a download has.
+        target = await self._objects.link_target(self._bucket, listed)
+        if target is not None:
+            listed = replace(listed, size=target.size)
+            self._output.expect(target.size)
+        own_time, content_time = file_time(listed.last_modified), file_time((target or listed).last_modified)
+        name, path, is_renamed = self._choose_file(listed, is_also_folder=is_also_folder)
         self._page_names.append(name)
         is_folder = name.endswith("/")
-        needs_content = not is_folder and self._is_absent(path, listed.size, nanoseconds)
+        # Versions up to 0.4 wrote an empty file for a link.
+        is_placeholder = bool(target and target.size) and self._folder.state(path, 0, own_time) is FileState.EXPORTED
+        needs_content = not is_folder and (is_placeholder or self._is_absent(path, listed.size, content_time))
         metadata_path = file_names.metadata_name(path + "/" * is_folder)
         earlier = self._folder.read_metadata(metadata_path)
         needs_metadata = self._request.with_metadata or is_renamed or earlier is not None
         version = None
         if not listed.delete_marker and (needs_content or needs_metadata):
-            version = await self._objects.open(self._bucket, listed)
+            version = await self._objects.open(self._bucket, listed.key, version_to_read(listed))
+            if target is not None:
+                version = replace(version, size=target.size, etag=target.etag, checksum=target.checksum)
         if needs_content:
-            await self._write_content(path, nanoseconds, version)
+            await self._write_content(path, content_time, target or version)
         elif earlier and version and version.size and earlier.get("etag") != version.etag:
             raise _NameTakenError(path, "ETag")  # Two versions can have the same size and time.
         else:
             self._output.advance(listed.size)
         if needs_metadata:
-            self._write_metadata(
-                metadata_path, nanoseconds, describe_version(self._bucket.name, listed, version), earlier
-            )
+            self._write_metadata(metadata_path, own_time, describe_version(self._bucket.name, listed, version), earlier)
         self._counts["written" if needs_content or is_folder else "there"] += 1
         if is_renamed:
             self._counts["renamed"] += 1
             place = {"bucket": self._bucket.name, "key": listed.key, "version": listed.version_id or "null"}
             self._output.result(escape_unprintable(f"{self._label(listed)} is in {name}"), **place, file=name)
+
+    def _choose_file(self, listed: ListedVersion, *, is_also_folder: bool) -> tuple[str, str, bool]:
+        """Return the name and the path of a version's file, and whether they are substitutes."""
+        name = file_names.natural_name(self._bucket.name, listed)
+        is_usable = not is_also_folder and file_names.is_usable(name, listed)
+        is_usable &= not self._request.with_metadata or file_names.has_room_for_metadata(name)
+        path = self._folder.path(name) if is_usable else None
+        if path and not name.endswith("/") and self._folder.state(path, 0, 0) is FileState.DIRECTORY:
+            path = None  # An earlier export has made it for keys that are gone.
+        if is_renamed := path is None:
+            path = self._folder.path(name := file_names.substitute_name(self._bucket.name, listed))
+        if path is None:
+            raise _NameTakenError(name)
+        return name, path, is_renamed
 
     async def _write_content(self, path: str, nanoseconds: int, version: ObjectVersion | None) -> None:
         with self._folder.create(path, nanoseconds) as file:
@@ -198,9 +223,6 @@ class _BucketExport:
             async with aclosing(self._objects.reader.read(version, 0, version.size)) as pieces:
                 async for piece in pieces:
                     self._output.advance(file.write(piece))
-        if not version.size and LINK_METADATA in version.user_metadata:
-            target = version.user_metadata[LINK_METADATA]
-            self._output.notice(f"{self._bucket.name}/{version.key} is a link to {target}, and its file is empty")
 
     def _write_metadata(
         self, path: str, nanoseconds: int, fields: dict[str, Any], earlier: dict[str, Any] | None

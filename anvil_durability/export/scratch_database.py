@@ -39,6 +39,8 @@ _NEEDED_TABLES: Final = frozenset(
         "control_bucket", "control_encryptionkey", "control_encryptionkeyversion", "control_region", "control_store",
         "control_importrecord", "control_tenant",
         "blob", "bucket_state", "object_version", "pack", "tier", "version_part",
+        "iceberg_namespace", "iceberg_table", "personaldb_entry", "personaldb_group", "upload", "vector_bucket",
+        "vector_index", "vector_item",
     }
 )  # fmt: skip
 
@@ -60,7 +62,7 @@ def scratch_database(scratch: Path) -> Iterator[dict[str, str]]:
 
 
 def load_tables(urls: Mapping[str, str], files: FileSource, manifest: Manifest, envelope: Envelope) -> None:
-    """Load the tables of a backup or snapshot that describe objects. Raises `BackupFailed` or psycopg.Error."""
+    """Load the tables of a backup or snapshot with clients' data. Raises `BackupFailed` or psycopg.Error."""
     for database, alias in DATABASES.items():
         tables = [each for each in manifest.tables if each["database"] == database and each["table"] in _NEEDED_TABLES]
         with open_connection(urls[alias]) as connection:

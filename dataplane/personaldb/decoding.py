@@ -13,7 +13,8 @@ from typing import Any
 
 import apsw
 
-from anvil.personaldb.format.entries import PROJECTION, ROWS, TRIAL, EntryKind, object_name, sha256
+from anvil.personaldb.format.conversion import make_derived
+from anvil.personaldb.format.entries import PROJECTION, ROWS, TRIAL, WHOLE_FILE, EntryKind, object_name, sha256
 from anvil.personaldb.format.full_text import virtual_tables
 from anvil.personaldb.format.history import build_projection, replay
 from anvil.personaldb.format.migration import read_migration
@@ -40,6 +41,10 @@ def _run_task(task: dict[str, Any], data: bytes) -> bytes:
     try:
         if task["kind"] == PROJECTION:
             return b"Y" + _derive(data, task["parts"], task["wanted"], task["readers"])
+        if task["kind"] == WHOLE_FILE:
+            database, schema = replay(_entries(data, task["parts"]))
+            make_derived(database, schema)
+            return b"Y" + database.serialize("main")
         if task["kind"] == TRIAL:
             _check_against_history(data, task["parts"], EntryKind(task["proposed"]))
             return b"Y"

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import json
 import shutil
+import sqlite3
 import subprocess
 from collections.abc import Iterator
+from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -15,7 +17,8 @@ import pytest
 from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, EmbeddedPostgres
 from anvil_durability.maintenance.scratch import copy_database
 from anvil_durability.storage_layout import StorageLayout
-from tests.support.crashes.drive_node import drive_node, flip_byte
+from tests.support.crashes.drive_node import DriveNode, drive_node, flip_byte
+from tests.support.iceberg import Catalog
 from tests.support.minio_admin import admin
 from tests.support.node_process import PRESENT, READY_SECONDS, node_environment
 from tests.support.packs import wait_until_packed
@@ -27,6 +30,7 @@ from tests.support.waiting import wait_until
 __all__ = ["minio"]
 
 KEY = {"ANVIL_SECRET_ENCRYPTION_KEY": bytes(range(32)).hex()}
+VECTOR = {"key": "one", "data": {"float32": [0.5, -2.0]}, "metadata": {"year": 2026, "text": "long"}}
 ODD_KEYS = ("../../outside", "a", "/rooted", "two//slashes", "x" * 300, "folder-with-content/", "name.anvil.json")
 PLAIN_KEYS = ("a-b", "a/b", "ü +%&\\:.txt", "tail.", *(f"a.{number}" for number in range(1100)))
 """The numbered keys put a page of the listing between the object `a` and the folder of that name."""
@@ -68,6 +72,7 @@ def stopped(tmp_path_factory: pytest.TempPathFactory, minio: OtherStore) -> Iter
         s3.put_object(Bucket="history", Key="report", Body=b"second")
         s3.put_object(Bucket="history", Key="deleted", Body=b"deleted")
         s3.delete_object(Bucket="history", Key="deleted")
+        store_more_than_objects(node, directory)
         wait_until_packed(node.databases.regional_url)
         wait_until(lambda: is_remote(node, "remote"), "the object is on its tier")
         node.command("backup", "create", str(directory / "backups"))
@@ -75,6 +80,40 @@ def stopped(tmp_path_factory: pytest.TempPathFactory, minio: OtherStore) -> Iter
         assert "is using these drives" in export(*node.paths, directory / "out", status=1).stderr
         node.kill()
         yield Stopped(node.paths, directory / "backups", first["VersionId"], directory / "outdated")
+
+
+def store_more_than_objects(node: DriveNode, directory: Path) -> None:
+    s3, vectors = node.app.s3(), node.app.client("s3vectors")
+    for bucket in ("links", "team", "lake"):
+        s3.create_bucket(Bucket=bucket)
+    s3.put_bucket_versioning(Bucket="links", VersioningConfiguration={"Status": "Enabled"})
+    old = s3.put_object(Bucket="links", Key="ü report", Body=b"old")["VersionId"]
+    s3.put_object(Bucket="links", Key="ü report", Body=BODIES["large"], ServerSideEncryption="aws:kms")
+    for key, target in (("latest", "%C3%BC%20report"), ("pinned", f"%C3%BC%20report?versionId={old}")):
+        s3.put_object(Bucket="links", Key=key, Metadata={"anvil-link": target})
+    s3.put_object(Bucket="links", Key="broken", Metadata={"anvil-link": "nothing"})
+    s3.create_multipart_upload(Bucket="links", Key="unfinished")
+
+    with closing(sqlite3.connect(directory / "notes.db")) as notes, notes:
+        notes.execute("CREATE TABLE notes (id INTEGER PRIMARY KEY, text BLOB)")
+        notes.execute("CREATE VIEW sizes AS SELECT id, length(text) FROM notes")
+        notes.execute("INSERT INTO notes VALUES (1, 'milk'), (2, randomblob(2000000))")  # This needs an object.
+    subprocess.run(
+        PRESENT.command("personaldb", "create", str(directory / "notes.db"), "--group", "team/ann/notes"),
+        env=node_environment() | OtherStore(node.app.url, node.app.access_key, node.app.secret_key).environment(),
+        check=True,
+    )
+    catalog = Catalog(node.app, "lake")
+    catalog.call("POST", "namespaces", {"namespace": ["sales"]})
+    catalog.create("orders")
+
+    index = {"vectorBucketName": "vectors", "indexName": "index"}
+    vectors.create_vector_bucket(vectorBucketName="vectors")
+    hidden = {"nonFilterableMetadataKeys": ["text"]}
+    vectors.create_index(
+        **index, dataType="float32", dimension=2, distanceMetric="cosine", metadataConfiguration=hidden
+    )
+    vectors.put_vectors(**index, vectors=[VECTOR])
 
 
 def copy_drive(source: Path, target: Path) -> Path:
@@ -104,7 +143,15 @@ def files_in(folder: Path) -> dict[str, bytes]:
 
 def require_everything(folder: Path, result: subprocess.CompletedProcess[str]) -> None:
     lines = list(map(json.loads, result.stdout.splitlines()))
-    assert [line["name"] for line in lines if "error" in line] == ["customer/secret"]
+    assert [line["name"] for line in lines if "error" in line] == ["customer/secret", "links/broken"]
+    assert files_in(folder / "links") == {"ü report": BODIES["large"], "latest": BODIES["large"], "pinned": b"old"}
+    with closing(sqlite3.connect(folder / "_personaldb/team/ann/notes.sqlite")) as notes:
+        assert notes.execute("SELECT * FROM sizes").fetchall() == [(1, 4), (2, 2_000_000)]
+    [table] = json.loads((folder / "_iceberg/lake.json").read_bytes())["tables"]
+    assert (table["name"], (folder / "lake" / table["metadata_key"]).is_file()) == ("orders", True)
+    index, vector = map(json.loads, (folder / "_vectors/default/vectors/index.jsonl").read_bytes().splitlines())
+    assert (index["dimension"], vector) == (2, VECTOR)
+    assert "noncurrent versions (add --versions)" in result.stderr and "unfinished uploads" in result.stderr
     assert "SSE-C" in result.stderr
     assert files_in(folder / "local") == files_in(folder / "kms") == BODIES
     assert files_in(folder / "tiered") == {"remote": BODIES["parts"]}
@@ -138,6 +185,20 @@ def test_a_backup_is_exported_and_a_second_run_only_adds(stopped: Stopped, tmp_p
     assert (old.read_bytes(), fields["metadata"], fields["tags"]) == (b"first", {"by": "me"}, {"a": "b"})
     assert len(list(folder.glob("_versions/history/deleted/*.deleted"))) == 1
     assert file_states(stopped.backups) == before
+
+
+def test_a_second_run_fills_the_empty_file_of_a_link_and_keeps_an_edited_catalog(
+    stopped: Stopped, tmp_path: Path
+) -> None:
+    arguments = (stopped.backups, tmp_path, "--bucket=links", "--bucket=team", "--bucket=lake", "--metadata")
+    export(*arguments, status=1)
+    link, catalog = tmp_path / "links" / "pinned", tmp_path / "_iceberg" / "lake.json"
+    link.write_bytes(b"")  # This is what version 0.4 wrote.
+    shutil.copystat(f"{link}.anvil.json", link)
+    catalog.write_text("edited")
+    lines = map(json.loads, export(*arguments, "--json", status=1).stdout.splitlines())
+    assert [line["name"] for line in lines if "error" in line] == ["links/broken", "the Iceberg catalog of lake"]
+    assert (link.read_bytes(), catalog.read_text()) == (b"old", "edited")
 
 
 def test_drives_are_exported_from_a_mirror_when_the_database_drive_is_lost(stopped: Stopped, tmp_path: Path) -> None:

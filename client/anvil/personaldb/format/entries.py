@@ -36,6 +36,8 @@ Releases without this feature treat it as an unknown column, and write nothing.
 """
 TRIAL: Final = "trial"
 """The decoder operation that tries a schema or a snapshot against a group's rows. It is not a kind of entry."""
+WHOLE_FILE: Final = "file"
+"""The decoder operation that rebuilds a group's SQLite file. It is not a kind of entry."""
 ROWS: Final = "rows"
 """The decoder operation that lists the names of the rows that a changeset affects. It is not a kind of entry."""
 
