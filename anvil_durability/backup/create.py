@@ -22,6 +22,7 @@ from anvil_durability.backup.content.shared_copy import seal_place
 from anvil_durability.backup.content.stored_blobs import StoredBlob, stored_blobs
 from anvil_durability.backup.deployment import DeploymentIdentity
 from anvil_durability.backup.folder_check import FolderCheck
+from anvil_durability.backup.lifecycle_check import find_lifecycle_problem
 from anvil_durability.backup.manifest import (
     Manifest,
     VaultDependency,
@@ -42,7 +43,6 @@ from anvil_durability.backup.rows.snapshot import consistent_snapshot
 from anvil_durability.backup.rows.table_files import write_lines, write_tables
 from anvil_durability.backup.rows.tables import BLOB_LIST, BLOBS_WITHOUT_ROW, DATABASES, dump_query, tables_of
 from anvil_durability.backup.targets.base import BackupFailed, BackupTarget, FolderTarget
-from anvil_durability.backup.targets.lifecycle import find_lifecycle_problem
 from anvil_durability.backup.targets.lock import run_exclusively
 from anvil_durability.backup.vault_keys import find_vault_dependencies
 from anvil_durability.backup.verify import verify_metadata

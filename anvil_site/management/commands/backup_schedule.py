@@ -53,8 +53,8 @@ class Command(BackupCommand):
 
     def run(self, **given: Any) -> None:
         from anvil_durability.backup.folder_check import FolderCheck
+        from anvil_durability.backup.lifecycle_check import find_lifecycle_problem
         from anvil_durability.backup.ownership import OWNER_FILE
-        from anvil_durability.backup.targets.lifecycle import find_lifecycle_problem
         from anvil_site.configuration.option_sources import load_options
         from anvil_site.node.command_keys import require_server_keys
         from control.models import Region
