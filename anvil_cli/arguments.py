@@ -152,6 +152,8 @@ def _add_declarations(verbs: Mapping[str, argparse.ArgumentParser]) -> None:
         ),
         ((sync, watch), "--same-rows", "TABLE", "new rows that are equal or share a unique value are one row"),
         ((sync, watch), "--distinct-rows", "TABLE", "equal new rows are two rows, even if they look like copies"),
+        ((sync, watch), "--counter", "TABLE.COLUMN", "the changes of two devices to this number are added"),
+        ((sync, watch), "--same-value", "TABLE.COLUMN", "equal changes of two devices to this number are one change"),
     ):
         for parser in parsers:
             parser.add_argument(name, action="append", default=[], metavar=value, help=f"{text}; repeatable")

@@ -89,7 +89,7 @@ class Person:
                     self._workload.unsent_deletions.discard(self.path)
                 return
             except DeclarationNeededError as error:
-                if isinstance(self._workload, Notes) or error.choices in asked:
+                if error.choices in asked:
                     raise
                 asked.append(error.choices)
                 for choices in error.choices:

@@ -67,6 +67,8 @@ class PersonalDB:
         reference: FlagValues = (),
         same_rows: FlagValues = (),
         distinct_rows: FlagValues = (),
+        counter: FlagValues = (),
+        same_value: FlagValues = (),
         allow_deletions: bool = False,
     ) -> Synced:
         """Exchange changes with the group, and create the file if it does not exist.
@@ -88,6 +90,8 @@ class PersonalDB:
             references=_flag_values(reference),
             same_rows=_flag_values(same_rows),
             distinct_rows=_flag_values(distinct_rows),
+            counters=_flag_values(counter),
+            same_values=_flag_values(same_value),
             allow_deletions=allow_deletions,
         )
         return _synced(report)

@@ -8,7 +8,7 @@ import pytest
 
 pytest.importorskip("apsw")
 
-from anvil.personaldb.engine.errors import SyncError
+from anvil.personaldb.engine.errors import DeclarationNeededError, SyncError
 from anvil.personaldb.engine.reference_list import list_references
 from tests.support.programs.migrations import rebuild
 from tests.support.programs.shared_files import Device, converged, share
@@ -76,12 +76,55 @@ def test_a_column_can_be_declared_to_be_no_reference(tmp_path: Path) -> None:
     assert converged(devices, "SELECT * FROM files") == [("A", 1), ("B", 1)]
 
 
-@pytest.mark.parametrize("column", ["owner_id", "note"])
-def test_a_column_that_may_be_a_reference_is_reported(tmp_path: Path, column: str) -> None:
-    ann, bob = share(tmp_path, files(column))
+@pytest.mark.parametrize("definition", ["payer INT", "payer", "payer TEXT", "owner_id", "note"])
+@pytest.mark.parametrize(("parent", "title"), [("notes", "B"), ("", "A")])
+def test_a_column_that_holds_a_renumbered_row_stops_the_sync(
+    tmp_path: Path, definition: str, parent: str, title: str
+) -> None:
+    ann, bob = devices = share(tmp_path, files(definition))
+    column = definition.partition(" ")[0]
     ann.send(add("A"))
-    what = bob.send(add("B")).conflicts[-1].what
-    assert "in the rows B." in what and f"--reference files.{column}=TABLE" in what
+    with pytest.raises(DeclarationNeededError, match=f"files.{column} holds 1") as stop:
+        bob.send(add("B"))
+    assert stop.value.choices == [[f"--reference files.{column}=notes", f"--reference files.{column}="]]
+    assert bob.read("SELECT id, title FROM notes") == [(1, "B")]
+    bob.send(references=[f"files.{column}={parent}"])
+    assert pairs(devices, column) == [("A", "A"), ("B", title)]
+
+
+@pytest.mark.parametrize(
+    ("table", "change"),
+    [
+        ("(payer INT); INSERT INTO bills VALUES (NULL)", "UPDATE bills SET payer = 1"),
+        ("(payer INTEGER PRIMARY KEY, text)", "INSERT INTO bills VALUES (1, '')"),
+        ("(payer, text, PRIMARY KEY (payer, text))", "INSERT INTO bills VALUES (1, '')"),
+    ],
+    ids=["edit", "key", "part of a key"],
+)
+def test_edits_and_keys_may_be_references_too(tmp_path: Path, table: str, change: str) -> None:
+    ann, bob = devices = share(tmp_path, f"{NOTES} CREATE TABLE bills {table}")
+    ann.send("INSERT INTO notes (title) VALUES ('A')")
+    with pytest.raises(DeclarationNeededError, match=r"bills\.payer=notes"):
+        bob.send(f"INSERT INTO notes (title) VALUES ('B'); {change}")
+    bob.send(references=["bills.payer=notes"])
+    assert converged(devices, "SELECT title FROM bills JOIN notes ON id = payer") == [("B",)]
+
+
+def test_the_question_can_be_answered_after_others_have_renamed_the_column(tmp_path: Path) -> None:
+    ann, bob = devices = share(tmp_path, files("up INT"))
+    ann.send(add("A") + "ALTER TABLE files RENAME COLUMN up TO holder", renames=["files.up=holder"])
+    with pytest.raises(DeclarationNeededError, match=r"files\.holder=notes"):
+        bob.send(add("B"))
+    bob.send(references=["files.holder=notes"])
+    assert pairs(devices, "holder") == BOTH
+
+
+@pytest.mark.parametrize("column", ["is_public INT", "shown BOOLEAN", "price REAL", "created_at INT"])
+def test_flags_times_and_fractions_are_no_references(tmp_path: Path, column: str) -> None:
+    ann, bob = devices = share(tmp_path, files(column))
+    ann.send(add("A"))
+    bob.send(add("B"))
+    assert converged(devices, "SELECT * FROM files") == [("A", 1), ("B", 1)]
 
 
 @pytest.mark.parametrize("text", ["files.up", "files.op=notes", "files.up=note", "notes.body=files", "notes.id=notes"])

@@ -7,7 +7,11 @@ import sqlite3
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
+
+from anvil.personaldb.engine.declarations import Declarations
+from tests.support.doubles.memory_group import MemoryGroup
 
 SCHEMA = """
     CREATE TABLE notes (id INTEGER PRIMARY KEY, title TEXT NOT NULL, body TEXT, mark TEXT);
@@ -65,6 +69,15 @@ class Notes:
             database.execute("UPDATE places SET place = NULL WHERE id = ?", (first,))
             database.execute("UPDATE places SET place = ? WHERE id = ?", (values[first], second))
             database.execute("UPDATE places SET place = ? WHERE id = ?", (values[second], first))
+
+    def declare(self, known: Declarations, choices: Sequence[str], path: Path, group: MemoryGroup) -> Declarations:
+        """Add the true answer to a question of a sync."""
+        if "--reference places.place=" in choices:
+            return replace(known, references=["places.place="])
+        if "--counter counts.number" in choices:  # A note was counted, and deleted again before the sync.
+            return replace(known, counters=["counts.number"])
+        assert "--same-value places.place" in choices, f"none of these choices is true: {choices}"
+        return replace(known, same_values=["places.place"])
 
     def check(self, paths: Sequence[Path]) -> None:
         with closing(sqlite3.connect(paths[0])) as database:

@@ -34,6 +34,10 @@ class Declarations:
     """The tables in which new rows of two devices are one row if they are equal or have the same unique value."""
     distinct_rows: Sequence[str] = ()
     """The tables in which equal new rows of two devices are two rows, even if they look like copies."""
+    counters: Sequence[str] = ()
+    """The columns in which the changes of two devices are added, each `TABLE.COLUMN`."""
+    same_values: Sequence[str] = ()
+    """The columns in which equal changes of two devices are one change, each `TABLE.COLUMN`."""
     allow_deletions: bool = False
     """Whether the sync may delete most rows."""
     confirmed: Sequence[str] = ()
@@ -45,10 +49,10 @@ class Declarations:
         parents = {(name, column): parent for name, column, parent in (*schema.references, *filter(None, found))}
         return replace(schema, references=tuple(sorted((*name, parent) for name, parent in parents.items())))
 
-    def check_references(self, schema: SqliteSchema) -> None:
-        """Raise `SyncError` for a declared reference that is impossible in this schema."""
+    def check_references(self, *schemas: SqliteSchema) -> None:
+        """Raise `SyncError` for a declared reference that is impossible in the first schema that has its names."""
         for text in self.references:
-            layout = layout_of(schema)
+            layout = next((one for one in map(layout_of, schemas) if _reference(text, one)), layout_of(schemas[0]))
             if (found := _reference(text, layout)) is None:
                 problem = f"write TABLE.COLUMN=PARENT with names of this file, whose tables are {', '.join(layout)}"
             elif found[2] and not layout[found[2]].table.integer_key:
@@ -72,6 +76,18 @@ class Declarations:
                 if name in self.same_rows and name in self.distinct_rows:
                     raise SyncError(f"{name} has both --same-rows and --distinct-rows: give only one. Nothing was sent")
 
+    def _check_columns(self, columns: Collection[str]) -> None:
+        """Raise `SyncError` if `--counter` or `--same-value` names an unknown column, or both name the same one."""
+        for option, names in (("--counter", self.counters), ("--same-value", self.same_values)):
+            for name in names:
+                if name not in columns:
+                    raise SyncError(
+                        f"{format_flag(option, name)}: write TABLE.COLUMN with a column of this file that is not "
+                        "part of a primary key. Nothing was sent"
+                    )
+                if name in self.counters and name in self.same_values:
+                    raise SyncError(f"{name} has both --counter and --same-value: give only one. Nothing was sent")
+
     def without_renames_between(self, old: SqliteSchema, new: SqliteSchema) -> Declarations:
         """Leave out the renames that the group has just made. A second swap of two names would undo the first."""
         made = {
@@ -92,6 +108,9 @@ class Declarations:
         tables = {name for layout in layouts for name in layout}
         columns = {column for layout in layouts for table in layout.values() for column in table.columns}
         self._check_tables(sorted(tables))
+        self._check_columns(
+            {f"{name}.{one}" for layout in layouts for name in layout for one in layout[name].value_columns}
+        )
         if len(set(schemas)) == 1:
             return  # Without a schema change the other flags have no effect, so a command can be repeated.
 

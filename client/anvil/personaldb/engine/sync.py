@@ -5,7 +5,7 @@ from __future__ import annotations
 import fcntl
 import os
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import astuple, dataclass, field, replace
 from itertools import chain
@@ -44,7 +44,7 @@ from anvil.personaldb.format.entries import (
     read_statement,
     sha256,
 )
-from anvil.personaldb.format.schema import NotShareable, parse_schema_document, read_schema, tables_of
+from anvil.personaldb.format.schema import NotShareable, SqliteSchema, parse_schema_document, read_schema, tables_of
 from anvil.personaldb.format.sequences import read_sequences
 
 _ATTEMPTS: Final = 100
@@ -246,15 +246,14 @@ class SharedFile:
         """
         with closing(open_live(self._path)) as live:
             schemas = [read_schema(live), base_copy.schema]
-        self._declarations.check_references(schemas[0])
         try:
+            self._declarations.check_references(schemas[0])
             self._declarations.check_names(schemas)
         except SyncError:
-            entries = chain(
-                (entry for _, entry in base_copy.entries()), chain.from_iterable(self._new_batches(base_copy))
-            )
-            documents = (one.payload for one in entries if read_statement(one.statement).kind is EntryKind.SCHEMA)
-            self._declarations.check_names([*schemas, *map(parse_schema_document, documents)])
+            earlier = _schemas_in(entry for _, entry in base_copy.entries())
+            coming = _schemas_in(chain.from_iterable(self._new_batches(base_copy)))
+            self._declarations.check_references(schemas[0], *coming)
+            self._declarations.check_names([*schemas, *earlier, *coming])
 
     def _receive(self, base_copy: BaseCopy, report: SyncReport, policy: ConflictPolicy) -> None:
         while True:
@@ -418,3 +417,8 @@ def _sync_lock(path: Path) -> Iterator[None]:
         raise SyncError(f"{path} is locked: a program has been writing for half a minute; try again") from error
     finally:
         os.close(descriptor)
+
+
+def _schemas_in(entries: Iterable[ReceivedEntry]) -> list[SqliteSchema]:
+    documents = (one.payload for one in entries if read_statement(one.statement).kind is EntryKind.SCHEMA)
+    return list(map(parse_schema_document, documents))

@@ -13,12 +13,14 @@ from typing import Any
 import apsw
 
 from anvil.personaldb.engine.conflicts import ConflictPolicy, MergeConflict, dropped_row
+from anvil.personaldb.engine.merging.equal_changes import require_declared_counters
 from anvil.personaldb.engine.merging.keyless_tables import renumbered_tables
 from anvil.personaldb.engine.merging.merge_context import MergeContext
 from anvil.personaldb.engine.merging.orphans import deleted_by_both, repair_references
 from anvil.personaldb.engine.merging.renumbering import redirect_references, renumber
 from anvil.personaldb.engine.merging.resurrected_rows import RowRef, most_similar
 from anvil.personaldb.engine.merging.row_references import referring_columns
+from anvil.personaldb.engine.merging.undeclared_references import require_declared_references
 from anvil.personaldb.format.changesets import (
     RowChange,
     apply,
@@ -51,6 +53,7 @@ def merge(context: MergeContext) -> list[MergeConflict]:
             )
         rejected = apply(database, tables, mine) if mine else []
         counted = _independently_changed(context, mine, rejected).union(keyless)
+        require_declared_counters(context, rejected, counted)
         for change in rejected:
             conflicts += _resolve_change(context, change, counted)
     for table in keyless.values():
@@ -59,7 +62,9 @@ def merge(context: MergeContext) -> list[MergeConflict]:
     if context.history.returned:
         resurrected = {(name, key): key for name, key in context.history.brought_back}
         resurrected |= {(one.table, one.new_key or one.key): one.key for one in conflicts if one.brought_back}
-        conflicts += _merge_resurrected(context, resurrected)
+        merged = list(_merge_resurrected(context, resurrected))
+        require_declared_references(context, merged)
+        conflicts += merged
     return conflicts
 
 
@@ -106,7 +111,7 @@ def _merge_resurrected(context: MergeContext, brought_back: Mapping[RowRef, Row]
                 other[index] if index in table.key or (former and value == former[index]) else value
                 for index, value in enumerate(row)
             )
-            yield from _resolve_change(context, RowChange(name, "INSERT", None, mine), frozenset())
+            yield from _resolve_change(context, RowChange(name, "INSERT", None, mine), None)
 
 
 def _may_be_renumbered(context: MergeContext, name: str, key: Row) -> bool:
@@ -119,10 +124,13 @@ def _may_be_renumbered(context: MergeContext, name: str, key: Row) -> bool:
     return (name, key) not in context.history.inserted and (name, key) not in context.history.received()
 
 
-def _resolve_change(context: MergeContext, change: RowChange, counted: frozenset[str]) -> Iterator[MergeConflict]:
+def _resolve_change(
+    context: MergeContext, change: RowChange, counted: frozenset[str] | None
+) -> Iterator[MergeConflict]:
     """Resolve a local change that does not apply after those of others.
 
-    `counted` are the tables whose triggers have fired for different changes on the two sides.
+    `counted` are the tables whose triggers have fired for different changes on the two sides. It is None if both
+    sides have restored the same row, whose counters must not be added.
     """
     name, table = change.table, context.tables[change.table]
     key = change.key(table)
@@ -156,7 +164,7 @@ def _resolve_change(context: MergeContext, change: RowChange, counted: frozenset
 
 
 def _resolve_value(
-    context: MergeContext, row_ref: RowRef, column: str, versions: tuple[Any, Any, Any], counted: frozenset[str]
+    context: MergeContext, row_ref: RowRef, column: str, versions: tuple[Any, Any, Any], counted: frozenset[str] | None
 ) -> MergeConflict | None:
     """Resolve a column that both sides changed. `versions` holds its base, local and incoming values.
 
@@ -166,16 +174,17 @@ def _resolve_value(
     is_key = column in context.layout[row_ref[0]].key  # Keys that a collation makes equal keep the first spelling.
     kept, dropped = (theirs, mine) if is_key or context.policy is ConflictPolicy.THEIRS else (mine, theirs)
     trigger = context.trigger_columns.get((row_ref[0], column))
-    if trigger is None or not trigger.sources & counted:
-        return (
-            None
-            if is_identical(mine, theirs)
-            else MergeConflict(*row_ref, "changed here and by others", column, kept, dropped)
-        )
+    is_declared = counted is not None and f"{row_ref[0]}.{column}" in context.declarations.counters
+    is_triggered = trigger is not None and not trigger.sources.isdisjoint(counted or ())
+    is_counter = is_declared or (trigger is not None and is_triggered and trigger.is_counter)
     is_numeric = all(isinstance(value, int | float) for value in (base or 0, mine, theirs))
-    if trigger.is_counter and is_numeric and abs(total := theirs + mine - (base or 0)) <= MAX_NUMBER:
-        what = f"triggers counted from {base or 0} to {mine} here and to {theirs} for others, so the sum replaces both"
+    if is_counter and is_numeric and abs(total := theirs + mine - (base or 0)) <= MAX_NUMBER:
+        who = "triggers counted" if is_triggered else "it was counted"
+        what = f"{who} from {base or 0} to {mine} here and to {theirs} for others, so the sum replaces both"
         return MergeConflict(*row_ref, what, column, total, mine)
-    return MergeConflict(
-        *row_ref, "triggers computed it here and for others from different rows: check it", column, kept, dropped
-    )
+    if is_triggered:
+        what = "triggers computed it here and for others from different rows: check it"
+        return MergeConflict(*row_ref, what, column, kept, dropped)
+    if is_identical(mine, theirs) and not (is_declared and is_numeric):
+        return None
+    return MergeConflict(*row_ref, "changed here and by others", column, kept, dropped)

@@ -7,25 +7,23 @@ from itertools import count
 from typing import Final
 
 from anvil.personaldb.engine.conflicts import MergeConflict, dropped_row
-from anvil.personaldb.engine.declarations import format_flag
-from anvil.personaldb.engine.merging.implicit_references import unexplained_columns
 from anvil.personaldb.engine.merging.merge_context import MergeContext, Referrer
 from anvil.personaldb.engine.merging.reused_numbers import possible_reuses, reused_numbers
 from anvil.personaldb.engine.merging.row_identity import identify_new_rows
-from anvil.personaldb.engine.merging.row_references import ReferenceBasis, parents_first, referring_columns
+from anvil.personaldb.engine.merging.row_references import ReferenceBasis, parents_first
+from anvil.personaldb.engine.merging.undeclared_references import require_declared_references
 from anvil.personaldb.format.sequences import MAX_NUMBER, advance_sequences, read_sequences
 from anvil.personaldb.format.values import quote_identifier, select_rows
 
 _DERIVED_TABLES: Final = ("django_content_type", "auth_permission")
 """The tables that Django fills from its models on every device. Equal rows in them are not reported as conflicts."""
 _MOVES: Final = "temp._anvil_moves"
-_MAX_LISTED_ROWS: Final = 10
 
 
 def renumber(context: MergeContext, *, skipped: Collection[str]) -> list[MergeConflict]:
     """Reassign integer primary keys in the local file, so that each identifies the same row as in incoming changes.
 
-    Tables in `skipped` are not renumbered. Return the conflicts to report.
+    Tables in `skipped` are not renumbered. Return the conflicts to report, or raise `DeclarationNeededError`.
     """
     names = [
         name
@@ -49,7 +47,8 @@ def renumber(context: MergeContext, *, skipped: Collection[str]) -> list[MergeCo
         for old, new in () if name in _DERIVED_TABLES else found.same.items():
             what = f"others have added the same row: it is kept once, as {new}, with the references to both"
             conflicts.append(MergeConflict(name, (old,), what, new_key=(new,)))
-    return [*conflicts, *_possible_references(context, conflicts)]
+    require_declared_references(context, conflicts)
+    return conflicts
 
 
 def redirect_references(
@@ -118,24 +117,3 @@ def _free_numbers(context: MergeContext, name: str) -> Iterator[int]:
     for number in count(1):
         if not any(find(name, (number,)) for find in (context.live_row, context.base_row, context.group_row)):
             yield number
-
-
-def _possible_references(context: MergeContext, conflicts: Collection[MergeConflict]) -> Iterator[MergeConflict]:
-    """Report the columns that look like references to an unknown table, and hold a number that has just changed."""
-    if not (moves := {one.key[0]: one.new_key[0] for one in conflicts if one.new_key and one.new_key != one.key}):
-        return
-    _load(context, moves)
-    for name, column in unexplained_columns(context.tables, context.schema, referring_columns(context.references)):
-        source = (
-            f"FROM main.{quote_identifier(name)} r WHERE r.{quote_identifier(column)} IN (SELECT old FROM {_MOVES}) "
-            f"AND {context.unsent_condition(name, column)}"
-        )
-        if keys := select_rows(context.database, context.layout[name].key, source):
-            rows = ", ".join("/".join(map(str, key)) for key in keys[:_MAX_LISTED_ROWS])
-            rows += f" and {len(keys) - _MAX_LISTED_ROWS:,} more" if len(keys) > _MAX_LISTED_ROWS else ""
-            what = (
-                f"{column} may refer to renumbered rows, and was not changed: check it in the rows {rows}. For later "
-                f"syncs, declare {format_flag('--reference', f'{name}.{column}=TABLE')}, "
-                "without TABLE if it is no reference"
-            )
-            yield MergeConflict(name, (), what)

@@ -58,7 +58,12 @@ def identify_new_rows(context: MergeContext, name: str, pending: Collection[str]
             comparable = matcher.comparable(row)
             duplicate = probe.conflicting_number(comparable)
             is_equal = other is not None and matcher.is_equal(comparable, other)
-            if duplicate is None and is_declared and is_equal:
+            if (
+                duplicate is None
+                and is_declared
+                and other is not None
+                and (is_equal or _is_natural_key(context, name, number))
+            ):
                 duplicate = number
             if (
                 duplicate is not None
@@ -70,8 +75,11 @@ def identify_new_rows(context: MergeContext, name: str, pending: Collection[str]
             elif number in theirs or (number in used and not is_resurrected):
                 result.displaced[number] = is_resurrected
                 equal += [number] * is_equal
-    if equal and name not in context.declarations.distinct_rows:
-        _require_distinct(context, name, equal, len(result.displaced))
+    if name not in context.declarations.distinct_rows:
+        if equal:
+            _require_distinct(context, name, equal, len(result.displaced))
+        if not is_declared:
+            _require_row_numbers(context, name, [number for number, is_old in result.displaced.items() if not is_old])
     return result
 
 
@@ -145,6 +153,21 @@ def _require_distinct(context: MergeContext, name: str, equal: list[int], collis
         f"this device and others have added equal rows to {name} under the same numbers ({len(equal):,}, the first is "
         f"{equal[0]}), and {reason}. Nothing was sent. Sync with {same} to keep each row once, or with {distinct} to "
         "keep both",
+        [[same, distinct]],
+    )
+
+
+def _require_row_numbers(context: MergeContext, name: str, displaced: list[int]) -> None:
+    """Raise `DeclarationNeededError` if the keys of rows that would get other numbers look like data."""
+    if (number := next((one for one in displaced if _is_natural_key(context, name, one)), None)) is None:
+        return
+    column = context.tables[name].number_column
+    same, distinct = format_flag("--same-rows", name), format_flag("--distinct-rows", name)
+    raise DeclarationNeededError(
+        f"this device and others have added different rows to {name} with the {column} {number}, which the program "
+        f"seems to choose itself. Nothing was sent. Sync with {same} to merge them, with {distinct} to give this "
+        f"device's row another {column}, or with {format_flag('--reference', f'{name}.{column}=TABLE')} if that is the "
+        "number of a row in another table",
         [[same, distinct]],
     )
 
