@@ -198,7 +198,11 @@ class S3Client:
         """
         query = {"versionId": version_id} if version_id else place.query
         reply = self._request("HEAD", f"/{place}", query, headers={"x-amz-checksum-mode": "ENABLED"})
-        return object_from_headers(place.key, reply), reply
+        found = object_from_headers(place.key, reply)
+        if "content-length" not in reply.headers and not query:  # Some proxies remove it.
+            listed = self.listed(place)
+            found = listed if listed and listed.etag == found.etag else found
+        return found, reply
 
     def find(self, place: ObjectPath) -> StoredObject | None:
         try:

@@ -53,7 +53,14 @@ def cloudflare(s3: AwsS3, request: Request) -> Response | None:
     return rewritten(response, gzip.compress(response.body), GZIP) if is_compressed else response
 
 
-@pytest.mark.parametrize("store", [google, cloudflare])
+def chunking_proxy(s3: AwsS3, request: Request) -> Response | None:
+    """Send no length for plain objects, and compress them if the request accepts gzip."""
+    response = cloudflare(s3, request)
+    assert response is not None
+    return response._replace(is_chunked=True) if request.key == "plain" and response.status == 200 else response
+
+
+@pytest.mark.parametrize("store", [google, cloudflare, chunking_proxy])
 def test_the_stored_bytes_arrive(anvil: Anvil, aws: AwsS3, store: Store) -> None:
     stored = {"packed": (gzip.compress(TEXT), "gzip"), "plain": (TEXT, None)}
     aws.buckets["b"] = {"packed": Object(stored["packed"][0], GZIP), "plain": Object(TEXT)}
