@@ -12,6 +12,7 @@ from dataplane.shards.store.inodes import count_inodes, lacks_inodes_for_databas
 
 BALLAST_BYTES = 40 << 20
 """The size of the ballast, which covers two WAL segments and the node's own small files."""
+_PIECE_BYTES = 1 << 20
 _FILE = "ballast"
 _INODE_DIRECTORY = "ballast-inodes"
 _INODES = 64
@@ -31,15 +32,34 @@ def ensure_ballast(directory: Path) -> None:
     """Create the ballast if it is missing and the drive can spare the space. The server also runs without it."""
     path = directory / _FILE
     with contextlib.suppress(OSError):
-        if (not path.exists() or path.stat().st_size < BALLAST_BYTES) and free_bytes(directory) > 3 * BALLAST_BYTES:
-            descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW, 0o600)
-            try:
-                os.posix_fallocate(descriptor, 0, BALLAST_BYTES)
-            finally:
-                os.close(descriptor)
+        if not _takes_space(path) and free_bytes(directory) > 3 * BALLAST_BYTES:
+            _write_ballast(path)
     with contextlib.suppress(OSError):
         if (inodes := count_inodes(directory)) is not None and inodes.allows_shards:
             _reserve_inodes(directory / _INODE_DIRECTORY)
+
+
+def _takes_space(path: Path) -> bool:
+    """Return whether the whole ballast is allocated or written. The block count can lag behind a write."""
+    if not path.exists() or (found := path.stat()).st_size < BALLAST_BYTES:
+        return False
+    with path.open("rb") as file:
+        file.seek(-64, os.SEEK_END)
+        return found.st_blocks * 512 >= BALLAST_BYTES or any(file.read())
+
+
+def _write_ballast(path: Path) -> None:
+    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW, 0o600)
+    with open(descriptor, "wb") as file:
+        with contextlib.suppress(OSError):
+            os.posix_fallocate(descriptor, 0, BALLAST_BYTES)
+        if _takes_space(path):
+            return
+        # ZFS allocates nothing in advance, and stores neither zeros nor repetitions at their full size.
+        for _ in range(BALLAST_BYTES // _PIECE_BYTES):
+            file.write(os.urandom(_PIECE_BYTES))
+        file.flush()
+        os.fsync(descriptor)
 
 
 def _reserve_inodes(directory: Path) -> None:
