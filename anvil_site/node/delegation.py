@@ -33,7 +33,10 @@ def open_access_logs(
     rows = AccessLogRows(engine.metadata.pool)
     delegates = GatewayDelegates(GatewayServices(directory, writable(engine.objects), settings), directory)
     delivery = LogDelivery(rows, directory, delegates.put_access_log, region=options.region)
-    return AccessLogRecorder(rows, directory, delivery, settings, roll_seconds=round(options.access_log_roll_seconds))
+    roll_seconds = round(options.access_log_roll_seconds)
+    return AccessLogRecorder(
+        rows, directory, delivery, settings, roll_seconds=roll_seconds, is_database_full=engine.is_database_full
+    )
 
 
 @asynccontextmanager

@@ -38,7 +38,7 @@ from dataplane.contracts.storage import BlobRecord, Peer, RepairReason, StoreRec
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.erasure.native_coder import allow_native_coder
-from dataplane.errors import MetadataUnavailable
+from dataplane.errors import MetadataUnavailable, StorageFull, Unavailable
 from dataplane.jobs.redundancy.repair_queue import RepairQueue
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.replica import DatabaseReader
@@ -49,7 +49,7 @@ from dataplane.objects.compression.policy import CompressionDefault
 from dataplane.objects.metadata_port import ReleasedBlobs
 from dataplane.objects.reader import ObjectReader
 from dataplane.objects.settings import ObjectSettings
-from dataplane.objects.store import ObjectStore
+from dataplane.objects.store import ObjectStore, writable
 from dataplane.shards.reading.fragments import OnDamage
 from dataplane.shards.reading.reader import ReadSettings, ShardReader
 from dataplane.shards.store.files import StoreDirectory
@@ -90,6 +90,14 @@ class Engine:
     shard_reader: ShardReader
     shard_writer: ShardWriter
     tiers: TierStore
+
+    async def is_database_full(self) -> bool:
+        """Return whether background work must stop adding rows, so that it leaves the database's reserve alone."""
+        try:
+            await writable(self.objects).require_space()
+        except Unavailable as error:
+            return isinstance(error, StorageFull)
+        return False
 
 
 @asynccontextmanager

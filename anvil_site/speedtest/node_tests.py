@@ -12,6 +12,7 @@ from statistics import median
 from typing import Final
 
 from anvil_site.node.cluster.node_calls import NodeCallFailed, NodeCalls
+from anvil_site.node.drives.reserved_space import reserved_bytes
 from dataplane.contracts.storage import StoreRecord
 from dataplane.runtime.drive_thread import start_drive_call
 from dataplane.shards.store.files import StoreDirectory
@@ -49,7 +50,8 @@ def serve_tests(calls: NodeCalls, stores: Sequence[StoreRecord]) -> None:
 
 def _test_drive(store: StoreRecord, seconds: float) -> dict[str, Rate]:
     """Write and read a file that has no name, so that it disappears even if the process is killed."""
-    free_bytes = StoreDirectory(store.number, Path(store.path), store.id).space().free_bytes
+    path = Path(store.path)
+    free_bytes = StoreDirectory(store.number, path, store.id, reserve_bytes=reserved_bytes(path)).space().free_bytes
     blocks = min(MAX_FILE_BYTES, free_bytes // 10) // _BLOCK_BYTES
     if not blocks:
         raise NodeCallFailed("the drive is too full to be tested")

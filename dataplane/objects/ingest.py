@@ -13,6 +13,7 @@ from dataclasses import dataclass
 
 from dataplane.contracts.checksums import Checksum
 from dataplane.contracts.objects import InlineBody
+from dataplane.contracts.packs import MAX_UNPACKED_BYTES
 from dataplane.contracts.storage import BlobRecord, ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.object_keys import ObjectCipher
@@ -89,6 +90,8 @@ class Ingest:
         receiver = UploadReceiver(body.pieces(), getattr(body, "memory", None), self._spool_drives)
         buffer = receiver.buffer
         if not await receiver.fill(limit + 1):
+            if buffer.size > MAX_UNPACKED_BYTES:
+                await self._shards.require_room()
             return self._store_inline(body, buffer.pop_all(), key, compress)
         # AES-GCM already authenticates an encrypted blob. A hash of SSE-C or SSE-KMS plaintext would let an attacker
         # confirm a guess of it.

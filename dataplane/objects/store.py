@@ -69,7 +69,7 @@ class ObjectStore(ObjectReader):
         """Create the engine. `require_space` raises `StorageFull` if the database is full. Deletes do not call it."""
         settings = settings or ObjectSettings()
         super().__init__(metadata, GetService(metadata, reader, envelope))
-        self._require_space = require_space or _skip_space_check
+        self.require_space = require_space or _skip_space_check
         self._quotas = quotas
         self.spool_drives = spool_drives
         self._writer = writer
@@ -108,7 +108,7 @@ class ObjectStore(ObjectReader):
         or a cancellation. Raises the body's errors, `PreconditionFailed`, `NoSuchBucket`, `StorageFull`,
         `QuorumNotReached` or `StorageQuotaExceeded`.
         """
-        await self._require_space()
+        await self.require_space()
         async with self.reserve_quota(bucket, objects=1, size=body.length or 0) as reservation:
             body = reservation.bounded(body)
             return await self._put_service.put(bucket, key, body, attributes, conditions=conditions, kind=kind)
@@ -140,7 +140,7 @@ class ObjectStore(ObjectReader):
         """
         if source.bucket_id != source_bucket.id:
             raise ValueError(f"the version of {source.key!r} is not of the bucket {source_bucket.name!r}")
-        await self._require_space()
+        await self.require_space()
         async with self.reserve_quota(bucket, objects=1, size=source.size):
             return await self._put_service.copy(
                 source,
@@ -174,6 +174,8 @@ class ObjectStore(ObjectReader):
         self, bucket: BucketRecord, key: str, version_id: str | None, tags: Mapping[str, str]
     ) -> str | None:
         """Replace all tags of a version and return its id."""
+        if tags:
+            await self.require_space()
         return await self._metadata.put_tags(bucket, key, version_id, tags)
 
     async def delete_tags(self, bucket: BucketRecord, key: str, version_id: str | None) -> str | None:
@@ -221,7 +223,7 @@ class ObjectStore(ObjectReader):
         Raises `StorageQuotaExceeded` if the quota is already used up, so that the client does not have to send a part
         to find out.
         """
-        await self._require_space()
+        await self.require_space()
         async with self.reserve_quota(bucket, objects=1, size=1) as reservation:
             upload = await self._multipart.create(bucket, key, attributes, checksum_algorithm, checksum_type)
             reservation.release()
@@ -241,7 +243,7 @@ class ObjectStore(ObjectReader):
         seal: ObjectSeal | None = None,
     ) -> PartRecord:
         """Store a part. In all upload methods, `seal` holds the unwrapped object key of an SSE-C or SSE-KMS upload."""
-        await self._require_space()
+        await self.require_space()
         async with self.reserve_quota(bucket, size=body.length or 0) as reservation:
             return await self._multipart.put_part(bucket, key, upload, number, reservation.bounded(body), seal=seal)
 
@@ -262,7 +264,7 @@ class ObjectStore(ObjectReader):
 
         `share` must be false if the source belongs to another tenant; see `copy`.
         """
-        await self._require_space()
+        await self.require_space()
         async with self.reserve_quota(bucket, size=stop - start):
             return await self._multipart.copy_part(
                 bucket, key, upload, number, source=source, start=start, stop=stop, seal=seal, share=share

@@ -2,53 +2,62 @@
 
 A segment cannot be encoded until it is complete, which can take a slow client minutes. Spool files have no name, so a
 crash leaves nothing behind. They are encrypted with a key that exists only in memory.
+
+Spool files never take a store's reserves or the last of its free space. An upload that finds no room stays in memory,
+or is refused if such uploads already hold half of the memory for transfers.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
+import math
 import tempfile
+import time
 from collections.abc import AsyncIterator, Awaitable, Callable
-from pathlib import Path
 from typing import IO, Final, TypeAlias
 
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from dataplane.errors import QuorumNotReached
+from dataplane.errors import Overloaded, QuorumNotReached
 from dataplane.runtime.piece_buffer import PieceBuffer
 from dataplane.runtime.transfer_memory import TransferMemory
-from dataplane.transport.base import ShardFailure
+from dataplane.transport.base import ShardFailure, StoreFiles
 from dataplane.transport.drive_executor import DriveExecutor
 
 logger = logging.getLogger("dataplane.objects.upload_spool")
 
 SPOOL_BYTES: Final = 32 << 10
 """The amount of data from which a suspended upload writes a buffer to its file."""
+SPARE_BYTES: Final = 64 << 20
+"""The space that spool files leave for the shards of uploads that are complete."""
+WARNING_INTERVAL_SECONDS: Final = 60.0
 _NONCE_BYTES: Final = 12
 
-ChooseDrive: TypeAlias = Callable[[], Awaitable[tuple[DriveExecutor, Path]]]
-"""Returns a working drive and its directory for temporary files. Raises `ShardFailure` if there is none."""
+ChooseDrive: TypeAlias = Callable[[int], Awaitable[tuple[DriveExecutor, StoreFiles]]]
+"""Returns a working drive and a store on it that has this many bytes free. Raises `ShardFailure` if there is none."""
 
 
 class _SpoolFile:
     """Holds the beginning of one buffer. It must not be appended to after a failure."""
 
-    def __init__(self, drive: DriveExecutor, directory: Path) -> None:
+    def __init__(self, drive: DriveExecutor, store: StoreFiles) -> None:
         self._drive = drive
-        self._directory = directory
+        self._store = store
         self._cipher = AESGCM(AESGCM.generate_key(256))
         self._file: IO[bytes] | None = None
         self._lengths: list[int] = []
 
     async def append(self, data: bytes) -> None:
         def write() -> int:
+            self._store.require_space(SPARE_BYTES + len(data))
+            directory = self._store.temporary_directory
             if self._file is None:
-                self._file = tempfile.TemporaryFile(dir=self._directory, buffering=0)  # noqa: SIM115 - see `close`
+                self._file = tempfile.TemporaryFile(dir=directory, buffering=0)  # noqa: SIM115 - see `close`
             record = self._cipher.encrypt(len(self._lengths).to_bytes(_NONCE_BYTES), data, None)
             if self._file.write(record) != len(record):
-                raise OSError(f"the drive of {self._directory} is full")
+                raise OSError(f"the drive of {directory} is full")
             return len(record)
 
         self._lengths.append(await self._drive.write(write))
@@ -102,15 +111,22 @@ class UploadReceiver:
 class _Spool:
     """Receives one segment, and suspends the upload if that takes long."""
 
+    _warned_at = -math.inf
+
     def __init__(self, receiver: UploadReceiver, memory: TransferMemory, drives: ChooseDrive) -> None:
         self._receiver = receiver
         self._memory = memory
         self._drives = drives
         self._files: dict[PieceBuffer, _SpoolFile] = {}
         self._lock = asyncio.Lock()
+        self._is_unspooled = False
+        self._is_refused = False
 
     async def receive(self, source: AsyncIterator[bytes], missing_bytes: int) -> None:
-        """Add at least `missing_bytes` to the buffer unless the body ends. All data is in memory afterwards."""
+        """Add at least `missing_bytes` to the buffer unless the body ends. All data is in memory afterwards.
+
+        Raises `Overloaded` if the upload had to wait and there was no room for it on a drive or in memory.
+        """
         memory, buffer = self._memory, self._receiver.buffer
         memory.begin_wait(self._suspend, has_cost=True)
         try:
@@ -122,10 +138,14 @@ class _Spool:
                 async with self._lock:
                     buffer.add(piece)
                     del piece
-                    if not memory.is_held and not await self._write(buffer):
+                    if not (self._is_refused or memory.is_held or await self._write(buffer)) and self._stay_in_memory():
                         await memory.resume(is_urgent=True)
+                    if self._is_refused:
+                        break
         finally:
             await memory.end_wait()
+        if self._is_refused:
+            raise Overloaded("the space for slow uploads")
         # Its client may be sending quickly by now, so the upload goes before those that have not begun.
         await memory.resume(is_urgent=True)
         for spooled, file in self._files.items():
@@ -133,14 +153,36 @@ class _Spool:
                 spooled.add(piece)
 
     def close(self) -> None:
-        for file in self._files.values():
-            file.close()
+        if self._is_unspooled:
+            self._memory.budget.unspooled_bytes -= self._memory.size
+        self._close_files()
+
+    def _close_files(self) -> None:
+        while self._files:
+            self._files.popitem()[1].close()
 
     async def _suspend(self) -> None:
         async with self._lock:
+            if self._is_unspooled or self._is_refused:
+                return
             output = self._receiver.pending_output
-            if await self._write(self._receiver.buffer) and (output is None or await self._write(await output())):
+            is_spooled = await self._write(self._receiver.buffer) and (
+                output is None or await self._write(await output())
+            )
+            if is_spooled or not self._stay_in_memory():
                 self._memory.release()
+
+    def _stay_in_memory(self) -> bool:
+        """Return whether an upload that could not be spooled may keep its memory. If not, discard and refuse it."""
+        budget = self._memory.budget
+        if budget.unspooled_bytes and budget.unspooled_bytes + self._memory.size > budget.total_bytes // 2:
+            self._is_refused = True
+            self._receiver.buffer.pop_all()
+            self._close_files()
+            return False
+        self._is_unspooled = True
+        budget.unspooled_bytes += self._memory.size
+        return True
 
     async def _write(self, buffer: PieceBuffer) -> bool:
         """Move the content of a buffer to its file, unless it is short. Return False if it had to stay in memory."""
@@ -150,10 +192,12 @@ class _Spool:
             return True
         try:
             if buffer not in self._files:
-                self._files[buffer] = _SpoolFile(*await self._drives())
+                self._files[buffer] = _SpoolFile(*await self._drives(SPARE_BYTES + len(data)))
             await self._files[buffer].append(data)
         except (OSError, ShardFailure) as error:
-            logger.warning("A slow upload could not be spooled and stays in memory", extra={"reason": str(error)})
+            if time.monotonic() - _Spool._warned_at >= WARNING_INTERVAL_SECONDS:
+                _Spool._warned_at = time.monotonic()
+                logger.warning("Slow uploads could not be spooled, and may be refused", extra={"reason": str(error)})
             buffer.add(data)
             return False
         return True

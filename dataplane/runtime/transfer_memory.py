@@ -29,6 +29,8 @@ class TransferBudget(ByteBudget):
     """The number of transfers that have been suspended and still wait for their clients."""
     pinned_bytes = 0
     """The reservations of downloads whose connection may be holding a whole piece."""
+    unspooled_bytes = 0
+    """The reservations of slow uploads that could not be spooled."""
 
     @property
     def idle_bytes(self) -> int:

@@ -159,6 +159,10 @@ class StoreFiles(Protocol):
 
     def space(self) -> StoreSpace: ...
 
+    def require_space(self, needed_bytes: int) -> None:
+        """Raise `StoreFull` if `needed_bytes` would use up the reserve. It can also raise OSError."""
+        ...
+
     def create(
         self, blob_id: UUID, index: int, expected_bytes: int, *, replacing: bool = False, whole: bool = False
     ) -> PendingShard:

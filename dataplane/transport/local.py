@@ -16,7 +16,6 @@ from concurrent.futures import wait
 from contextlib import closing
 from dataclasses import dataclass, replace
 from functools import partial
-from pathlib import Path
 from typing import TypeVar
 from uuid import UUID
 
@@ -165,12 +164,12 @@ class LocalTransport:
             if record.number not in self._hanging and not self._executors[record.number].writes_hang
         ] or working
 
-    async def spool_drive(self) -> tuple[DriveExecutor, Path]:
-        """Return the executor and the temporary directory of a random writable store. Raises `StoreFailed`."""
-        if not (stores := await self.writable(1)):
-            raise StoreFailed("this node has no writable store")
+    async def spool_drive(self, needed_bytes: int) -> tuple[DriveExecutor, StoreFiles]:
+        """Return a random writable store with that much room for uploads, and its executor. Raises `StoreFailed`."""
+        if not (stores := await self.writable(needed_bytes, keep_headroom=True)):
+            raise StoreFailed(f"no writable store of this node has room for {needed_bytes} bytes")
         number = secrets.choice(stores).number
-        return self._executors[number], self._files[number].temporary_directory
+        return self._executors[number], self._files[number]
 
     def apply_store_states(self, conditions: Mapping[int, StoreCondition]) -> None:
         """Apply the store states from the control plane. Failed deletes on removed stores are then ignored."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 
 from dataplane.contracts.buckets import BucketRecord, DocumentKind
 from dataplane.contracts.log_lines import LogBatch, LogDestination, LogSource
-from dataplane.errors import DomainError
+from dataplane.errors import DomainError, StorageFull
 from dataplane.ports import Directory
 from dataplane.telemetry import metrics
 from s3gateway.access_logs.lines import (
@@ -93,9 +93,11 @@ class AccessLogRecorder:
         settings: GatewaySettings,
         *,
         roll_seconds: int,
+        is_database_full: Callable[[], Awaitable[bool]] | None = None,
     ) -> None:
         """Create the recorder. `roll_seconds` is how long lines accumulate if the bucket's rule does not set a time."""
         self._rows = rows
+        self._is_database_full = is_database_full
         self._directory = directory
         self.delivery = delivery
         self._settings = settings
@@ -254,6 +256,8 @@ class AccessLogRecorder:
         if not logged:
             return
         try:
+            if self._is_database_full is not None and await self._is_database_full():
+                raise StorageFull(1)
             batches = await self._format_batches(logged)
             if batches:
                 await self._rows.add(batches)

@@ -119,6 +119,8 @@ class VectorAdapter:
         parameters = VectorParameters({**await _parse(body), **_url_parameters(request)})
         region, reserve_quota = self._settings.region, partial(self._reserve_quota, principal)
         call = VectorCall(f"{SERVICE}:{name}", parameters, principal, values, region, self._store, reserve_quota)
+        if name == "PutVectors":
+            await self._objects.require_space()
         await flight.schedule(name, is_costly=True)
         return await in_turns(OPERATIONS[name](call))
 

@@ -13,6 +13,7 @@ from botocore.exceptions import ClientError
 
 from tests.support.crashes.damaged_node import MIB, can_mount, small_drive
 from tests.support.node_process import running_node
+from tests.support.s3_node import App
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.skipif(not can_mount(), reason="needs to mount file systems: run as root")
@@ -30,16 +31,21 @@ def refused(call: Any, **arguments: Any) -> bool:
 def test_a_full_drive_takes_no_object_however_small_and_lets_them_go(tmp_path: Path) -> None:
     drive = tmp_path / "d1"
     with small_drive(drive, mib=600), running_node(tmp_path, workers=1) as node:
-        s3 = boto3.client(
-            "s3",
-            endpoint_url=node.url,
-            region_name=node.region,
-            aws_access_key_id=node.access_key,
-            aws_secret_access_key=node.secret_key,
-            config=Config(retries={"total_max_attempts": 1}),
-        )
+        connection = {
+            "endpoint_url": node.url,
+            "region_name": node.region,
+            "aws_access_key_id": node.access_key,
+            "aws_secret_access_key": node.secret_key,
+            "config": Config(retries={"total_max_attempts": 1}),
+        }
+        s3 = boto3.client("s3", **connection)
         s3.create_bucket(Bucket="bucket")
         s3.put_object(Bucket="bucket", Key="small", Body=b"small")
+        app = App(node.url, node.region, node.access_key, node.secret_key)
+        vectors = boto3.client("s3vectors", **connection)
+        vectors.create_vector_bucket(vectorBucketName="vectors")
+        index = {"vectorBucketName": "vectors", "indexName": "index"}
+        vectors.create_index(**index, dataType="float32", dimension=2, distanceMetric="euclidean")
         ballast = drive / "ballast"
         room = os.statvfs(drive)
         with ballast.open("wb") as file:
@@ -48,6 +54,10 @@ def test_a_full_drive_takes_no_object_however_small_and_lets_them_go(tmp_path: P
         assert refused(s3.put_object, Key="more", Body=bytes(MIB))
         assert refused(s3.copy_object, Key="more", CopySource="bucket/small")
         assert refused(s3.create_multipart_upload, Key="more")
+        assert refused(s3.put_object_tagging, Key="small", Tagging={"TagSet": [{"Key": "a", "Value": "b"}]})
+        assert app.raw("PUT", "/bucket/notes", "personaldb", body=b"CREATE TABLE t (id)").status == 507
+        with pytest.raises(ClientError, match="Too few drives have room"):
+            vectors.put_vectors(**index, vectors=[{"key": "a", "data": {"float32": [1.0, 2.0]}}])
         assert s3.get_object(Bucket="bucket", Key="small")["Body"].read() == b"small"
         s3.delete_object(Bucket="bucket", Key="small")
         assert s3.list_objects_v2(Bucket="bucket")["KeyCount"] == 0

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import os
+from functools import partial
 from pathlib import Path
+from uuid import uuid4
 
 import pytest
 
@@ -25,6 +27,11 @@ def test_objects_written_until_one_of_four_drives_is_full_survive_the_loss_of_tw
         stored = statuses.count(200)
         assert statuses == [200] * stored + [507] * (16 - stored)
         assert 4 <= stored < 16
+        while (status := node.app.raw("PUT", f"/bucket/{uuid4()}", body=BODY[: MIB // 2]).status) == 200:
+            pass
+        assert status == 507
+        to_be_packed = partial(node.app.raw, "PUT", "/bucket/small", body=BODY[:2000])
+        wait_until(lambda: to_be_packed().status == 507, "bodies no longer pile up in the database")
         destroy(*(path / "shards" for path in node.paths[1:3]))
         assert all(node.app.raw("GET", f"/bucket/{number}").body == BODY for number in range(stored))
 

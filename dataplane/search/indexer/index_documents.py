@@ -100,11 +100,14 @@ class DocumentIndexer:
         *,
         embeds: bool = False,
         has_old_nodes: Callable[[], Awaitable[bool]] | None = None,
+        is_database_full: Callable[[], Awaitable[bool]] | None = None,
     ) -> None:
         """Set up the indexer. The search backend `words` defaults to PostgreSQL. `embeds` enables embedding tasks.
 
         `has_old_nodes` returns whether any node assumes that everything before the journal cursor is indexed.
+        While `is_database_full`, changes wait in the backlogs, and only deleted indexes are removed.
         """
+        self._is_database_full = is_database_full
         self._has_old_nodes = has_old_nodes
         self._turns = RoundRobin()
         self._pool = pool
@@ -164,6 +167,8 @@ class DocumentIndexer:
             started = {each.bucket_id: each for each in indexes if each.generation or each.reached}
             if not await self._follow_journal(lease, started):
                 return  # The next run continues from the current cursor, or rebuilds the indexes.
+            if self._is_database_full is not None and await self._is_database_full():
+                break
             has_more = await self._take_turns(lease, started)
             building = [each for each in indexes if each.building]
             if not building and (not has_more or time.monotonic() >= cleanup_at):

@@ -24,7 +24,7 @@ from dataplane.contracts.storage import BlobRecord, ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.object_keys import ObjectCipher
 from dataplane.erasure.stripes import CHUNK_BYTES
-from dataplane.errors import DomainError, QuorumNotReached
+from dataplane.errors import DomainError, QuorumNotReached, StorageFull
 from dataplane.runtime.budget import ByteBudget
 from dataplane.runtime.bulk import bulk_threads
 from dataplane.shards.reading.coded_segments import read_content
@@ -48,6 +48,7 @@ Parity can make the fragments up to twice as large.
 COPIES_OF_A_HELD_SEGMENT = 2
 """The same for a segment that is held back. Its plaintext is released as soon as it has been encoded."""
 
+ROOM_SECONDS = 1.0
 ENCODE_THREADS = 2
 MAX_BATCH_SEGMENTS = 4
 BATCH_SECONDS = 2.0
@@ -81,6 +82,7 @@ class ShardWriter:
         self.batch_memory = ByteBudget("segments held back", self.settings.max_batched_bytes)
         self.threads = bulk_threads(ENCODE_THREADS, "encode")
         self._stragglers: set[asyncio.Task[ShardFailures]] = set()
+        self._has_room_until = 0.0
         self._chunk_gate = FormatGate(exclude_old_nodes, logger, "Objects are not encrypted in chunks")
 
     def begin(
@@ -96,6 +98,22 @@ class ShardWriter:
         erasure coding profile, which is used if enough stores are available.
         """
         return BlobWriter(self, size, key, profile, None if storage_class == "STANDARD" else storage_class)
+
+    async def require_room(self) -> None:
+        """Raise `StorageFull` if the stores have no room for new blobs. A success is remembered briefly.
+
+        Bodies that wait to be packed would otherwise pile up in the database, and take the space that compaction needs.
+        """
+        if time.monotonic() < self._has_room_until:
+            return
+        self._has_room_until = time.monotonic() + ROOM_SECONDS
+        try:
+            await choose_stores(self.transport, None, self.settings)
+        except QuorumNotReached:
+            pass  # The body can wait for the stores to return.
+        except StorageFull:
+            self._has_room_until = 0.0
+            raise
 
     async def chunk_bytes(self, size: int | None) -> int:
         """Return the `BlobRecord.chunk_bytes` of a new blob. A range can touch two chunks, so fewer gain nothing."""

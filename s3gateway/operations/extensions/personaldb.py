@@ -64,6 +64,7 @@ class RequestGroup:
         if len(schema) > MAX_INLINE_BYTES:
             raise EntityTooLarge(len(schema), MAX_INLINE_BYTES)
         call = self._call
+        await call.objects.require_space()
         async with call.objects.reserve_quota(call.bucket, size=len(schema)):
             group, is_new = await self._dbs.create(call.bucket.id, call.key, schema, call.actor)
         if is_new:
@@ -94,6 +95,8 @@ class RequestGroup:
         found = await _open_payload_object(call, kind, payload_hash) if payload_hash else payload_of(payload)
         proposal = ProposedEntry(_index("index", index), previous, kind, found, call.actor)
         is_new = index == group.head_index + 1  # A retry succeeds even if the bucket is full.
+        if is_new:
+            await call.objects.require_space()
         async with call.objects.reserve_quota(call.bucket, size=len(found.inline or b"") if is_new else 0):
             try:
                 return await self._dbs.submit(group, proposal, _WritePermissions(call), partial(_read_payload, call))

@@ -29,4 +29,11 @@ def document_indexer(region: str, engine: Engine, words: SearchBackend, *, embed
             checked_at = time.monotonic()
         return last_result
 
-    return DocumentIndexer(engine.metadata.pool, engine.objects, words, embeds=embeds, has_old_nodes=has_old_nodes)
+    return DocumentIndexer(
+        engine.metadata.pool,
+        engine.objects,
+        words,
+        embeds=embeds,
+        has_old_nodes=has_old_nodes,
+        is_database_full=engine.is_database_full,
+    )
