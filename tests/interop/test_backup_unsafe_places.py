@@ -5,12 +5,16 @@ from __future__ import annotations
 import json
 import subprocess
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+import psycopg
 import pytest
 
+from anvil_durability.databases.postgres import REGIONAL_DATABASE
+from tests.integration.vault.test_vault_node import embedded_url
 from tests.interop.test_backup_key import minio_place
 from tests.support.crashes.damaged_node import can_mount
 from tests.support.identities import document, name, new_user
@@ -72,11 +76,28 @@ def test_nothing_is_written_below_a_missing_mount(source: RunningNode, tmp_path:
 
 
 @pytest.mark.long
-def test_a_schedule_reports_a_folder_that_has_lost_its_backups(source: RunningNode, tmp_path: Path) -> None:
+@pytest.mark.skipif(not can_mount(), reason="needs to mount file systems: run as root")
+def test_a_backup_fails_if_its_folder_is_unmounted_meanwhile(source: RunningNode, tmp_path: Path) -> None:
+    share, nas = tmp_path / "share", tmp_path / "nas"
+    share.mkdir()
+    nas.mkdir()
+    database = embedded_url(Path(source.environment["STORAGE_PATH"]), REGIONAL_DATABASE)
+    with ThreadPoolExecutor() as pool, psycopg.connect(database) as blocker:
+        blocker.execute("LOCK TABLE vector_item")  # The backup waits before it writes this table's file.
+        with mounted(share, nas):
+            running = pool.submit(backup, source, "create", nas, error="was unmounted, removed or replaced")
+            wait_until((share / "backups").exists, "the backup has begun")
+        blocker.rollback()
+        running.result()
+    assert not list(nas.iterdir())
+
+
+@pytest.mark.long
+def test_a_folder_that_has_lost_its_scheduled_backups_is_refused(source: RunningNode, tmp_path: Path) -> None:
     place = tmp_path / "place"
     backup(source, "schedule", place)
     wait_until(lambda: backup(source, "schedule")[0]["last_backup"], "the schedule has run")
-    subprocess.run(["mv", place, tmp_path / "elsewhere"], check=True)
+    place.rename(tmp_path / "elsewhere")
     backup(source, "schedule", place, "--resume", error="and now holds none")
     backup(source, "create", place, error="--accept-folder")
     assert not place.exists()
