@@ -118,7 +118,8 @@ async def create(
             await in_thread(folder.record_backup, manifest.id)
         repair, pruned = await backup.check(manifest, everything=verify, metadata=keep is not None), PruneResult()
         problems = [*backup.copied.problems, *repair.problems]
-        problems += filter(None, [place and await asyncio.to_thread(backup.lifecycle_problem, place, manifest)])
+        if place is not None and (problem := await asyncio.to_thread(backup.lifecycle_problem, place, manifest)):
+            problems.append(problem)
         problems += map(_describe_missing_key, await in_thread(source.missing_server_keys))
         if keep is not None and not problems:
             holdings = await asyncio.to_thread(claim, target, deployment)
