@@ -190,13 +190,11 @@ def _make_read_only(node: DamagedNode) -> None:
         subprocess.run(["mount", "-o", "remount,rw", str(path)], check=True)
 
 
-def test_a_shard_that_a_full_drive_refused_is_rebuilt(tmp_path: Path) -> None:
+def test_a_blob_whose_shard_a_full_drive_refused_is_complete_when_acknowledged(tmp_path: Path) -> None:
     """For those who may not mount: the system says that the drive is full, once, in the middle of a write."""
     with damaged_node(tmp_path / "node", options={"ANVIL_FAILPOINTS": "shards.appended=error:28@3"}) as node:
         with node.unrepaired():
             for number in range(4):
                 node.put(f"key-{number}", random.Random(number).randbytes(MIB + number))
             node.read_all()
-            assert node.verify() == 1
-        node.repair()
-        node.read_all()
+            assert node.verify("--read") == 0
