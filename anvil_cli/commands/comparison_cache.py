@@ -10,12 +10,12 @@ import json
 import sqlite3
 import threading
 import time
-from collections.abc import Container, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from anvil_cli.spool import decode_name, encode_name
+from anvil_cli.spool import ListingSpool, decode_name, encode_name
 
 _BATCH_ROWS: Final = 1000
 _BATCH_SECONDS: Final = 10.0
@@ -67,7 +67,7 @@ class ComparisonCache:
             if len(self._unsaved) >= _BATCH_ROWS or time.monotonic() - self._saved_at > _BATCH_SECONDS:
                 self._save()
 
-    def prune(self, names: Container[str]) -> None:
+    def prune(self, names: ListingSpool) -> None:
         """Delete the rows of other names, if this run has used fewer than half of all rows."""
         with self._tolerating_errors():
             if self._database and self._database.execute("SELECT count(*) FROM pairs").fetchone()[0] > 2 * self._hits:

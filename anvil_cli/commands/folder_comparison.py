@@ -9,13 +9,13 @@ import enum
 import os
 import time
 from argparse import Namespace
-from collections.abc import Container
 from typing import Self
 
 from anvil_cli.commands.comparison_cache import ComparisonCache
 from anvil_cli.commands.content_compare import has_etag, resolve_link, same_content
 from anvil_cli.s3.locations import LocalLocation, Location, RemoteLocation
 from anvil_cli.session import CommandSession
+from anvil_cli.spool import ListingSpool
 from anvil_cli.transfers.fingerprints import TIMESTAMP_GRANULARITY_SECONDS
 from anvil_cli.transfers.local_files import file_entry
 from anvil_cli.transfers.upload import UploadResult
@@ -89,7 +89,7 @@ class FolderComparison:
         """Return whether an earlier run made `target` from `source`, which has not been written since."""
         return self._cache.get(source.name) == (self._states(source, target), source.modified)
 
-    def forget_others(self, names: Container[str]) -> None:
+    def forget_others(self, names: ListingSpool) -> None:
         self._cache.prune(names)
 
     def _known_difference(self, source: TreeEntry, target: TreeEntry) -> str | None:
