@@ -1,7 +1,10 @@
-"""Blanks out the comment rows of a CSV stream.
+"""Blanks out the comment rows of a CSV stream, and checks the quotes of the other rows.
 
 S3 Select recognises the comment character only at the start of a row, whereas DuckDB's option also truncates values at
 it. DuckDB needs the exact size in advance, so each byte of a comment is replaced by a line feed, which it skips.
+
+DuckDB's strict mode refuses rows with extra fields. Without it, DuckDB drops text after a closing quote, and takes the
+rest of the object for one field if a quote is never closed.
 """
 
 from __future__ import annotations
@@ -23,7 +26,7 @@ def without_comments(pieces: Iterable[bytes], source: CsvInput, max_record_bytes
         data = pending + piece
         if not number and data.startswith(codecs.BOM_UTF8):
             data = data.replace(codecs.BOM_UTF8, _blank(len(codecs.BOM_UTF8)), 1)
-        if comment in data or (quote and quote in data):
+        if (comment and comment in data) or (quote and quote in data):
             complete, pending = _split(data, data_rows, comment)
         else:
             end = data.rfind(b"\n") + 1
@@ -31,9 +34,22 @@ def without_comments(pieces: Iterable[bytes], source: CsvInput, max_record_bytes
         if complete:
             yield complete
         if len(pending) > max_record_bytes:
-            raise SelectError("OverMaxRecordSize")
-    if pending:
-        yield _blank(len(pending)) if pending.startswith(comment) else pending
+            raise _misquoted(pending) if b"\n" in pending else SelectError("OverMaxRecordSize")
+    if comment and pending.startswith(comment):
+        yield _blank(len(pending))
+    elif pending:
+        if not data_rows.fullmatch(pending + b"\n"):
+            raise _misquoted(pending)
+        yield pending
+
+
+def _misquoted(rows: bytes) -> SelectError:
+    start = rows[:80].partition(b"\n")[0].decode(errors="replace")
+    return SelectError(
+        "CSVParsingError",
+        f"A quoted field is not closed, or has text after its closing quote, in the record that starts with {start!r}. "
+        "If quotes are ordinary data, set QuoteCharacter to a character that the object does not contain.",
+    )
 
 
 def _blank(size: int) -> bytes:
@@ -47,7 +63,7 @@ def _split(data: bytes, data_rows: re.Pattern[bytes], comment: bytes) -> tuple[b
         if rows := data_rows.match(data, position):
             kept.append(rows[0])
             position = rows.end()
-        end = data.find(b"\n", position) if data.startswith(comment, position) else -1
+        end = data.find(b"\n", position) if comment and data.startswith(comment, position) else -1
         if end < 0:
             return b"".join(kept), data[position:]
         kept.append(_blank(end + 1 - position))
@@ -64,5 +80,6 @@ def _data_rows(source: CsvInput) -> re.Pattern[bytes]:
     if quote:
         content = f"[^{quote}]*+" if escape in ("", quote) else f"(?>(?:[^{quote}{escape}]++|{escape}.)*)"
         spaces = "" if source.field_delimiter == " " else " *+"  # DuckDB ignores spaces before an opening quote
-        field = f"(?>{spaces}(?>(?:{quote}{content}{quote})+)(?!{quote})|(?!{spaces}{quote})){plain}"
-    return re.compile(rf"(?:(?!{comment})(?>{field}(?:{delimiter}{field})*)\n)+".encode(), re.DOTALL)
+        field = f"(?>{spaces}(?>(?:{quote}{content}{quote})+){spaces}\r?|(?!{spaces}{quote}){plain})"
+    not_a_comment = f"(?!{comment})" if comment else ""
+    return re.compile(rf"(?:{not_a_comment}(?>{field}(?:{delimiter}{field})*)\n)+".encode(), re.DOTALL)

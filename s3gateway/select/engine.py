@@ -7,6 +7,7 @@ is locked, before it sees any client input.
 from __future__ import annotations
 
 import io
+import re
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from typing import Any, Final
@@ -17,13 +18,16 @@ from sqlglot import exp
 
 from dataplane.runtime.sandbox.fork_loop import set_resource_limits
 from s3gateway.select.channel import FrameKind, QueryChannel, QueryTask
+from s3gateway.select.conversions import as_output
 from s3gateway.select.errors import SelectError
-from s3gateway.select.expressions import SqlTerm, SqlTranslator, identifier
+from s3gateway.select.expressions import SqlTranslator
+from s3gateway.select.json_table import JsonTable
 from s3gateway.select.object_input import ObjectInput
 from s3gateway.select.rows import CsvRowEncoder, JsonRowEncoder
 from s3gateway.select.selection import CsvInput, CsvOutput, JsonInput, ParquetInput
 from s3gateway.select.statement import SelectStatement, parse_statement
-from s3gateway.select.tables import REMOTE_FILE, CsvTable, JsonTable, ParquetTable, SelectTable
+from s3gateway.select.tables import REMOTE_FILE, CsvTable, ParquetTable, SelectTable
+from s3gateway.select.terms import FAILURE_PREFIX, SqlTerm
 
 FETCH_ROWS: Final = 500
 MESSAGE_BYTES: Final = 128 << 10
@@ -59,6 +63,8 @@ class _ObjectFileSystem(AbstractFileSystem):  # type: ignore[misc]  # fsspec has
 def run(link: QueryChannel) -> None:
     """Receive a task, run its query, and send the rows or the error to the gateway."""
     task = link.task()
+    # This is a backstop in case DuckDB exceeds its own memory limit.
+    set_resource_limits(memory_bytes=task.memory_bytes + _OVERHEAD_BYTES, cpu_seconds=task.cpu_seconds)
     try:
         query = SelectQuery(link, task)
         for payload in query.records():
@@ -94,8 +100,6 @@ class SelectQuery:
 
     def __init__(self, link: QueryChannel, task: QueryTask) -> None:
         self._selection = task.selection
-        # This is a backstop in case DuckDB exceeds its own memory limit.
-        set_resource_limits(memory_bytes=task.memory_bytes + _OVERHEAD_BYTES, cpu_seconds=task.cpu_seconds)
         statement = parse_statement(task.selection.expression)
         self._feed = ObjectInput(link, task.selection, task.size)
         self._engine = open_engine(self._feed, task)
@@ -144,15 +148,19 @@ class SelectQuery:
         columns = [
             _result_column(translator, table, node, number) for number, node in enumerate(statement.projections, 1)
         ] or table.everything()
-        where = "" if statement.where is None else f" WHERE {translator.condition(statement.where)}"
+        rows = translator.source(table.source, statement.where)
         limit = "" if statement.limit is None else f" LIMIT {statement.limit}"
-        chosen = ", ".join(f"{term.sql} AS {identifier(name or 'record')}" for name, term in columns)
-        return [name for name, _term in columns], f"SELECT {chosen} FROM {table.source()}{where}{limit}"
+        chosen = ", ".join(as_output(term) for _name, term in columns)
+        return [name for name, _term in columns], f"SELECT {chosen} FROM {rows}{limit}"
 
     def _translate_error(self, error: duckdb.Error) -> SelectError:
         """Map a DuckDB error to the closest S3 Select error."""
         if self._feed.failure is not None:
             return self._feed.failure
+        if raised := re.match(rf"Invalid Input Error: {FAILURE_PREFIX}(\w+): (.*)", str(error), re.DOTALL):
+            return SelectError(raised[1], raised[2])
+        if "Division by zero" in str(error):
+            return SelectError("ExternalEvalException", "It divides by zero.")
         lines = str(error).splitlines() or [""]
         message = next((line for line in lines if "Could not convert" in line), lines[0])[:500]
         if (

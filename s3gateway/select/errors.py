@@ -20,6 +20,7 @@ class SelectError(Exception):
 
 MESSAGES: Mapping[str, str] = MappingProxyType(
     {
+        "AmbiguousFieldName": "A name in the SQL expression matches several fields in the file.",
         "CastFailed": "An attempt to convert from one data type to another using CAST failed in the SQL expression.",
         "CSVParsingError": "Encountered an error parsing the CSV file. Check the file and try again.",
         "EvaluatorInvalidArguments": "Incorrect number of arguments in the function call in the SQL expression.",

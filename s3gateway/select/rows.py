@@ -16,23 +16,52 @@ from s3gateway.select.selection import CsvOutput, JsonOutput
 JSON_TYPE: Final = "JSON"
 
 
-def _to_text(value: Any) -> Any:
+class _JsonNumber(str):
+    """A number as the object spells it. A float would round it."""
+
+    __slots__ = ()
+
+
+_decode: Final = json.JSONDecoder(parse_float=_JsonNumber, parse_int=_JsonNumber, parse_constant=_JsonNumber).decode
+_encode: Final = json.JSONEncoder(ensure_ascii=False).encode
+
+
+def _to_text(value: Any) -> str:
     """Convert a value that JSON has no type for to a string. Timestamps use ISO 8601 in UTC."""
     if isinstance(value, datetime):
         return value.replace(tzinfo=None).isoformat() + "Z"
     if isinstance(value, date):
         return value.isoformat()
     if isinstance(value, bytes):
-        return value.decode("utf-8", "replace")
+        return value.decode("utf-8", "backslashreplace")
     return str(value)
 
 
 def _json(value: Any) -> str:
+    if isinstance(value, str):
+        return value if isinstance(value, _JsonNumber) else _encode(value)
     if isinstance(value, Decimal):
         return format(value, "f")
-    if isinstance(value, float) and not math.isfinite(value):
-        return "null"
-    return json.dumps(value, ensure_ascii=False, separators=(",", ":"), default=_to_text)
+    if isinstance(value, float):
+        return repr(value) if math.isfinite(value) else f'"{_encode(value)}"'
+    if isinstance(value, dict):
+        return "{" + ",".join(f"{_encode(_to_text(name))}:{_json(each)}" for name, each in value.items()) + "}"
+    if isinstance(value, list | tuple):
+        return "[" + ",".join(map(_json, value)) + "]"
+    return _encode(value if value is None or isinstance(value, int) else _to_text(value))
+
+
+def _distinct(names: Sequence[str]) -> list[str]:
+    """Name a column by its position if an earlier one has its name, because JSON readers keep only one of the two."""
+    taken, distinct = set(names), dict[str, None]()
+    for number, name in enumerate(names, 1):
+        chosen = name
+        if name in distinct:
+            chosen = f"_{number}"
+            while chosen in taken:
+                chosen = f"_{chosen}"
+        distinct[chosen] = None
+    return list(distinct)
 
 
 class JsonRowEncoder:
@@ -41,9 +70,7 @@ class JsonRowEncoder:
     def __init__(self, output: JsonOutput, names: Sequence[str], types: Sequence[str]) -> None:
         self._delimiter = output.record_delimiter
         self._include_nulls = output.include_nulls
-        self._columns = [
-            (json.dumps(name, ensure_ascii=False), kind == JSON_TYPE) for name, kind in zip(names, types, strict=True)
-        ]
+        self._columns = [(_encode(name), kind == JSON_TYPE) for name, kind in zip(_distinct(names), types, strict=True)]
         self._whole = list(names) == [""]
 
     def encode(self, rows: Iterable[Sequence[Any]]) -> bytes:
@@ -81,7 +108,7 @@ class CsvRowEncoder:
 
     def encode(self, rows: Iterable[Sequence[Any]]) -> bytes:
         for row in rows:
-            values = [json.loads(value) if raw and value else value for raw, value in zip(self._raw, row, strict=True)]
+            values = [_decode(value) if raw and value else value for raw, value in zip(self._raw, row, strict=True)]
             if self._whole:
                 values = list(values[0].values()) if isinstance(values[0], dict) else values
             self._writer.writerow([_csv(value) for value in values])
@@ -94,6 +121,6 @@ class CsvRowEncoder:
 def _csv(value: Any) -> Any:
     if value is None or isinstance(value, str):
         return value
-    if isinstance(value, datetime | date | bytes):
-        return _to_text(value)
-    return _json(value)
+    if isinstance(value, float):
+        return _encode(value)
+    return _json(value) if isinstance(value, int | Decimal | dict | list | tuple) else _to_text(value)

@@ -1,21 +1,22 @@
-"""Exposes CSV, JSON and Parquet objects as DuckDB tables, providing their FROM clauses and columns."""
+"""Defines what a query needs from a table, and exposes CSV and Parquet objects as DuckDB tables."""
 
 from __future__ import annotations
 
-import json
-from collections.abc import Iterator
-from functools import reduce
-from typing import Any, Final, Protocol
+import re
+from collections.abc import Iterator, Sequence
+from typing import Final, Protocol
 
 from duckdb import DuckDBPyConnection
 
 from s3gateway.select.comments import without_comments
 from s3gateway.select.errors import SelectError
-from s3gateway.select.expressions import ColumnResolver, SqlTerm, ValueKind, identifier, text_literal
+from s3gateway.select.expressions import ColumnResolver
 from s3gateway.select.missing_header import missing_header
+from s3gateway.select.numerals import is_blank
 from s3gateway.select.object_input import ObjectInput, first_record
-from s3gateway.select.selection import CsvInput, JsonInput
-from s3gateway.select.statement import OBJECT_NAMES, WILDCARD, PathStep, SelectStatement
+from s3gateway.select.selection import CsvInput
+from s3gateway.select.statement import OBJECT_NAMES, WILDCARD, ExactName, PathStep, SelectStatement, table_names
+from s3gateway.select.terms import FLOATING_POINT, SqlTerm, ValueKind, identifier, text_constant, text_literal
 
 MAX_COLUMNS: Final = 4096
 MAX_LINE_BYTES: Final = 2 << 20
@@ -36,10 +37,7 @@ class SelectTable(ColumnResolver, Protocol):
         ...
 
     def plain(self, path: tuple[PathStep, ...]) -> SqlTerm | None:
-        """Return an expression that outputs a column unconverted, or None if the result of `column` is sufficient.
-
-        A JSON value has the kind OTHER.
-        """
+        """Return an expression that outputs a column unconverted, or None if the result of `column` is sufficient."""
         ...
 
     def begin(self) -> None:
@@ -47,11 +45,20 @@ class SelectTable(ColumnResolver, Protocol):
         ...
 
 
-def _strip_table_name(path: tuple[PathStep, ...], alias: str) -> tuple[PathStep, ...]:
+def strip_table_name(path: tuple[PathStep, ...], alias: str) -> tuple[PathStep, ...]:
     """Return `path` without a leading table name or alias."""
     first = path[0]
-    named = isinstance(first, str) and first.lower() in ((alias.lower(),) if alias else OBJECT_NAMES)
-    return path[1:] if named else path
+    return path[1:] if isinstance(first, str) and first.lower() in table_names(alias) else path
+
+
+def _position(name: str, names: Sequence[str]) -> int | None:
+    """Return the index of the column that a name means. Its own spelling comes before others that differ in case."""
+    found = [index for index, each in enumerate(names) if each == name]
+    if not found and not isinstance(name, ExactName):
+        found = [index for index, each in enumerate(names) if each.lower() == name.lower()]
+    if len(found) > 1:
+        raise SelectError("AmbiguousFieldName", f"{name} can be _{found[0] + 1} or _{found[1] + 1}: use one of these.")
+    return found[0] if found else None
 
 
 class CsvTable:
@@ -72,16 +79,15 @@ class CsvTable:
         self._first_record = head[: self._head_bytes]
         self._names = fields if source.header == "USE" else []
         self._count = max(1, len(fields))
+        self._has_several_fields = len(fields) > 1
 
-    def column(self, path: tuple[PathStep, ...], *, quoted: bool) -> SqlTerm | None:
-        path = _strip_table_name(path, self._alias)
+    def column(self, path: tuple[PathStep, ...], *, is_alias: bool) -> SqlTerm | None:
+        path = strip_table_name(path, self._alias)
         name = path[0] if len(path) == 1 else None
         if not isinstance(name, str):
             return None
-        if name in self._names:
-            return self._text(self._names.index(name) + 1)
-        if not quoted and name.lower() in (lower := [each.lower() for each in self._names]):
-            return self._text(lower.index(name.lower()) + 1)
+        if (index := _position(name, self._names)) is not None:
+            return self._text(index + 1)
         if name[:1] == "_" and name[1:].isdecimal():
             number = int(name[1:])
             if not 1 <= number <= MAX_COLUMNS:
@@ -96,7 +102,7 @@ class CsvTable:
         Otherwise raise MissingHeaders.
         """
         if quoted and self._source.header != "USE":
-            return SqlTerm(text_literal(name), ValueKind.TEXT)
+            return text_constant(name)
         if self._source.header != "USE":
             raise SelectError(
                 "MissingHeaders", f"Not found: {name}. Names count where FileHeaderInfo is USE; else say _1."
@@ -117,7 +123,7 @@ class CsvTable:
         beyond = f"error('a record has more than the {count} fields of the first one')"
         name, last = found[-1]
         sql = f'(CASE WHEN "_{count + 1}" IS NULL THEN {last.sql} ELSE {beyond} END)'
-        return [*found[:-1], (name, SqlTerm(sql, ValueKind.TEXT))]
+        return [*found[:-1], (name, SqlTerm(sql, ValueKind.FIELD))]
 
     def source(self) -> str:
         if self._count > MAX_COLUMNS + 1:
@@ -135,17 +141,19 @@ class CsvTable:
             "nullstr": NULL_MARKER,
         }
         given = ", ".join(f"{name}={text_literal(value)}" for name, value in options.items())
-        return (
+        table = (
             f"read_csv('{REMOTE_FILE}', columns={{{columns}}}, {given}, header=false, auto_detect=false, "
             f"null_padding=true, strict_mode=false, parallel=false)"
         )
+        if not self._has_several_fields:
+            return table
+        # A line of white space is blank too, unless it can be the value of the only column.
+        return f"""(SELECT * FROM {table} WHERE CASE WHEN "_2" IS NULL THEN NOT {is_blank('"_1"')} ELSE TRUE END)"""
 
     def begin(self) -> None:
         """Prepare the input, skipping the header row if the scan includes it."""
         skip = 0 if self._source.header == "NONE" or not self._feed.from_beginning else self._head_bytes
-        records = self._records(skip)
-        if self._source.comment:
-            records = without_comments(records, self._source, MAX_LINE_BYTES)
+        records = without_comments(self._records(skip), self._source, MAX_LINE_BYTES)
         self._feed.into_file(records, skip)
 
     def _records(self, skip: int) -> Iterator[bytes]:
@@ -161,121 +169,24 @@ class CsvTable:
     def _text(self, number: int) -> SqlTerm:
         name, delimiter = f'"_{number}"', self._source.record_delimiter
         if self._swap is None:
-            return SqlTerm(name, ValueKind.TEXT)
+            return SqlTerm(name, ValueKind.FIELD)
         both = text_literal(f"{delimiter}\n"), text_literal(f"\n{delimiter}")
-        return SqlTerm(f"translate({name}, {', '.join(both)})", ValueKind.TEXT)
+        return SqlTerm(f"translate({name}, {', '.join(both)})", ValueKind.FIELD)
 
 
-_NUMBERS: Final = {"UBIGINT": "HUGEINT", "BIGINT": "HUGEINT", "HUGEINT": "HUGEINT", "DOUBLE": "DOUBLE"}
-
-
-class JsonTable:
-    """A table with one JSON value per record. The types of paths are inferred in a first pass over all records."""
-
-    def __init__(
-        self, feed: ObjectInput, source: JsonInput, statement: SelectStatement, engine: DuckDBPyConnection
-    ) -> None:
-        self._feed, self._engine, self._alias = feed, engine, statement.alias
-        form = "newline_delimited" if source.lines else "unstructured"
-        sql = (
-            f"SELECT json AS r FROM read_json_objects('{REMOTE_FILE}', format='{form}', compression='none', "
-            f"maximum_object_size={MAX_LINE_BYTES if source.lines else MAX_DOCUMENT_BYTES})"
-        )
-        path = statement.path[1:] if statement.path[:1] == (WILDCARD,) else statement.path
-        names = [step for step in path if isinstance(step, str)]
-        self._implied = {"_1", *names[-1:]}
-        for step in (*path, WILDCARD) if path and path[-1] is not WILDCARD else path:
-            if step is WILDCARD:
-                elements = "CASE WHEN json_type(r) = 'ARRAY' THEN json_extract(r, '$[*]') ELSE [r] END"
-                sql = f"SELECT unnest({elements}) AS r FROM ({sql})"
-            else:
-                sql = f"SELECT json_extract(r, {_pointer((step,))}) AS r FROM ({sql})"
-        self._rows = sql
-        self._shape: Any = None
-
-    def column(self, path: tuple[PathStep, ...], *, quoted: bool) -> SqlTerm | None:
-        found, shape = self._find(path, quoted=quoted)
-        if shape is None:
-            return None
-        value = f"json_extract_string(r, {_pointer(found)})" if found else "json_extract_string(r, '$')"
-        if shape == "BOOLEAN":
-            return SqlTerm(f"CAST({value} AS BOOLEAN)", ValueKind.BOOLEAN)
-        if isinstance(shape, str) and shape in _NUMBERS:
-            return SqlTerm(f"CAST({value} AS {_NUMBERS[shape]})", ValueKind.NUMBER)
-        return SqlTerm(value, ValueKind.TEXT)
-
-    def absent(self, name: str, *, quoted: bool) -> SqlTerm:
-        return SqlTerm("NULL")
-
-    def plain(self, path: tuple[PathStep, ...]) -> SqlTerm | None:
-        found, shape = self._find(path, quoted=False)
-        return None if shape is None else SqlTerm(f"json_extract(r, {_pointer(found)})" if found else "r")
-
-    def everything(self) -> list[tuple[str, SqlTerm]]:
-        return [("", SqlTerm("r"))]
-
-    def source(self) -> str:
-        return f"({self._rows})"
-
-    def begin(self) -> None:
-        self._feed.into_file(self._feed.open(), 0)
-
-    def _find(self, path: tuple[PathStep, ...], *, quoted: bool) -> tuple[tuple[PathStep, ...], Any]:
-        """Return a path as the records spell it, and its inferred type, which is None if no record has the path."""
-        path = _strip_table_name(path, self._alias)
-        found, shape = _look_up(self._infer_shape(), path, quoted=quoted)
-        if shape is None and path and path[0] in self._implied:
-            return _look_up(self._infer_shape(), path[1:], quoted=quoted)
-        return found, shape
-
-    def _infer_shape(self) -> Any:
-        if self._shape is None:
-            self.begin()
-            # DuckDB's own structure aggregate would hold every record in memory.
-            found = self._engine.execute(f"SELECT DISTINCT json_structure(r) FROM ({self._rows})").fetchall()
-            if self._feed.failure is not None:
-                raise self._feed.failure
-            self._feed.forget()
-            self._shape = reduce(_merge_shapes, (json.loads(shape) for (shape,) in found if shape), {})
-        return self._shape
-
-
-def _merge_shapes(one: Any, other: Any) -> Any:
-    """Merge two inferred JSON structures. Incompatible types become the generic type JSON."""
-    if one is None or other is None:
-        return other if one is None else one
-    if one == other or other in ("NULL", {}):
-        return one
-    if one in ("NULL", {}):
-        return other
-    if isinstance(one, dict) and isinstance(other, dict):
-        return {name: _merge_shapes(one.get(name), other.get(name)) for name in one | other}
-    if isinstance(one, list) and isinstance(other, list):
-        return [_merge_shapes(one[0], other[0])]
-    if isinstance(one, str) and isinstance(other, str) and {one, other} <= _NUMBERS.keys():
-        return "DOUBLE" if "DOUBLE" in (one, other) else "HUGEINT"
-    return "JSON"
-
-
-def _look_up(shape: Any, path: tuple[PathStep, ...], *, quoted: bool) -> tuple[tuple[PathStep, ...], Any]:
-    found: list[PathStep] = []
-    for step in path:
-        name = step
-        if isinstance(shape, list) and isinstance(step, int):
-            shape = shape[0] if shape else None
-        elif isinstance(shape, dict) and isinstance(step, str):
-            if step not in shape and not quoted:
-                name = next((each for each in shape if each.lower() == step.lower()), step)
-            shape = shape.get(name)
-        elif shape != "JSON":  # A value of mixed type may contain any path.
-            return (), None
-        found.append(name)
-    return tuple(found), shape
-
-
-def _pointer(path: tuple[PathStep, ...]) -> str:
-    """Return the path as an RFC 6901 JSON Pointer in an SQL string literal."""
-    return text_literal("".join("/" + str(step).replace("~", "~0").replace("/", "~1") for step in path))
+_PARQUET_TABLE: Final = "parquet_object"
+"""The name that qualifies each column, so that no variable in the translated SQL can hide it."""
+_PARQUET_TYPES: Final = {
+    "BOOLEAN": ("{}", ValueKind.BOOLEAN),
+    "DOUBLE": ("{}", ValueKind.FLOAT),
+    "FLOAT": ("{}", ValueKind.SINGLE),
+    "VARCHAR": ("{}", ValueKind.STRING),
+    "JSON": ("CAST(json({}) AS VARCHAR)", ValueKind.JSON),
+    **dict.fromkeys(("DATE", "TIMESTAMP", "TIMESTAMP_S", "TIMESTAMP_MS"), ("{}", ValueKind.TIME)),
+    "TIMESTAMP WITH TIME ZONE": ("make_timestamp(epoch_us({}))", ValueKind.TIME),
+    **dict.fromkeys(("TIMESTAMP_NS", "TIMESTAMPTZ_NS"), ("CAST(epoch_ns({}) AS HUGEINT)", ValueKind.NANOSECONDS)),
+}
+"""For each DuckDB type, the SQL that reads a value and the kind of the result."""
 
 
 class ParquetTable:
@@ -284,52 +195,64 @@ class ParquetTable:
     def __init__(self, statement: SelectStatement, engine: DuckDBPyConnection) -> None:
         if any(step is not WILDCARD for step in statement.path):
             raise SelectError("UnsupportedSyntax", "A Parquet file has no path in FROM.")
-        self._alias = statement.alias
-        described = engine.execute(f"DESCRIBE SELECT * FROM {self.source()}").fetchall()
-        self._types: dict[str, str] = {name: kind for name, kind, *_rest in described}
+        self._alias, self._engine = statement.alias, engine
+        self._types = self._describe("*")
 
-    def column(self, path: tuple[PathStep, ...], *, quoted: bool) -> SqlTerm | None:
-        path = _strip_table_name(path, self._alias)
-        name = self._name(path[0], quoted=quoted) if path else None
-        if name is None:
+    def column(self, path: tuple[PathStep, ...], *, is_alias: bool) -> SqlTerm | None:
+        found = self._find(path)
+        if found is None:
             return None
-        sql, kind = identifier(name), _kind_of(self._types[name])
-        for step in path[1:]:
-            sql = f"({sql})[{step + 1 if isinstance(step, int) else text_literal(str(step))}]"
-            kind = ValueKind.OTHER
-        return SqlTerm(sql, kind)
-
-    def _name(self, step: PathStep, *, quoted: bool) -> str | None:
-        names = list(self._types)
-        if not isinstance(step, str) or step in names:
-            return step if isinstance(step, str) else None
-        if not quoted:
-            for name in names:
-                if name.lower() == step.lower():
-                    return name
-        if step[:1] == "_" and step[1:].isdecimal() and 1 <= int(step[1:]) <= len(names):
-            return names[int(step[1:]) - 1]
-        return None
+        term = _parquet_term(*found)
+        if term.kind in FLOATING_POINT:  # DuckDB would treat NaN as the largest number.
+            return SqlTerm(f"nullif({term.sql}, CAST('NaN' AS FLOAT))", term.kind)
+        return term
 
     def absent(self, name: str, *, quoted: bool) -> SqlTerm:
         raise SelectError("MissingHeaders", f"Not found: {name}.")
 
     def plain(self, path: tuple[PathStep, ...]) -> SqlTerm | None:
-        return None
+        found = self._find(path)
+        return None if found is None else _parquet_term(*found)
 
     def everything(self) -> list[tuple[str, SqlTerm]]:
-        return [(name, SqlTerm(identifier(name), _kind_of(kind))) for name, kind in self._types.items()]
+        return [(name, _parquet_term(identifier(name), type_name)) for name, type_name in self._types.items()]
 
     def source(self) -> str:
-        return f"read_parquet('{REMOTE_FILE}')"
+        return f"read_parquet('{REMOTE_FILE}') AS {_PARQUET_TABLE}"
 
     def begin(self) -> None:
         pass
 
+    def _describe(self, columns: str) -> dict[str, str]:
+        described = self._engine.execute(f"DESCRIBE SELECT {columns} FROM {self.source()}").fetchall()
+        return {name: type_name for name, type_name, *_rest in described}
 
-def _kind_of(type_name: str) -> ValueKind:
-    if type_name.startswith(("TIMESTAMP", "DATE")):
-        return ValueKind.TIME
-    if type_name.endswith("INT") or type_name.startswith(("INTEGER", "DOUBLE", "FLOAT", "DECIMAL")):
-        return ValueKind.NUMBER
-    return {"VARCHAR": ValueKind.TEXT, "BOOLEAN": ValueKind.BOOLEAN}.get(type_name, ValueKind.OTHER)
+    def _find(self, path: tuple[PathStep, ...]) -> tuple[str, str] | None:
+        """Return the SQL and the DuckDB type of the value at a path."""
+        first, *steps = strip_table_name(path, self._alias) or (None,)
+        if not isinstance(first, str):
+            return None
+        names = list(self._types)
+        index = _position(first, names)
+        if index is None and first[:1] == "_" and first[1:].isdecimal() and 1 <= int(first[1:]) <= len(names):
+            index = int(first[1:]) - 1
+        if index is None:
+            return None
+        sql, type_name = f"{_PARQUET_TABLE}.{identifier(names[index])}", self._types[names[index]]
+        for step in steps:
+            # Lists count from 1, unlike JSON arrays and the keys of a map.
+            offset = int(type_name.endswith("]"))
+            if isinstance(step, int) and not offset and not type_name.startswith(("MAP", "JSON")):
+                raise SelectError("UnsupportedSyntax", f"[{step}] needs a list, but the value is of type {type_name}.")
+            sql = f"({sql})[{step + offset if isinstance(step, int) else text_literal(str(step))}]"
+            (type_name,) = self._describe(sql).values()
+        return sql, type_name
+
+
+def _parquet_term(sql: str, type_name: str) -> SqlTerm:
+    if decimal := re.fullmatch(r"DECIMAL\(\d+, ?(\d+)\)", type_name):
+        return SqlTerm(sql, ValueKind.DECIMAL, int(decimal[1]))
+    if re.fullmatch(r"U?((TINY|SMALL|BIG|HUGE)INT|INTEGER)", type_name):
+        return SqlTerm(sql, ValueKind.INTEGER)
+    template, kind = _PARQUET_TYPES.get(type_name, ("{}", ValueKind.OTHER))
+    return SqlTerm(template.format(sql), kind)

@@ -155,6 +155,12 @@ def test_parquet(s3: Any, bucket: str, tmp_path: Path) -> None:
     assert only_one_column[-2]["Stats"]["Details"]["BytesScanned"] < file.stat().st_size * 0.8
 
 
+def test_numbers_are_exact_or_refused(s3: Any, people: str) -> None:
+    assert rows(s3, people, "SELECT MAX(s.age), SUM(s.age) + 0.1 FROM S3Object s") == "45,76.1\n"
+    for expression, code in (("s.city > 1", "CastFailed"), ("s.age * 1e308 > 1", "IntegerOverflow")):
+        assert refusal(s3.select_object_content, **asked(people, f"SELECT {expression} FROM S3Object s")) == (400, code)
+
+
 def test_functions(s3: Any, people: str) -> None:
     values = {
         "SUBSTRING('abcdef' FROM 0 FOR 3)": "ab",

@@ -42,5 +42,5 @@ def test_only_comment_rows_are_blanked_out(rows: list[str | list[str]], delimite
 
 
 def test_a_quote_that_never_closes_is_not_buffered_without_limit() -> None:
-    with pytest.raises(SelectError, match="OverMaxRecordSize"):
+    with pytest.raises(SelectError, match="A quoted field is not closed"):
         list(without_comments([b'"', *[b"a\n"] * 100], CsvInput(comment="#"), 50))

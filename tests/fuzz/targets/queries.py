@@ -5,14 +5,15 @@ from __future__ import annotations
 from sqlglot import exp
 
 from s3gateway.select.errors import SelectError
-from s3gateway.select.expressions import SqlTerm, SqlTranslator, ValueKind
+from s3gateway.select.expressions import SqlTranslator
 from s3gateway.select.statement import PathStep, parse_statement
+from s3gateway.select.terms import SqlTerm, ValueKind
 from tests.fuzz.target import Target
 
 
 class _Columns:
-    def column(self, path: tuple[PathStep, ...], *, quoted: bool) -> SqlTerm | None:
-        return SqlTerm('"_1"', ValueKind.TEXT) if path[-1] == "_1" else None
+    def column(self, path: tuple[PathStep, ...], *, is_alias: bool) -> SqlTerm | None:
+        return SqlTerm('"_1"', ValueKind.FIELD) if path[-1] == "_1" else None
 
     def absent(self, name: str, *, quoted: bool) -> SqlTerm:
         raise SelectError("MissingHeaders")
@@ -27,8 +28,7 @@ def run_select(data: bytes) -> None:
                 translator.define(node.alias, node.this)
             else:
                 translator.term(node)
-        if statement.where is not None:
-            translator.condition(statement.where)
+        translator.source(lambda: "records", statement.where)
     except SelectError:
         return
 
