@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
@@ -21,6 +22,7 @@ from dataplane.objects.long_reads import LongReadTracker
 from dataplane.objects.metadata_port import MetadataPort
 from dataplane.objects.sse import require_object_key
 from dataplane.ports import Portion
+from dataplane.shards.maintenance.inspect import ShardState, inspect_shard
 from dataplane.shards.reading.packed import read_packed
 from dataplane.shards.reading.reader import ShardReader
 from dataplane.telemetry import metrics
@@ -87,6 +89,13 @@ class GetService:
         if version.inline is None:
             raise ValueError(f"the version of {version.key!r} is not kept inline")
         return _require_length(version, self._decrypt(version, version.inline), version.size)
+
+    async def seems_complete(self, blob: BlobRecord) -> bool:
+        """Return whether enough of a blob's shards have the right length and header. Their content is not read."""
+        findings = await asyncio.gather(
+            *(inspect_shard(self._shards.transport, blob, index, full=False) for index in range(blob.profile.shards))
+        )
+        return sum(each.state is ShardState.GOOD for each in findings) >= blob.profile.k
 
     async def unpack(self, version: ObjectVersion) -> ObjectVersion:
         """Return a packed version with its body inline. It must not have an `original_blob_id`."""
@@ -190,6 +199,25 @@ def require_content(version: ObjectVersion) -> None:
     """Raise `ObjectDamaged` if it is unknown where an opened version's bytes are, because a blob has no row."""
     if version.size and not (version.inline or version.packed or version.blob or version.parts):
         raise _missing_content(version)
+
+
+def split_by_blob(version: ObjectVersion) -> list[tuple[BlobRecord, ObjectVersion, range]]:
+    """Return each blob with content, the version with only that blob loaded, and the bytes that it holds.
+
+    Raises `ObjectDamaged` if the blobs do not hold all of the version's bytes.
+    """
+    if version.blob is not None:
+        return [(version.blob, version, range(version.size))]
+    found, offset = [], 0
+    for part in version.parts:
+        if part.size:
+            found.append(
+                (part.blob, replace(version, parts=(part,), parts_start=offset), range(offset, offset + part.size))
+            )
+        offset += part.size
+    if offset != version.size:
+        raise _missing_content(version)
+    return found
 
 
 def _require_length(version: ObjectVersion, data: bytes, length: int) -> bytes:

@@ -188,17 +188,19 @@ class PutService:
         return None
 
     async def rename(self, bucket: BucketRecord, wanted: RenameRequest) -> None:
-        """Rename an opened version. It is verified first if it replaces an object and is small enough for a copy."""
+        """Rename an opened version. If it replaces an object, it is verified first, in full up to a copy's size."""
         source = wanted.source
-        may_verify = source.key != wanted.key and source.size <= MAX_PART_BYTES
-        replaced = await self._metadata.lookup(bucket, wanted.key, content=False) if may_verify else None
+        replaced = await self._metadata.lookup(bucket, wanted.key, content=False) if source.key != wanted.key else None
         if replaced is not None:
             state = await self._metadata.bucket_state(bucket.id)
             if state is not None and state.versioning is not Versioning.UNVERSIONED:
                 raise VersioningUnwanted(bucket.name)
             if not (wanted.token and await self._metadata.was_renamed(bucket, wanted.token, wanted.request)):
                 require_for_rename(wanted.conditions, exists=True, etag=replaced.etag, created=replaced.last_modified)
-            await self._reread.verify(source, 0, source.size)
+            if source.size <= MAX_PART_BYTES:
+                await self._reread.verify(source, 0, source.size)
+            else:
+                await self._reread.verify_presence(source)
         await self._metadata.rename(bucket, wanted)
 
     async def _check_conditions(self, bucket: BucketRecord, key: str, conditions: WriteConditions) -> None:

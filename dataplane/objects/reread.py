@@ -11,11 +11,14 @@ from dataclasses import replace
 from dataplane.checksums import Md5Digest, new_digest
 from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm
 from dataplane.contracts.objects import ObjectVersion
+from dataplane.contracts.storage import BlobRecord
 from dataplane.objects.checksums import finish_checksum
 from dataplane.objects.compression.blocks import BLOCK_BYTES, encode_first_block, may_shrink
 from dataplane.objects.digests import DigestFeed
-from dataplane.objects.get import GetService, extents
+from dataplane.objects.get import GetService, extents, split_by_blob
 from dataplane.ports import Digest
+
+CONCURRENT_CHECKS = 8
 
 
 class StoredDataReader:
@@ -33,6 +36,21 @@ class StoredDataReader:
         async with aclosing(self._get_service.read(replace(version, seal=None), start, stop)) as pieces:
             async for piece in pieces:
                 del piece
+
+    async def verify_presence(self, version: ObjectVersion) -> None:
+        """Raise `ObjectDamaged` if a blob of a version that is too large to read has lost its shards or remote copy."""
+        blobs = split_by_blob(version)
+        for first in range(0, len(blobs), CONCURRENT_CHECKS):
+            checks = (self._verify_blob(*each) for each in blobs[first : first + CONCURRENT_CHECKS])
+            for error in await asyncio.gather(*checks, return_exceptions=True):
+                if error is not None:
+                    raise error
+
+    async def _verify_blob(self, blob: BlobRecord, version: ObjectVersion, held: range) -> None:
+        if blob.is_remote:
+            await self.verify(version, held.stop - 1, held.stop)
+        elif not await self._get_service.seems_complete(blob):  # A read decides, because the shards may have moved.
+            await self.verify(version, held.start, held.stop)
 
     async def needs_conversion(self, version: ObjectVersion, start: int, stop: int, *, compress: bool) -> bool:
         """Return whether a copy of a range would be compressed although the stored data is not, or the reverse."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import random
 from dataclasses import replace
 from pathlib import Path
@@ -10,6 +11,7 @@ import pytest
 
 from dataplane.contracts.objects import CompletedPart, ObjectAttributes, RenameRequest
 from dataplane.errors import ObjectDamaged
+from dataplane.objects import put
 from tests.support.crashes.drive_node import flip_byte
 from tests.support.doubles.memory_metadata import MemoryMetadata
 from tests.support.engine import MemoryBody, running_engine
@@ -44,6 +46,40 @@ async def test_a_damaged_source_replaces_nothing(tmp_path: Path, inline: bool) -
         assert await engine.read_all(await objects.open(bucket, "good")) == b"good"
         await objects.copy(bucket, source, bucket, "bad", ObjectAttributes(tags={"state": "damaged"}))
         assert (await objects.head(bucket, "bad")).tags == {"state": "damaged"}
+
+
+@pytest.mark.parametrize("damage", ["deleted", "truncated", "no row"])
+async def test_a_source_that_is_too_large_to_read_replaces_nothing_without_its_shards(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, damage: str
+) -> None:
+    monkeypatch.setattr(put, "MAX_PART_BYTES", len(DATA))
+    metadata = MemoryMetadata()
+    bucket = metadata.bucket()
+    async with running_engine(tmp_path, metadata) as engine:
+        objects, parts = engine.objects, []
+        for key in ("good", "replaced"):
+            await objects.put(bucket, key, MemoryBody(b"good"), PLAIN)
+        upload = await objects.create_upload(bucket, "large", PLAIN)
+        for number in (1, 2, 3):
+            part = await objects.upload_part(bucket, "large", upload.upload_id, number, MemoryBody(DATA))
+            parts.append(CompletedPart(number, part.etag))
+        await objects.complete_upload(bucket, "large", upload.upload_id, parts)
+        await objects.rename(bucket, RenameRequest(await objects.open(bucket, "large"), "replaced"))
+        source = await objects.open(bucket, "replaced")
+        assert source.size == 3 * len(DATA)
+
+        shards = [each for each in engine.stores.shard_files() if str(source.parts[1].blob.id) in each.name]
+        assert shards
+        if damage == "no row":
+            source = replace(source, parts=source.parts[::2])
+        for shard in shards:
+            if damage == "deleted":
+                shard.unlink()
+            elif damage == "truncated":
+                os.truncate(shard, shard.stat().st_size - 1)
+        with pytest.raises(ObjectDamaged):
+            await objects.rename(bucket, RenameRequest(source, "good"))
+        assert await engine.read_all(await objects.open(bucket, "good")) == b"good"
 
 
 @pytest.mark.parametrize("bodies", [[DATA], [DATA, b"tail"], [DATA, b""]], ids=["one", "two", "empty-last"])
