@@ -131,9 +131,8 @@ def etag_header(etag: str) -> bytes:
 def user_metadata(headers: Mapping[bytes, bytes], limit_bytes: int) -> dict[str, str]:
     """Return the `x-amz-meta-*` headers without their prefix, decoding RFC 2047 words as S3 does.
 
-    The header that requests archive extraction is omitted, because a tool that copies the object would send it to
-    another store. Raises `MetadataTooLarge` if the names and values exceed `limit_bytes` in UTF-8, and InvalidArgument
-    for an invalid name.
+    Raises `MetadataTooLarge` if the names and values exceed `limit_bytes` in UTF-8, and InvalidArgument for an invalid
+    name or for a request to unpack an archive, which is never an object's metadata.
     """
     found: dict[str, str] = {}
     for name, raw in headers.items():
@@ -141,7 +140,12 @@ def user_metadata(headers: Mapping[bytes, bytes], limit_bytes: int) -> dict[str,
             value = header_text(raw)
             found[_metadata_name(name)] = decode_rfc2047(value) if "=?" in value else value
     if EXTRACT_METADATA in found and found[EXTRACT_METADATA].strip().lower() == "true":
-        del found[EXTRACT_METADATA]
+        raise invalid_argument(
+            f"x-amz-meta-{EXTRACT_METADATA}",
+            found[EXTRACT_METADATA],
+            "Only a single PutObject unpacks an archive. Send it with `aws s3api put-object`, or remove the metadata "
+            f"'{EXTRACT_METADATA}' to store the archive itself.",
+        )
     size = len("".join((*found, *found.values())).encode())
     if size > limit_bytes:
         raise MetadataTooLarge(size, limit_bytes)

@@ -44,16 +44,11 @@ def test_an_entry_needs_the_rights_for_what_its_records_ask(s3_node: S3Node, s3:
     assert extract(writer, bucket, "in/a", {"content-type": "text/plain"}, data=b"").status == 200
 
 
-def test_forms_and_uploads_in_parts_do_not_store_the_request_to_unpack(s3_node: S3Node, s3: Any, bucket: str) -> None:
-    archive = tar_of({"entry": b"x"})
+def test_forms_and_uploads_in_parts_refuse_the_request_to_unpack(s3_node: S3Node, s3: Any, bucket: str) -> None:
     fields = s3.generate_presigned_post(bucket, "form", Fields=dict(EXTRACT), Conditions=[EXTRACT])["fields"]
-    assert post(s3_node.nobody, bucket, form_body(fields, archive)).status == 204
-    upload = {"Bucket": bucket, "Key": "parts"}
-    upload["UploadId"] = s3.create_multipart_upload(**upload, Metadata={"snowball-auto-extract": "true"})["UploadId"]
-    part = {"PartNumber": 1, "ETag": s3.upload_part(**upload, PartNumber=1, Body=archive)["ETag"]}
-    s3.complete_multipart_upload(**upload, MultipartUpload={"Parts": [part]})
-    keys = [each["Key"] for each in s3.list_objects_v2(Bucket=bucket)["Contents"]]
-    assert {key: s3.head_object(Bucket=bucket, Key=key)["Metadata"] for key in keys} == {"form": {}, "parts": {}}
+    assert post(s3_node.nobody, bucket, form_body(fields, tar_of({"entry": b"x"}))).code == "InvalidArgument"
+    assert s3_node.main.raw("POST", f"/{bucket}/parts", "uploads", headers=EXTRACT).code == "InvalidArgument"
+    assert s3.list_objects_v2(Bucket=bucket)["KeyCount"] == 0
 
 
 def test_a_form_cannot_store_an_invalid_header_name(s3_node: S3Node, s3: Any, bucket: str) -> None:

@@ -153,11 +153,10 @@ async def test_records_are_checked_like_headers(client: GatewayClient, header: s
 
 
 @pytest.mark.parametrize("value", ["true", "TRUE", "=?UTF-8?B?dHJ1ZQ==?="])
-async def test_the_request_to_unpack_is_never_stored(client: GatewayClient, value: str) -> None:
-    metadata = {"x-amz-meta-snowball-auto-extract": value, "x-amz-meta-kept": "1"}
-    await extract(client, tar_of({"entry": b"1"}, records={f"minio.metadata.{n}": v for n, v in metadata.items()}))
-    copy = {"x-amz-copy-source": "data/entry", "x-amz-metadata-directive": "REPLACE"}
-    assert (await client.put("/data/copy", b"", headers={**copy, **metadata})).status == 200
-    for key in ("entry", "copy"):
-        stored = (await client.head(f"/data/{key}")).headers
-        assert [name for name in stored if name.startswith("x-amz-meta-")] == ["x-amz-meta-kept"]
+async def test_the_request_to_unpack_is_never_ignored(client: GatewayClient, value: str) -> None:
+    header = "x-amz-meta-snowball-auto-extract"
+    nested = await extract(client, tar_of({"entry": b"1"}, records={f"minio.metadata.{header}": value}))
+    await client.put("/data/source", b"1")
+    copy = {"x-amz-copy-source": "data/source", "x-amz-metadata-directive": "REPLACE", header: value}
+    copied = await client.put("/data/copy", b"", headers=copy)
+    assert (nested.code, copied.code, await keys(client)) == ("InvalidArgument", "InvalidArgument", ["source"])
