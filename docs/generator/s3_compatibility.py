@@ -41,9 +41,10 @@ DIFFERENCES = (
     (
         "a `+` in `x-amz-copy-source` or `x-amz-rename-source`",
         "not documented",
-        "Go's `url.QueryEscape` and Java's `URLEncoder` encode a space as `+`, so Anvil reads it as a space or a "
-        "plus sign, depending on which key exists. If both exist, it is a plus sign unless the source contains `%2F` "
-        "or `%2B`. Use `%20` and `%2B` to avoid the ambiguity.",
+        "Go's `url.QueryEscape` and Java's `URLEncoder` encode a space as `+`, so it is a space if the source also "
+        "contains `%2B`. Otherwise, a copy takes the key that exists, and fails with 400 if both do. A rename reads it "
+        "as a space only if the source contains `%2F`, and fails with 400 if the other key exists. `%20` and `%2B` "
+        "are never ambiguous.",
     ),
     (
         "deleting a version that no longer exists",

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
-from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Final, NamedTuple
@@ -33,8 +31,6 @@ from s3gateway.shapes.encryption import COPY_SOURCE_CUSTOMER
 MAX_COPY_BYTES: Final = 5 * 1024**3
 """S3's size limit for the source of CopyObject and the range of UploadPartCopy."""
 
-_ENCODED_AS_FORM: Final = re.compile(r"%2[BF]", re.IGNORECASE)
-
 
 class CopySource(NamedTuple):
     bucket: BucketRecord
@@ -60,7 +56,8 @@ async def open_copy_source(call: Call, wanted: Portion | None = None) -> CopySou
     version_id = None if version_text is None else parse_version_id(version_text)
     bucket = call.bucket if name == call.bucket.name else await call.find_bucket(name)
     check_expected_owner(call.request, bucket, EXPECTED_SOURCE_OWNER)
-    version = await read_first_source(call, bucket, [key for _, key, _ in sources], version_text, wanted)
+    key = await _choose_key(call, bucket, [key for _, key, _ in sources], version_text)
+    version = await read_source(call, bucket, key, version_text, wanted=wanted)
     if is_link(version):
         version = await read_link_target(call, bucket, version, wanted=wanted)
     version = await unseal_version(call, bucket, version, COPY_SOURCE_CUSTOMER)
@@ -74,32 +71,43 @@ def source_candidates(source: str) -> tuple[str, ...]:
     """Return the possible interpretations of a percent-encoded source, the most likely first.
 
     `+` means a space to S3 and to clients that use form encoding (Go's `url.QueryEscape`, Java's `URLEncoder`). It is a
-    literal plus to clients that use path encoding. Encoded slashes or plus signs usually indicate form encoding.
+    literal plus to clients that use path encoding. An encoded slash usually indicates form encoding, and an encoded
+    plus sign always does.
     """
     path, question, version = source.partition("?")
     if "+" not in path:
         return (source,)
     spaced = path.replace("+", "%20") + question + version
-    return (spaced, source) if _ENCODED_AS_FORM.search(path) else (source, spaced)
+    if "%2B" in path.upper():
+        return (spaced,)
+    return (spaced, source) if "%2F" in path.upper() else (source, spaced)
 
 
-async def read_first_source(
-    call: Call,
-    bucket: BucketRecord,
-    keys: Sequence[str],
-    version_text: str | None = None,
-    wanted: Portion | None = None,
-) -> ObjectVersion:
-    """Return the first of `keys` that exists and that the caller may read, or raise the error for the first key."""
-    first, *others = keys
+async def _choose_key(call: Call, bucket: BucketRecord, keys: Sequence[str], version_text: str | None) -> str:
+    """Return the one interpretation of a source that the caller can read, or the most likely if there is none."""
+    found = [key for key in keys if await is_readable(call, bucket, key, version_text)] if len(keys) > 1 else []
+    if len(found) > 1:
+        raise ambiguous_source("x-amz-copy-source", keys)
+    return (found or keys)[0]
+
+
+async def is_readable(call: Call, bucket: BucketRecord, key: str, version_text: str | None = None) -> bool:
+    """Return whether an object exists and the caller may read it."""
     try:
-        return await read_source(call, bucket, first, version_text, wanted=wanted)
-    except (NotFound, S3Error) as error:
-        if not others or (isinstance(error, S3Error) and error.code != "AccessDenied"):
+        await read_source(call, bucket, key, version_text, with_content=False)
+    except NotFound:
+        return False
+    except S3Error as error:
+        if error.code != "AccessDenied":
             raise
-        with suppress(NotFound, S3Error):
-            return await read_source(call, bucket, others[0], version_text, wanted=wanted)
-        raise
+        return False
+    return True
+
+
+def ambiguous_source(header: str, keys: Sequence[str]) -> S3Error:
+    meanings = " or ".join(map(repr, keys))
+    message = f"{header} can mean {meanings}. Encode a space as %20 and a plus sign as %2B."
+    return invalid_argument(header, keys[0], message)
 
 
 def _refuse_range(call: Call) -> None:

@@ -32,7 +32,8 @@ from s3gateway.http.response import Response
 from s3gateway.operations.call import Call
 from s3gateway.operations.copy_source import (
     CopySource,
-    read_first_source,
+    ambiguous_source,
+    is_readable,
     read_source,
     require_conditions,
     require_tagging,
@@ -58,7 +59,10 @@ async def rename_object(call: Call) -> Response:
     request = _digest(headers, literal, call.key)
     if token and await call.objects.was_renamed(bucket, token, request):
         return Response(200)
-    old_key = literal if len(keys) == 1 else (await read_first_source(call, bucket, keys)).key
+    # Unlike a copy, a rename never falls back to the other interpretation, or repeating it would move a second object.
+    if len(keys) > 1 and await is_readable(call, bucket, keys[1]):
+        raise ambiguous_source(_SOURCE.decode(), keys)
+    old_key = keys[0]
     await call.authorization.require(
         ResourceAccess(OBJECT_DELETE, ("s3:DeleteObject",), bucket, old_key, NO_EXTRA_VALUES)
     )

@@ -32,8 +32,15 @@ async def test_a_plus_sign_may_be_a_space(client: GatewayClient) -> None:
     assert await copied(client, "data/june%2Breport") == b"NoSuchKey"
     await client.put("/data/june+report", b"plus")
     assert await copied(client, "data/june%2Breport") == b"plus"
-    assert await copied(client, "data/june+report") == b"plus", "as who encodes a path means it"
-    assert await copied(client, "data%2Fjune+report") == b"space", "as who encodes a form means it"
+    assert await copied(client, "data/june+report") == b"InvalidArgument"
+    assert await copied(client, "data%2Fjune+report") == b"InvalidArgument"
+
+
+async def test_an_encoded_plus_sign_shows_that_the_others_are_spaces(client: GatewayClient) -> None:
+    await client.put("/data/c++notes", b"plus")
+    assert await copied(client, "data/c%2B+notes") == b"NoSuchKey"
+    await client.put("/data/c+ notes", b"space")
+    assert await copied(client, "data/c%2B+notes") == b"space"
 
 
 async def test_rights_are_asked_for_the_key_that_is_meant(client: GatewayClient, directory: MemoryDirectory) -> None:

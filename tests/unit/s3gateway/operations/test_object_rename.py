@@ -42,10 +42,16 @@ async def test_what_names_no_key(client: GatewayClient, source: str, code: str) 
     assert (await rename(client, source)).code == code
 
 
-async def test_a_plus_sign_may_be_a_space(client: GatewayClient) -> None:
-    await client.put("/data/a b", b"space")
-    assert (await rename(client, "a+b", x_amz_client_token="t")).status == 200
-    assert (await client.get("/data/new")).body == b"space"
-    assert (await client.get("/data/a b")).code == "NoSuchKey"
-    assert (await rename(client, "a+b", x_amz_client_token="t")).status == 200, "the token remembers what it has done"
-    assert (await rename(client, "a+b")).code == "NoSuchKey"
+@pytest.mark.parametrize(("source", "meant", "other"), [("a+b", "a+b", "a b"), ("d%2Fa+b", "d/a b", "d/a+b")])
+async def test_a_plus_sign_never_moves_another_object(
+    client: GatewayClient, source: str, meant: str, other: str
+) -> None:
+    await client.put(f"/data/{meant}", b"meant")
+    assert (await rename(client, source, x_amz_client_token="t")).status == 200
+    assert (await rename(client, source)).code == "NoSuchKey"
+    await client.put(f"/data/{other}", b"other")
+    assert (await rename(client, source, x_amz_client_token="t")).status == 200, "the token remembers what it has done"
+    assert (await rename(client, source)).code == "InvalidArgument"
+    await client.put(f"/data/{meant}", b"again")
+    assert (await rename(client, source)).code == "InvalidArgument"
+    assert (await client.get("/data/new")).body == b"meant"
