@@ -217,4 +217,5 @@ def _notification_text(rules: list[Element]) -> str:
 
 
 def _receiver(rule: Element) -> str:
-    return f"the rule for {rule.findtext('Queue', 'an unknown receiver')} needs that target's MINIO_NOTIFY_* variables"
+    receiver = rule.findtext("Queue", "an unknown receiver")
+    return f"the rule for {receiver} needs that target's MINIO_NOTIFY_* variables, and an event that Anvil sends"

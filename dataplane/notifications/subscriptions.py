@@ -6,7 +6,8 @@ https://docs.aws.amazon.com/AmazonS3/latest/userguide/notification-how-to-filter
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+import re
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import lru_cache
@@ -15,6 +16,7 @@ from typing import Final
 from urllib.parse import unquote_plus
 
 from dataplane.contracts.buckets import BucketRecord
+from dataplane.errors import InvalidArgument
 from dataplane.notifications.brokers.address import (
     HTTP_KIND,
 )
@@ -166,6 +168,14 @@ def carry_over_formats(former: Iterable[Subscription], fresh: Iterable[Subscript
 def event_matches(wanted: str, event: str) -> bool:
     """Return whether the name or wildcard `wanted` matches the concrete event name `event`."""
     return wanted == event or (wanted.endswith(":*") and event.startswith(wanted[:-1]))
+
+
+def require_sent_event(names: Sequence[str], sent: Collection[str]) -> None:
+    """Raise `InvalidArgument` unless one of the names or wildcards matches one of the events `sent`."""
+    if not any(event_matches(name, event) for name in names for event in sent):
+        families = ", ".join(dict.fromkeys(re.sub(r"(?<=\w{3}):.*", ":*", event) for event in sent))
+        reason = f"These events are never sent (reads are in the access log). Ask for one of {families}"
+        raise InvalidArgument("events", ", ".join(names), reason)
 
 
 def _share_key(one: Subscription, other: Subscription) -> bool:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
@@ -13,7 +12,7 @@ from dataplane.contracts.pages import ListedObject
 from dataplane.errors import InvalidArgument
 from dataplane.metadata.tasks.kinds import JournalEvent
 from dataplane.notifications.messages import EVENT_NAMES, bucket_event_record, event_record
-from dataplane.notifications.subscriptions import event_matches
+from dataplane.notifications.subscriptions import event_matches, require_sent_event
 from dataplane.ports import ObjectLister
 
 EVERY_EVENT: Final = ("s3:*",)
@@ -40,11 +39,7 @@ def require_events(names: Sequence[str], *more: str) -> None:
     for name in names:
         if not name.startswith(_EVENT_PREFIX):
             raise InvalidArgument("events", name, "Events have names like s3:ObjectCreated:* or s3:ObjectTagging:Put")
-    known = (*EVENT_NAMES.values(), *more)
-    if not any(event_matches(name, event) for name in names for event in known):
-        families = ", ".join(dict.fromkeys(re.sub(r"(?<=\w{3}):.*", ":*", event) for event in known))
-        reason = f"These events are never sent (reads are in the access log). Ask for one of {families}"
-        raise InvalidArgument("events", ", ".join(names), reason)
+    require_sent_event(names, (*EVENT_NAMES.values(), *more))
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,12 +8,14 @@ from typing import Final
 
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.notifications.document import read_subscriptions, write_subscriptions
-from dataplane.notifications.messages import build_test_event
+from dataplane.notifications.messages import EVENT_NAMES, build_test_event
+from dataplane.notifications.minio_messages import MINIO_EVENT_NAMES
 from dataplane.notifications.subscriptions import (
     NotificationDestination,
     Subscription,
     carry_over_formats,
     carry_over_start_times,
+    require_sent_event,
 )
 from s3gateway.http.errors import S3Error, not_implemented
 from s3gateway.http.response import Response, xml_response
@@ -47,6 +49,7 @@ async def put_bucket_notification_configuration(call: SettingsCall) -> Response:
     await flush_notifications(call)
     former = await _subscriptions(call)
     subscriptions = carry_over_formats(former, carry_over_start_times(former, requested))
+    _require_sent_events(former, subscriptions)
     await call.store_document(DocumentKind.NOTIFICATION, write_subscriptions(subscriptions).encode())
     message = build_test_event(call.bucket, now, call.context.request_id, call.settings.host_id)
     tested = (found[each.destination] for each in subscriptions if not each.minio_format)
@@ -65,6 +68,18 @@ async def flush_notifications(call: SettingsCall) -> None:
 async def _subscriptions(call: SettingsCall) -> Sequence[Subscription]:
     text = await call.directory.read_document(call.bucket, DocumentKind.NOTIFICATION)
     return () if text is None else read_subscriptions(text)
+
+
+def _require_sent_events(former: Sequence[Subscription], fresh: Sequence[Subscription]) -> None:
+    """Raise InvalidArgument for a new rule that would stay silent.
+
+    Stored rules pass, because clients send the whole configuration to change one rule.
+    """
+    stored = {(each.destination, frozenset(each.events)) for each in former}
+    for each in fresh:
+        if (each.destination, frozenset(each.events)) not in stored:
+            minio_names = MINIO_EVENT_NAMES.values() if each.minio_format else ()
+            require_sent_event(each.events, [*EVENT_NAMES.values(), *minio_names])
 
 
 def _require_destinations(call: SettingsCall, missing: Sequence[NotificationDestination]) -> None:

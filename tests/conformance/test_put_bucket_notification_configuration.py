@@ -175,6 +175,22 @@ def test_what_cannot_be_configured(s3_node: S3Node, s3: Any, bucket: str, hook: 
     ) == (403, "AccessDenied")
 
 
+@pytest.mark.parametrize(
+    ("is_minio", "never", "sent"),
+    [
+        (False, "s3:Replication:OperationFailedReplication", "s3:ObjectRestore:*"),
+        (True, "s3:ObjectAccessed:*", "s3:ObjectTransition:Complete"),
+    ],
+)
+def test_a_rule_needs_an_event_that_is_sent(
+    s3: Any, bucket: str, hook: Hook, *, is_minio: bool, never: str, sent: str
+) -> None:
+    arn = "arn:minio:sqs::hook:webhook" if is_minio else hook.arn("sqs")
+    with pytest.raises(ClientError, match=r"InvalidArgument.*never sent"):
+        put(s3, bucket, QueueConfigurations=[{"QueueArn": arn, "Events": [never]}])
+    put(s3, bucket, QueueConfigurations=[{"QueueArn": arn, "Events": [never, sent]}])
+
+
 def test_admin_info_lists_only_the_tenants_arns(s3_node: S3Node, hook: Hook) -> None:
     assert "arn:minio:sqs::hook:webhook" in admin(s3_node.main, "info")["sqsARN"]
     assert "arn:minio:sqs::hook:webhook" not in admin(s3_node.other, "info")["sqsARN"]
