@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple, Protocol
 
 from dataplane.contracts.buckets import BucketRecord
+from dataplane.metadata.journal.journal_reader import JournalRange
 from dataplane.metadata.tasks.kinds import JournalEvent, TaskKind
 from dataplane.metadata.tasks.task_enqueue import NewTask
 from dataplane.notifications.document import read_subscriptions
@@ -24,16 +25,18 @@ from dataplane.tasks.journal_tasks import JournalTaskProducer
 from dataplane.tasks.lease_state import HeldLease
 from dataplane.tasks.leased import LeaseManager
 from dataplane.tasks.registry import PeriodicJob
-from dataplane.telemetry import metrics
 
 logger = logging.getLogger("dataplane.notifications.job")
 
 RECORDS_PER_MESSAGE = 100
 UNSENT_LIMIT = 100_000
-"""The maximum number of queued or failed messages per webhook, which is over a day's worth at one per second.
+"""The number of queued or failed messages at which a webhook's queue is full: over a day's worth at one per second.
 
-Further events are dropped, so that an unreachable webhook cannot fill the database.
+Further events wait in the journal (see `deferred.py`), so that an unreachable webhook cannot fill the database.
 """
+FULL_RECHECK_SECONDS = 10.0
+CATCH_UP_SECONDS = 1.0
+"""The time that one run spends on webhooks that are behind, while new events wait."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,32 +62,57 @@ class NotificationJob:
         self, rows: NotificationRows, subscriptions: SubscriptionSource, *, clock: Clock = SYSTEM_CLOCK
     ) -> None:
         self._rows = rows
+        self._clock = clock
+        self._full_until: dict[int, float] = {}
         self._subscriptions = subscriptions
         self._reader = JournalTaskProducer(rows.name, rows, subscriptions.bucket_ids, self._tasks, clock=clock)
 
     def periodic_job(self, keeper: LeaseManager) -> PeriodicJob:
-        return self._reader.periodic_job(keeper)
+        return self._reader.periodic_job(keeper, self.run)
 
     async def run(self, lease: HeldLease) -> None:
-        """Queue notifications for all events recorded before this call."""
+        """Queue notifications for all events recorded before this call, except for webhooks that are behind."""
         await self._reader.run(lease)
+        now = self._clock.monotonic()
+        self._full_until = {webhook_id: until for webhook_id, until in self._full_until.items() if until > now}
+        for webhook_id, backlog in (await self._rows.deferred.backlogs()).items():
+            if webhook_id not in self._full_until:
+                await self._catch_up(lease, webhook_id, backlog, deadline=now + CATCH_UP_SECONDS)
 
     async def _tasks(self, events: Sequence[JournalEvent]) -> list[NewTask]:
-        subscribed = await self._subscriptions.of({event.bucket_id for event in events})
-        by_webhook = await self._tasks_by_webhook(events, subscribed)
-        unsent = await self._rows.unsent(list(by_webhook)) if by_webhook else {}
+        by_webhook = await self._match(events)
+        if not by_webhook:
+            return []
+        deferred = await self._rows.deferred.backlogs()
         tasks = []
-        for webhook_id, new_tasks in by_webhook.items():
-            capacity = max(0, UNSENT_LIMIT - unsent.get(webhook_id, 0))
-            if len(new_tasks) > capacity:
-                lost = sum(map(self._event_count, new_tasks[capacity:]))
-                metrics.NOTIFICATIONS.labels("dropped").inc(lost)
-                logger.error(
-                    "Webhook queue is full; events are dropped",
-                    extra={"webhook": webhook_id, "events": lost},
-                )
-            tasks += new_tasks[:capacity]
+        for webhook_id, unsent in (await self._rows.unsent([*by_webhook.keys() - deferred.keys()])).items():
+            if unsent < UNSENT_LIMIT:
+                tasks += by_webhook[webhook_id]
+            else:
+                await self._rows.deferred.add(webhook_id)
+                logger.error("Webhook queue is full; events wait in the journal", extra={"webhook": webhook_id})
         return tasks
+
+    async def _catch_up(self, lease: HeldLease, webhook_id: int, backlog: JournalRange, *, deadline: float) -> None:
+        """Queue a webhook's deferred events while its queue has room. One page is read even after the deadline."""
+        reader, bucket_ids = self._rows.deferred.reader(webhook_id), await self._subscriptions.bucket_ids()
+        while not backlog.empty:
+            page = await reader.first_page(backlog)
+            tasks = (await self._match(await reader.events(page, bucket_ids))).get(webhook_id, [])
+            if tasks and (await self._rows.unsent([webhook_id]))[webhook_id] >= UNSENT_LIMIT:
+                self._full_until[webhook_id] = self._clock.monotonic() + FULL_RECHECK_SECONDS
+                return
+            await self._rows.deferred.record_gap(webhook_id, page.after.created)
+            if not await reader.move(lease, page, tasks):
+                return
+            backlog = backlog._replace(after=page.last)
+            if not backlog.empty and self._clock.monotonic() >= deadline:
+                return
+        await self._rows.deferred.remove(lease, webhook_id)
+
+    async def _match(self, events: Sequence[JournalEvent]) -> dict[int, list[NewTask]]:
+        subscribed = await self._subscriptions.of({event.bucket_id for event in events})
+        return await self._tasks_by_webhook(events, subscribed)
 
     async def _tasks_by_webhook(
         self, events: Sequence[JournalEvent], subscribed: Sequence[SubscribedBucket]
@@ -93,9 +121,6 @@ class NotificationJob:
         for event, bucket, subscription, webhook_id in match_events(events, subscribed, minio_format=False):
             records.setdefault(webhook_id, []).append(event_record(event, bucket, subscription.id))
         return {webhook_id: message_tasks(webhook_id, each) for webhook_id, each in records.items()}
-
-    def _event_count(self, task: NewTask) -> int:
-        return len(task.payload["message"]["Records"])
 
 
 class EventMatch(NamedTuple):

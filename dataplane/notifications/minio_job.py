@@ -35,9 +35,6 @@ class MinioNotificationJob(NotificationJob):
             tasks[webhook_id].extend(_publish_tasks(webhook_id, group))
         return tasks
 
-    def _event_count(self, task: NewTask) -> int:
-        return len(task.payload["messages"])
-
 
 def _publish_tasks(webhook_id: int, messages: Sequence[dict[str, Any]]) -> Iterator[NewTask]:
     for start in range(0, len(messages), RECORDS_PER_MESSAGE):

@@ -12,6 +12,7 @@ from dataplane.metadata.journal.event_rows import EventRows
 from dataplane.metadata.records.rows import read_headers
 from dataplane.metadata.tasks.kinds import JournalEvent, TaskKind
 from dataplane.metadata.tasks.subqueues import LIVE_OR_DEAD, SUBQUEUE
+from dataplane.notifications.deferred import DeferredWebhooks
 
 NAME = "notifications"
 MINIO_NAME = "minio-notifications"
@@ -50,6 +51,10 @@ class NotificationRows(EventRows):
     def __init__(self, pool: MetadataPool, name: str = NAME) -> None:
         super().__init__(pool, name)
         self.name = name
+        self.deferred = DeferredWebhooks(pool, name)
+
+    async def is_due(self) -> bool:
+        return await super().is_due() or await self.deferred.exist()
 
     async def next_transaction(self) -> str:
         """Return a transaction id that is greater than all committed ones."""

@@ -42,8 +42,11 @@ class JournalTaskProducer:
         self._clock = clock
         self._idle_until = 0.0
 
-    def periodic_job(self, keeper: LeaseManager) -> PeriodicJob:
-        leased = keeper.periodic(self._name, self.run, INTERVAL_SECONDS)
+    def periodic_job(
+        self, keeper: LeaseManager, work: Callable[[HeldLease], Awaitable[None]] | None = None
+    ) -> PeriodicJob:
+        """Return the job that calls `run` under the reader's lease, or `work` if that does more than calling `run`."""
+        leased = keeper.periodic(self._name, work or self.run, INTERVAL_SECONDS)
 
         async def run() -> None:
             if not await self._rows.is_due():

@@ -444,7 +444,7 @@ ACCESS_LOG_OBJECTS = _counter(
 
 NOTIFICATIONS = _counter(
     "anvil_notifications_total",
-    "Events sent to webhooks: delivered, failed (each attempt), dropped (the webhook's queue was full).",
+    "Events sent to webhooks: delivered, failed (each attempt).",
     ("outcome",),
 )
 

@@ -268,7 +268,7 @@ def _inside() -> Rows:
         ("log lines waiting to be written", f"{QUEUE_LIMIT_LINES:,}", "dropped and counted"),
         ("[webhooks](../use/notifications.md) of a tenant", str(WEBHOOKS_PER_TENANT_LIMIT), "refused"),
         ("[remote endpoints](../use/replication.md) of a tenant", str(REMOTES_PER_TENANT_LIMIT), "refused"),
-        ("messages kept for a webhook", f"{UNSENT_LIMIT:,}", "later events are dropped and counted"),
+        ("messages kept for a webhook", f"{UNSENT_LIMIT:,}", "later events wait in the journal"),
         (
             "a file whose text is [searched](../extensions/search.md#files)",
             f"{_size(MAX_FILE_BYTES)}; unpacked, {_size(MAX_UNPACKED_BYTES)} in {MAX_MEMBERS:,} parts",

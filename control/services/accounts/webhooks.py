@@ -25,6 +25,8 @@ from control.services.origin import AuditOrigin
 from dataplane.access.key_rules import validate_secret_key
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import AlreadyExists, InvalidArgument, NoSuchResource, QuotaExceeded
+from dataplane.metadata.journal.journal_reader import BRANCH_SEPARATOR
+from dataplane.metadata.models import JournalCursorRow
 from dataplane.notifications.brokers.address import (
     BROKER_KINDS,
     HTTP_KIND,
@@ -33,6 +35,7 @@ from dataplane.notifications.brokers.address import (
     require_library,
     validate_names,
 )
+from dataplane.notifications.deferred import webhook_of
 
 WEBHOOKS_PER_TENANT_LIMIT = 100
 CREDENTIAL_LIMIT_CHARACTERS = 8000
@@ -294,3 +297,14 @@ def _locked(webhook: Webhook) -> Webhook:
 
 def _record(origin: AuditOrigin, action: str, webhook: Webhook, **states: dict[str, object]) -> AuditEntry:
     return audit.record(origin, action, str(webhook), tenant=webhook.tenant.name, **states)
+
+
+def problems() -> list[str]:
+    """Describe the webhooks whose events wait in this region's journal, because their queues were full."""
+    names = JournalCursorRow.objects.filter(name__contains=BRANCH_SEPARATOR).values_list("name", flat=True)
+    behind = Webhook.objects.filter(pk__in=[webhook_of(name) for name in names], enabled=True)
+    return [
+        f"The queue of the webhook {webhook.name} of the tenant {webhook.tenant.name} is full. Later events wait "
+        "only as long as the journal keeps them. Repair the receiver or resume the webhook, and requeue failed tasks."
+        for webhook in behind.select_related("tenant").order_by("pk")
+    ]

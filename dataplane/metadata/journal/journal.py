@@ -27,7 +27,7 @@ from dataplane.metadata.journal.journal_periods import (
     width_for,
     wrong_width_periods,
 )
-from dataplane.metadata.journal.journal_reader import CREATE_CURSOR
+from dataplane.metadata.journal.journal_reader import BRANCH_SEPARATOR, CREATE_CURSOR
 from dataplane.metadata.journal.restored_journal import RECOUNT
 from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
 from dataplane.telemetry import metrics
@@ -62,7 +62,8 @@ EXISTS = statement("SELECT to_regclass(%(name)s::text)::text")
 LATEST_NUMBER = statement(f"SELECT coalesce(pg_sequence_last_value('{JOURNAL_SEQUENCE}'::regclass), 0)")
 
 _SLOWEST_READER = f"""
-    SELECT * FROM {JOURNAL_CURSOR} WHERE name <> ALL (%(ignored)s::text[]) ORDER BY position_xid, position_id LIMIT 1
+    SELECT * FROM {JOURNAL_CURSOR} WHERE name <> ALL (%(ignored)s::text[]) AND strpos(name, '{BRANCH_SEPARATOR}') = 0
+    ORDER BY position_xid, position_id LIMIT 1
     """
 
 _WAITING_READER = sql.SQL(

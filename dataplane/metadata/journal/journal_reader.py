@@ -17,6 +17,9 @@ from dataplane.metadata.database.tables import JOURNAL, JOURNAL_CURSOR, Statemen
 from dataplane.metadata.journal.horizon import ANY_TIME, POSITION, with_time_bounds
 from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
 
+BRANCH_SEPARATOR: Final = "/"
+"""Marks the name of a position that branched off a reader's and follows it. The journal keeps no rows for those."""
+
 CREATE_CURSOR = statement(
     f"""
     INSERT INTO {JOURNAL_CURSOR} (name, position_xid, position_id) VALUES (%(name)s::text, '0'::xid8, 0)

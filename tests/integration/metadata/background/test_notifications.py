@@ -31,6 +31,7 @@ from dataplane.notifications.rows import MINIO_NAME, NotificationRows
 from dataplane.notifications.subscriptions import NotificationDestination, Subscription, carry_over_formats
 from dataplane.tasks.changes import SNAPSHOT
 from dataplane.tasks.leased import LeaseManager
+from tests.integration.metadata.background.test_journal_and_usage import drop_partitions, hour_of, make_partition
 from tests.support.doubles.memory_tasks import ManualClock
 from tests.support.metadata import make_bucket, make_inline, rows, take_lease
 from tests.support.postgres import Databases, django_connected_to
@@ -215,19 +216,83 @@ async def test_a_lost_lease_moves_nothing(store: MetadataStore, regional_url: st
     assert told(regional_url) == [["ObjectCreated:Put a"]]
 
 
-async def test_what_nobody_fetches_has_an_end(
+class TwoWebhooks(Subscriptions):
+    """Sends the events of the first bucket to webhook 1, and those of the second to webhook 2."""
+
+    arn = "arn:aws:sns::{}:hook"
+
+    async def of(self, bucket_ids: Collection[int]) -> Sequence[SubscribedBucket]:
+        found = []
+        for number, bucket in enumerate(self.buckets, 1):
+            destination = NotificationDestination(self.arn.format(bucket.tenant_name))
+            rule = Subscription("all", destination, self.events, EVER, minio_format=destination.is_minio)
+            found.append(SubscribedBucket(bucket, write_subscriptions([rule]), {"hook": number}))
+        return found
+
+
+def deliver(regional_url: str, webhook_id: int) -> list[str]:
+    """Remove a webhook's messages from the queue, and return the keys of their events."""
+    taken = rows(regional_url, f"DELETE FROM task WHERE payload -> 'webhook' = '{webhook_id}' RETURNING payload")
+    messages = [message for (each,) in taken for message in each.get("messages") or [each["message"]]]
+    return sorted(record["s3"]["object"]["key"] for message in messages for record in message["Records"])
+
+
+@pytest.mark.parametrize("is_minio", [False, True])
+async def test_events_wait_in_the_journal_while_the_queue_is_full(
+    store: MetadataStore, regional_url: str, monkeypatch: pytest.MonkeyPatch, is_minio: bool
+) -> None:
+    monkeypatch.setattr(notifications_job, "UNSENT_LIMIT", 1)
+    down, up = make_bucket(regional_url), make_bucket(regional_url)
+    subscriptions, lease = TwoWebhooks(down, up), take_lease(regional_url, "n")
+    if is_minio:
+        subscriptions.arn = "arn:minio:sqs::hook:webhook"
+
+    async def run_after_restart() -> None:
+        if is_minio:
+            await MinioNotificationJob(NotificationRows(store.pool, MINIO_NAME), subscriptions).run(lease)
+        else:
+            await NotificationJob(NotificationRows(store.pool), subscriptions).run(lease)
+
+    for key in "abc":
+        for bucket in (down, up):
+            await store.put(bucket, make_inline(bucket, key))
+        await run_after_restart()
+        assert deliver(regional_url, 2) == [key]
+    assert deliver(regional_url, 1) == ["a"]
+    await store.put(down, make_inline(down, "d"))
+    await run_after_restart()
+    assert deliver(regional_url, 1) == ["b", "c", "d"]
+    await store.put(down, make_inline(down, "e"))
+    await run_after_restart()
+    assert deliver(regional_url, 1) == ["e"]
+
+
+async def test_a_full_queue_does_not_hold_the_journal_and_the_gap_is_reported(
     store: MetadataStore, regional_url: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(notifications_job, "UNSENT_LIMIT", 2)
-    monkeypatch.setattr(notifications_job, "RECORDS_PER_MESSAGE", 1)
-    bucket = make_bucket(regional_url)
-    job, lease = NotificationJob(NotificationRows(store.pool), Subscriptions(bucket)), take_lease(regional_url, "n")
-    for key in "abc":
+    monkeypatch.setattr(notifications_job, "UNSENT_LIMIT", 1)
+    bucket, lease, clock = make_bucket(regional_url), take_lease(regional_url, "n"), ManualClock()
+    then = datetime.now(UTC) - timedelta(days=9)
+    drop_partitions(regional_url)
+    make_partition(regional_url, hour_of(then))
+    rows(regional_url, "DELETE FROM journal_cursor WHERE name <> 'recount' RETURNING name")
+    job = NotificationJob(NotificationRows(store.pool), Subscriptions(bucket), clock=clock)
+    for key in ("queued", "lost"):
         await store.put(bucket, make_inline(bucket, key))
-    await job.run(lease)
-    await store.put(bucket, make_inline(bucket, "d"))
-    await job.run(lease)
-    assert told(regional_url) == [["ObjectCreated:Put a"], ["ObjectCreated:Put b"]]
+        await job.run(lease)
+    rows(regional_url, "UPDATE journal SET created = %s RETURNING id", [then])
+    rows(regional_url, "UPDATE journal_cursor SET position_created = %s RETURNING name", [then])
+    await Journal(store.pool).maintain(lease)
+    assert rows(regional_url, "SELECT key FROM journal") == []
+    await store.put(bucket, make_inline(bucket, "kept"))
+
+    assert deliver(regional_url, 1) == ["queued"]
+    clock.seconds += notifications_job.FULL_RECHECK_SECONDS + 1
+    for _ in range(2):
+        await job.run(lease)
+    [(reason,)] = rows(regional_url, "SELECT last_error FROM task WHERE dead")
+    assert f"events from {then:%Y-%m-%d}" in reason
+    assert told(regional_url) == [["ObjectCreated:Put kept"]]
 
 
 async def test_a_database_at_rest_is_only_read(
