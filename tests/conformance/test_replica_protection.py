@@ -147,13 +147,13 @@ def test_metadata_is_no_command_and_copies_in_parts_arrive(s3: Any, versioned: s
     for algorithm in ("SHA256", "CRC32", "CRC64NVME"):
         s3.copy_object(Bucket=versioned, Key=algorithm, CopySource=f"{versioned}/parts", ChecksumAlgorithm=algorithm)
     wait_for(s3, versioned, "COMPLETED", "unpack", "parts", "SHA256", "CRC32", "CRC64NVME")
-    wait_for(there, copies, "REPLICA" if place.kind == "anvil" else "", "tar", "spy", "link")
+    wait_for(there, copies, "REPLICA" if place.kind == "anvil" else "", "tar", "link")
 
     assert there.get_object(Bucket=copies, Key="ledger")["Body"].read() == b"true"
-    unpack, spy, link = (there.get_object(Bucket=copies, Key=key) for key in ("unpack", "spy", "link"))
+    unpack, link = (there.get_object(Bucket=copies, Key=key) for key in ("unpack", "link"))
     assert unpack["Body"].read() == archive.getvalue()
     assert {name.lower() for name in unpack["Metadata"]} == {"anvil-inert-snowball-auto-extract"}
-    assert spy["Body"].read() == b""
+    assert place.versions(copies, "spy") == []
     assert link["Body"].read() == (archive.getvalue() if place.kind == "anvil" else b"")
     for key in ("parts", "SHA256", "CRC32", "CRC64NVME"):
         copy = there.head_object(Bucket=copies, Key=key, ChecksumMode="ENABLED")

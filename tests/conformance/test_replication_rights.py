@@ -180,11 +180,27 @@ def test_replication_cannot_bypass_a_deny_or_expose_other_objects(
     wait_for(s3, target, "FAILED", "taken")
     wait_for(s3, locked, "FAILED", "long", "held")
     wait_for(s3, versioned, "FAILED", "denied")
-    wait_for(s3, copies, "REPLICA", "read-only", "spy", "link")
-    assert keys(s3, copies) == ["link", "read-only", "secret", "short", "spy", "taken"]
+    problems = ("replication_status", "--bucket", versioned, "--problems")
+    wait_until(lambda: "spy" in [each["key"] for each in s3_node.manage(*problems)], "the link to fail")
+    wait_for(s3, copies, "REPLICA", "read-only", "link")
+    assert keys(s3, copies) == ["link", "read-only", "secret", "short", "taken"]
     assert not is_public(s3, copies, "taken")
-    metadata = [s3.head_object(Bucket=copies, Key=key)["Metadata"] for key in ("spy", "link")]
-    assert metadata == [{"anvil-inert-anvil-link": "omitted"}, {"anvil-link": "read-only"}]
+    assert s3.head_object(Bucket=copies, Key="link")["Metadata"] == {"anvil-link": "read-only"}
+
+
+def test_a_link_fails_until_its_target_is_replicated(s3_node: S3Node, s3: Any, versioned: str, target: str) -> None:
+    s3.put_object(Bucket=versioned, Key="original", Body=b"content")
+    replicate(s3, versioned, rule(target))
+    s3.put_object(Bucket=versioned, Key="alias", Metadata={"anvil-link": "original"})
+
+    def problems() -> Any:
+        return s3_node.manage("replication_status", "--bucket", versioned, "--problems")
+
+    [problem] = wait_until(problems, "the link to be reported")
+    assert (problem["status"], "link" in problem["reason"], keys(s3, target)) == ("FAILED", True, [])
+    replicate(s3, versioned, rule(target, ExistingObjectReplication=ENABLED))
+    wait_for(s3, target, "REPLICA", "original", "alias")
+    assert s3.get_object(Bucket=target, Key="alias")["Body"].read() == b"content"
 
 
 def test_start_does_not_wait_for_the_next_retry(s3_node: S3Node, s3: Any, versioned: str, target: str) -> None:
