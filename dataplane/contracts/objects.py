@@ -139,10 +139,17 @@ class ObjectVersion:
     packed: PackedBody | None = None
     compressed_size: int | None = None
     """The stored length of the whole body before encryption, or None if no part of it is compressed."""
+    arrived: datetime | None = None
+    """When the version was written to its bucket, if it brought its date along, as in an import or a restore."""
 
     @property
     def stored_size(self) -> int:
         return self.compressed_size or self.size
+
+    @property
+    def written(self) -> datetime:
+        """The time that decides which replication rules cover the version. It equals `WRITTEN` in SQL."""
+        return max(self.last_modified, self.arrived or self.last_modified)
 
 
 @dataclass(frozen=True, slots=True)

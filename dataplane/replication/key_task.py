@@ -84,7 +84,7 @@ class KeyReplication:
 
     async def _replicate(self, row: ReplicationVersion) -> None:
         record = ReplicaStateTracker(self._rows, row)
-        due = self._replication.rules_for(self._key, row.created, row.tags or {}, marker=row.delete_marker)
+        due = self._replication.rules_for(self._key, row.written, row.tags or {}, marker=row.delete_marker)
         rules = [*due, *self._rules_with_replicas(record.state, due)]
         reachable = [rule for rule in rules if rule.destination not in self._unavailable]
         errors: list[ReplicationError] = []
@@ -161,7 +161,7 @@ class KeyReplication:
         )
         if record.state.undeleted and row.is_current and rule.markers and await destination.is_deleted(self._key):
             raise PermanentReplicationError(
-                f"A delete marker was removed, but the object is still deleted in {rule.destination!r}. Write the "
+                f"The object was undeleted or restored, but is still deleted in {rule.destination!r}. Write the "
                 "object again, or remove the marker there and run `anvil admin replication start`."
             )
 
@@ -182,5 +182,5 @@ class KeyReplication:
             found = await self._context.objects.head(self._bucket, key, version_id)
         except (NotFound, MarkerNotAllowed):
             return False
-        rules = self._replication.rules_for(key, found.last_modified, found.tags)
+        rules = self._replication.rules_for(key, found.written, found.tags)
         return found.seal is None and any(each.destination == rule.destination for each in rules)

@@ -72,7 +72,7 @@ class ReplicaState:
     verify: bool = False
     """Whether each destination must be checked to confirm that it still has the replica."""
     undeleted: bool = False
-    """Whether the version became current because a delete marker was removed."""
+    """Whether the version became current because a delete marker was removed, or by a restore."""
     failure: str = ""
     """Why the version is FAILED. The text does not contain the key."""
 

@@ -12,6 +12,7 @@ from dataplane.metadata.database.arrays import Int8Array, TextArray
 from dataplane.metadata.database.batcher import Batcher
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import INDEXED_BY_ID, OBJECT_VERSION, TASK, Statement, statement
+from dataplane.metadata.records.rows import WRITTEN
 from dataplane.metadata.tasks.kinds import ReplicationStatus, TaskKind
 from dataplane.metadata.tasks.subqueues import LIVE, SUBQUEUE, Subject
 from dataplane.metadata.versions.updates.row_updates import PENDING_AGAIN
@@ -24,11 +25,13 @@ _COMPLETED = f"'{ReplicationStatus.COMPLETED}'"
 _PENDING = f"'{ReplicationStatus.PENDING}'"
 _UNFINISHED = f"{_PENDING}, '{ReplicationStatus.FAILED}'"
 _OF_KEY = "bucket_id = %(bucket_id)s::bigint AND key = %(key)s::text"
-_SELECTED = """
+_SELECTED = f"""
     id, change, version_id, created, is_current, delete_marker, size, etag, tags, seal IS NOT NULL, replication,
-    replication_state
+    replication_state, {WRITTEN}
 """
-_NEEDS_REPLICATION = f"(replication IN ({_UNFINISHED}) OR (replication IS NULL AND created >= %(since)s::timestamptz))"
+_NEEDS_REPLICATION = (
+    f"(replication IN ({_UNFINISHED}) OR (replication IS NULL AND {WRITTEN} >= %(since)s::timestamptz))"
+)
 
 
 def _versions_of(key: str) -> str:
@@ -180,7 +183,7 @@ PENDING_KEYS = statement(
     SELECT listed.name FROM unnest(%(keys)s::text[]) AS listed (name)
     CROSS JOIN LATERAL (
         SELECT FROM {_versions_of("listed.name")} v
-        WHERE {_NEEDS_REPLICATION} AND (replication IS NOT NULL OR NOT delete_marker)
+        WHERE {_NEEDS_REPLICATION} AND (replication IS NOT NULL OR NOT delete_marker OR arrived IS NOT NULL)
         LIMIT 1
     ) found
     """
@@ -211,6 +214,8 @@ class ReplicationVersion(NamedTuple):
     """Whether the version is encrypted with SSE-C or SSE-KMS."""
     status: str | None
     state: Mapping[str, Any] | None
+    written: datetime
+    """See `ObjectVersion.written`."""
 
     @property
     def was_completed(self) -> bool:

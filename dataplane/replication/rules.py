@@ -39,7 +39,7 @@ class ReplicationRule:
     bucket: str
     """The name of the destination bucket."""
     since: datetime
-    """The time at which the rule took effect. Earlier versions are not copied unless `existing` is set."""
+    """The time at which the rule took effect. Versions written earlier are copied only if `existing` is set."""
     priority: int = 0
     markers: bool = False
     """Whether delete markers are copied too."""
@@ -85,12 +85,12 @@ class ReplicationConfig:
         return min(rule.begin for rule in self.rules)
 
     def rules_for(
-        self, key: str, created: datetime, tags: Mapping[str, str], *, marker: bool = False
+        self, key: str, written: datetime, tags: Mapping[str, str], *, marker: bool = False
     ) -> list[ReplicationRule]:
         """Return the rules that copy a version: for each destination the matching rule with the highest priority."""
         found: dict[str, ReplicationRule] = {}
         for rule in sorted(self.rules, key=lambda rule: rule.priority):
-            if rule.enabled and created >= rule.begin and rule.filter.matches(key, 0, tags):
+            if rule.enabled and written >= rule.begin and rule.filter.matches(key, 0, tags):
                 found[rule.destination] = rule
         return [rule for rule in found.values() if rule.markers or not marker]
 

@@ -103,7 +103,7 @@ async def replication_headers(call: Call, version: ObjectVersion) -> list[Header
         replication = None if text is None else read_replication(text)
         if replication is None or not replication.concerns(version.key):
             return []
-        if not status and replication.rules_for(version.key, version.last_modified, version.tags):
+        if not status and replication.rules_for(version.key, version.written, version.tags):
             status = ReplicationStatus.PENDING if version.seal is None else ReplicationStatus.FAILED
     return [(_STATUS, status.encode())] if status else []
 

@@ -12,7 +12,8 @@ from urllib.parse import urlencode
 import pytest
 
 from dataplane.metadata.records.version_ids import new_id
-from tests.support.requests.replication import replicate, rule, status
+from tests.support.remotes import Remote
+from tests.support.requests.replication import replicate, rule, status, wait_for, with_markers
 from tests.support.s3_node import App, Reply, S3Node
 from tests.support.waiting import wait_until
 
@@ -124,6 +125,24 @@ def test_a_version_with_a_foreign_id_is_replicated(s3_node: S3Node, s3: Any, ver
     assert put(s3_node.main, versioned, str(uuid.uuid4()), created).status == 200
     wait_until(lambda: status(s3, versioned, "k") == "COMPLETED", "the version to be replicated")
     assert s3.head_object(Bucket=target, Key="k")["LastModified"] == created
+
+
+def test_an_import_is_replicated_if_it_arrives_after_the_rule(
+    s3_node: S3Node, s3: Any, versioned: str, target: str, locked: str
+) -> None:
+    app, remote = s3_node.main, Remote(s3_node, s3_node.main)
+    assert put(app, versioned, "null", day(1)).status == 200
+    replicate(s3, versioned, with_markers(target), rule(locked, Destination={"Bucket": remote.arn(locked)}))
+    remote.update(paused=True)
+    assert app.raw("DELETE", f"/{versioned}/k", headers=header(new_id(day(3)), day(3), current=seen(1))).status == 204
+    assert put(app, versioned, AWS_ID, day(2), noncurrent="true").status == 200
+    assert status(s3, versioned, "k", VersionId=AWS_ID) == "PENDING"
+    remote.update(paused=False)
+    wait_for(s3, versioned, "COMPLETED", "k", VersionId=AWS_ID)
+    wait_until(lambda: "DeleteMarkers" in s3.list_object_versions(Bucket=target), "the marker to be replicated")
+    for copies in (target, locked):
+        assert [each["LastModified"] for each in s3.list_object_versions(Bucket=copies)["Versions"]] == [day(2)]
+    assert status(s3, versioned, "k", VersionId="null") == ""
 
 
 @pytest.mark.parametrize(

@@ -33,6 +33,7 @@ from dataplane.metadata.models import BlobRow
 from dataplane.metadata.records.rows import BLOB_FIELDS, read_blob
 from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus
 from dataplane.metadata.tasks.lease_guard import Lease
+from dataplane.metadata.versions.updates.row_updates import PENDING_AGAIN
 
 _BATCH_KEYS: Final = 32
 VERSIONS: Final = "backup_version"
@@ -51,10 +52,18 @@ _RESET_REPLICATION: Final = f"""
     WHERE bucket_id <> %(bucket_id)s AND (replication IS NOT NULL OR replication_state IS NOT NULL)
     """
 
+# Whatever removed a version may have removed its replicas too, or left a delete marker at their destinations.
+_VERIFY_REPLICAS: Final = f"""
+    UPDATE {VERSIONS} SET {PENDING_AGAIN}, replication_state = coalesce(replication_state, '{{}}')
+        || jsonb_build_object('verify', true, 'undeleted', is_current AND NOT delete_marker)
+    WHERE replication NOT IN ('{ReplicationStatus.REPLICA}', '{ReplicationStatus.EXCLUDED}')
+    """
+
 PREPARE_TABLES: Final = (
     f"CREATE INDEX ON {VERSIONS} (key COLLATE \"C\", id)",
     _SKIP_EXISTING_KEYS,
     _RESET_REPLICATION,
+    _VERIFY_REPLICAS,
     f"CREATE UNIQUE INDEX ON {VERSIONS} (id)",
     f"DELETE FROM {PARTS} p WHERE NOT EXISTS (SELECT FROM {VERSIONS} v WHERE v.id = p.version_row_id)",
     f"CREATE INDEX ON {PARTS} (version_row_id)",
@@ -262,7 +271,7 @@ def _insert_versions(connection: Connection, keys: Sequence[str], bucket_id: int
 
     Each version gets a journal entry, which updates usage, indexes and watches.
     """
-    own = ("id", "bucket_id", "change", "pack_id")
+    own = ("id", "bucket_id", "change", "arrived", "pack_id")
     kept = [name for name in columns_of(connection, OBJECT_VERSION) if name not in own]
     of_part = [name for name in columns_of(connection, VERSION_PART) if name != "version_row_id"]
     connection.execute(
@@ -283,8 +292,9 @@ def _insert_versions(connection: Connection, keys: Sequence[str], bucket_id: int
                     CASE WHEN v.delete_marker THEN {marker} ELSE {put} END, v.key, v.version_id, v.etag
                 FROM chosen c JOIN {versions} v ON v.id = c.old_id
             )
-            INSERT INTO {table} (id, bucket_id, change, pack_id, {kept})
-            SELECT c.new_id, %(bucket_id)s, c.change, (SELECT id FROM {copies} WHERE saved_id = v.pack_id), {selected}
+            INSERT INTO {table} (id, bucket_id, change, arrived, pack_id, {kept})
+            SELECT c.new_id, %(bucket_id)s, c.change, clock_timestamp(),
+                (SELECT id FROM {copies} WHERE saved_id = v.pack_id), {selected}
             FROM chosen c JOIN {versions} v ON v.id = c.old_id
             """
         ).format(

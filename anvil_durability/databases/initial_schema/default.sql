@@ -1617,7 +1617,8 @@ INSERT INTO public.django_migrations VALUES
 	(123, 'metadata', '0054_index_backlog', now()),
 	(124, 'metadata', '0055_index_backlog_order', now()),
 	(125, 'metadata', '0056_object_changes', now()),
-	(126, 'sessions', '0001_initial', now());
+	(126, 'metadata', '0057_version_arrival', now()),
+	(127, 'sessions', '0001_initial', now());
 SELECT pg_catalog.setval('public.auth_group_id_seq', 1, false);
 SELECT pg_catalog.setval('public.auth_group_permissions_id_seq', 1, false);
 SELECT pg_catalog.setval('public.auth_permission_id_seq', 360, true);
@@ -1662,7 +1663,7 @@ SELECT pg_catalog.setval('public.control_tenant_id_seq', 1, false);
 SELECT pg_catalog.setval('public.control_webhook_id_seq', 1, false);
 SELECT pg_catalog.setval('public.django_admin_log_id_seq', 1, false);
 SELECT pg_catalog.setval('public.django_content_type_id_seq', 94, true);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 126, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 127, true);
 ALTER TABLE ONLY public.control_app
     ADD CONSTRAINT app_tenant_name_unique UNIQUE (tenant_id, name);
 ALTER TABLE ONLY public.control_appliedfile

@@ -1063,7 +1063,8 @@ CREATE TABLE public.object_version (
     pack_checksum bigint,
     pack_id uuid,
     pack_offset integer,
-    compressed_size bigint
+    compressed_size bigint,
+    arrived timestamp with time zone
 )
 WITH (fillfactor='80', autovacuum_vacuum_scale_factor='0.05', toast.autovacuum_vacuum_scale_factor='0.05', toast.autovacuum_vacuum_cost_limit='2000', toast.vacuum_index_cleanup='on');
 ALTER TABLE ONLY public.object_version ALTER COLUMN body SET STORAGE EXTERNAL;
@@ -1489,12 +1490,13 @@ INSERT INTO public.django_migrations VALUES
 	(53, 'metadata', '0053_task_subqueues', now()),
 	(54, 'metadata', '0054_index_backlog', now()),
 	(55, 'metadata', '0055_index_backlog_order', now()),
-	(56, 'metadata', '0056_object_changes', now());
+	(56, 'metadata', '0056_object_changes', now()),
+	(57, 'metadata', '0057_version_arrival', now());
 INSERT INTO public.journal_cursor VALUES
 	('recount', '0', 0, now(), NULL);
 SELECT pg_catalog.setval('public.access_log_id_seq', 1, false);
 SELECT pg_catalog.setval('public.compression_change_id_seq', 1, false);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 56, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 57, true);
 SELECT pg_catalog.setval('public.iceberg_namespace_id_seq', 1, false);
 SELECT pg_catalog.setval('public.iceberg_table_id_seq', 1, false);
 SELECT pg_catalog.setval('public.journal_id_seq', 1, false);

@@ -55,6 +55,8 @@ class ObjectVersionRow(AttributeColumns, ChecksumColumns):
     """See `PackedBody.original_blob_id`."""
     compressed_size = models.BigIntegerField(null=True)
     """See `ObjectVersion.compressed_size`."""
+    arrived = models.DateTimeField(null=True)
+    """See `ObjectVersion.arrived`."""
 
     class Meta:
         db_table = "object_version"

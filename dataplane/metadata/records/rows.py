@@ -31,6 +31,9 @@ from dataplane.metadata.records.seal_column import read_seal, seal_fields
 
 STANDARD = "STANDARD"
 
+WRITTEN = "greatest(v.created, v.arrived)"
+"""The SQL for `ObjectVersion.written` of the row `v`."""
+
 VERSION_FIELDS = (
     "id",
     "version_id",
@@ -60,6 +63,7 @@ VERSION_FIELDS = (
     "pack_checksum",
     "original_blob_id",
     "compressed_size",
+    "arrived",
     "encryption_key_id",
     "wrapped_key",
     "body",
@@ -113,7 +117,7 @@ def read_version(bucket_id: int, key: str, row: Sequence[Any]) -> ObjectVersion:
         row_id, version_id, is_current, size, etag, created, delete_marker, part_count, content_type, headers,
         user_metadata, tags, checksum_algorithm, checksum_value, checksum_type, storage_class, owner, retain_until,
         lock_mode, legal_hold, acl, seal, restored_until, replication, pack_offset, pack_checksum, original_blob_id,
-        compressed_size, key_id, wrapped_key, body, blob_id,
+        compressed_size, arrived, key_id, wrapped_key, body, blob_id,
     ) = row[: len(VERSION_FIELDS) + 1]  # fmt: skip
     encryption = Encryption(key_id, wrapped_key) if key_id is not None else None
     blob, packed = read_blob(row[len(VERSION_FIELDS) :]) if blob_id is not None else None, None
@@ -149,6 +153,7 @@ def read_version(bucket_id: int, key: str, row: Sequence[Any]) -> ObjectVersion:
         restored_until=restored_until,
         packed=packed,
         compressed_size=compressed_size,
+        arrived=arrived,
     )
 
 

@@ -16,6 +16,9 @@ from dataplane.metadata.tasks.kinds import ReplicationStatus
 from dataplane.metadata.versions.preconditions.group_payloads import payload_check
 from dataplane.metadata.versions.preconditions.guards import guard_fields, token_receipt
 
+ARRIVED = "CASE WHEN moment < statement_timestamp() THEN clock_timestamp() END"
+"""The SQL for the column `arrived` of a version that `change_keys` has decided."""
+
 encode_json = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), default=datetime.isoformat).encode
 
 

@@ -34,7 +34,13 @@ from dataplane.metadata.records.rows import checksum_parameters, checksum_type_o
 from dataplane.metadata.tasks.kinds import JournalKind
 from dataplane.metadata.versions.batch_items import ITEM_TYPES, identity, item_blob_parameters, item_parameters
 from dataplane.metadata.versions.blob_refs import blob_parameters, new_blobs, repair_parameters, repair_task
-from dataplane.metadata.versions.change_requests import encode_json, encode_requests, put_request, replication_status
+from dataplane.metadata.versions.change_requests import (
+    ARRIVED,
+    encode_json,
+    encode_requests,
+    put_request,
+    replication_status,
+)
 from dataplane.metadata.versions.refusals import DECISIONS, Decision
 from dataplane.telemetry.metrics import DATABASE_OTHER, DATABASE_PUT
 
@@ -71,6 +77,7 @@ def _commit_statement(content_ctes: str) -> Statement:
         "key": "object_key",
         "version_id": "version",
         "created": "moment",
+        "arrived": ARRIVED,
         "is_current": "is_latest",
         "retain_until": f"coalesce(default_until, {_sent('retain_until', 'timestamptz')})",
         "lock_mode": f"coalesce(default_mode, {_sent('lock_mode', 'text')})",

@@ -26,6 +26,7 @@ from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import OBJECT_VERSION, TASK, columns, statement
 from dataplane.metadata.listings.inventory import PAGE_OF_VERSIONS, InventoryCursor, page_parameters
 from dataplane.metadata.models import ObjectVersionRow
+from dataplane.metadata.records.rows import WRITTEN
 from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus, TaskKind
 from dataplane.metadata.tiers.lookups import tier_ids
 from dataplane.metadata.versions.key_lock import LockedRow, lock_versions
@@ -57,7 +58,7 @@ _UNREPLICATED = f"""
     CASE
         WHEN v.replication IS NOT NULL
             THEN v.replication IN ('{ReplicationStatus.PENDING}', '{ReplicationStatus.FAILED}')
-        WHEN NOT v.delete_marker OR v.created > now() - interval '1 hour' THEN true
+        WHEN NOT v.delete_marker OR {WRITTEN} > now() - interval '1 hour' THEN true
         ELSE (
             SELECT true FROM {TASK} t
             WHERE t.kind = '{TaskKind.REPLICATE_OBJECT}' AND NOT t.dead
@@ -73,7 +74,8 @@ SCAN_VERSIONS = statement(
         v.delete_marker AND v.is_current AND NOT EXISTS (
             SELECT FROM {OBJECT_VERSION} p WHERE p.bucket_id = v.bucket_id AND p.key = v.key AND NOT p.is_current
         ),
-        {_UNREPLICATED}
+        {_UNREPLICATED},
+        {WRITTEN}
     FROM {PAGE_OF_VERSIONS}
     ORDER BY page.key, page.id DESC
     """
@@ -133,8 +135,10 @@ class ScannedVersion:
     """Whether Object Lock forbids deleting the version."""
     is_alone: bool
     """Whether this is a delete marker with no other versions of its key."""
-    is_unreplicated: bool = False
+    is_unreplicated: bool
     """Whether replication is pending or has failed. This is meaningful only if a replication rule applies."""
+    written: datetime
+    """See `ObjectVersion.written`."""
 
 
 @dataclass(frozen=True, slots=True)

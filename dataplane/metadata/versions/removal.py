@@ -20,7 +20,7 @@ from dataplane.metadata.database.tables import JOURNAL, JOURNAL_SEQUENCE, OBJECT
 from dataplane.metadata.journal.event_details import BATCH_ORIGIN, batch_origin_parameter, returned_details
 from dataplane.metadata.records.version_ids import is_well_formed
 from dataplane.metadata.tasks.kinds import JournalKind, ReplicationStatus
-from dataplane.metadata.versions.change_requests import delete_request, encode_requests, replication_status
+from dataplane.metadata.versions.change_requests import ARRIVED, delete_request, encode_requests, replication_status
 from dataplane.metadata.versions.refusals import ABSENT, DECISIONS, Decision, refusal_error
 
 BATCH_SIZE = 128
@@ -35,9 +35,9 @@ DELETE_VERSIONS = statement(
     )
     , markers AS (
         INSERT INTO {OBJECT_VERSION}
-            (id, bucket_id, key, version_id, created, is_current, delete_marker, replication, change)
+            (id, bucket_id, key, version_id, created, is_current, delete_marker, replication, change, arrived)
         SELECT row_id, bucket_id, key, version, moment, is_latest, true, (%(replication)s::text[])[place],
-            nextval('{JOURNAL_SEQUENCE}')
+            nextval('{JOURNAL_SEQUENCE}'), {ARRIVED}
         FROM decided WHERE row_id IS NOT NULL
         RETURNING id, change, {returned_details(BATCH_ORIGIN)}
     )

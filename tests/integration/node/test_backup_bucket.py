@@ -13,6 +13,7 @@ import pytest
 from tests.integration.node.conftest import Node
 from tests.support.backup_places import flip
 from tests.support.first_app import app_of
+from tests.support.requests.replication import replicate, rule, wait_for
 from tests.support.s3_node import App
 from tests.support.waiting import wait_until
 
@@ -76,6 +77,13 @@ def fill(s3: Any) -> None:
     s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
     s3.put_object(Bucket="locked", Key="held", Body=b"held", ObjectLockLegalHoldStatus="ON")
 
+    for name in ("replicated", "replicas", "second", "second-replicas"):
+        s3.create_bucket(Bucket=name)
+        s3.put_bucket_versioning(Bucket=name, **VERSIONED)
+    replicate(s3, "replicated", rule("replicas"))
+    s3.put_object(Bucket="replicated", Key="k", Body=b"twice")
+    wait_for(s3, "replicated", "COMPLETED", "k")
+
 
 def fill_with_grants(s3: Any) -> None:
     for name in ("ignoring", "enforcing"):
@@ -136,6 +144,16 @@ def test_a_deleted_bucket_comes_back_with_its_versions(saved: Saved) -> None:
     assert saved.manage("verify", "--read")["totals"]["lost"] == 0
     entries = saved.manage("audit_list", "--action", "backup.restore_bucket")
     assert "deleted" in [entry["target"] for entry in entries]
+
+
+@pytest.mark.parametrize(("bucket", "copies"), [("replicated", "replicas"), ("second", "second-replicas")])
+def test_restored_versions_are_replicated(saved: Saved, bucket: str, copies: str) -> None:
+    replicate(saved.s3, bucket, rule(copies))
+    saved.empty(bucket)
+    saved.empty(copies)
+    saved.restore("replicated", "--into", bucket)
+    wait_for(saved.s3, bucket, "COMPLETED", "k")
+    assert saved.versions(copies) == saved.versions(bucket)
 
 
 def test_a_command_that_finds_nothing_says_why(saved: Saved) -> None:

@@ -219,7 +219,7 @@ class LifecycleScan:
         for change in changes:
             version = change.seen
             if version.is_unreplicated and replication.rules_for(
-                version.key, version.created, version.tags or {}, marker=version.delete_marker
+                version.key, version.written, version.tags or {}, marker=version.delete_marker
             ):
                 self._count("unreplicated")
             else:
