@@ -40,12 +40,15 @@ class RegionalServices:
     buckets: RegionalBuckets
     report: Callable[[Any], list[Any]] = list
     """A function that returns the rows of a read-only query, from a replica if there is one."""
+    check_database: Callable[[], None] = _no_database
+    """A function that raises `Conflict` if the regional database belongs to another region."""
 
     def require(self, region: str) -> None:
         if region != self.region:
             raise InvalidArgument(
                 "region", region, f"this node serves the region {self.region!r}; ask a node of {region!r}."
             )
+        self.check_database()
 
 
 @dataclass(frozen=True, slots=True)

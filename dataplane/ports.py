@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Protocol
 
-from dataplane.contracts.buckets import EMPTY_DOCUMENTS, BucketRecord, DocumentKind, Versioning
+from dataplane.contracts.buckets import EMPTY_DOCUMENTS, BucketRecord, DocumentKind, NewBucketState
 from dataplane.contracts.checksums import Checksum
 from dataplane.contracts.identity import ExternalCaller
 from dataplane.contracts.minio_admin import MinioAdminRequest, MinioAdminResponse
@@ -261,7 +261,7 @@ class WebhookRegistry(Protocol):
 class RegionalBuckets(Protocol):
     """The regional steps of creating and deleting a bucket, implemented by `dataplane.metadata` for the directory."""
 
-    def ensure(self, bucket_id: int, *, versioning: Versioning, object_lock: bool) -> None:
+    def ensure(self, state: NewBucketState) -> None:
         """Create the bucket's state row unless it exists. This is idempotent and uses its own transaction."""
         ...
 

@@ -62,6 +62,13 @@ class DeploymentIdentity:
             row = control.execute("SELECT created_at FROM control_region WHERE name = %s", [options.region]).fetchone()
         if row is None:
             raise BackupFailed(f"The global database has no region {options.region!r}. Check REGION.")
+        with open_connection(urls_by_alias(options)[REGIONAL_ALIAS]) as regional:
+            label = regional.execute("SELECT name FROM region_label WHERE name <> %s", [options.region]).fetchone()
+        if label is not None:
+            raise BackupFailed(
+                f"The regional database belongs to the region {label[0]!r}, but REGION is {options.region!r}. Check "
+                "REGION and REGIONAL_DATABASE_URL."
+            )
         return cls(str(uuid5(regional_database_id(options), row[0].astimezone(UTC).isoformat())), options)
 
     @property

@@ -19,12 +19,14 @@ from typing import Any, Final
 from uuid import UUID, uuid4
 
 from django.db import connections, transaction
+from django.db.models import F
 from psycopg.errors import UniqueViolation
 
 from anvil_durability.backup.cluster_stores import ClusterStores, RestoreDestination
 from anvil_durability.backup.content.blob_files import read_blob
 from anvil_durability.backup.content.damaged_packs import PackImage, replace_pack
 from anvil_durability.backup.content.lost_blobs import report_losses, without_shards
+from anvil_durability.backup.global_comparison import require_same_ids
 from anvil_durability.backup.manifest import Manifest, ManifestFile, complete_backups
 from anvil_durability.backup.progress import BackupProgress
 from anvil_durability.backup.rows.data_migrations import replay_data_migrations
@@ -50,11 +52,12 @@ from anvil_durability.databases.in_thread import in_thread
 from anvil_durability.databases.migration_state import expected_migrations
 from anvil_durability.options import DurabilityOptions
 from control.deployment import get_deployment
-from control.models import AuditEntry, BackupSchedule, Bucket
+from control.models import AuditEntry, BackupSchedule, Bucket, Node, NodeState
 from control.services import audit
-from control.services.buckets import bucket_phases
+from control.services.buckets import bucket_phases, regional_states
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
+from control.services.topology import node_lifecycle
 from control.services.topology.node_versions import ALL_FORMATS, FORMATS_OF_0_2, StoredFormats, exclude_old_nodes
 from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile
 from dataplane.crypto.envelope import Envelope
@@ -137,7 +140,7 @@ async def restore(
         is_loaded = "losses" in cursor and (request.region_only or await in_thread(_is_audited, cursor["attempt"]))
         steps = _Restore(destination, target, manifest, progress, request=request, lease=lease)
         if not is_loaded:
-            await asyncio.to_thread(steps.check_preconditions, aliases)
+            await in_thread(steps.check_preconditions, aliases)
         if "losses" in cursor:
             # Background jobs have worked on the loaded rows since, so loading them again would miscount references.
             losses = RestoreLosses(**cursor["losses"])
@@ -145,6 +148,8 @@ async def restore(
             for formats in await asyncio.to_thread(steps.new_formats):
                 await in_thread(require_format_support, options.region, formats)
             await _save_cursor(leases, lease, cursor)
+            if request.region_only:
+                await in_thread(_drain_former_nodes, options.region, request.origin)
             losses = await steps.load_region()
         if not (is_loaded or request.region_only):
             await in_thread(steps.load_global, cursor["attempt"])
@@ -158,6 +163,13 @@ async def restore(
 async def _save_cursor(leases: LeaseRows, lease: HeldLease, cursor: Mapping[str, Any]) -> None:
     if not await leases.save_cursor(lease.name, lease.holder, lease.token, cursor):
         raise BackupFailed("The lease of the restore has expired. Run the command again: it continues.")
+
+
+def _drain_former_nodes(region: str, origin: AuditOrigin) -> None:
+    """Drain the nodes that have not started since the region's database was replaced, so that writes ignore them."""
+    nodes = Node.objects.filter(region__name=region, started_at__lt=F("region__database_since"))
+    for node in nodes.filter(state=NodeState.ACTIVE).select_related("region"):
+        node_lifecycle.drain(node, force=True, origin=origin)
 
 
 def _is_audited(attempt: str) -> bool:
@@ -217,7 +229,7 @@ def unknown_migrations(manifest: Manifest) -> list[str]:
 
 def make_missing_bucket_states(region: str) -> None:
     """Give the buckets that only the global database knows an empty regional state."""
-    for bucket in Bucket.objects.filter(region__name=region).iterator():
+    for bucket in Bucket.objects.filter(region__name=region).select_related("tenant").iterator():
         bucket_phases.make_ready(bucket, regional=get_deployment().regional)
 
 
@@ -299,6 +311,8 @@ class _Restore:
             )
         needed = [table for table in self._manifest.tables if DATABASES[table["database"]] in aliases]
         require_intact(self._target, self._manifest, needed)
+        if self._request.region_only:
+            require_same_ids(SavedTables(self._target, self._manifest, self._envelope), self._manifest.region)
 
     async def load_region(self) -> RestoreLosses:
         """Restore the content, and then the regional rows."""
@@ -321,6 +335,7 @@ class _Restore:
             await in_thread(make_missing_bucket_states, self._options.region)
             await in_thread(self._finish_region, attempt)
         await in_thread(replay_data_migrations, self._manifest, aliases)
+        await in_thread(regional_states.reconcile, self._options.region)
         if losses.blob_ids:
             await self._salvage([UUID(each) for each in losses.blob_ids])
         await asyncio.to_thread(self._release_tasks)
@@ -363,12 +378,6 @@ class _Restore:
             connection.commit()
 
     def _load_regional(self, blob_columns: Sequence[str]) -> None:
-        if not self._request.region_only:
-            # A bucket that is created from now on must not get the ID, and with it the objects, of a restored one.
-            with open_connection(self._urls[GLOBAL_ALIAS]) as control:
-                lock_tables(control, ["control_bucket"])
-                _require_unused(control, _HAS_BUCKETS)
-                advance_sequences(control, self._manifest.sequences["global"])
         with open_connection(self._urls[REGIONAL_ALIAS]) as connection:
             disable_timeouts(connection)
             lock_tables(connection, [OBJECT_VERSION, UPLOAD, VECTOR_BUCKET])

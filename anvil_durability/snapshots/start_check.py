@@ -77,12 +77,14 @@ def _check_stores(
     known: set[str] = set()
     if has_table(control, "control_store"):
         known = {store_id for (store_id,) in control.execute("SELECT store_id FROM control_store")}
+    is_global_empty = not tables_with_rows(control, ("control_bucket",))
+    if not is_global_empty and has_table(regional, "store_number"):  # These stores get their numbers back.
+        known |= {store_id for (store_id,) in regional.execute("SELECT store_id FROM store_number")}
     is_regional_empty = not tables_with_rows(regional, (LEASE, BUCKET_STATE))
     unknown = [store for store in stores if (is_regional_empty or store.store_id not in known) and has_data(store)]
     if not unknown:
         return
     paths = [str(store.path) for store in unknown]
-    is_global_empty = not tables_with_rows(control, ("control_bucket",))
     if (is_regional_empty or is_global_empty) and not options.allow_empty_database:
         raise StorageError(
             f"The {'global' if is_global_empty and not is_regional_empty else 'regional'} database is empty, but "

@@ -123,6 +123,7 @@ def install_deployment(options: Options, key_ring: Callable[[], KeyRing] | None 
 def _deployment(options: Options, key_ring: Callable[[], KeyRing] | None) -> Deployment:
     from anvil_site.node.cluster.database_report import read_cluster_database  # noqa: PLC0415
     from control.deployment import Deployment, RegionalServices  # noqa: PLC0415
+    from control.services.topology.region_database import require_region  # noqa: PLC0415
     from dataplane.crypto.keys import KeyRing  # noqa: PLC0415
     from dataplane.metadata.buckets.bucket_states import RegionalBucketStates  # noqa: PLC0415
 
@@ -131,7 +132,8 @@ def _deployment(options: Options, key_ring: Callable[[], KeyRing] | None) -> Dep
         from anvil_site.node.cluster.invalidation_broadcast import invalidation_sender  # noqa: PLC0415 - where there are others
 
         notify_nodes = invalidation_sender(layout)
-    regional = RegionalServices(options.region, RegionalBucketStates(REGIONAL_ALIAS), _reports(options))
+    check = functools.cache(lambda: require_region(options.region))
+    regional = RegionalServices(options.region, RegionalBucketStates(REGIONAL_ALIAS), _reports(options), check)
     accountless = options.accountless_tenant
 
     def explain(question: AccessQuery) -> Explanation:

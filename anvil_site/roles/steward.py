@@ -52,7 +52,6 @@ from anvil_site.node.features.monitoring.usage_report import UsageReport
 from anvil_site.node.features.queries.embeddings import open_embedding_jobs
 from anvil_site.node.features.queries.personaldb import projections_job
 from anvil_site.node.features.queries.search_backend import open_search_backend
-from anvil_site.node.features.queries.tenant_vectors import tenant_vectors_job
 from anvil_site.node.features.queries.text_indexing import document_indexer
 from anvil_site.node.features.storage.backups import backup_source, backup_task
 from anvil_site.node.features.storage.deletions import deletions
@@ -166,7 +165,7 @@ async def open_steward(
             access_log_job(options, delegation.log_delivery, keeper),
             *event_jobs,
             *server_key_jobs(options, journal, rows, keeper),
-            *map(stack.enter_context, (relation_writers_job(), tenant_vectors_job(pool))),
+            stack.enter_context(relation_writers_job()),
             *snapshot_jobs(options, engine.transport, rows, keeper, version=__version__),
             *_admin_jobs(options, node, pool, keeper, stack),
         ]

@@ -14,6 +14,10 @@ class Region(models.Model):
     Numbers are never reused, because blob rows refer to them. The column is wider than `Store.number` so that it can
     hold the value after the largest one.
     """
+    database_id = models.UUIDField(null=True, editable=False)
+    """The ID of the regional database on which the last node started."""
+    database_since = models.DateTimeField(null=True, editable=False)
+    """When the region began to use that database, or null if it has had no other. It lacks what happened before."""
     healing_paused_at = models.DateTimeField(null=True, editable=False)
     """The time at which shard repairs and moves were paused, or null if they are not paused."""
     healing_paused_by = models.CharField(max_length=255, default="", db_default="", editable=False)

@@ -1,5 +1,13 @@
 -- This is the current source of what the migrations install. To change it, see docs/design/data-model.md.
 
+-- The default of the IDs that regional databases, tokens and clients keep. A counter alone would go back with a restore,
+-- and give their data and rights to a newcomer. The counter separates the IDs of one millisecond, and all fit a double.
+CREATE FUNCTION control_new_id(counter regclass) RETURNS bigint
+    LANGUAGE sql
+    AS $$
+    SELECT floor(extract(epoch FROM clock_timestamp()) * 1000)::bigint * 1000 + mod(nextval(counter), 1000)
+$$;
+
 -- Removes the parts of a webhook's URL that may hold a secret.
 CREATE FUNCTION control_redact_url(state jsonb) RETURNS jsonb
     LANGUAGE sql IMMUTABLE

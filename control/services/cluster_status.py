@@ -14,6 +14,7 @@ from control.deployment import get_deployment
 from control.embedded_database import ClusterDatabase, EmbeddedDatabase
 from control.models import Node, NodeState, Store
 from control.services import import_records, tiers
+from control.services.buckets import unclaimed_buckets
 from control.services.repair import lost_objects, repair_status, repair_totals
 from control.services.repair.protection import Protection, protection
 from control.services.repair.redundancy import Redundancy
@@ -131,6 +132,7 @@ class ClusterStatus:
     impairments: Sequence[Impairment] = ()
     just_stopped: Sequence[str] = ()
     """The IDs of the nodes that may be restarting."""
+    bucket_problem: str = ""
 
     @property
     def stores(self) -> Mapping[str, Sequence[int]]:
@@ -158,7 +160,7 @@ class ClusterStatus:
         if self.cluster_database is not None:
             found += self.cluster_database.problems
         found += [*self.database_problems, *self.striping.problems, *self.tier_problems, self.lost_objects_problem]
-        found.append(self.secret_rotation_problem)
+        found += [self.bucket_problem, self.secret_rotation_problem]
         measured = [node for node in self.nodes if node.row.node_id in self.clock_offsets]
         found.append(clock_skew.problem({node.label: self.clock_offsets[node.row.node_id] for node in measured}))
         if shards := self.healing.short.shards:
@@ -244,6 +246,7 @@ def status() -> ClusterStatus:
         database_health.measure().problems,
         impairments,
         just_stopped,
+        bucket_problem=unclaimed_buckets.problem(region),
     )
 
 

@@ -60,6 +60,19 @@ EMPTY_DOCUMENTS: Mapping[DocumentKind, str] = MappingProxyType({})
 
 
 @dataclass(frozen=True, slots=True)
+class NewBucketState:
+    """What a region records of a new bucket."""
+
+    bucket_id: int
+    versioning: Versioning
+    object_lock: bool
+    name: str
+    tenant_id: int
+    tenant_name: str
+    created: datetime
+
+
+@dataclass(frozen=True, slots=True)
 class BucketRecord:
     """A bucket's record in the global database. Regional state such as versioning is in `BucketState`."""
 

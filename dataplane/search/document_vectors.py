@@ -12,15 +12,11 @@ from typing import Final
 
 from dataplane.errors import AlreadyExists, NoSuchResource
 from dataplane.metadata.database.pool import MetadataPool
+from dataplane.metadata.models.vector import SYNTHETIC_TENANT_BASE
 from dataplane.search.postgres.index_rows import IndexRows, TextIndex
 from dataplane.search.vectors.store import VectorStore
 from dataplane.search.vectors.values import DistanceMetric, Vector, VectorIndex, VectorIndexDefinition, VectorIndexMode
 
-SYNTHETIC_TENANT_BASE: Final = 1 << 62
-"""The offset from a text index's ID to its synthetic tenant ID.
-
-Real tenants never have such IDs, so these are not treated as deleted tenants.
-"""
 _WRITTEN: Final = "written"
 _BUCKET: Final = "documents"
 _DEFAULT_MODEL: Final = "default"

@@ -7,6 +7,7 @@ import re
 import time
 from collections.abc import Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from importlib import import_module
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -40,6 +41,10 @@ HARMLESS = {
     ("control.0037_refuse_old_nodes", "control_region"): "only the body of a function reads it",
     ("control.0044_chunked_blobs", "control_node"): "adds a trigger, which reads no existing row",
     ("control.0044_chunked_blobs", "control_region"): "only the body of a function reads it",
+    **{
+        ("control.0050_lasting_ids", table): "changes the default of the ID, which reads no existing row"
+        for table in import_module("control.migrations.0050_lasting_ids").TABLES
+    },
     ("metadata.0015_count_usage_again", "journal_cursor"): "inserts one row",
     ("metadata.0037_blob_by_store", "any"): "builds an index, concurrently unless the table is empty",
     ("metadata.0038_vector_usage", "vector_index"): "only the bodies of functions use it",

@@ -19,7 +19,6 @@ from psycopg.errors import UniqueViolation
 
 from anvil_durability.backup.rows.saved_tables import Row, SavedTables
 from anvil_durability.backup.rows.snapshot import Connection, open_connection
-from anvil_durability.backup.rows.tables import advance_sequences, sequence_values
 from anvil_durability.backup.targets.base import BackupFailed
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
@@ -172,8 +171,12 @@ def _recreate_bucket(
             report(f"Set the logging configuration again: until then, {target!r} of another tenant gets no logs.")
         audit.record(origin, "bucket.create", name, tenant=tenant.name, after={"name": name, "region": options.region})
         publish_invalidation(InvalidationKind.BUCKET, name)
-        regional.execute(f"DELETE FROM {BUCKET_STATE} WHERE bucket_id = %s", [number])
-        _insert(regional, BUCKET_STATE, {**saved.state, "bucket_id": number, "deleted": False})
+        # An unclaimed bucket keeps its state, whose versioning and object lock may be newer than the backup.
+        regional.execute(f"DELETE FROM {BUCKET_STATE} WHERE bucket_id = %s AND deleted", [number])
+        if regional.execute(f"SELECT FROM {BUCKET_STATE} WHERE bucket_id = %s", [number]).fetchone() is None:
+            _insert(regional, BUCKET_STATE, {**saved.state, "bucket_id": number, "deleted": False})
+        label = f"UPDATE {BUCKET_STATE} SET name = %s, tenant_id = %s, tenant_name = %s WHERE bucket_id = %s"
+        regional.execute(label, [name, tenant.pk, tenant.name, number])
         regional.commit()  # Commit this first, so that the bucket is never visible without its state.
     return Bucket.objects.select_related("tenant").get(pk=number)
 
@@ -195,10 +198,8 @@ def _choose_bucket_id(control: Connection, regional: Connection, saved: SavedBuc
     query = f"SELECT FROM {BUCKET_STATE} WHERE bucket_id = %s AND created <> %s::timestamptz"
     was_used = regional.execute(query, [saved.id, saved.state["created"]]).fetchone() is not None
     if was_used or Bucket.objects.filter(pk=saved.id).exists():
-        [(number,)] = control.execute("SELECT nextval(%s)", [_SEQUENCE]).fetchall()
+        [(number,)] = control.execute("SELECT control_new_id(%s)", [_SEQUENCE]).fetchall()
         return int(number)
-    if sequence_values(control).get(_SEQUENCE, 0) < saved.id:
-        advance_sequences(control, {_SEQUENCE: saved.id})
     return saved.id
 
 

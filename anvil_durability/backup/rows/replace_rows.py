@@ -23,7 +23,14 @@ TableDumps = Iterable[tuple[str, Sequence[str], Iterator[bytes]]]
 
 _REGION: Final = "control_region"
 _OWN_COLUMNS: Final = ", ".join(
-    ["next_store_number", "tolerated_nodes", "tolerated_drives", *(formats.region_field for formats in ALL_FORMATS)]
+    [
+        "database_id",
+        "database_since",
+        "next_store_number",
+        "tolerated_nodes",
+        "tolerated_drives",
+        *(formats.region_field for formats in ALL_FORMATS),
+    ]
 )
 """The columns of a region that describe this cluster's machines and formats, and are therefore not restored.
 
@@ -41,7 +48,7 @@ _RESET_DERIVED_STATE: Final = (
 )
 _PAUSE: Final = (
     f"DELETE FROM {SCHEDULE} WHERE (region_id, place) IN (SELECT region_id, place FROM own_schedule)",
-    f"UPDATE own_schedule SET id = nextval(pg_get_serial_sequence('{SCHEDULE}', 'id'))",
+    f"UPDATE own_schedule SET id = control_new_id('{SCHEDULE}_id_seq')",
     f"INSERT INTO {SCHEDULE} SELECT * FROM own_schedule",
     f"UPDATE {SCHEDULE} SET paused = true, last_error = ''",
     "UPDATE control_remote SET paused = true",

@@ -61,6 +61,7 @@ _EXCLUDED_TABLES: Final = {
     REGIONAL_ALIAS: {
         INDEX_DOCUMENT, INDEX_ENTRY, INDEX_PASSAGE, INDEX_RETRY, JOURNAL, JOURNAL_CURSOR, LEASE, _LOG_LINE,
         PACK_STATE, STAGED_VERSION, TIER_COPY, TRACE_WATCHER, TRACED, COMPRESSION_CHANGE, COMPRESSION_SAVING,
+        "region_label", "store_number",
     },
 }  # fmt: skip
 """The tables that are not backed up because they are transient or can be rebuilt.

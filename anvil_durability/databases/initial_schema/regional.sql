@@ -847,7 +847,10 @@ CREATE TABLE public.bucket_state (
     deleted boolean DEFAULT false NOT NULL,
     default_lock_days integer,
     default_lock_mode text,
-    default_lock_years integer
+    default_lock_years integer,
+    name text,
+    tenant_id bigint,
+    tenant_name text
 )
 WITH (fillfactor='50');
 CREATE TABLE public.bucket_usage (
@@ -1164,6 +1167,10 @@ CREATE TABLE public.put_token (
     request bytea NOT NULL,
     key text
 );
+CREATE TABLE public.region_label (
+    id smallint NOT NULL,
+    name text NOT NULL
+);
 CREATE TABLE public.rename_token (
     bucket_id bigint NOT NULL,
     created timestamp with time zone DEFAULT clock_timestamp() NOT NULL,
@@ -1210,6 +1217,10 @@ CREATE TABLE public.statistics (
     latencies real[]
 )
 WITH (fillfactor='70');
+CREATE TABLE public.store_number (
+    number smallint NOT NULL,
+    store_id character varying(64) NOT NULL
+);
 CREATE TABLE public.task (
     id bigint NOT NULL,
     created timestamp with time zone DEFAULT clock_timestamp() NOT NULL,
@@ -1491,12 +1502,13 @@ INSERT INTO public.django_migrations VALUES
 	(54, 'metadata', '0054_index_backlog', now()),
 	(55, 'metadata', '0055_index_backlog_order', now()),
 	(56, 'metadata', '0056_object_changes', now()),
-	(57, 'metadata', '0057_version_arrival', now());
+	(57, 'metadata', '0057_version_arrival', now()),
+	(58, 'metadata', '0058_region_records', now());
 INSERT INTO public.journal_cursor VALUES
 	('recount', '0', 0, now(), NULL);
 SELECT pg_catalog.setval('public.access_log_id_seq', 1, false);
 SELECT pg_catalog.setval('public.compression_change_id_seq', 1, false);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 57, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 58, true);
 SELECT pg_catalog.setval('public.iceberg_namespace_id_seq', 1, false);
 SELECT pg_catalog.setval('public.iceberg_table_id_seq', 1, false);
 SELECT pg_catalog.setval('public.journal_id_seq', 1, false);
@@ -1574,6 +1586,8 @@ ALTER TABLE ONLY public.personaldb_key
     ADD CONSTRAINT personaldb_key_pkey PRIMARY KEY (id);
 ALTER TABLE ONLY public.put_token
     ADD CONSTRAINT put_token_pkey PRIMARY KEY (bucket_id, token);
+ALTER TABLE ONLY public.region_label
+    ADD CONSTRAINT region_label_pkey PRIMARY KEY (id);
 ALTER TABLE ONLY public.rename_token
     ADD CONSTRAINT rename_token_pkey PRIMARY KEY (bucket_id, token);
 ALTER TABLE ONLY public.retired_blobs
@@ -1582,6 +1596,8 @@ ALTER TABLE ONLY public.staged_version
     ADD CONSTRAINT staged_version_pkey PRIMARY KEY (version_row_id);
 ALTER TABLE ONLY public.statistics
     ADD CONSTRAINT statistics_pkey PRIMARY KEY (subject, starts, minutes);
+ALTER TABLE ONLY public.store_number
+    ADD CONSTRAINT store_number_pkey PRIMARY KEY (number);
 ALTER TABLE ONLY public.task
     ADD CONSTRAINT task_pkey PRIMARY KEY (id);
 ALTER TABLE ONLY public.text_index

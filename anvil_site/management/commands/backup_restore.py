@@ -182,4 +182,28 @@ class Command(BackupCommand):
             )
         for line in resume_instructions(paused, options):
             self.stderr.write(printable(line))
-        return not (losses.damaged or losses.unreadable)
+        missing = _describe_missing(options, target, manifest, region_only=request.region_only)
+        for line in missing:
+            self.stderr.write(printable(line))
+        return not (losses.damaged or losses.unreadable or missing)
+
+
+def _describe_missing(options: Options, target: BackupTarget, manifest: Manifest, *, region_only: bool) -> list[str]:
+    """Return a message for each restored bucket that the global database lacks, and for each key that it lacks."""
+    from anvil_durability.backup.global_comparison import describe_missing_keys
+    from anvil_durability.backup.rows.saved_tables import SavedTables
+    from control.services.buckets import unclaimed_buckets
+    from dataplane.crypto.envelope import Envelope
+    from dataplane.crypto.keys import KeyRing
+
+    found = unclaimed_buckets.find(options.region)
+    lines = [f"The bucket {each.label!r} is not served, because the global database lacks it." for each in found]
+    if found:
+        lines.append(
+            "Their data is restored. To get a bucket back with its settings, run `anvil backup restore PLACE --bucket "
+            "NAME`. To get it back without them, or to delete it afterwards, run `anvil admin buckets reclaim NAME`."
+        )
+    if region_only:
+        tables = SavedTables(target, manifest, Envelope(KeyRing(*options.secret_keys)))
+        lines += describe_missing_keys(tables, options.region)
+    return lines

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 
 from django.core.exceptions import ValidationError
 from django.core.validators import validate_email
-from django.db import IntegrityError, connection, transaction
+from django.db import IntegrityError, transaction
 from django.db.models import Q
 
 from control.deployment import get_deployment_or_none
@@ -21,6 +21,7 @@ from control.services.constraints import violated_constraint
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
 from dataplane.errors import AlreadyExists, Conflict, InUse, InvalidArgument, NoSuchResource
+from dataplane.metadata.models import VectorBucketRow
 
 BUCKET_LIMIT_CEILING = 1_000_000
 """The highest allowed bucket limit. Above it, counting a tenant's buckets would noticeably slow each creation."""
@@ -128,7 +129,7 @@ def _set_limits(tenant: Tenant, changes: LimitChanges, *, action: str, origin: A
 
 
 def delete(tenant: Tenant, *, origin: AuditOrigin) -> None:
-    """Delete a tenant. To prevent accidents, raise `InUse` if it still has apps, buckets or administrators."""
+    """Delete a tenant. Raise `InUse` if it still has apps, any kind of bucket or administrators."""
     if (deployment := get_deployment_or_none()) is not None and tenant.name == deployment.operator_tenant:
         raise Conflict(
             f"OPERATOR_TENANT names the tenant {tenant.name!r}, so a new tenant with this name could monitor all "
@@ -139,6 +140,8 @@ def delete(tenant: Tenant, *, origin: AuditOrigin) -> None:
         apps, buckets = row.apps.count(), row.buckets.count()
         if apps or buckets:
             raise InUse("tenant", row.name, f"{apps} apps and {buckets} buckets")
+        if names := list(VectorBucketRow.objects.filter(tenant_id=row.pk).values_list("name", flat=True)[:_MAX_NAMED]):
+            raise InUse("tenant", row.name, f"the vector buckets {', '.join(names)}")
         if admins := ", ".join(row.admins.values_list("username", flat=True)[:_MAX_NAMED]):
             raise InUse("tenant", row.name, f"the console users {admins}")
         before = audit.snapshot(row, *_AUDITED)
@@ -148,24 +151,6 @@ def delete(tenant: Tenant, *, origin: AuditOrigin) -> None:
         row.delete()
         audit.record(origin, "tenant.delete", tenant.name, tenant=tenant.name, before=before)
         publish_invalidation(InvalidationKind.TENANT, tenant_id)
-
-
-_LATEST = """
-    SELECT pg_sequence_last_value(pg_get_serial_sequence(%s, 'id')) WHERE NOT pg_is_in_recovery()
-    """
-
-
-def find_deleted(ids: Collection[int]) -> list[int]:
-    """Return those of `ids` that belong to deleted tenants.
-
-    A standby database may lack the newest tenants, so it reports none. IDs that the sequence has not yet issued are
-    also excluded, because their tenants are missing only after a restore from backup.
-    """
-    with connection.cursor() as cursor:
-        cursor.execute(_LATEST, [Tenant._meta.db_table])
-        [latest] = cursor.fetchone() or (None,)
-    existing = set(Tenant.objects.filter(pk__in=ids).values_list("pk", flat=True))
-    return sorted(number for number in ids if number not in existing and number <= (latest or 0))
 
 
 @contextmanager

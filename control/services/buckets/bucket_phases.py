@@ -26,7 +26,7 @@ from control.services import audit
 from control.services.buckets import creation_rows
 from control.services.invalidations import InvalidationKind, notify_nodes, publish_invalidation
 from control.services.origin import AuditOrigin
-from dataplane.contracts.buckets import EMPTY_DOCUMENTS, DocumentKind, Versioning
+from dataplane.contracts.buckets import EMPTY_DOCUMENTS, DocumentKind, NewBucketState, Versioning
 from dataplane.errors import (
     BucketAlreadyExists,
     InvalidArgument,
@@ -84,13 +84,16 @@ def claim(
     return claimed.bucket
 
 
+def new_state(bucket: Bucket, *, versioned: bool = False) -> NewBucketState:
+    versioning = Versioning.ENABLED if versioned or bucket.object_lock else Versioning.UNVERSIONED
+    return NewBucketState(
+        bucket.pk, versioning, bucket.object_lock, bucket.name, bucket.tenant_id, bucket.tenant.name, bucket.created_at
+    )
+
+
 def make_ready(bucket: Bucket, *, regional: RegionalServices, versioned: bool = False) -> Bucket:
     """Create the bucket's regional state, then make the bucket visible. The call is idempotent."""
-    regional.buckets.ensure(
-        bucket.pk,
-        versioning=Versioning.ENABLED if versioned or bucket.object_lock else Versioning.UNVERSIONED,
-        object_lock=bucket.object_lock,
-    )
+    regional.buckets.ensure(new_state(bucket, versioned=versioned))
     hit("control.bucket_state_made")
     notice = f"{InvalidationKind.BUCKET}:{bucket.name}"
     row = creation_rows.publish(bucket.pk, notice)

@@ -93,13 +93,20 @@ def register_node(
 
 
 def register_store(
-    store_id: str, *, node: Node, origin: AuditOrigin, capacity_bytes: int = 0, weight: float | None = None
+    store_id: str,
+    *,
+    node: Node,
+    origin: AuditOrigin,
+    capacity_bytes: int = 0,
+    weight: float | None = None,
+    number: int | None = None,
 ) -> int:
     """Register a store and return its number in the region, which never changes even if the drive moves to another
     node.
 
     The weight is the capacity in TiB unless it is passed here or was set by an operator. A store that joins a draining
     node is marked as leaving. A store that was drained with one node becomes active when it moves to an active node.
+    `number` is the one that the regional database has recorded, which a restored global database may have forgotten.
     Raises `InvalidArgument` for a store from another region.
     """
     if not 1 <= len(store_id) <= 64:
@@ -118,7 +125,7 @@ def register_store(
             store = Store.objects.create(
                 store_id=store_id,
                 region=region,
-                number=_next_number(region),
+                number=number or _next_number(region),
                 node=node,
                 weight=weight,
                 capacity_bytes=capacity_bytes,

@@ -5,9 +5,12 @@ Implements `dataplane.ports.RegionalBuckets` synchronously, over Django's connec
 
 from __future__ import annotations
 
+from dataclasses import asdict
+from typing import Any
+
 from django.db import OperationalError, connections, transaction
 
-from dataplane.contracts.buckets import Versioning
+from dataplane.contracts.buckets import NewBucketState
 from dataplane.errors import MetadataUnavailable, OperationAborted
 from dataplane.metadata.database.tables import (
     BUCKET_STATE,
@@ -23,11 +26,32 @@ from dataplane.metadata.tasks.task_enqueue import insert_tasks
 LOCK_TIMEOUT = "5s"
 """The maximum time that retiring a bucket waits for commits in progress, which take milliseconds each."""
 
-ENSURE = statement(
+_COLUMNS = "bucket_id, versioning, object_lock, name, tenant_id, tenant_name, created"
+_VALUES = """
+    %(bucket_id)s::bigint, %(versioning)s::smallint, %(object_lock)s::boolean, %(name)s::text, %(tenant_id)s::bigint,
+    %(tenant_name)s::text, %(created)s::timestamptz
+    """
+
+ENSURE = statement(f"INSERT INTO {BUCKET_STATE} ({_COLUMNS}) VALUES ({_VALUES}) ON CONFLICT (bucket_id) DO NOTHING")
+
+# Records the names and owners that are missing, and returns the buckets that have no state or a deleted one.
+LABEL = statement(
     f"""
-    INSERT INTO {BUCKET_STATE} (bucket_id, versioning, object_lock, deleted)
-    VALUES (%(bucket_id)s, %(versioning)s, %(object_lock)s, false)
-    ON CONFLICT (bucket_id) DO NOTHING
+    WITH known (id, name, tenant_id, tenant_name) AS (
+        SELECT * FROM unnest(%(ids)s::bigint[], %(names)s::text[], %(tenant_ids)s::bigint[], %(tenants)s::text[])
+    )
+    , labelled AS (
+        UPDATE {BUCKET_STATE} s SET name = known.name, tenant_id = known.tenant_id, tenant_name = known.tenant_name
+        FROM known WHERE s.bucket_id = known.id AND s.name IS NULL
+    )
+    SELECT id FROM known WHERE NOT EXISTS (SELECT FROM {BUCKET_STATE} WHERE bucket_id = known.id AND NOT deleted)
+    """
+)
+
+REVIVE = statement(
+    f"""
+    INSERT INTO {BUCKET_STATE} AS s ({_COLUMNS}) VALUES ({_VALUES})
+    ON CONFLICT (bucket_id) DO UPDATE SET deleted = false, epoch = s.epoch + 1 WHERE s.deleted
     """
 )
 
@@ -72,18 +96,21 @@ ADD_TASK = statement(
 _LOCK_NOT_AVAILABLE = "55P03"
 
 
+def state_parameters(state: NewBucketState) -> dict[str, Any]:
+    return {**asdict(state), "versioning": int(state.versioning)}
+
+
 class RegionalBucketStates:
     """Manages bucket state rows. Each call is a separate transaction on the Django database `alias`."""
 
     def __init__(self, alias: str = "regional") -> None:
         self._alias = alias
 
-    def ensure(self, bucket_id: int, *, versioning: Versioning, object_lock: bool) -> None:
+    def ensure(self, state: NewBucketState) -> None:
         """Create the bucket's state row if it does not exist. An existing row is left unchanged."""
-        parameters = {"bucket_id": bucket_id, "versioning": int(versioning), "object_lock": object_lock}
         try:
             with connections[self._alias].cursor() as cursor:
-                cursor.execute(ENSURE.decode(), parameters)
+                cursor.execute(ENSURE.decode(), state_parameters(state))
         except OperationalError as error:
             raise MetadataUnavailable(str(error)) from error
 

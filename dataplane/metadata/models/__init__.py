@@ -1,4 +1,4 @@
-"""The models of the regional database. Their rows are written only by the SQL in `dataplane`."""
+"""The models of the regional database. Their rows are written by the SQL in `dataplane`, with few exceptions."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from dataplane.metadata.models.pack import PackGarbageRow, PackRow, PackStateRow
 from dataplane.metadata.models.personaldb import PersonalDbEntryRow, PersonalDbGroupRow, PersonalDbKeyRow
 from dataplane.metadata.models.put_token import PutTokenRow
 from dataplane.metadata.models.queue import LeaseRow, TaskRow
+from dataplane.metadata.models.region import RegionLabelRow, StoreNumberRow
 from dataplane.metadata.models.rename_token import RenameTokenRow
 from dataplane.metadata.models.statistics import StatisticsRow
 from dataplane.metadata.models.text_index import IndexDocumentRow, IndexPassageRow, TextIndexRow
@@ -49,10 +50,12 @@ __all__ = [
     "PersonalDbGroupRow",
     "PersonalDbKeyRow",
     "PutTokenRow",
+    "RegionLabelRow",
     "RenameTokenRow",
     "RetiredBlobsRow",
     "StagedVersionRow",
     "StatisticsRow",
+    "StoreNumberRow",
     "TaskRow",
     "TextIndexRow",
     "TierCopyRow",

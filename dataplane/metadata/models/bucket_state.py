@@ -25,6 +25,10 @@ class BucketStateRow(models.Model):
     default_lock_days = models.IntegerField(null=True)
     default_lock_years = models.IntegerField(null=True)
     deleted = models.BooleanField(db_default=False)
+    name = models.TextField(null=True)
+    """The bucket's name. It and the owner are read only if the global database has lost the bucket."""
+    tenant_id = models.BigIntegerField(null=True)
+    tenant_name = models.TextField(null=True)
 
     class Meta:
         db_table = "bucket_state"

@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from django.db import models
 
 from dataplane.metadata.models.fields import ClockTimestamp, KeyField, RealArrayField
+
+SYNTHETIC_TENANT_BASE: Final = 1 << 62
+"""Added to the ID of a text index, it gives the `tenant_id` of the bucket with that index's embeddings."""
 
 
 class VectorBucketRow(models.Model):

@@ -1,46 +1,20 @@
-"""What tenants leave in the regional database when they are deleted in the global one."""
+"""A tenant's vectors are in the regional database, where deleting the tenant would leave them without an owner."""
 
 from __future__ import annotations
 
-import asyncio
+import pytest
 
-from django.db import connections
-
-from anvil_site.node.features.queries.tenant_vectors import tenant_vectors_job
 from control.models import Tenant
 from control.services.accounts import tenants
 from control.services.origin import AuditOrigin
-from dataplane.metadata.database.pool import MetadataPool
-from dataplane.search.vectors.bucket_rows import VectorBucketRows
-from dataplane.search.vectors.upkeep import VectorUpkeep
-from dataplane.search.vectors.values import DistanceMetric, VectorIndexDefinition, VectorIndexMode
-from tests.support.postgres import Databases
-
-UNKNOWN = 1_000_000
-"""The number of a tenant that the global database has never had: a backup of it may have been restored."""
+from dataplane.errors import InUse
+from dataplane.metadata.models import VectorBucketRow
 
 
-def delete(tenant: Tenant, origin: AuditOrigin) -> None:
+def test_a_tenant_with_vector_buckets_is_not_deleted(tenant: Tenant, origin: AuditOrigin) -> None:
+    bucket = VectorBucketRow.objects.create(tenant_id=tenant.pk, name="media")
+    with pytest.raises(InUse, match="still has the vector buckets media"):
+        tenants.delete(tenant, origin=origin)
+    bucket.delete()
     tenants.delete(tenant, origin=origin)
-    connections.close_all()  # of this thread
-
-
-async def test_vectors_go_with_their_tenant(control_databases: Databases, tenant: Tenant, origin: AuditOrigin) -> None:
-    pool = MetadataPool(control_databases.regional_url, size=2)
-    await pool.open()
-    buckets = VectorBucketRows(pool)
-    for number in (tenant.pk, UNKNOWN):
-        bucket = await buckets.add_bucket(number, "media", {})
-        await buckets.add_index(
-            bucket, VectorIndexDefinition("texts", 3, DistanceMetric.COSINE, VectorIndexMode.CLASSIC)
-        )
-    try:
-        with tenant_vectors_job(pool) as job:
-            await job.run()
-            assert await buckets.tenants() == [tenant.pk, UNKNOWN]
-            await asyncio.to_thread(delete, tenant, origin)
-            await job.run()
-        assert await buckets.tenants() == [UNKNOWN]
-        assert await VectorUpkeep(pool).deleted() is not None, "the index is left to the removal of vectors"
-    finally:
-        await pool.close()
+    assert not Tenant.objects.filter(name=tenant.name).exists()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
+import psycopg
 import pytest
 
 from tests.support.manual.blocks import inline_command, shell_block
@@ -38,6 +39,9 @@ def test_back_up_and_restore(machine: Machine, databases: Databases, postgres_cl
         assert backup_id in verified
         machine.repeat("anvil backup list /mnt/backups", until=r"(?ms)^\d{8}T.*^\d{8}T")  # The schedule's first backup.
         restore_one_bucket(machine, app, f"{backup_id[:4]}-{backup_id[4:6]}-{backup_id[6:8]}")
+
+    with psycopg.connect(databases.global_url) as control:  # Otherwise a new node waits to see whether this one runs.
+        control.execute("UPDATE control_store SET last_seen_at = now() - interval '2 minutes'")
 
     # The block shows alternatives, so each line gets new drives and databases.
     alternatives = shell_block("operate/back-up.md", "--region-only", {"20261231T12": backup_id[:11]})

@@ -11,10 +11,11 @@ from dataplane.access.policy.scope import KeyScope
 from dataplane.contracts.objects import DeleteItem, ObjectVersion
 from dataplane.errors import IndexNotReady, InvalidArgument
 from dataplane.metadata.listings.key_ranges import ALL_KEYS
+from dataplane.metadata.models.vector import SYNTHETIC_TENANT_BASE
 from dataplane.metadata.store import MetadataStore
 from dataplane.metadata.tasks.task_rows import TaskRows
 from dataplane.search.backend import PostgresSearchBackend, SearchBackend
-from dataplane.search.document_vectors import SYNTHETIC_TENANT_BASE, DocumentVectors
+from dataplane.search.document_vectors import DocumentVectors
 from dataplane.search.embeddings import EmbeddingServer, RemoteEmbedder
 from dataplane.search.indexer.embed_documents import EmbeddingJob
 from dataplane.search.indexer.index_documents import LEASE, DocumentIndexer

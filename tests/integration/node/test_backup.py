@@ -503,6 +503,8 @@ def test_a_lost_region_is_restored_with_the_surviving_global_database(
     old.command("backup_create", place)
     s3.create_bucket(Bucket="later")
     old.stop()
+    with psycopg.connect(servers[0]) as control:  # Otherwise the new node waits to see whether the old one runs.
+        control.execute("UPDATE control_store SET last_seen_at = now() - interval '2 minutes'")
 
     new = start_node("new", {**stores(tmp_path / "new", 2), **given, "REGIONAL_DATABASE_URL": servers[2]})
     new.wait_ready()

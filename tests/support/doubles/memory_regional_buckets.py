@@ -5,7 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable
 
-from dataplane.contracts.buckets import Versioning
+from dataplane.contracts.buckets import NewBucketState, Versioning
 
 
 class MemoryRegionalBuckets:
@@ -24,11 +24,11 @@ class MemoryRegionalBuckets:
         self.before: Callable[[str], None] = lambda operation: None
         self.after: Callable[[str], None] = lambda operation: None
 
-    def ensure(self, bucket_id: int, *, versioning: Versioning, object_lock: bool) -> None:
+    def ensure(self, state: NewBucketState) -> None:
         self.before("ensure")
         with self._lock:
-            self.calls.append(("ensure", bucket_id))
-            self.states.setdefault(bucket_id, (versioning, object_lock))
+            self.calls.append(("ensure", state.bucket_id))
+            self.states.setdefault(state.bucket_id, (state.versioning, state.object_lock))
         self.after("ensure")
 
     def retire(self, bucket_id: int) -> bool:

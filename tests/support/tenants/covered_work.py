@@ -62,6 +62,7 @@ COMMANDS: Final = (
     "tasks_discard --id {task} --force",
     *(f"{noun}_list --limit 20" for noun in ("tenants", "buckets", "apps", "credentials", "policies", "keys", "users")),
     *(f"{noun}_list" for noun in ("audit", "leases", "logs", "nodes", "regions", "remotes", "stores", "tasks")),
+    "buckets_list_unclaimed",
     "tiers_list",
     "webhooks_list",
     "apply {folder}/apply.yaml",
@@ -97,6 +98,7 @@ EXEMPT_COMMANDS: Final = {
     "It needs a second node or a lost drive, and concerns all shards on them.": (
         "cluster_remove nodes_remove stores_replace"
     ),
+    "It needs a restored global database, and compares all buckets of the region by design.": "buckets_reclaim",
     "It creates a temporary tenant and sends S3 requests, which are both measured.": "smoke speedtest",
 }
 """Commands that open no database need no entry, and neither do those of Django."""
@@ -113,7 +115,7 @@ JOBS: Final = (
     "measure-repairs measure-stores minio-notifications moves notifications obey-pause open-writers orphans outbox "
     "packing packing-backlog personaldb-projections rebalance recheck-lost-versions recovery-window relation-writers "
     "replication report-client-load report-healing retired-blobs scrub see-regions see-stores server-key "
-    "server-key-uses show-lost-stores statistics storage-classes tenant-vectors text-indexes tier-scrub usage "
+    "server-key-uses show-lost-stores statistics storage-classes text-indexes tier-scrub usage "
     "usage-report vectors watch-stores watch-drives trim-heap mirrors state-watch measure-resources"
 )
 EXEMPT_JOBS: Final = {

@@ -1,0 +1,44 @@
+"""Compares a backup with a global database that stays as it is, for a restore of only the region."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from anvil_durability.backup.rows.saved_tables import SavedTables
+from anvil_durability.backup.targets.base import BackupFailed
+from control.models import Bucket, EncryptionKeyVersion, Tenant
+
+
+def require_same_ids(tables: SavedTables, region: str) -> None:
+    """Raise `BackupFailed` if an ID in the backup now stands for another bucket or tenant, which would get the data.
+
+    IDs that were once issued by a counter can repeat, in another deployment or after a restore.
+    """
+    for model, rows in ((Bucket, Bucket.objects.filter(region__name=region)), (Tenant, Tenant.objects.all())):
+        present = {pk: (name, created) for pk, name, created in rows.values_list("pk", "name", "created_at")}
+        for saved in tables.rows(model._meta.db_table):
+            name, created = present.get(int(saved["id"] or 0), (None, None))
+            if created is not None and created != datetime.fromisoformat(saved["created_at"] or ""):
+                kind = model._meta.model_name
+                raise BackupFailed(
+                    f"The {kind} {saved['name']!r} of the backup has the ID of another {kind}, {name!r}, which would "
+                    "get its data. Restore into a new cluster without --region-only, or restore single buckets with "
+                    "--bucket NAME."
+                )
+
+
+def describe_missing_keys(tables: SavedTables, region: str) -> list[str]:
+    """Return a message for each named key of the region's tenants of which the global database lacks a version."""
+    if "control_encryptionkeyversion" not in tables:
+        return []
+    regions = {row["id"] for row in tables.rows("control_region", name=region)}
+    tenants = {row["tenant_id"] for row in tables.rows("control_bucket") if row["region_id"] in regions}
+    present = {(str(key), str(number)) for key, number in EncryptionKeyVersion.objects.values_list("key", "number")}
+    versions = tables.rows("control_encryptionkeyversion")
+    missing = {row["key_id"] for row in versions if (row["key_id"], row["number"]) not in present}
+    return [
+        f"The global database lacks the encryption key {row['name']!r} ({row['id']}) or a version of it, so objects "
+        "that use it cannot be read. Unless the key was deleted, restore this backup first, without --region-only."
+        for row in tables.rows("control_encryptionkey")
+        if row["id"] in missing and row["tenant_id"] in tenants
+    ]
