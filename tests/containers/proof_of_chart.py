@@ -84,11 +84,11 @@ def test_a_release_with_its_own_postgresql(kubernetes: Kubernetes, release: Rele
     release.kubectl("create", "secret", "generic", "anvil", *literals)
     urls = {f"{name}DatabaseUrl": kubernetes.create_database(name) for name in ("global", "regional")}
     old_chart = images.export(previous, tmp_path / "previous") / "deploy/helm/anvil"
-    release.helm("install", chart=old_chart, image=f"anvil:{previous}", **urls)
+    release.helm("install", chart=old_chart, image=f"anvil:{previous}", failureDomain="none", **urls)
     client = release.client()
     client.fill()
     with client.traffic("a rolling upgrade from the last release"):
-        release.change(image="anvil:latest")
+        release.change(image="anvil:latest", failureDomain="")  # The default must notice that they share a machine.
         release.settle(3)
     assert "trial" in release.anvil("ls", pod=2).stdout
     assert "the values name neither" in release.try_helm("upgrade", "--reset-values").stderr
@@ -140,7 +140,8 @@ def test_one_pod_without_values_becomes_a_cluster(release: Release) -> None:
     release.helm("upgrade", "--reset-values", **values)
     assert "true -> false" in release.log("job/anvil-apply") and release.uids() == uids
 
-    release.change(replicas=3)
+    assert "podAntiAffinity" in release.helm("upgrade", "--reuse-values", "--dry-run=server", replicas=3)
+    release.change(replicas=3, failureDomain="none")
     assert release.settle(3)["cluster_database"]["primary"]
     assert "fewer than three" in release.try_helm("upgrade", "--reuse-values", replicas=1).stderr
     with client.traffic("a rolling upgrade to the slim image, just after growing", may_fail_over=True):
@@ -152,7 +153,7 @@ def test_one_pod_without_values_becomes_a_cluster(release: Release) -> None:
 
 def test_three_pods_with_two_volumes_each(release: Release) -> None:
     bootstrap = {"commands": ["anvil admin tenants create --name acme"]}
-    values = {"image": "anvil:slim", "disks": 2, "bootstrap": bootstrap}
+    values = {"image": "anvil:slim", "disks": 2, "bootstrap": bootstrap, "failureDomain": "none"}
     values["resources"] = {"requests": {"cpu": "250m"}, "limits": {"memory": "1Gi"}}
     release.helm("install", replicas=3, **values)
     release.settle(3)

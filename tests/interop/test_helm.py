@@ -168,7 +168,7 @@ def test_wrong_values_are_refused_by_name(values: dict[str, Any], reason: str) -
 
 def test_the_file_without_helm_says_the_same() -> None:
     plain = by_name(list(yaml.safe_load_all((ROOT / "deploy" / "kubernetes" / "anvil.yaml").read_text())))
-    rendered = render(failureDomain="machine")
+    rendered = render()
     del rendered["RoleBinding", "anvil-nodes"]["subjects"][0]["namespace"]  # `kubectl apply` may use any
     assert plain == rendered
 
@@ -213,6 +213,17 @@ def test_ingresses_lead_to_the_ports_of_the_nodes(production: Documents) -> None
     assert routes == {"s3.example.com/": api, "s3.example.com/metrics": console, "console.example.com/": console}
     assert options.admin_listen.host == options.api_listen.host
     assert options.admin_trusted_origins == ("https://console.example.com",)
+
+
+@pytest.mark.parametrize(
+    ("values", "is_separated"),
+    [({"replicas": 3}, True), ({"replicas": 3, "failureDomain": "none"}, False), ({}, False)],
+    ids=["a cluster", "a trial on one machine", "one pod that may become such a trial"],
+)
+def test_new_pods_get_a_machine_each(values: dict[str, Any], *, is_separated: bool) -> None:
+    rule = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "anvil"}}}
+    separation = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [rule]}}
+    assert pod_of(render_chart(CHART, values)).get("affinity") == (separation if is_separated else None)
 
 
 def test_zones_and_machines_are_added_to_the_users_affinity() -> None:

@@ -50,8 +50,8 @@ bootstrap:
 
 # machine: no two nodes share a machine.
 # zone: in addition, nodes and shards are spread over zones. Needs Kubernetes 1.35 or newer.
-# none: nodes may share a machine.
-# The default is machine with cloudNativePG and otherwise none, so that the pods of existing releases stay schedulable.
+# none: nodes may share a machine, as in a trial on one machine.
+# The default is machine. Only a release whose pods already share a machine keeps none, so that they stay schedulable.
 failureDomain: ""
 nodeSelector: {}
 tolerations: []

@@ -79,8 +79,49 @@ without a value, it is the present number. A reinstallation gets a pod for each 
 {{ ternary .Values.autoscaling.maxReplicas (include "anvil.replicas" .) .Values.autoscaling.enabled }}
 {{- end }}
 
+{{/*
+The machine of each existing pod or volume claim, as YAML keyed by the pod's name. It is empty where it is not known.
+The scheduler notes the machine in a claim if it had the volume provisioned there.
+*/}}
+{{- define "anvil.liveMachines" -}}
+{{- $machines := dict -}}
+{{- $pattern := printf "%s-[0-9]+$" (regexQuoteMeta .Release.Name) -}}
+{{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items -}}
+  {{- if regexMatch (print "^data-" $pattern) .metadata.name -}}
+    {{- $_ := set $machines (trimPrefix "data-" .metadata.name) (dig "metadata" "annotations" "volume.kubernetes.io/selected-node" "" .) -}}
+  {{- end -}}
+{{- end -}}
+{{- range (lookup "v1" "Pod" .Release.Namespace "").items -}}
+  {{- if and .spec.nodeName (regexMatch (print "^" $pattern) .metadata.name) -}}
+    {{- $_ := set $machines .metadata.name .spec.nodeName -}}
+  {{- end -}}
+{{- end -}}
+{{- toYaml $machines -}}
+{{- end }}
+
+{{/*
+The default is machine, unless that could strand a pod whose local volume is on the machine of another. An upgrade
+therefore adds the rule only if the pods are known to be apart, and an installation unless its old volumes are known
+to be together.
+*/}}
 {{- define "anvil.failureDomain" -}}
-{{ .Values.failureDomain | default (ternary "none" "machine" (empty (.Values.cloudNativePG).enabled)) }}
+{{- if or .Values.failureDomain (.Values.cloudNativePG).enabled -}}
+  {{- .Values.failureDomain | default "machine" -}}
+{{- else -}}
+  {{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name -}}
+  {{- $rules := dig "spec" "template" "spec" "affinity" "podAntiAffinity" "requiredDuringSchedulingIgnoredDuringExecution" list $live -}}
+  {{- $machines := include "anvil.liveMachines" . | fromYaml | values -}}
+  {{- $known := compact $machines -}}
+  {{- $areTogether := lt (len (uniq $known)) (len $known) -}}
+  {{- $areUnknown := and .Release.IsUpgrade (or (not $live) (and (gt (len $machines) 1) (has "" $machines))) -}}
+  {{- $hasRule := has (include "anvil.machineRule" . | fromYaml) $rules -}}
+  {{- if and (or $areTogether $areUnknown) (not $hasRule) }}none{{ else }}machine{{ end -}}
+{{- end -}}
+{{- end }}
+
+{{- define "anvil.machineRule" -}}
+topologyKey: kubernetes.io/hostname
+labelSelector: {matchLabels: {app: {{ .Release.Name | quote }}}}
 {{- end }}
 
 {{- define "anvil.consolePort" -}}
@@ -244,12 +285,15 @@ volumeMounts:
   {{- end }}
 {{- end }}
 
-{{/* The user's affinity, plus the rule that keeps the nodes on separate machines. */}}
+{{/*
+The user's affinity, plus the rule that keeps the nodes on separate machines. A single pod does not get the rule: it
+would keep new pods off its machine even if the release grew with failureDomain: none.
+*/}}
 {{- define "anvil.affinity" -}}
 {{- $affinity := deepCopy (.Values.affinity | default dict) -}}
-{{- if ne (include "anvil.failureDomain" .) "none" -}}
+{{- if and (ne (include "anvil.failureDomain" .) "none") (gt (include "anvil.maxReplicas" . | int) 1) -}}
   {{- $key := "requiredDuringSchedulingIgnoredDuringExecution" -}}
-  {{- $rule := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (dict "app" .Release.Name)) -}}
+  {{- $rule := include "anvil.machineRule" . | fromYaml -}}
   {{- $anti := $affinity.podAntiAffinity | default dict -}}
   {{- $_ := set $affinity "podAntiAffinity" (set $anti $key (append (dig $key list $anti) $rule)) -}}
 {{- end -}}
