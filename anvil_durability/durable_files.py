@@ -7,7 +7,7 @@ import secrets
 from pathlib import Path
 
 from dataplane.runtime.failpoints import hit
-from dataplane.shards.store.durable_directory import make_durable_directory, remove_leftovers, sync_directory
+from dataplane.shards.store.durable_directory import make_durable_directory, remove_leftovers, sync_name
 
 
 def write_private(path: Path, content: bytes, *, inherit_owner: bool = False) -> None:
@@ -21,7 +21,7 @@ def write_private(path: Path, content: bytes, *, inherit_owner: bool = False) ->
         os.chown(temporary, owner.st_uid, owner.st_gid, follow_symlinks=False)
     temporary.replace(path)
     hit("node.file_renamed")
-    sync_directory(path.parent)
+    sync_name(path)
 
 
 def create_private(path: Path, content: bytes) -> bytes:
@@ -36,7 +36,7 @@ def create_private(path: Path, content: bytes) -> bytes:
             temporary.unlink()
         hit("node.file_renamed")
     # Sync even if the file existed, because its creator may have been killed before syncing.
-    sync_directory(path.parent)
+    sync_name(path)
     return path.read_bytes()
 
 

@@ -4,6 +4,9 @@ Each server owns one directory, which contains `data/` (the cluster), `run/` (th
 only on a Unix socket, and performs a clean fast shutdown when its parent dies, even by SIGKILL. The server inherits a
 lock on the directory, so no new server can start while any process of an earlier one is alive.
 
+The server reaches its files through that locked directory. By its path, it could overwrite the control file of another
+database that has been mounted there since.
+
 If Anvil runs as root, the server runs under an unprivileged account. That account is given the server's directory, and
 the permissions of other paths are not changed.
 """
@@ -44,10 +47,13 @@ from anvil_durability.drive_calls import free_bytes
 from anvil_durability.supervised_process import start_process, stop_process
 from dataplane.runtime.failpoints import hit
 from dataplane.runtime.system_limits.scratch_space import temporary_directory
-from dataplane.shards.store.durable_directory import make_durable_directory, sync_directory
+from dataplane.shards.store.durable_directory import make_durable_directory, sync_name
 
 GLOBAL_DATABASE = "anvil_global"
 REGIONAL_DATABASE = "anvil_regional"
+
+SERVER_DIRECTORY = "{directory}"
+"""A placeholder in the value of a setting, for the path by which the server reaches its directory."""
 
 _USER = "anvil"
 _PORT = 5432  # The port only names the socket file.
@@ -131,9 +137,12 @@ class EmbeddedPostgres:
 
         `socket_dir` defaults to `directory/run`, or to a private temporary directory if that path is too long.
         """
-        self._directory = Path(os.path.abspath(directory))  # noqa: PTH100 - resolve() would follow links
+        plain = Path(os.path.abspath(str(directory)))  # noqa: PTH100 - resolve() would follow links
+        self._directory = directory if directory == plain else plain  # A pinned path stays pinned.
         self._data_dir = self._directory / "data"
-        self._socket_dir = socket_dir or _default_socket_dir(self._directory)
+        self._socket_dir = socket_dir or _default_socket_dir(plain)
+        if self._socket_dir == plain / "run":
+            self._socket_dir = self._directory / "run"
         self._settings = {**SERVER_SETTINGS, **(settings or {})}
         self._process: subprocess.Popen[bytes] | None = None
         self._lock_fd: int | None = None
@@ -207,7 +216,7 @@ class EmbeddedPostgres:
         if process is not None:
             stop_process(process, [(signal.SIGINT, timeout_seconds), (signal.SIGQUIT, 5.0), (signal.SIGKILL, 5.0)])
             if self._is_ready and process.returncode == 0:
-                record_inventory(self._directory)
+                record_inventory(self._locked_directory)
         self._is_ready = False
         if self._lock_fd is not None:
             os.close(self._lock_fd)
@@ -223,6 +232,11 @@ class EmbeddedPostgres:
     def make_directories(self) -> None:
         """Create the server's directories without starting it. Raise `EmbeddedPostgresError` on failure."""
         self._make_directories(self._account())
+
+    @property
+    def _locked_directory(self) -> Path:
+        """A path that leads this process, and the children that inherit the lock, to the locked directory."""
+        return Path(f"/proc/self/fd/{self._lock_fd}")
 
     # Startup steps
 
@@ -280,10 +294,12 @@ class EmbeddedPostgres:
 
     def _initialize(self, binaries: Path, account: UnixAccount | None, *, search: bool, deadline: float) -> None:
         """Run initdb in a temporary directory and rename it, so that a crash leaves no half-initialized cluster."""
+        assert self._lock_fd is not None
         unfinished = self._directory / "data.unfinished"
         shutil.rmtree(unfinished, ignore_errors=True)
         command = [
-            *(str(binaries / "initdb"), "-D", str(unfinished), "-U", _USER, "-k", "-E", "UTF8", "--locale=C"),
+            *(str(binaries / "initdb"), "-D", str(self._locked_directory / unfinished.name)),
+            *("-U", _USER, "-k", "-E", "UTF8", "--locale=C"),
             *("--auth-local=trust", "--auth-host=scram-sha-256", "--no-instructions"),
             *("-c", f"dynamic_shared_memory_type={shared_memory_type()}"),
         ]
@@ -295,6 +311,7 @@ class EmbeddedPostgres:
                 text=True,
                 env=program_environment(),
                 cwd=self._directory,
+                pass_fds=(self._lock_fd,),
                 timeout=max(1.0, deadline - time.monotonic()),
                 preexec_fn=make_preexec_fn(signal.SIGKILL, account, search_all_paths=search),
                 check=False,
@@ -305,7 +322,7 @@ class EmbeddedPostgres:
             raise EmbeddedPostgresError(f"initdb failed in {unfinished}: {result.stderr.strip()[-2000:]}")
         hit("node.cluster_initialised")
         unfinished.rename(self._data_dir)
-        sync_directory(self._directory)
+        sync_name(self._data_dir)
 
     def _refuse_other_major_version(self) -> None:
         if (found := data_version(self._directory)) is None:
@@ -329,9 +346,10 @@ class EmbeddedPostgres:
 
     def _spawn(self, binaries: Path, account: UnixAccount | None, *, search: bool) -> None:
         assert self._lock_fd is not None
-        command = [str(binaries / "postgres"), "-D", str(self._data_dir), "-k", str(self._socket_dir), "-p", str(_PORT)]
+        locked = str(self._locked_directory)
+        command = [str(binaries / "postgres"), "-D", f"{locked}/data", "-k", str(self._socket_dir), "-p", str(_PORT)]
         for name, value in known_settings(shared_memory_settings() | self._settings).items():
-            command += ["-c", f"{name}={value}"]
+            command += ["-c", f"{name}={value.replace(SERVER_DIRECTORY, locked)}"]
         log_fd = self._open_log()
         try:
             self._process = start_process(
@@ -398,6 +416,7 @@ class EmbeddedPostgres:
                 lines = log.read().decode(errors="replace").splitlines()[start > self._log_start :]
         except OSError as error:
             return f"(no log: {error})"
+        lines = [line.replace(f"{self._locked_directory}/", f"{self._directory}/") for line in lines]
         errors = [line for line in lines if re.search(r"\b(FATAL|PANIC|DETAIL|HINT):", line)]
         messages = (" ".join(line.rpartition("] ")[2].split()).rstrip(".") for line in (errors or lines)[-3:])
         return f"{'; '.join(messages) or 'it logged nothing'} (see {path})."

@@ -38,7 +38,7 @@ class PostgresProgram:
         self._errors = open(os.memfd_create(name), "rb", buffering=0)  # noqa: SIM115 - closed by `close`
         try:
             self._process = start_process(
-                [find_binaries() / name, *arguments],
+                [find_binaries() / name, *map(str, arguments)],
                 program_environment(),
                 signal.SIGKILL,
                 account=account,

@@ -87,7 +87,7 @@ def valid_end(segments: Mapping[int, Path], start: int) -> int:
         # It also reads only one timeline, so the links of later timelines are named after the first.
         links = Path(name)
         while following in segments:
-            (links / segment_name(following, timeline)).symlink_to(segments[following])
+            (links / segment_name(following, timeline)).symlink_to(str(segments[following]))
             following += 1
         with (links / segment_name(following, timeline)).open("wb") as empty:
             empty.truncate(SEGMENT_BYTES)

@@ -48,7 +48,7 @@ class MirroredServer:
         self.continuing = [mirror for mirror in self._present if wants_mirrors and mirror.store not in unfit]
         """The mirrors that stay current. The record must list only these before `mirror()` is called."""
         self.system_identifier = record.database if record is not None else ""
-        more = server_settings(layout.postgres) if self._is_mirrored else {}
+        more = server_settings() if self._is_mirrored else {}
         self.server = EmbeddedPostgres(layout.postgres, settings={**settings, **more})
         self.mirrors: MirrorSet | None = None
 

@@ -24,6 +24,8 @@ from anvil_durability.node_state.node_files import read_all_files, refresh_files
 from anvil_durability.node_state.replicas import NodeStateReplicas, SplitBrainError
 from anvil_durability.storage_layout import StorageLayout
 from dataplane.runtime.periodic_thread import PeriodicThread, RunOutcome
+from dataplane.shards.store.identity import IDENTITY_FILE
+from dataplane.shards.store.pinned_directory import PinnedDirectory, pin_store
 from dataplane.shards.store.store_health import probe_without_writing
 
 logger = logging.getLogger("anvil_durability.node_state.monitor")
@@ -45,13 +47,25 @@ _PROBE_EVERY_ROUNDS = 3
 class NodeStateMonitor:
     """A background monitor that synchronizes the node's state and detects failures of the primary store.
 
-    `on_failure` is called from its thread with a sentence that explains why the node must reopen its stores.
+    `on_failure` is called from its thread with a sentence that explains why the node must reopen its stores, and
+    `on_displaced` if another store has taken the place of the primary one and the node's other stores cannot take over.
     """
 
-    def __init__(self, replicas: NodeStateReplicas, *, has_database: bool, on_failure: Callable[[str], None]) -> None:
+    def __init__(
+        self,
+        replicas: NodeStateReplicas,
+        primary: PinnedDirectory,
+        *,
+        has_database: bool,
+        on_failure: Callable[[str], None],
+        on_displaced: Callable[[], None],
+    ) -> None:
         """Read the node's identity and secret files and distribute their shares to the stores. Raises OSError."""
         self._replicas = replicas
-        self._layout = StorageLayout(replicas.primary)
+        self._primary = primary
+        self._layout = StorageLayout(primary.as_path())
+        self._on_displaced = on_displaced
+        self._is_absent = False
         self.has_database = has_database
         self._on_failure = on_failure
         self._files = read_all_files(self._layout)
@@ -71,8 +85,7 @@ class NodeStateMonitor:
         replicas.share(self._files, START_TIMEOUT_SECONDS)
 
     def start(self) -> None:
-        if len(self._replicas.record.stores) > 1:
-            self._thread.start()
+        self._thread.start()
 
     def stop(self) -> None:
         self._thread.stop()
@@ -87,6 +100,9 @@ class NodeStateMonitor:
 
     def _round(self) -> RunOutcome:
         self._rounds += 1
+        self._check_place()
+        if len(self._replicas.record.stores) == 1:
+            return RunOutcome.DONE
         fault = self._primary_fault(probe=self._rounds % _PROBE_EVERY_ROUNDS == 0)
         self._hung_rounds = self._hung_rounds + 1 if isinstance(fault, DriveTimeout) else 0
         self._failed_rounds = self._failed_rounds + 1 if fault and not self._hung_rounds else 0
@@ -101,6 +117,30 @@ class NodeStateMonitor:
                 self._probe.outcome(0)  # Abandon the probe, so that nothing waits for this drive again.
             self._on_failure(f"The primary store {self._layout.root} has failed: {describe_os_error(fault)}.")
         return RunOutcome.DONE if fault is None else RunOutcome.FAILED
+
+    def _check_place(self) -> None:
+        """React if the path of the primary store no longer leads to the directory that the node runs on."""
+        root = self._replicas.primary
+        try:
+            is_in_place, has_store = call_on_drive(root, self._look_at_place)
+        except OSError:
+            return  # The probes find a drive that hangs.
+        if self._thread.is_stopping:
+            return
+        was_absent, self._is_absent = self._is_absent, not is_in_place
+        if has_store and self._can_recover():
+            self._on_failure(f"Another directory has taken the place of the primary store {root}.")
+        elif has_store:
+            self._on_displaced()
+        elif self._is_absent and not was_absent:
+            logger.error("The primary store was unmounted or moved; put it back", extra={"path": str(root)})
+
+    def _look_at_place(self, root: Path) -> tuple[bool, bool]:
+        """Return whether the primary store is at its path, and whether a store in another directory is."""
+        # In this order, a primary store that returns between the two calls is not taken for another one.
+        was_in_place = self._primary.is_in_place()
+        has_store = not was_in_place and (root / IDENTITY_FILE).exists() and not self._primary.is_in_place()
+        return was_in_place, has_store
 
     def _primary_fault(self, *, probe: bool) -> OSError | None:
         try:
@@ -140,7 +180,13 @@ class NodeStateMonitor:
         """Return whether opening the stores again would help. Otherwise the node serves what it still can."""
         record = self._replicas.record
         # Do not fail over if all drives stall together, as under heavy load.
-        probes = call_on_drives(self._replicas.usable().keys() - {self._layout.root}, probe_writes)
+        ids = {Path(path): store_id for store_id, path in record.stores.items()}
+
+        def probe(path: Path) -> None:
+            with pin_store(path, ids[path]) as store:
+                probe_writes(store)
+
+        probes = call_on_drives(self._replicas.usable().keys() - {self._layout.root}, probe)
         working = [path for path, error in probes.items() if error is None]
         mirrors = (Path(record.stores[store_id]) for store_id in record.mirrors.values())
         return len(working) >= record.quorum and (not self.has_database or any(path in working for path in mirrors))

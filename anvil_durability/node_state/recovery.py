@@ -29,7 +29,7 @@ from anvil_durability.node_state.startup_checks import ACCEPT_FLAG, missing_stor
 from anvil_durability.node_state.survey import StorageSurvey
 from anvil_durability.storage_layout import StorageLayout
 from dataplane.runtime.failpoints import hit
-from dataplane.shards.store.durable_directory import sync_directory
+from dataplane.shards.store.durable_directory import sync_directory, sync_name
 
 logger = logging.getLogger("anvil_durability.node_state.recovery")
 
@@ -54,7 +54,7 @@ class PrimaryRecovery:
         self._require_quorum(can_continue=False)
         files = self._files()
         for target in self._targets(1 << 20, source=None):
-            return self._commit(target, files, self.record.mirrors)
+            return self._commit(self.survey.pin(target).as_path(), files, self.record.mirrors)
         raise PrimaryRecoveryFailed("No other store accepts writes.")
 
     def rebuild_database(self, settings: Mapping[str, str]) -> NodeRecord:
@@ -149,14 +149,15 @@ class PrimaryRecovery:
             extra = {"mirror": str(point.mirror.store), "path": str(target), "bytes": point.size_bytes}
             logger.warning("Rebuilding the embedded database from a mirror", extra=extra)
             try:
-                restore(point, StorageLayout(target).restoring, settings)
+                pinned = self.survey.pin(target).as_path()
+                restore(point, StorageLayout(pinned).restoring, settings)
             except (EmbeddedPostgresError, psycopg.Error, OSError) as error:
                 reason = (
                     describe_os_error(error) if isinstance(error, OSError) else " ".join(str(error).split()).rstrip(".")
                 )
                 findings.append(f"Restoring the mirror of {point.mirror.store} on {target} failed: {reason}.")
             else:
-                return target
+                return pinned
         return None
 
     def _install(self, point: RestorePoint, target: Path, files: NodeFiles) -> NodeRecord:
@@ -173,7 +174,7 @@ class PrimaryRecovery:
         record = self._commit(target, files, {source.id: self.record.mirrors[source.id]} if continues else {})
         hit("recovery.recorded")
         layout.restoring.rename(layout.postgres)
-        sync_directory(target)
+        sync_name(layout.postgres)
         extra = {"path": str(target), "generation": record.generation, "position": wal.format_position(point.end)}
         logger.warning("The embedded database was rebuilt from a mirror", extra=extra)
         return record

@@ -26,7 +26,7 @@ from anvil_durability.node_state.survey import StoragePathInfo, inspect_path
 from anvil_durability.storage_layout import StorageLayout
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.store.durable_directory import sync_directory
-from dataplane.shards.store.identity import IDENTITY_FILE
+from dataplane.shards.store.pinned_directory import pin_store
 
 _TIMEOUT_SECONDS = 3.0
 """Commits wait this long when a mirror must be taken out of the record and a drive has just begun to hang."""
@@ -135,17 +135,10 @@ class NodeStateReplicas:
                     raise self.faults[path]
 
     def _require_working_database(self, path: Path) -> None:
-        self._inspect_store(path, self.record.primary)
-        StorageLayout(path).control_file.stat()
-        free_ballast_if_needed(StorageLayout(path).postgres)
-        probe_writes(path)
-
-    @staticmethod
-    def _inspect_store(path: Path, store_id: str) -> StoragePathInfo:
-        facts = inspect_path(path)
-        if facts.store_id != store_id:
-            raise OSError(errno.ENODEV, f"its {IDENTITY_FILE} is gone, unreadable or that of another store")
-        return facts
+        with pin_store(path, self.record.primary) as store:
+            StorageLayout(store).control_file.stat()
+            free_ballast_if_needed(StorageLayout(store).postgres)
+            probe_writes(store)
 
     def _synchronize(self, timeout_seconds: float) -> None:
         if self._is_closed:
@@ -155,7 +148,8 @@ class NodeStateReplicas:
         holders = {path for path, replica in self._replicas.items() if split and split.name in replica.share_names}
 
         def update(path: Path) -> _Replica:
-            return self._update(path, ids[path], record, split, is_everywhere=holders == ids.keys())
+            with pin_store(path, ids[path]) as store:
+                return self._update(store, ids[path], record, split, is_everywhere=holders == ids.keys())
 
         outcomes = call_on_drives([path for path in ids if path != primary], update, timeout_seconds)
         outcomes |= call_on_drives([primary], update, timeout_seconds)
@@ -169,7 +163,8 @@ class NodeStateReplicas:
     def _update(
         self, path: Path, store_id: str, record: NodeRecord, split: ShareSet | None, *, is_everywhere: bool
     ) -> _Replica:
-        facts, layout = self._inspect_store(path, store_id), StorageLayout(path)
+        """Update the store at the pinned `path`. The paths in the result are not pinned."""
+        facts, layout = inspect_path(path), StorageLayout(Path(str(path)))
         if facts.record is not None and record.conflicts_with(facts.record, store_id):
             raise SplitBrainError(errno.EEXIST, "it has run the database without the other stores")
         if facts.is_read_only:
@@ -180,7 +175,8 @@ class NodeStateReplicas:
         if facts.record != record or facts.is_outdated:
             write_record(path, record)
             hit("node.record_written")
-        room = MirrorStoreInfo(facts.device, facts.free_bytes, MirrorDirectory.all_in(path))
+        mirrors = [MirrorDirectory(layout.root, mirror.id) for mirror in MirrorDirectory.all_in(path)]
+        room = MirrorStoreInfo(facts.device, facts.free_bytes, mirrors, store_id)
         if self._is_command:
             return _Replica(room)
         shares = read_shares(path)
@@ -197,7 +193,7 @@ class NodeStateReplicas:
         """
         if not (path / RECOVERY_DIRECTORY).is_dir():
             if path not in self._found_empty:
-                self._found_empty.add(path)
+                self._found_empty.add(Path(str(path)))
                 raise OSError(errno.ENOENT, f"its directory {RECOVERY_DIRECTORY} is gone")
             (path / RECOVERY_DIRECTORY).mkdir(mode=0o700)
             sync_directory(path)

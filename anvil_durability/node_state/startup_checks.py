@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from anvil_durability.drive_calls import describe_os_error
-from anvil_durability.node_state.survey import StorageSurvey
+from anvil_durability.node_state.survey import StorageSurvey, inspect_path
 from anvil_durability.storage_layout import NESTED_STORE, StorageError, StorageLayout
 
 ACCEPT_FLAG = "--accept-data-loss"
@@ -30,6 +30,20 @@ def refuse_mixed_stores(survey: StorageSurvey) -> None:
                 f"{path} is a store of another node than {own}, with a database of its own. Mount the right drive "
                 "there, or take the path out of STORAGE_PATH."
             )
+
+
+def refuse_late_store(survey: StorageSurvey, path: Path) -> None:
+    """Raise `StorageError` if a used store has arrived at `path` since the survey. May raise OSError."""
+    before, now = survey.found.get(path), inspect_path(path)
+    if (before is None or before.store_id != now.store_id) and now.record is not None:
+        raise StorageError(late_store_message(path))
+
+
+def late_store_message(path: Path) -> str:
+    return (
+        f"A drive was mounted or moved to {path} while the node was starting. Nothing on it was changed. Start the "
+        "node again, and let it start only after its drives are mounted."
+    )
 
 
 def refuse_split_brain(survey: StorageSurvey) -> None:
@@ -73,7 +87,7 @@ def missing_stores_message(survey: StorageSurvey) -> str:
     absent = [survey.describe_absence(store_id) for store_id in survey.record.stores if store_id not in witnesses]
     return (
         f"only {len(witnesses)} of the node's {len(survey.record.stores)} stores can be used, and "
-        f"{survey.record.quorum} are needed to know its latest state. Missing: {', '.join(absent)}."
+        f"{survey.quorum} are needed to know its latest state. Missing: {', '.join(absent)}."
     )
 
 

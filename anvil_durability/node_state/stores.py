@@ -16,9 +16,10 @@ from cryptography.hazmat.primitives.serialization import (
     load_pem_private_key,
 )
 
-from anvil_durability.drive_calls import START_TIMEOUT_SECONDS, call_on_drive
+from anvil_durability.drive_calls import START_TIMEOUT_SECONDS, call_on_drive, call_on_drives
 from anvil_durability.durable_files import create_private, make_private_directory, write_private
 from anvil_durability.node_state.drive_replacement import adopt_empty_drive, adopt_empty_volume, record_mounts
+from anvil_durability.node_state.mount_points import refuse_unmounted, remember_mount_point
 from anvil_durability.storage_layout import StorageError, StorageLayout
 from dataplane.shards.store.identity import IDENTITY_FILE, NotAStore, prepare_store, read_identity
 from gossip.identity import NodeKey, format_node_id
@@ -86,6 +87,7 @@ def prepare_stores(paths: Sequence[Path], layout: StorageLayout, *, is_pod: bool
                 adopt_empty_volume(path, known_id)
             read_identity(path)
         else:
+            refuse_unmounted(path)
             if known and not (path / IDENTITY_FILE).exists():
                 logger.warning("Creating a new store; if the path is mistyped, correct it", extra={"path": str(path)})
             make_private_directory(path)
@@ -109,7 +111,9 @@ def prepare_stores(paths: Sequence[Path], layout: StorageLayout, *, is_pod: bool
     lines = {str(store.path): store.store_id for store in stores}
     if lines != known:
         write_private(layout.known_stores, json.dumps({**known, **lines}, indent=1).encode() + b"\n")
-    record_mounts([store.path for store in stores if not store.fault], layout)
+    working = [store.path for store in stores if not store.fault]
+    record_mounts(working, layout)
+    call_on_drives(working, remember_mount_point)
     return stores
 
 

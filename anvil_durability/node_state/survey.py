@@ -14,7 +14,9 @@ from anvil_durability.drive_calls import DriveTimeout, call_on_drives, describe_
 from anvil_durability.node_state.record import NodeRecord, read_record
 from anvil_durability.storage_layout import NESTED_STORE, StorageLayout
 from dataplane.contracts.storage import DriveType
+from dataplane.shards.store.file_systems import device_of
 from dataplane.shards.store.identity import IDENTITY_FILE, NotAStore, read_identity
+from dataplane.shards.store.pinned_directory import PinnedDirectory, pin_store
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +53,7 @@ def inspect_path(path: Path) -> StoragePathInfo:
         has_identity=layout.node.exists(),
         has_database=is_initialized(layout.postgres),
         was_used=record is not None or layout.node.exists() or (path / IDENTITY_FILE).exists(),
-        device=path.stat().st_dev,
+        device=device_of(path),
         free_bytes=space.f_bavail * space.f_frsize,
         is_read_only=bool(space.f_flag & os.ST_RDONLY),
         has_nested_store=store_id is None and os.access(path / NESTED_STORE / IDENTITY_FILE, os.F_OK),
@@ -70,6 +72,8 @@ class StorageSurvey:
     node_id: str | None
     record: NodeRecord | None
     """The newest record of the node. There is none before its first start with a version that writes records."""
+    is_continuous: bool = False
+    """Whether `record` comes from a node that is still running, so that no absent store can have a newer one."""
 
     def path_of(self, store_id: str) -> Path | None:
         return next((path for path, facts in self.found.items() if facts.store_id == store_id), None)
@@ -126,8 +130,25 @@ class StorageSurvey:
         ]
 
     @property
+    def quorum(self) -> int:
+        """The number of stores that show the latest state.
+
+        A running node continues on half of two or four stores. A node that starts on the other half could not know.
+        """
+        assert self.record is not None
+        is_half_enough = self.is_continuous or not self.record.database or self.has_every_copy
+        return self.record.quorum if is_half_enough else len(self.record.stores) // 2 + 1
+
+    @property
     def has_quorum(self) -> bool:
-        return self.record is not None and len(self.witnesses) >= self.record.quorum
+        return self.record is not None and len(self.witnesses) >= self.quorum
+
+    @property
+    def has_every_copy(self) -> bool:
+        """Whether the primary store and all current mirrors are present. No other store can have run the database."""
+        assert self.record is not None
+        present = {self.found[path].store_id for path in self.witnesses}
+        return {self.record.primary, *self.record.mirrors.values()} <= present
 
     @property
     def current_mirrors(self) -> list[MirrorDirectory]:
@@ -155,6 +176,10 @@ class StorageSurvey:
             if store_id in present or Path(path) not in present.values()
         }
         return self.record.changed(stores=stores, epoch=self.record.epoch + new_epoch)
+
+    def pin(self, path: Path) -> PinnedDirectory:
+        """Open the directory that was inspected at `path`. Raises OSError if another store has taken its place."""
+        return pin_store(path, self.found[path].store_id if path in self.found else None)
 
     def describe_lost_database(self) -> str:
         """Return a sentence that says where the embedded database should be."""
@@ -200,7 +225,8 @@ def survey_storage(
     node_id = last_record.node_id if last_record else node_id
     records = [last_record, *(facts.record for facts in found.values())]
     own = [record for record in records if record is not None and record.node_id == node_id]
-    return StorageSurvey(paths, found, faults, owners, node_id, max(own, key=lambda record: record.rank, default=None))
+    newest = max(own, key=lambda record: record.rank, default=None)
+    return StorageSurvey(paths, found, faults, owners, node_id, newest, is_continuous=last_record is not None)
 
 
 def _owner(path: Path, facts: StoragePathInfo) -> str | None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+from collections.abc import Callable
 from typing import Any
 
 import grpc
@@ -63,6 +64,8 @@ class GrpcBridge:
     """The `StreamHandler` that serves gRPC calls."""
 
     def __init__(self, channel: grpc.aio.Channel, servicers: ServicerRegistry, limits: ListenerLimits) -> None:
+        self.may_acknowledge: Callable[[], bool] | None = None
+        """An optional condition that must hold after a write for its call to succeed."""
         self._channel = channel
         self._servicers = servicers
         self._limits = limits
@@ -96,7 +99,7 @@ class GrpcBridge:
             if method is None:
                 call = await self._call(stream)
             else:
-                call = DirectCall(stream, method, self._limits, self._partial)
+                call = DirectCall(stream, method, self._limits, self._partial, self.may_acknowledge)
             calls.add(call)
             try:
                 await call.run()
@@ -116,7 +119,7 @@ class GrpcBridge:
         handler = await self._servicers.find(stream.head.raw_path.decode("latin-1"))
         if handler is None:
             return _ProxiedCall(stream, self._channel, self._limits, self._partial)
-        return DirectCall(stream, resolve_method(stream, handler), self._limits, self._partial)
+        return DirectCall(stream, resolve_method(stream, handler), self._limits, self._partial, self.may_acknowledge)
 
     def end_watches(self) -> None:
         """End all watches with UNAVAILABLE, so that their clients reconnect to another node."""

@@ -10,6 +10,7 @@ import asyncio
 import contextlib
 import functools
 import logging
+import re
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass
 from types import CoroutineType
@@ -32,6 +33,8 @@ logger = logging.getLogger("anvil_http.grpc.calls")
 
 RESPONSE_HEADERS: Final = [(b":status", b"200"), (b"content-type", b"application/grpc")]
 _ENCODED_HEADERS: Final = encode_literals(RESPONSE_HEADERS)
+NOT_ACKNOWLEDGED: Final = "The drive of this node's database was unmounted or replaced, so the node accepts no writes."
+_READ_METHOD: Final = re.compile(rb"/(?:Get|Head|List|Read|Search|Check|Lookup|Expand)\w*$")
 _OK_TRAILERS: Final = encode_literals(grpc_wire.status_trailers(0, ""))
 _REQUEST_ID: Final = REQUEST_ID.decode()
 _ACCEPTED_ENCODING: Final = (b"grpc-accept-encoding", b"identity")
@@ -204,8 +207,15 @@ class DirectCall:
     """A gRPC call that runs in its stream's task. `run` returns once it has responded or the client has gone."""
 
     def __init__(
-        self, stream: Http2Stream, method: GrpcMethod, limits: ListenerLimits, partial: PartialMessageBudget
+        self,
+        stream: Http2Stream,
+        method: GrpcMethod,
+        limits: ListenerLimits,
+        partial: PartialMessageBudget,
+        may_acknowledge: Callable[[], bool] | None = None,
     ) -> None:
+        """Prepare the call. If `may_acknowledge` returns False after a write, the call fails with UNAVAILABLE."""
+        self._may_acknowledge = may_acknowledge
         self._stream = stream
         self.flow_control: FlowControl = stream
         self._method = method
@@ -275,6 +285,9 @@ class DirectCall:
             replies = self._method.behavior(request, context)
             if not self._method.streams:
                 self._last = self._encoded(await replies)
+                may_acknowledge = self._may_acknowledge
+                if may_acknowledge and not _READ_METHOD.search(stream.head.raw_path) and not may_acknowledge():
+                    raise grpc_wire.GrpcStatusError(grpc_wire.UNAVAILABLE, NOT_ACKNOWLEDGED)
             elif isinstance(replies, CoroutineType):  # The servicer uses context.write().
                 await replies
             else:

@@ -18,6 +18,7 @@ from anvil_durability.child_process import adopting_orphans
 from anvil_durability.cluster.database.agent import DatabaseAgent
 from anvil_durability.cluster.database.configuration import PLANNED_NODES, ServerSizes
 from anvil_durability.maintenance import cluster_upgrade, shard_inventory
+from anvil_durability.node_state.primary_store import inherited_primary
 from anvil_durability.storage_layout import StorageLayout
 from anvil_site.cluster.latest_view import LatestView
 from anvil_site.observability import logs
@@ -25,7 +26,8 @@ from anvil_site.observability import logs
 
 def main() -> None:
     given = json.loads(sys.argv[1])
-    layout = StorageLayout(Path(given["store"]))
+    primary = inherited_primary()
+    layout = StorageLayout(primary.as_path() if primary else Path(given["store"]))
     _, limit = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))  # Each connection of the cluster needs two descriptors.
     signal.signal(signal.SIGHUP, lambda *_: None)

@@ -36,7 +36,7 @@ from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABA
 from anvil_durability.drive_calls import call_on_drive
 from anvil_durability.durable_files import make_private_directory
 from anvil_durability.node_state.mirrored_server import MirroredServer
-from anvil_durability.node_state.primary_store import PRIMARY_STORE_VARIABLE
+from anvil_durability.node_state.primary_store import pass_to_children
 from anvil_durability.node_state.record import NodeRecord
 from anvil_durability.snapshots.start_check import accept_older_database, refuse_lost_databases
 from anvil_durability.storage_layout import StorageError, StorageLayout
@@ -326,7 +326,7 @@ class Supervisor:
         self._configure_logs()
         metrics_endpoint.prepare_directory(layout.metrics)
         os.environ[metrics_endpoint.DIRECTORY_VARIABLE] = str(layout.metrics)
-        os.environ[PRIMARY_STORE_VARIABLE] = str(layout.root)
+        pass_to_children(storage.primary)
         for store in (each for each in storage.stores if each.fault):
             logger.error("Store unavailable", extra={"path": str(store.path), "reason": store.fault})
         return storage
@@ -365,7 +365,7 @@ class Supervisor:
         """Create the directory for Unix sockets: `run/`, or a private temporary directory if that path is too long."""
         make_private_directory(layout.run)
         (layout.run / REJECTION_FILE).unlink(missing_ok=True)  # After a restart, the node tries Vault again.
-        if len(os.fsencode(layout.run)) <= _SOCKET_DIR_LIMIT_BYTES:
+        if len(os.fsencode(str(layout.run))) <= _SOCKET_DIR_LIMIT_BYTES:
             return layout.run
         self._short_socket_dir = tempfile.TemporaryDirectory(prefix="anvil-", dir=temporary_directory())
         return Path(self._short_socket_dir.name)

@@ -53,6 +53,7 @@ from anvil_site.node.start.minio_directories import IN_PLACE_TARGET, ImportStep,
 from anvil_site.node.start.minio_secrets import read_minio_secrets
 from anvil_site.roles.import_listener import import_listener
 from dataplane.erasure.profile import choose_profile
+from dataplane.shards.store.file_systems import device_of
 
 _ANVIL: Final = (sys.executable, "-P", "-m", "anvil_site")
 _PRIVATE_OPTIONS: Final = {"api_listen": "127.0.0.1:0", "admin_listen": "127.0.0.1:0", "tls_required": "false"}
@@ -260,7 +261,7 @@ def require_space(stores: Sequence[Path], count: int, size: int, *, has_database
     needed: Counter[int] = Counter()
     for store in stores:
         place = next(path for path in (store, *store.parents) if os.access(path, os.F_OK))
-        device = place.stat().st_dev
+        device = device_of(place)
         places.setdefault(device, place)
         needed[device] += share
     for device, place in places.items():

@@ -24,6 +24,7 @@ from anvil_durability.databases.database_urls import django_database, to_writabl
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_durability.databases.migration_state import expected_migrations
 from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE
+from anvil_durability.node_state.primary_store import inherited_primary
 from anvil_durability.server_keys.usage_limit import KeyUseReporter
 from anvil_http.grpc.server import GrpcServer, start_grpc
 from anvil_http.limits import ListenerLimits, limits_for, transfers_for
@@ -62,6 +63,7 @@ from anvil_site.observability import logs
 from anvil_site.roles.pod_succession import SuccessionCheck
 from anvil_site.roles.worker_monitoring import open_monitoring
 from anvil_site.tls.reloading import CertificateReloader, SharedCertificate
+from anvil_site.web.acknowledgements import guard_acknowledgements
 from anvil_site.web.authzen import AuthZenApplication
 from anvil_site.web.console_address import ConsoleAddress
 from anvil_site.web.health import (
@@ -163,13 +165,12 @@ async def serve(
         callers = CallAuthenticator(directory, options.jwt_secret, SYSTEM_CLOCK, gateway.authorizer.condition_values)
         api = _api(options, node, health, gateway, AuthZenApplication(relations, callers))
         limits = _limits(options)
-        socket_path = Path(node.socket_dir) / f"{arguments.name}.grpc"
         grpc = await stack.enter_async_context(
             _open_grpc(
                 options,
                 directory,
                 limits,
-                socket_path,
+                Path(node.socket_dir) / f"{arguments.name}.grpc",
                 relations=relations,
                 gateway=gateway,
                 objects=writable(engine.objects),
@@ -177,9 +178,10 @@ async def serve(
                 leases=UserLeases(engine.metadata.pool),
             )
         )
+        grpc.bridge.may_acknowledge = _acknowledgement_check(node)
         calls = TlsOnlyCalls(grpc.bridge) if _requires_tls(options, node) else grpc.bridge
         tls = None if certificate is None else TlsSettings(certificate.context, limits)
-        servers = _client_servers(options, arguments, api, mux_protocol(limits, calls, gateway.refuse), tls)
+        servers = _client_servers(options, arguments, api, mux_protocol(limits, calls, gateway.refuse), tls, node=node)
         if (cluster_fd := arguments.cluster_fd) is not None:
             peers = peer_application(engine.secrets, node, engine.own_stores, arguments.nonces_fd)
             peers.is_removed = lambda node_id: node_id in membership.removed
@@ -193,18 +195,28 @@ def _requires_tls(options: Options, node: RunningNode) -> bool:
     return node.scheme == "https" and options.tls_required
 
 
+def _acknowledgement_check(node: RunningNode) -> Callable[[], bool] | None:
+    """Return a check that the embedded database is still at its path, or None if the node has no such database."""
+    primary = inherited_primary()
+    return primary.is_in_place if primary is not None and node.embedded_database else None
+
+
 def _client_servers(
     options: Options,
     arguments: argparse.Namespace,
     api: ASGIApp,
     protocol: type[asyncio.Protocol],
     tls: TlsSettings | None,
+    *,
+    node: RunningNode,
 ) -> HttpServers:
     """Return the servers of the API port and the console port."""
     servers = HttpServers(drain_seconds=options.drain_seconds, notice_seconds=options.drain_notice_seconds)
     load = LoadTable(arguments.load_fd, slot=arguments.slot, slots=options.workers)
-    servers.add(api, arguments.api_fd, protocol=protocol, load=load, tls=tls)
     console: ASGIApp = ConsoleApplication()
+    if (check := _acknowledgement_check(node)) is not None:
+        api, console = guard_acknowledgements(api, check), guard_acknowledgements(console, check)
+    servers.add(api, arguments.api_fd, protocol=protocol, load=load, tls=tls)
     if tls is not None and options.tls_required:
         console = require_tls(console, console_refusal)
     servers.add(console, arguments.admin_fd, protocol=None, proxies=options.trusted_proxies, tls=tls)

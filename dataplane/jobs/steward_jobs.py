@@ -38,7 +38,8 @@ def steward_tasks(
 
 def node_periodic_jobs(own_stores: LocalTransport, store_paths: Sequence[Path]) -> list[PeriodicJob]:
     """Return the periodic jobs that each node runs for its own stores."""
-    return [SpoolCleanupJob(store_paths).periodic_job(), StoreMetricsJob(own_stores.spaces).periodic_job()]
+    store_ids = {path: own_stores.store_ids[path] for path in store_paths}
+    return [SpoolCleanupJob(store_ids).periodic_job(), StoreMetricsJob(own_stores.spaces).periodic_job()]
 
 
 def region_periodic_jobs(

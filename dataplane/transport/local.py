@@ -16,6 +16,7 @@ from concurrent.futures import wait
 from contextlib import closing
 from dataclasses import dataclass, replace
 from functools import partial
+from pathlib import Path
 from typing import TypeVar
 from uuid import UUID
 
@@ -117,6 +118,11 @@ class LocalTransport:
     def numbers(self) -> Collection[int]:
         """The numbers of all local stores, including failed ones."""
         return self._files.keys()
+
+    @property
+    def store_ids(self) -> dict[Path, str]:
+        """The ids of all local stores, by path."""
+        return {files.temporary_directory.parent: self._records[number].id for number, files in self._files.items()}
 
     def _new_executor(self, number: int) -> DriveExecutor:
         return DriveExecutor(

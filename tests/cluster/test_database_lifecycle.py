@@ -10,6 +10,7 @@ import shutil
 import signal
 import socket
 import ssl
+import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from pathlib import Path
@@ -37,7 +38,7 @@ from tests.support.cluster.loopback_machine import Machine
 from tests.support.manual.blocks import shell_block
 from tests.support.node_process import READY_SECONDS, is_alive, read_credentials
 from tests.support.programs.local_cluster import PORTS_APART, free_port_block
-from tests.support.store_copies import delete_table_file, replace_with_plain_copy
+from tests.support.store_copies import delete_table_file, replace_with_plain_copy, store_contents
 from tests.support.waiting import wait_until
 
 pytestmark = [
@@ -402,6 +403,33 @@ def test_a_cluster_starts_from_plain_copies_and_replaces_a_partial_one(cluster: 
     assert ["is copied again" in node.log.read_text() for node in nodes] == [False, False, True]
     for name in ("cluster/node.key", "postgres/node.pem", "postgres/etcd"):
         assert not (nodes[1].stores[0] / name).stat().st_mode & 0o077
+
+
+def test_a_store_that_takes_the_place_of_a_database_nodes_own_stays_intact(cluster: Cluster) -> None:
+    cluster.form()
+    first, second, _ = nodes = cluster.nodes[:3]
+    [store] = second.stores
+    second.stop()
+    before = store_contents([store])
+    subprocess.run(["cp", "-a", store, arriving := store.with_suffix(".arriving")], check=True)
+    for is_stopped in (True, False):
+        second.start("serve")
+        cluster.settle(*nodes)
+        cluster.check(second)
+        supervisor = second.process
+        assert supervisor is not None
+        supervisor.send_signal(signal.SIGSTOP)
+        own = store.rename(store.with_suffix(".own"))
+        arriving.rename(store)
+        cluster.check(first)
+        if is_stopped:
+            supervisor.terminate()
+        supervisor.send_signal(signal.SIGCONT)
+        status = supervisor.wait(READY_SECONDS)
+        assert is_stopped or (status, "has taken the place of" in second.log.read_text()) == (1, True)
+        assert store_contents([store]) == before
+        store.rename(arriving)
+        own.rename(store)
 
 
 def test_a_node_without_a_mirror_replaces_a_copy_with_a_damaged_page(cluster: Cluster) -> None:

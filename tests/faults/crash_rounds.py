@@ -19,6 +19,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from dataplane.jobs.cleanup.expire_spool import SpoolCleanupJob
+from dataplane.shards.store.identity import read_identity
 from tests.faults.mortal_node import MortalNode
 from tests.support.crashes.crash_judgement import Judge
 from tests.support.crashes.crash_load import PLAIN, Ledgers, Load
@@ -109,7 +110,8 @@ class CrashRounds(MortalNode):
         assert_consistent(url)
         self._node.command("verify")
         assert self._node.stop() == 0
-        asyncio.run(SpoolCleanupJob(self._paths, expire_after_seconds=-60.0).run())
+        ids = {path: read_identity(path).id for path in self._paths}
+        asyncio.run(SpoolCleanupJob(ids, expire_after_seconds=-60.0).run())
         self.report.problems += [f"{file} is left" for path in self._paths for file in path.glob("tmp/*/*")]
 
     # Files

@@ -146,7 +146,8 @@ def test_diverged_database_copies_are_refused_until_the_operator_chooses(tmp_pat
         for present, absent in ((left, right), (right, left)):
             node.stop()
             unplug(absent)
-            node.start()
+            assert "only 1 of the node's 2 stores" in node.refusal()
+            node.start(ACCEPT, MIN_PROFILE="1+0")
             put(node, present.name)
             node.stop()
             plug_in(absent)

@@ -134,7 +134,7 @@ async def test_a_kill_loses_nothing_and_leaves_nothing_half(
         assert await world.content(KEPT) == kept
         assert_consistent(url)
         await work_off_deletions(world)
-        await SpoolCleanupJob(world.engine.stores.paths, expire_after_seconds=-60.0).run()
+        await SpoolCleanupJob(world.engine.stores.ids, expire_after_seconds=-60.0).run()
         assert world.engine.stores.temporary_files() == []
         await sweep_orphans(world)
         assert {file.name for file in world.engine.stores.shard_files()} == named_by_rows(url)

@@ -20,7 +20,7 @@ from dataplane.objects.store import ObjectStore
 from dataplane.ports import Digest
 from dataplane.shards.reading.reader import ShardReader
 from dataplane.shards.store.files import StoreDirectory
-from dataplane.shards.store.identity import prepare_store
+from dataplane.shards.store.identity import prepare_store, read_identity
 from dataplane.shards.writing.store_selection import WriteSettings
 from dataplane.shards.writing.writer import ShardWriter
 from dataplane.transport.local import LocalLimits, LocalTransport
@@ -41,6 +41,10 @@ class Stores:
     def shard_files(self) -> list[Path]:
         """Every published shard."""
         return sorted(file for path in self.paths for file in path.glob("shards/*/*/*"))
+
+    @property
+    def ids(self) -> dict[Path, str]:
+        return {path: read_identity(path).id for path in self.paths}
 
     def temporary_files(self) -> list[Path]:
         return sorted(file for path in self.paths for file in path.glob("tmp/*/*"))

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import hashlib
 import subprocess
+from collections.abc import Sequence
 from pathlib import Path
 
 
@@ -17,3 +19,9 @@ def delete_table_file(store: Path) -> Path:
     files = (path for path in store.glob("postgres/data/base/*/*") if path.name.isdigit() and path.stat().st_size)
     (newest := max(files, key=lambda path: int(path.name))).unlink()
     return newest
+
+
+def store_contents(directories: Sequence[Path]) -> dict[Path, str]:
+    """Return all entries of the directories, with the digest of each file."""
+    entries = (entry for directory in directories for entry in directory.rglob("*"))
+    return {entry: hashlib.sha256(entry.read_bytes()).hexdigest() if entry.is_file() else "" for entry in entries}

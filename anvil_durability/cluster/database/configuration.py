@@ -117,12 +117,12 @@ def node_configuration(
             "connect_address": f":{peer_ports(hosts)[node]}",
             "use_unix_socket": True,
             "use_unix_socket_repl": True,
-            "data_dir": str(files.data),
+            "data_dir": files.anchored(files.data),
             "bin_dir": str(find_binaries()),
-            "pgpass": str(files.directory / "pgpass"),
+            "pgpass": files.anchored(files.directory / "pgpass"),
             "authentication": {"superuser": {"username": "anvil"}, "replication": {"username": "anvil"}},
             "pg_hba": ["local all all trust", "local replication all trust"],
-            "pre_promote": shlex.join(["/bin/sh", "-c", _WAIT_FOR_DELETION, str(files.promotion_request)]),
+            "pre_promote": shlex.join(["/bin/sh", "-c", _WAIT_FOR_DELETION, files.anchored(files.promotion_request)]),
             # With a slot, pg_basebackup reports a flush position, which confirms commits while no standby is named.
             # The slot that Patroni keeps for this node retains the WAL instead.
             "basebackup": [{"checkpoint": "fast"}, "no-slot"],

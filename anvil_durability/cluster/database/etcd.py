@@ -201,7 +201,7 @@ class EtcdServer:
         }
         flags = {
             "name": node.name,
-            "data-dir": files.etcd,
+            "data-dir": f"/proc/self/cwd/{files.etcd.name}",  # A mount or a rename cannot redirect this path.
             "listen-client-urls": f"https://{format_endpoint((host, node.etcd_client_port))}",
             "listen-peer-urls": f"https://{format_endpoint((host, node.etcd_peer_port))}",
             "advertise-client-urls": f"https://{node.endpoint(node.etcd_client_port)}",

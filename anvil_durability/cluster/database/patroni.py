@@ -22,6 +22,7 @@ from anvil_durability.cluster.database.clients import HttpsClient, ServiceError
 from anvil_durability.cluster.database.program import Program
 from anvil_durability.cluster.database.state import SERVER_PORT, DatabaseFiles, socket_path
 from anvil_durability.databases.ballast import ensure_ballast, free_ballast_if_needed
+from anvil_durability.databases.postgres import server_pid
 from anvil_durability.durable_files import write_private
 
 logger = logging.getLogger("anvil_durability.cluster.database.patroni")
@@ -159,8 +160,9 @@ class PatroniServer:
     def _find_server(self) -> psutil.Process | None:
         with contextlib.suppress(OSError, ValueError, IndexError, psutil.Error):
             pid = abs(int((self._files.data / "postmaster.pid").read_text().split()[0]))
-            server = psutil.Process(pid)
-            if server.name() == "postgres" and os.fspath(self._files.data) in server.cmdline():
+            server, files = psutil.Process(pid), self._files
+            is_named = not {str(files.data), files.anchored(files.data)}.isdisjoint(server.cmdline())
+            if server.name() == "postgres" and (is_named or pid == server_pid(files.directory)):
                 return server
         return None
 

@@ -9,6 +9,7 @@ import zlib
 from collections.abc import Iterable
 from pathlib import Path
 
+from anvil_durability.cluster.database.anchor import anchored
 from anvil_durability.cluster.membership import ClusterFiles, Member
 from anvil_durability.databases.postgres import EmbeddedPostgres, socket_url
 from anvil_durability.durable_files import write_private
@@ -94,6 +95,7 @@ class DatabaseFiles:
     def __init__(self, layout: StorageLayout) -> None:
         self.directory = layout.postgres
         self.data = self.directory / "data"
+        self._anchored = anchored(layout).postgres
         self.wal = self.data / "pg_wal"
         self.control_file = layout.control_file
         self.outdated_data = self.directory / "data.outdated"
@@ -113,6 +115,10 @@ class DatabaseFiles:
         self.full = layout.run / "cluster-database.full"
         """A marker that exists while the database's drives have no room for new objects."""
         self.copies = layout.run / "database-copies.json"
+
+    def anchored(self, path: Path) -> str:
+        """Return a path below `directory` as Patroni and PostgreSQL must address it."""
+        return str(self._anchored / path.relative_to(self.directory))
 
 
 def socket_path(directory: Path, port: int) -> Path:

@@ -23,7 +23,7 @@ import xxhash
 from anvil_durability.databases import wal
 from anvil_durability.durable_files import write_private
 from dataplane.runtime.failpoints import hit
-from dataplane.shards.store.durable_directory import sync_directory
+from dataplane.shards.store.durable_directory import sync_directory, sync_name
 
 MIRROR_DIRECTORY = "mirror"
 _CHUNK_BYTES = 1 << 20
@@ -166,7 +166,7 @@ class MirrorDirectory:
             unfinished.rename(base.path)
         finally:
             unfinished.unlink(missing_ok=True)
-        sync_directory(self.path)
+        sync_name(base.path)
         self.checked_marker.touch()
         hit("mirror.base_backup_written")
         return base

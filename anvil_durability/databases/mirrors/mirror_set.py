@@ -31,6 +31,7 @@ from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.drive_thread import start_drive_call
 from dataplane.runtime.failpoints import hit
 from dataplane.runtime.periodic_thread import PeriodicThread, RunOutcome
+from dataplane.shards.store.pinned_directory import pin_store
 
 logger = logging.getLogger("anvil_durability.databases.mirrors.mirror_set")
 
@@ -51,6 +52,7 @@ class MirrorStoreInfo:
     free_bytes: int
     mirrors: Sequence[MirrorDirectory]
     """The mirror directories in it, including those that are no longer in use."""
+    store_id: str | None
 
 
 class MirrorStores(Protocol):
@@ -317,7 +319,7 @@ class MirrorSet:
                 if len(chosen) == self._target_count:
                     break
         for store in (path for path in chosen if path not in occupied):
-            self._build(store)
+            self._build(store, usable[store].store_id)
         if sum(files.store in chosen for files in self.current()) >= self._target_count:
             for mirror in [mirror for mirror in self._mirrors if mirror.files.store not in chosen]:
                 self._discard(mirror, mirror.reason if mirror.needs_replacement else "")
@@ -336,10 +338,16 @@ class MirrorSet:
             return False
         return store not in self._faults or time.monotonic() >= self._faults[store].until
 
-    def _build(self, store: Path) -> None:
+    def _build(self, store: Path, store_id: str | None) -> None:
         files = MirrorDirectory.new(store)
+
+        def create(path: Path) -> None:
+            # Later writes need no pin, because no other store has a directory with the mirror's random id.
+            with pin_store(path, store_id) as pinned:
+                MirrorDirectory(pinned, files.id).create()
+
         try:
-            call_on_drive(store, lambda _: files.create(), 2.0)
+            call_on_drive(store, create, 2.0)
         except OSError as error:
             self._note_fault(store, describe_os_error(error))
         else:

@@ -14,7 +14,7 @@ import psycopg
 from psycopg import sql
 
 from anvil_durability.databases.mirrors.directory import BaseBackup, MirrorDirectory
-from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, EmbeddedPostgres
+from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, SERVER_DIRECTORY, EmbeddedPostgres
 from anvil_durability.databases.programs import PostgresProgram, ProgramFailed
 from anvil_durability.databases.truncated_tables import find_truncation
 from anvil_durability.durable_files import write_private
@@ -68,11 +68,11 @@ def reports_damage(message: str) -> bool:
     return _DAMAGE.search(message) is not None and _NO_DAMAGE.search(message) is None
 
 
-def server_settings(directory: Path) -> dict[str, str]:
-    """Return the settings of a mirrored server in `directory`. Call `write_configuration` before it starts."""
+def server_settings() -> dict[str, str]:
+    """Return the settings of a mirrored server. Call `write_configuration` before it starts."""
     return {
         # Releases without mirrors do not read this file, so they never wait for a receiver that they do not run.
-        "config_file": str(directory / _CONFIGURATION_FILE),
+        "config_file": f"{SERVER_DIRECTORY}/{_CONFIGURATION_FILE}",
         "max_replication_slots": "64",
         "max_wal_senders": "64",
         # After a crash the WAL is compared with the mirrors before it is replayed.

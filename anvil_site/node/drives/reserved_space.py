@@ -17,6 +17,7 @@ from pathlib import Path
 from anvil_durability.databases.mirrors.status import DatabaseStatus
 from anvil_durability.drive_calls import call_on_drives
 from dataplane.errors import QuorumNotReached, StorageFull
+from dataplane.shards.store.file_systems import device_of
 from dataplane.shards.store.files import RESERVE_BYTES
 from dataplane.shards.writing.store_selection import WITHOUT_REDUNDANCY_ADVICE
 from dataplane.transport.base import ShardFailure, StoreSpace
@@ -46,7 +47,7 @@ def reserves_by_device(root: Path, others: Sequence[Path]) -> dict[int, int]:
     def reserve(path: Path) -> tuple[int, int]:
         space = os.statvfs(path)
         total_bytes = space.f_blocks * space.f_frsize
-        return path.stat().st_dev, database_reserve(total_bytes) if path == root else mirror_reserve(total_bytes)
+        return device_of(path), database_reserve(total_bytes) if path == root else mirror_reserve(total_bytes)
 
     return dict(found for found in call_on_drives([*others, root], reserve).values() if not isinstance(found, OSError))
 

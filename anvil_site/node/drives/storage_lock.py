@@ -12,6 +12,7 @@ from pathlib import Path
 from anvil_durability.cluster.membership import ClusterFiles
 from anvil_durability.drive_calls import call_on_drives
 from anvil_durability.durable_files import make_private_directory
+from anvil_durability.node_state.mount_points import refuse_unmounted
 from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site.container_image import volume_advice
 
@@ -60,8 +61,8 @@ class StorageLock:
 
     def claim(self, primary: Path) -> None:
         """Create and lock the primary store's directory, and leave this node's pid in it. Raises `StorageError`."""
+        create_store_directory(primary)
         try:
-            make_private_directory(primary)
             self.lock_stores([primary])
             pid_file = self._take(*_open(_lock_file(primary), _LOCK_FLAGS), primary)
             if ClusterFiles(StorageLayout(primary)).record.exists() and not (primary / _LOCK_FILE).is_dir():
@@ -69,8 +70,7 @@ class StorageLock:
                 make_private_directory(primary / _LOCK_FILE)
                 pid_file = self._take(*_open(_lock_file(primary), _LOCK_FLAGS), primary)
         except OSError as error:
-            advice = volume_advice() if isinstance(error, PermissionError) else ""
-            raise StorageError(f"The storage path {primary} cannot be used: {error.strerror}.{advice}") from error
+            raise _unusable(primary, error) from error
         with contextlib.suppress(OSError):  # On a full drive, the lock still works without the PID.
             os.pwrite(pid_file, f"{os.getpid():<10}\n".encode(), 0)
 
@@ -105,6 +105,20 @@ class StorageLock:
         """Return the pid of another node that runs on the paths. Any other holder of a lock is about to end."""
         pids = (pid for pid in call_on_drives(self._paths, _pid_in_locked_file).values() if isinstance(pid, str))
         return next((pid for pid in pids if pid != str(os.getpid()) and _is_alive(pid)), "")
+
+
+def create_store_directory(path: Path) -> None:
+    """Create the directory if it is missing. Raises `StorageError`, also if it is below an unmounted mount point."""
+    try:
+        refuse_unmounted(path)
+        make_private_directory(path)
+    except OSError as error:
+        raise _unusable(path, error) from error
+
+
+def _unusable(path: Path, error: OSError) -> StorageError:
+    advice = volume_advice() if isinstance(error, PermissionError) else ""
+    return StorageError(f"The storage path {path} cannot be used: {error.strerror}.{advice}")
 
 
 def is_claimed(paths: Sequence[Path]) -> bool:

@@ -48,6 +48,10 @@ def main() -> None:
 
 def _load() -> tuple[Options, list[str]]:
     """Set up a child that runs as a separate program, and return its options and arguments."""
+    from dataplane.telemetry.metric_values import postponed_files  # noqa: PLC0415
+
+    with postponed_files():
+        _pin_primary_store()
     import_server_keys(sys.stdin.buffer.read())
     options = _load_options()
     _set_up_django()
@@ -64,8 +68,23 @@ def _preload(supervisor_fd: str, tls_directory: str) -> tuple[Options, list[str]
         _set_up_django()
         _import_role("worker")  # Outside a cluster, no request waits for the modules that only the steward needs.
         argv = fork_children(socket.socket(fileno=int(supervisor_fd)), _import_cluster_steward)
+        _pin_primary_store()
     _reload_settings()
     return _load_options(), argv
+
+
+def _pin_primary_store() -> None:
+    """Open the primary store before the metrics create their files in it. Exit if it has left its path."""
+    from anvil_durability.node_state.primary_store import inherited_primary  # noqa: PLC0415
+    from anvil_durability.storage_layout import StorageError, StorageLayout  # noqa: PLC0415
+    from anvil_site.observability.metrics_endpoint import DIRECTORY_VARIABLE  # noqa: PLC0415
+
+    try:
+        primary = inherited_primary()
+    except StorageError as error:
+        sys.exit(f"anvil: {error}")
+    if primary is not None:
+        os.environ[DIRECTORY_VARIABLE] = os.fspath(StorageLayout(primary.as_path()).metrics)
 
 
 def _import_cluster_steward() -> None:

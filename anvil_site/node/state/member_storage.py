@@ -16,6 +16,7 @@ from pathlib import Path
 from anvil_durability.child_process import unprivileged_account
 from anvil_durability.cluster.addresses import format_endpoint
 from anvil_durability.cluster.database.agent_process import AgentProcess
+from anvil_durability.cluster.database.anchor import StoreAnchor
 from anvil_durability.cluster.database.detach import detach_database
 from anvil_durability.cluster.database.etcd import prepare_first_member
 from anvil_durability.cluster.database.node_mirrors import NodeMirrors
@@ -31,6 +32,7 @@ from anvil_durability.databases.postgres import EmbeddedPostgres
 from anvil_durability.drive_calls import call_on_drives
 from anvil_durability.durable_files import make_private_directory
 from anvil_durability.node_state.node_files import set_aside
+from anvil_durability.node_state.primary_store import pass_to_children
 from anvil_durability.node_state.record import REPLICATED, STANDALONE, NodeRecord
 from anvil_durability.node_state.survey import StorageSurvey
 from anvil_durability.storage_layout import StorageError, StorageLayout
@@ -59,6 +61,7 @@ class MemberStorage(NodeStorage):
 
     membership: MembershipRecord
     _agent: AgentProcess | None = None
+    _anchor: StoreAnchor | None = None
     _listener: socket.socket | None = None
     _watcher: PeriodicThread | None = None
     _has_partner = False
@@ -85,6 +88,8 @@ class MemberStorage(NodeStorage):
             _prepare_copy(self.layout)
         make_private_directory(self.layout.run)
         _remove_status(self.layout.root)
+        pass_to_children(self.primary)
+        self._anchor = StoreAnchor(self.layout)
         self._spawn_agent()
         self._start_watcher()
 
@@ -175,6 +180,8 @@ class MemberStorage(NodeStorage):
         if self._agent is not None:
             self._agent.stop(gracefully=gracefully)
             call_on_drives([self.layout.root], _remove_status)
+        if self._anchor is not None:
+            self._anchor.stop()
         if self._listener is not None:
             self._listener.close()
 
@@ -197,6 +204,8 @@ class MemberStorage(NodeStorage):
 
     def _watch_peers(self, mirrors: NodeMirrors) -> RunOutcome:
         """Look for a second database node, and keep a replicated database mirrored."""
+        if self._anchor is not None and self._anchor.has_exited:
+            self._on_failure(StorageFailure("The process through which the database reaches its files was killed."))
         status = read_cluster_database_status(self.layout)
         roles = {each.name: each.role for each in status.members} if status is not None and status.primary else {}
         self._has_partner = "starting" in roles.values()

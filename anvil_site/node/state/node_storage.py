@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import errno
 import logging
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from anvil_durability.databases.ballast import free_ballast_if_needed
@@ -16,6 +18,7 @@ from anvil_durability.maintenance import version_checks
 from anvil_durability.node_state import startup_checks
 from anvil_durability.node_state.mirrored_server import MirroredServer
 from anvil_durability.node_state.monitor import NodeStateMonitor
+from anvil_durability.node_state.mount_points import refuse_unmounted
 from anvil_durability.node_state.node_files import repair_files
 from anvil_durability.node_state.private_files import protect_private_files
 from anvil_durability.node_state.record import NodeRecord
@@ -26,11 +29,12 @@ from anvil_durability.node_state.survey import StorageSurvey, survey_storage
 from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site.configuration.options import Options
 from anvil_site.node.drives.reserved_space import max_wal_size, reserved_bytes
-from anvil_site.node.drives.storage_lock import StorageLock
+from anvil_site.node.drives.storage_lock import StorageLock, create_store_directory
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.state.plaintext_keys import PlaintextKeyRemoval
 from anvil_site.node.state.secret_files import ensure_secrets, refuse_missing_key
 from dataplane.runtime.failpoints import hit
+from dataplane.shards.store.pinned_directory import PinnedDirectory
 
 logger = logging.getLogger("anvil_site.node.state.node_storage")
 
@@ -48,6 +52,8 @@ class StorageFailure:
     """A description of the failure, as a complete sentence."""
     is_damage: bool = False
     """Whether the database still runs but is damaged and must be replaced from a mirror."""
+    is_fatal: bool = False
+    """Whether the node must stop instead, because only the operator can tell which stores it should run on."""
 
 
 class NodeStorage:
@@ -57,6 +63,8 @@ class NodeStorage:
     """
 
     layout: StorageLayout
+    """The files of the primary store. Its paths are pinned to `primary`."""
+    primary: PinnedDirectory
     identity: NodeIdentity
     stores: list[LocalStore]
     is_member = False
@@ -98,11 +106,16 @@ class NodeStorage:
         When reopening, `failure` and `remembered` come from the previous instance. May raise `StorageError` or
         `EmbeddedPostgresError`.
         """
+        if failure is not None and failure.is_fatal:
+            raise StorageError(failure.reason)
         timeout_seconds = _REOPEN_TIMEOUT_SECONDS if failure else START_TIMEOUT_SECONDS
         survey = survey_storage(self._options.storage_paths, timeout_seconds, probe=True, last_record=remembered)
         startup_checks.refuse_mixed_stores(survey)
         startup_checks.refuse_outer_directories(survey)
-        call_on_drives(survey.records.keys() - survey.faults.keys(), protect_private_files, timeout_seconds)
+        if survey.record is None:
+            call_on_drives(survey.paths, refuse_unmounted, timeout_seconds)
+        working = survey.records.keys() - survey.faults.keys()
+        call_on_drives(working, lambda path: protect_private_files(survey.pin(path).as_path()), timeout_seconds)
         try:
             if self._options.embedded_database:
                 version_checks.refuse_interrupted_upgrade(survey)
@@ -216,8 +229,7 @@ class NodeStorage:
         self, layout: StorageLayout, survey: StorageSurvey, record: NodeRecord | None, *, check_files: bool = False
     ) -> NodeRecord | None:
         """Start the database, and return the node record without the mirrors that cannot continue."""
-        free_ballast_if_needed(layout.postgres)
-        self._claim(layout, survey)
+        layout = self._claim(layout.root, survey, restores_files=True)
         if record is not None and self._options.secret_encryption_key is None:
             refuse_missing_key(layout)
         settings = {"max_wal_size": max_wal_size(layout.root), **self._settings}
@@ -250,15 +262,25 @@ class NodeStorage:
             else:
                 primary = Path(record.stores[record.primary])
                 logger.warning("The node's identity was restored", extra={"path": str(primary), "reason": reason})
-        self._claim(StorageLayout(primary or survey.paths[0]), survey if record is not None else None)
+        self._claim(primary or survey.paths[0], survey, restores_files=record is not None)
         return record
 
-    def _claim(self, layout: StorageLayout, survey: StorageSurvey | None) -> None:
-        """Lock `layout` as the primary store, and restore its lost files from the shares found by `survey`."""
+    def _claim(self, root: Path, survey: StorageSurvey, *, restores_files: bool) -> StorageLayout:
+        """Pin and lock `root` as the primary store, and optionally restore its lost files from the other stores."""
+        root = Path(str(root))
+        create_store_directory(root)
+        try:
+            self.primary = survey.pin(root)
+        except OSError as error:
+            if error.errno != errno.ENODEV:
+                raise
+            raise StorageError(startup_checks.late_store_message(root)) from error
+        layout = self.layout = StorageLayout(self.primary.as_path())
+        free_ballast_if_needed(layout.postgres)
         self._lock.claim(layout.root)
-        self.layout = layout
-        if survey is not None and (copies := reconstruct_node_files(survey)) is not None:
+        if restores_files and (copies := reconstruct_node_files(survey)) is not None:
             repair_files(layout, copies, self._options)
+        return layout
 
     def _start_replicas(self, survey: StorageSurvey, record: NodeRecord | None) -> None:
         layout, database = self.layout, self.database
@@ -266,7 +288,11 @@ class NodeStorage:
             ensure_secrets(layout, self._options, is_new=record is None)
         self.identity = load_identity(layout)
         self.stores = prepare_stores(self._options.storage_paths, layout, is_pod=bool(self._options.stateful_set))
-        self._lock.lock_stores([store.path for store in self.stores if not store.fault])
+        working = [store.path for store in self.stores if not store.fault]
+        call_on_drives(working, partial(startup_checks.refuse_late_store, survey), START_TIMEOUT_SECONDS)
+        if not self.primary.is_in_place():
+            raise StorageError(startup_checks.late_store_message(layout.root))
+        self._lock.lock_stores(working)
         paths = {store.store_id: str(store.path) for store in self.stores}
         if record is None or record.node_id != self.identity.node_id:
             primary = next(store.store_id for store in self.stores if store.path == layout.root)
@@ -283,8 +309,10 @@ class NodeStorage:
         plaintext_keys.replace_files(layout)
         self._watch = NodeStateMonitor(
             self._replicas,
+            self.primary,
             has_database=database is not None,
             on_failure=lambda why: self._on_failure(StorageFailure(why)),
+            on_displaced=lambda: self._on_failure(_displacement(layout.root)),
         )
         plaintext_keys.delete_old_shares(self.identity.node_id)
         self._watch.start()
@@ -310,3 +338,13 @@ class NodeStorage:
             on_failure=lambda reason: self._on_failure(StorageFailure(reason)),
             on_damage=on_damage if self._may_rebuild else None,
         )
+
+
+def _displacement(root: Path) -> StorageFailure:
+    return StorageFailure(
+        f"Another store has taken the place of {root}: a drive was mounted there, or a directory was moved there, "
+        "after the node had started. The node has stopped without changing it. Start the node again to serve that "
+        "store. What the node had accepted until then is in the replaced directory: see "
+        "docs/operate/troubleshoot.md.",
+        is_fatal=True,
+    )

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 import os
-from collections.abc import Sequence
+from collections.abc import Mapping
 from pathlib import Path
 
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.shards.store.layout import TEMPORARY_DIRECTORY
+from dataplane.shards.store.pinned_directory import pin_store
 from dataplane.tasks.registry import PeriodicJob
 
 logger = logging.getLogger("dataplane.jobs.cleanup.expire_spool")
@@ -30,13 +32,13 @@ class SpoolCleanupJob:
 
     def __init__(
         self,
-        store_paths: Sequence[Path],
+        store_ids: Mapping[Path, str],
         *,
         expire_after_seconds: float = EXPIRE_AFTER_SECONDS,
         timeout_seconds: float = TIMEOUT_SECONDS,
         clock: Clock = SYSTEM_CLOCK,
     ) -> None:
-        self._store_paths = store_paths
+        self._store_ids = store_ids
         self._expire_after_seconds = expire_after_seconds
         self._timeout_seconds = timeout_seconds
         self._clock = clock
@@ -50,9 +52,9 @@ class SpoolCleanupJob:
         # Compensate for forward jumps of the wall clock, which make files that are still being written look old.
         jumped_seconds = max(0.0, self._clock_offset() - self._initial_clock_offset)
         deadline = self._clock.now().timestamp() - jumped_seconds - self._expire_after_seconds
-        for path in self._store_paths:
+        for path, store_id in self._store_ids.items():
             if path not in self._running:
-                self._running[path] = asyncio.create_task(_expire(path, deadline))
+                self._running[path] = asyncio.create_task(_expire(path, store_id, deadline))
         if not self._running:
             return
         done, hanging = await asyncio.wait(self._running.values(), timeout=self._timeout_seconds)
@@ -66,8 +68,13 @@ class SpoolCleanupJob:
         return self._clock.now().timestamp() - self._clock.monotonic()
 
 
-async def _expire(store: Path, deadline: float) -> None:
-    removed = await asyncio.to_thread(_remove_older, store / TEMPORARY_DIRECTORY, deadline)
+async def _expire(store: Path, store_id: str, deadline: float) -> None:
+    def remove() -> int:
+        with contextlib.suppress(OSError), pin_store(store, store_id) as pinned:  # The probes report a lost store.
+            return _remove_older(pinned / TEMPORARY_DIRECTORY, deadline)
+        return 0
+
+    removed = await asyncio.to_thread(remove)
     if removed:
         logger.info("Temporary files of an earlier run removed", extra={"store": str(store), "files": removed})
 

@@ -144,7 +144,7 @@ class OrphanSweep:
         # A later mark that a sweep has already seen comes from a clock that was ahead, and would look like a rollback.
         record = write_mark if self._has_compared_mark else advance_mark
         try:
-            await self._in_store(lambda: record(self._store.path, ended))
+            await self._in_store(lambda: record(self._store.pin.current().as_path(), ended))
         except PassInterrupted as error:
             logger.warning("Cannot record the sweep on its store", extra={"reason": str(error)})
         self._marked = ended
@@ -298,10 +298,10 @@ class OrphanSweep:
         failures: list[OSError] = []
 
         def remove_all() -> list[int]:
-            freed = []
+            freed, walk = [], StoreWalk(self._store.pin.current().as_path())
             for name in names:
                 try:
-                    size = self._walk.remove(leaf, name)
+                    size = walk.remove(leaf, name)
                 except OSError as error:
                     failures.append(error)
                 else:

@@ -8,6 +8,8 @@ import os
 import time
 from pathlib import Path
 
+from dataplane.shards.store.file_systems import is_fuse
+
 LEFTOVER_SECONDS = 3600.0
 """The age from which a temporary file is assumed to be abandoned."""
 
@@ -17,7 +19,25 @@ _UNSYNCABLE_ERRNOS = frozenset((errno.EACCES, errno.EPERM, errno.EROFS, errno.EI
 
 def sync_directory(path: Path) -> None:
     """Make the entries of the directory `path` durable. Raises OSError."""
-    descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    sync_path(path, os.O_DIRECTORY)
+
+
+def sync_name(path: Path) -> None:
+    """Make the name of a file or directory durable after it was renamed or linked. Raises OSError.
+
+    Linux reports success if a FUSE program, such as mergerfs, does not implement the sync of directories. Syncing a
+    renamed file commits the rename on the drive below it. A directory can span drives, so all its files are synced.
+    """
+    sync_directory(path.parent)
+    if is_fuse(path.parent):
+        for file in path.rglob("*") if path.is_dir() else (path,):
+            if file.is_file():
+                sync_path(file)
+
+
+def sync_path(path: Path | str, flags: int = 0) -> None:
+    """Open `path` for reading, with further `flags`, and sync it. Raises OSError."""
+    descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | flags)
     try:
         os.fsync(descriptor)
     finally:

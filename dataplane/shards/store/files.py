@@ -3,14 +3,12 @@
 A shard is written under a temporary name, synced and renamed into place, and then its directory is synced.
 `layout.py` defines the paths. If it was built, `publish.c` finishes the shards of one drive with fewer flushes.
 
-This module never creates `tmp` or `shards`. If they are missing, the drive is not mounted, and writes would fill the
-wrong one.
+Writes and deletions go through the store's open directory, so they never reach a drive that has taken its place.
 """
 
 from __future__ import annotations
 
 import contextlib
-import ctypes
 import errno
 import os
 import stat
@@ -26,9 +24,13 @@ from dataplane.runtime.tracebacks import drop_tracebacks
 from dataplane.shards.native_publish import MAX_BUFFERS, PublishStep, WholeShard, native_directory_sync, native_publish
 from dataplane.shards.native_read import cached_open, cached_read
 from dataplane.shards.store.directory_sync import DirectoryChange, DirectorySync
+from dataplane.shards.store.durable_directory import sync_path
+from dataplane.shards.store.file_systems import device_of
+from dataplane.shards.store.file_writes import start_writeback, write_all
 from dataplane.shards.store.identity import NotAStore, read_identity
 from dataplane.shards.store.inodes import count_inodes
 from dataplane.shards.store.layout import TEMPORARY_DIRECTORY, shard_path, temporary_path
+from dataplane.shards.store.pinned_directory import PinnedDirectory, StorePin
 from dataplane.telemetry import metrics
 from dataplane.transport.base import (
     BatchPublisher,
@@ -57,8 +59,6 @@ WRITEBACK_BYTES = 2 << 20
 """The number of bytes after which writeback of a growing shard is started, to shorten its final sync."""
 
 MAX_KNOWN_DIRECTORIES = 4096
-
-_SYNC_FILE_RANGE_WRITE = 2
 
 _PUBLISH_FAILPOINTS = frozenset(
     {"shards.opened", "shards.appended", "shards.synced", "shards.renamed", "shards.published"}
@@ -92,6 +92,7 @@ class StoreDirectory:
         self._number = number
         self._path = path
         self._id = store_id
+        self.pin = StorePin(path, store_id)
         self._min_reserve_bytes = reserve_bytes
         self._reserve_by_device = reserve_by_device or {}
         self._native = native
@@ -111,7 +112,7 @@ class StoreDirectory:
     def device(self) -> int:
         """Return the store's device number, or a unique negative number if the directory is unavailable."""
         try:
-            return os.stat(self._path).st_dev
+            return self.pin.current().device
         except OSError:
             return -1 - self._number
 
@@ -127,7 +128,7 @@ class StoreDirectory:
         with self._translate_errors("look at", "the store"):
             self.verify_identity()
             found = os.statvfs(self._path)
-            total_bytes, device = found.f_blocks * found.f_frsize, os.stat(self._path).st_dev
+            total_bytes, device = found.f_blocks * found.f_frsize, device_of(self._path)
             if found.f_flag & os.ST_RDONLY:
                 raise StoreReadOnly(f"store {self._number}: {self._path} is mounted read-only", total_bytes, device)
             temporary = self._path / TEMPORARY_DIRECTORY
@@ -149,8 +150,10 @@ class StoreDirectory:
         try:
             identity = read_identity(self._path)
         except NotAStore as error:
+            self.pin.release()
             raise StoreFailed(f"store {self._number}: {error}") from error
         if identity.id != self._id:
+            self.pin.release()
             raise StoreFailed(f"store {self._number}: {self._path} is the store {identity.id}, not {self._id}")
 
     def create(
@@ -230,10 +233,12 @@ class StoreDirectory:
         places_in: dict[str, list[int]] = defaultdict(list)
         with contextlib.ExitStack() as stack:
             opened: dict[str, int] = {}
+            directory: PinnedDirectory | None = None
             for place, shard in enumerate(shards):
-                leaf, name = os.path.split(self.path_of(*shard))
                 try:
                     hit("shards.delete")
+                    directory = directory or self.pin.current()
+                    leaf, name = os.path.split(shard_path(directory.address, *shard))
                     if leaf not in opened:  # Only a descriptor from before the change learns of a lost write.
                         opened[leaf] = os.open(leaf, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
                         stack.callback(os.close, opened[leaf])
@@ -284,7 +289,7 @@ class StoreDirectory:
         except OSError as error:
             if error.errno not in {errno.ENOENT, errno.EXDEV}:
                 raise
-            # The leaf was removed or another drive was mounted over it, so create it again.
+            # The leaf was removed or the drive was replaced, so create it again.
             self._invalidate_directory(leaf)
             self.ensure_directory(leaf)
             self._rename(temporary, final)
@@ -353,7 +358,7 @@ class StoreDirectory:
             return StoreFull(message)
         if error.errno == errno.ENOENT and action == "open":
             return ShardMissing(message)
-        if error.errno != errno.ENOENT:
+        if error.errno not in {errno.ENOENT, errno.ENODEV}:
             metrics.STORE_ERRORS.labels(self._number, "io").inc()
         if error.errno in _UNREADABLE and action in {"open", "read"}:
             return ShardUnreadable(message)
@@ -364,27 +369,38 @@ class PendingFile:
     """A shard file that is being written. Only one thread may use it at a time."""
 
     def __init__(self, store: StoreDirectory, blob_id: UUID, index: int, *, replacing: bool) -> None:
-        """Prepare the paths. With `replacing`, an existing shard remains unless the new file is renamed over it."""
+        """Touch no file yet. With `replacing`, an existing shard remains unless the new file is renamed over it."""
         self._store = store
         self._replacing = replacing
         self._name = f"{blob_id}.{index}"
-        self._final = shard_path(str(store.path), blob_id, index)
-        self._temporary = temporary_path(str(store.path), blob_id, index)
+        self._shard = blob_id, index
+        self._directory: PinnedDirectory | None = None
+        self._final = self._temporary = ""
         self._position = SHARD_HEADER_BYTES
         self._written_back = 0
         self._renamed = False
         self._descriptor = -1
 
+    def _locate(self) -> None:
+        """Choose the directory at the first call. Raises OSError if the store, or that directory, has left its path."""
+        if self._directory is None:
+            self._directory = self._store.pin.current()
+            self._final = shard_path(self._directory.address, *self._shard)
+            self._temporary = temporary_path(self._directory.address, *self._shard)
+        elif not self._directory.is_in_place():
+            raise OSError(errno.ENODEV, "the store was unmounted or replaced during the write")
+
     def open(self) -> None:
         """Create the temporary file unless it is already open. Whole-shard writes can skip this. Raises OSError."""
         if self._descriptor < 0:
+            self._locate()
             self._descriptor = os.open(self._temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
             hit("shards.opened")
 
     def append(self, buffers: Sequence[Buffer]) -> None:
         try:
             self.open()
-            self._position += _write_all(self._descriptor, buffers, self._position)
+            self._position += write_all(self._descriptor, buffers, self._position)
             hit("shards.appended")
             self._write_back()
         except OSError as error:
@@ -395,9 +411,11 @@ class PendingFile:
             self.append(buffers)
             buffers = ()
         try:
+            if self._descriptor >= 0:
+                self._locate()
             self.open()
             # A shard of one frame takes one call.
-            _write_all(self._descriptor, [header, *buffers], 0)
+            write_all(self._descriptor, [header, *buffers], 0)
             os.fdatasync(self._descriptor)
             hit("shards.synced")
             self._close()
@@ -409,15 +427,22 @@ class PendingFile:
     def _rename_into_place(self) -> None:
         self._renamed = True
         self._store.publish(self._temporary, self._final, replacing=self._replacing)
+        self._sync_name_on_fuse()
+
+    def _sync_name_on_fuse(self) -> None:
+        """Sync the file again where syncing its directory may have had no effect. See `sync_name`."""
+        if self._directory is not None and self._directory.is_fuse:
+            sync_path(self._final)
 
     def prepare(self, header: bytes, buffers: Sequence[Buffer]) -> WholeShard:
         """Return the arguments for `publish.c`, whose outcome must be passed to `settle`. Raises `ShardFailure`."""
-        leaf, name = os.path.split(self._final)
         try:
+            self._locate()
+            leaf, name = os.path.split(self._final)
             self._store.ensure_directory(leaf)
             if self._position > SHARD_HEADER_BYTES:
                 # The position stays, because `publish` repeats this step if the native call declines.
-                _write_all(self._descriptor, buffers, self._position)
+                write_all(self._descriptor, buffers, self._position)
                 buffers = ()
         except OSError as error:
             raise self._store.failure("publish", self._name, error) from error
@@ -432,6 +457,7 @@ class PendingFile:
         try:
             self._close()
             if failed == PublishStep.DONE:
+                self._sync_name_on_fuse()
                 return
             if failed != PublishStep.NAME:
                 raise OSError(error_number, os.strerror(error_number))
@@ -446,7 +472,7 @@ class PendingFile:
         if self._position - self._written_back >= WRITEBACK_BYTES:
             # Concurrent writers each had enough space when they began, but together they may run out.
             self._store.require_space(0)
-            _start_writeback(self._descriptor, self._written_back, self._position - self._written_back)
+            start_writeback(self._descriptor, self._written_back, self._position - self._written_back)
             self._written_back = self._position
 
     def discard(self) -> None:
@@ -544,30 +570,3 @@ class ShardFile:
 
     def close(self) -> None:
         os.close(self._descriptor)
-
-
-def _write_all(descriptor: int, buffers: Sequence[Buffer], position: int) -> int:
-    """Write all buffers at `position`, continuing after short writes, and return the number of bytes."""
-    total = sum(len(buffer) for buffer in buffers)
-    written = os.pwritev(descriptor, buffers, position)
-    if written < total:
-        rest = memoryview(b"".join(buffers))
-        while written < total:
-            written += os.pwrite(descriptor, rest[written:], position + written)
-    return total
-
-
-def _find_sync_file_range() -> ctypes._NamedFuncPointer | None:
-    function = getattr(ctypes.CDLL(None, use_errno=True), "sync_file_range", None)
-    if function is not None:
-        function.argtypes = [ctypes.c_int, ctypes.c_int64, ctypes.c_int64, ctypes.c_uint]
-    return function
-
-
-_sync_file_range = _find_sync_file_range()
-
-
-def _start_writeback(descriptor: int, offset: int, length: int) -> None:
-    """Start the writeback of dirty pages. This is only a hint, so errors are left for the final sync to report."""
-    if _sync_file_range is not None:
-        _sync_file_range(descriptor, offset, length, _SYNC_FILE_RANGE_WRITE)

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from dataplane.runtime.failpoints import hit
-from dataplane.shards.store.durable_directory import make_durable_directory, remove_leftovers, sync_directory
+from dataplane.shards.store.durable_directory import make_durable_directory, remove_leftovers, sync_name
 from dataplane.shards.store.layout import SHARDS_DIRECTORY, TEMPORARY_DIRECTORY, make_directories
 
 IDENTITY_FILE = "store.json"
@@ -65,7 +65,7 @@ def prepare_store(path: Path) -> StoreIdentity:
     if not (path / IDENTITY_FILE).exists():
         _write_identity(path, StoreIdentity(secrets.token_hex(_ID_BYTES)))
     # Sync even if everything existed, because its creator may have been killed before syncing.
-    sync_directory(path)
+    sync_name(path / IDENTITY_FILE)
     remove_leftovers(path, f"{IDENTITY_FILE}.*")
     return read_identity(path)
 
@@ -80,7 +80,7 @@ def recreate_store(path: Path, store_id: str) -> None:
         make_directories(path)
         hit("stores.directories_made")
         _write_identity(path, StoreIdentity(store_id))
-    sync_directory(path)
+    sync_name(path / IDENTITY_FILE)
     found = read_identity(path)
     if found.id != store_id:
         raise NotAStore(f"{path} is the store {found.id} already, not {store_id}")

@@ -9,7 +9,7 @@ import json
 import os
 from pathlib import Path
 
-from dataplane.shards.store.durable_directory import sync_directory
+from dataplane.shards.store.durable_directory import sync_name
 
 MARK_FILE = "swept.json"
 """The end of the last sweep for orphan shard files."""
@@ -43,4 +43,4 @@ def write_mark(store: Path, ended: float, name: str = MARK_FILE) -> None:
         file.flush()
         os.fsync(file.fileno())
     os.rename(temporary, store / name)
-    sync_directory(store)
+    sync_name(store / name)

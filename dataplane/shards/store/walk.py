@@ -51,11 +51,11 @@ class StoreWalk:
 
     def __init__(self, path: Path) -> None:
         self._path = path
-        self._root = f"{path}/{SHARDS_DIRECTORY}"
+        self._root = os.fspath(path / SHARDS_DIRECTORY)
 
     def mark(self) -> str:
         """Return a fingerprint that changes when the store is recreated on a new or emptied drive. Raises OSError."""
-        identity, shards = os.stat(f"{self._path}/{IDENTITY_FILE}"), os.stat(self._root)
+        identity, shards = os.stat(self._path / IDENTITY_FILE), os.stat(self._root)
         return f"{identity.st_ino}.{identity.st_mtime_ns}.{shards.st_ino}"
 
     def leaves(self) -> list[str]:

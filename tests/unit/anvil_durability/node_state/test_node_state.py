@@ -74,8 +74,8 @@ def test_a_record_of_a_later_version_is_refused_by_name() -> None:
 def test_a_store_whose_record_update_failed_does_not_count_for_the_quorum(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    (_, second), record = make_node(tmp_path, 2)
-    assert survey_storage([second], 60).has_quorum
+    (_, second, third), record = make_node(tmp_path, 3)
+    assert survey_storage([second, third], 60).has_quorum
 
     def full(*_: object, **__: object) -> None:
         raise OSError(28, "No space left on device")
@@ -83,7 +83,23 @@ def test_a_store_whose_record_update_failed_does_not_count_for_the_quorum(
     monkeypatch.setattr("anvil_durability.node_state.record.write_private", full)
     with pytest.raises(OSError, match="No space"):
         write_record(second, record.changed(database="2"))
-    assert not survey_storage([second], 60).has_quorum
+    assert not survey_storage([second, third], 60).has_quorum
+
+
+@pytest.mark.parametrize("count", [2, 4])
+def test_a_start_on_half_of_the_stores_needs_every_copy_of_the_database(count: int, tmp_path: Path) -> None:
+    paths, record = make_node(tmp_path, count)
+    first, second = paths[: count // 2], paths[count // 2 :]
+    mirrored = record.changed(mirrors={"mirror": list(record.stores)[-1]})
+    NodeStateReplicas(mirrored, paths).synchronize(60)
+    with pytest.raises(StorageError, match=f"only {count // 2} of the node's {count} stores"):
+        startup_checks.refuse_possibly_outdated(survey_storage(first, 60))
+    assert not survey_storage(second, 60).has_quorum
+    assert survey_storage(second, 60, last_record=mirrored).has_quorum, "a running node still fails over"
+
+    NodeStateReplicas(mirrored.changed(mirrors={}), first).synchronize(60)
+    startup_checks.refuse_possibly_outdated(survey_storage(first, 60))
+    assert not survey_storage(second, 60).has_quorum
 
 
 def test_commands_find_the_primary_store_but_never_from_a_copy(tmp_path: Path) -> None:

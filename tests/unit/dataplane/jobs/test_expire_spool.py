@@ -33,7 +33,7 @@ async def test_a_clock_that_is_set_forward_ages_no_file(tmp_path: Path) -> None:
     stores.transport.close()
     file = stores.paths[0] / "tmp/00/young.0.aa"
     file.write_bytes(b"half")
-    job = SpoolCleanupJob(stores.paths, expire_after_seconds=60.0, clock=clock)
+    job = SpoolCleanupJob(stores.ids, expire_after_seconds=60.0, clock=clock)
     clock.ahead = timedelta(days=1)
     await job.run()
     assert file.exists()
@@ -59,12 +59,12 @@ async def test_a_store_that_hangs_holds_up_no_other(tmp_path: Path, monkeypatch:
         return walk(directory, **options)
 
     monkeypatch.setattr(os, "walk", walk_or_hang)
-    job = SpoolCleanupJob(stores.paths, timeout_seconds=0.05)
+    job = SpoolCleanupJob(stores.ids, timeout_seconds=0.05)
     await job.run()
     await job.run()
     assert asked == 1, "not asked again before it has answered"
     assert not (working / "tmp/00/old.0.aa").exists()
     answers.set()
-    await SpoolCleanupJob(stores.paths).run()
+    await SpoolCleanupJob(stores.ids).run()
     assert not (hanging / "tmp/00/old.0.aa").exists()
     await job.run()

@@ -108,10 +108,11 @@ async def test_old_temporary_files_expire(tmp_path: Path) -> None:
     for file in (old, young):
         file.write_bytes(b"half")
     os.utime(old, (1, 1))
-    await SpoolCleanupJob([*stores.paths, tmp_path / "not there"], expire_after_seconds=60.0).run()
+    await SpoolCleanupJob({**stores.ids, tmp_path / "not there": "id"}, expire_after_seconds=60.0).run()
     assert (old.exists(), young.exists()) == (False, True)
+    ids = stores.ids
     shutil.rmtree(stores.paths[0])
-    await SpoolCleanupJob(stores.paths, expire_after_seconds=0.0).run()
+    await SpoolCleanupJob(ids, expire_after_seconds=0.0).run()
     assert not young.exists()
 
 

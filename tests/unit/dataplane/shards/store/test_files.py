@@ -52,6 +52,31 @@ def test_a_shard_is_published_whole(store: StoreDirectory) -> None:
     assert file.stat().st_mode & 0o777 == 0o600
 
 
+def test_a_store_that_takes_the_place_of_another_is_never_changed(tmp_path: Path) -> None:
+    path = tmp_path / "drive"
+    other = StoreDirectory(1, path, prepare_store(path).id, reserve_bytes=0)
+    other.create(BLOB, 0, 100).publish(HEADER)
+    path.rename(tmp_path / "other")
+    store = StoreDirectory(1, path, prepare_store(path).id, reserve_bytes=0)
+    unfinished = store.create(BLOB, 1, 100)
+    path.rename(tmp_path / "own")
+    (tmp_path / "other").rename(path)
+    before = sorted(path.rglob("*"))
+
+    with pytest.raises(StoreFailed, match="replaced during the write"):
+        unfinished.publish(HEADER)
+    with pytest.raises(StoreFailed, match="another store"):
+        store.create(BLOB, 2, 100, whole=True).publish(HEADER)
+    assert isinstance(store.delete([(BLOB, 0)])[0], StoreFailed)
+    unfinished.discard()
+    assert sorted(path.rglob("*")) == before
+
+    path.rename(tmp_path / "other")
+    (tmp_path / "own").rename(path)
+    store.create(BLOB, 1, 100).publish(HEADER)
+    assert (len(published(store)), temporary(store)) == (1, [])
+
+
 def test_extents_are_read(store: StoreDirectory) -> None:
     pending = store.create(BLOB, 0, 100)
     pending.append([b"0123456789"])
@@ -281,7 +306,7 @@ def test_a_directory_whose_sync_failed_is_not_treated_as_durable(
 
 def test_large_shards_start_writeback_early(store: StoreDirectory, monkeypatch: pytest.MonkeyPatch) -> None:
     pushed: list[tuple[int, int]] = []
-    monkeypatch.setattr(files_module, "_start_writeback", lambda _fd, offset, length: pushed.append((offset, length)))
+    monkeypatch.setattr(files_module, "start_writeback", lambda _fd, offset, length: pushed.append((offset, length)))
     pending = store.create(BLOB, 0, 100)
     for _ in range(5):
         pending.append([bytes(1 << 20)])

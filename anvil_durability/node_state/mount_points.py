@@ -1,0 +1,89 @@
+"""Keeps a node from creating a store in the mount point of a drive that is not mounted.
+
+Such a directory looks like that of a first start, and everything that describes the drive is on the drive. The evidence
+therefore comes from the system's configuration, and from notes in the state directory of the node's account.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import os
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+from anvil_durability.durable_files import make_private_directory, write_private
+from anvil_durability.storage_layout import StorageError
+from dataplane.shards.store.file_systems import mount_of, mounts, unescape
+from dataplane.shards.store.identity import IDENTITY_FILE
+
+FSTAB = Path("/etc/fstab")
+UNIT_DIRECTORY = Path("/etc/systemd/system")
+_MAX_NOTES = 256
+
+
+def refuse_unmounted(path: Path) -> None:
+    """Raise `StorageError` if `path` has no store and is at or below an unmounted mount point. May raise OSError."""
+    if (path / IDENTITY_FILE).exists():  # This also makes an automounter mount the drive.
+        return
+    real, mounted = Path(os.path.realpath(str(path))), {mount.point for mount in mounts()}
+    configured, note = dict(_configured_mount_points()), _note_of(path)
+    remembered = Path(_read(note)) if note is not None else None
+    for directory in (real, *real.parents):
+        if directory in mounted:
+            return
+        if directory in configured:
+            evidence, remedy = f"{configured[directory]} lists it as a mount point", "remove it from there"
+        elif directory == remembered:
+            evidence, remedy = "the store was on a drive that was mounted there", f"delete {note}"
+        else:
+            continue
+        raise StorageError(
+            f"The drive for the storage path {path} is not mounted: nothing is mounted at {directory}, although "
+            f"{evidence}. Mount the drive, and start the node again. To create a new, empty store in that directory "
+            f"instead, {remedy}."
+        )
+
+
+def remember_mount_point(store: Path) -> None:
+    """Note the mount point of the store's drive, if the account has a home on another drive. Raises OSError."""
+    if (mount := mount_of(store)) is None or (note := _note_of(store)) is None:
+        return
+    if note.is_relative_to(mount.point):
+        note.unlink(missing_ok=True)
+        return
+    if Path(_read(note)) == mount.point:
+        note.touch()
+        return
+    home = next(parent for parent in note.parents if parent.exists())
+    if home == home.parent or home.stat().st_uid != os.geteuid():
+        return
+    make_private_directory(note.parent)
+    write_private(note, os.fsencode(mount.point))
+    for old in sorted(note.parent.glob("[!.]*"), key=lambda each: each.stat().st_mtime)[:-_MAX_NOTES]:
+        old.unlink()
+
+
+def _note_of(store: Path) -> Path | None:
+    """Return the file that notes the mount point of a storage path, or None if the account has no home."""
+    state = Path(os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state"))  # noqa: PTH111 - never raises
+    name = hashlib.sha256(os.fsencode(str(store))).hexdigest()[:32]
+    return state / "anvil" / "mounts" / name if state.is_absolute() else None
+
+
+def _configured_mount_points() -> Iterator[tuple[Path, Path]]:
+    """Yield each mount point of `fstab` and of systemd's mount units, with the file that lists it."""
+    for line in _read(FSTAB).splitlines():
+        fields = line.split()
+        if len(fields) > 1 and not fields[0].startswith("#") and fields[1].startswith("/"):
+            yield Path(unescape(fields[1])), FSTAB
+    for unit in UNIT_DIRECTORY.glob("*.mount"):
+        for point in re.findall(r"^\s*Where\s*=\s*(/.*?)\s*$", _read(unit), re.MULTILINE):
+            yield Path(point), unit
+
+
+def _read(file: Path) -> str:
+    with contextlib.suppress(OSError):
+        return os.fsdecode(file.read_bytes())
+    return ""
