@@ -13,7 +13,7 @@ from unfold.widgets import UnfoldAdminTextInputWidget
 from control.admin.base import ConsoleAdmin, ServiceForm, count_label
 from control.deployment import get_deployment
 from control.models import EncryptionKey, Role
-from control.services.accounts import encryption_keys
+from control.services.accounts import encryption_keys, key_deletion
 from control.services.origin import AuditOrigin
 
 
@@ -80,7 +80,7 @@ class EncryptionKeyAdmin(ConsoleAdmin):
     add_form_class = KeyAddForm
     change_form_class = KeyChangeForm
     removable = True
-    deletion_warning = "Objects that are encrypted with this key can never be read again."
+    deletion_warning = "This cannot be undone. It is refused while any object, upload or bucket setting needs the key."
     tenant_paths = ("tenant",)
 
     def form_class_for(self, request: HttpRequest, obj: models.Model | None) -> type[ServiceForm] | None:
@@ -98,4 +98,4 @@ class EncryptionKeyAdmin(ConsoleAdmin):
         return count_label(key.versions.count(), "version")
 
     def remove(self, row: EncryptionKey, origin: AuditOrigin) -> None:
-        encryption_keys.delete(row, origin=origin)
+        key_deletion.delete(row, region=get_deployment().regional.region, origin=origin)

@@ -41,7 +41,7 @@ from control.directory.standby_threads import StandbyThreadPool
 from control.directory.vault_keys import VaultKeyCache
 from control.models import Bucket, BucketDocument
 from control.services import audit
-from control.services.accounts import encryption_keys, tenants
+from control.services.accounts import encryption_keys, key_deletion, tenants
 from control.services.buckets import bucket_documents, buckets
 from control.services.invalidations import InvalidationKind
 from control.services.origin import AuditOrigin
@@ -432,7 +432,9 @@ def _load_document(key: str) -> tuple[str, str] | None:
 
 def _load_encryption_key(key: str, key_ring: KeyRing) -> NamedKey | None:
     tenant_id, _, reference = key.partition("/")
-    return encryption_keys.find(int(tenant_id), reference, key_ring=key_ring)
+    if (found := encryption_keys.find(int(tenant_id), reference, key_ring=key_ring)) is not None:
+        key_deletion.reopen_if_enabled(found)
+    return found
 
 
 def _row_of(bucket: BucketRecord) -> Bucket:

@@ -18,6 +18,8 @@ class EncryptionKey(models.Model):
     enabled = models.BooleanField(default=True)
     vault_key = models.CharField(max_length=128, blank=True, default="", db_default="")
     """The transit key in Vault that wraps all versions, or "" if the server key does."""
+    released_in = models.JSONField(null=True, editable=False)
+    """The regions that have found no object under the key since it was disabled, or None if it never was."""
     created_at = models.DateTimeField(db_default=Now(), editable=False)
 
     class Meta:

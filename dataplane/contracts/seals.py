@@ -8,6 +8,9 @@ from __future__ import annotations
 import enum
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from typing import Final
+
+_MAX_KEY_NAME: Final = 128
 
 
 class SealKind(enum.StrEnum):
@@ -64,3 +67,18 @@ class ObjectSeal:
     bucket_key: bool = False
     object_key: bytes = field(default=b"", repr=False)
     customer_key_md5: str = field(default="", repr=False)
+
+
+def key_reference(given: str, tenant_name: str) -> str | None:
+    """Extract a key's ID or name from an ARN, `alias/NAME` or a bare value.
+
+    Return None if the key belongs to another tenant or the name is too long.
+    """
+    if given.startswith("arn:aws:kms:") and given.count(":") == 3:  # MinIO's ARNs have only the key's name.
+        given = given.rpartition(":")[2]
+    elif given.startswith("arn:"):
+        *_, tenant, given = given.split(":", 5)
+        if tenant != tenant_name:
+            return None
+    reference = given.removeprefix("key/").removeprefix("alias/")
+    return reference if len(reference) <= _MAX_KEY_NAME else None

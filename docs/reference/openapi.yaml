@@ -1196,7 +1196,7 @@ paths:
       description: |-
         Encryption keys are a tenant's named keys for SSE-KMS.
 
-        Disabling a key makes its objects unreadable within a second. Deleting a disabled key makes that permanent.
+        Disabling a key makes its objects unreadable within a second. A disabled key can be deleted once nothing needs it.
       summary: List encryption keys
       parameters:
       - name: cursor
@@ -1252,7 +1252,7 @@ paths:
       description: |-
         Encryption keys are a tenant's named keys for SSE-KMS.
 
-        Disabling a key makes its objects unreadable within a second. Deleting a disabled key makes that permanent.
+        Disabling a key makes its objects unreadable within a second. A disabled key can be deleted once nothing needs it.
       summary: Create an encryption key
       tags:
       - encryption-keys
@@ -1290,7 +1290,7 @@ paths:
       description: |-
         Encryption keys are a tenant's named keys for SSE-KMS.
 
-        Disabling a key makes its objects unreadable within a second. Deleting a disabled key makes that permanent.
+        Disabling a key makes its objects unreadable within a second. A disabled key can be deleted once nothing needs it.
       summary: Show an encryption key
       parameters:
       - in: path
@@ -1322,7 +1322,7 @@ paths:
       description: |-
         Encryption keys are a tenant's named keys for SSE-KMS.
 
-        Disabling a key makes its objects unreadable within a second. Deleting a disabled key makes that permanent.
+        Disabling a key makes its objects unreadable within a second. A disabled key can be deleted once nothing needs it.
       summary: Change an encryption key
       parameters:
       - in: path
@@ -1365,7 +1365,7 @@ paths:
       description: |-
         Encryption keys are a tenant's named keys for SSE-KMS.
 
-        Disabling a key makes its objects unreadable within a second. Deleting a disabled key makes that permanent.
+        Disabling a key makes its objects unreadable within a second. A disabled key can be deleted once nothing needs it.
       summary: Delete an encryption key
       parameters:
       - in: path

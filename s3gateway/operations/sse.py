@@ -12,7 +12,7 @@ from typing import Final
 
 from dataplane.contracts.buckets import BucketRecord, DocumentKind
 from dataplane.contracts.objects import ObjectAttributes, ObjectVersion, UploadRecord
-from dataplane.contracts.seals import NamedKey, ObjectSeal, SealKind
+from dataplane.contracts.seals import NamedKey, ObjectSeal, SealKind, key_reference
 from dataplane.errors import NamedKeyDisabled, NamedKeyMissing, WrongCustomerKey
 from s3gateway.http.errors import S3Error, customer_key_required, invalid_argument, not_implemented
 from s3gateway.operations.call import Call
@@ -25,7 +25,6 @@ from s3gateway.shapes.encryption import (
     bucket_key_enabled,
     customer_key,
     key_arn,
-    key_reference,
     kms_context,
     server_side_algorithm,
 )
@@ -151,7 +150,7 @@ async def _kms_key(call: Call, bucket: BucketRecord, given: str) -> NamedKey:
             "null",
             "Requests specifying Server Side Encryption with AWS KMS managed keys require AWS Signature Version 4.",
         )
-    reference = key_reference(given, bucket)
+    reference = key_reference(given, bucket.tenant_name)
     key = None if not reference else await call.directory.encryption_key(bucket.tenant_id, reference)
     if key is None and reference == DEFAULT_KEY:
         key = await call.directory.ensure_encryption_key(bucket.tenant_id, DEFAULT_KEY, actor=call.actor)

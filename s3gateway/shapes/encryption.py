@@ -23,7 +23,6 @@ CUSTOMER_ALGORITHM: Final = CUSTOMER + b"algorithm"
 COPY_SOURCE_CUSTOMER: Final = b"x-amz-copy-source-server-side-encryption-customer-"
 
 _KEY_BYTES: Final = 32
-_MAX_KEY_NAME: Final = 128
 _KNOWN: Final = frozenset(
     (SSE, KMS_KEY, CONTEXT, BUCKET_KEY, *(CUSTOMER + name for name in (b"algorithm", b"key", b"key-md5")))
 )
@@ -131,21 +130,6 @@ def bucket_key_enabled(headers: Mapping[bytes, bytes]) -> bool | None:
 
 def key_arn(bucket: BucketRecord, key: NamedKey) -> str:
     return f"arn:aws:kms:{bucket.region}:{bucket.tenant_name}:key/{key.id}"
-
-
-def key_reference(given: str, bucket: BucketRecord) -> str | None:
-    """Extract a key's ID or name from an ARN, `alias/NAME` or a bare value.
-
-    Return None if the key belongs to another tenant or the name is too long.
-    """
-    if given.startswith("arn:aws:kms:") and given.count(":") == 3:  # MinIO's ARNs have only the key's name.
-        given = given.rpartition(":")[2]
-    elif given.startswith("arn:"):
-        *_, tenant, given = given.split(":", 5)
-        if tenant != bucket.tenant_name:
-            return None
-    reference = given.removeprefix("key/").removeprefix("alias/")
-    return reference if len(reference) <= _MAX_KEY_NAME else None
 
 
 def _invalid_sse_argument(message: str) -> S3Error:

@@ -4,17 +4,21 @@ from __future__ import annotations
 
 import base64
 import json
+import socket
 import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from typing import Any
+from urllib.parse import urlsplit
 
 import pytest
 import requests
 
 from tests.support.bucket_policies import hold_policy, statement
+from tests.support.node_process import NodeFailed
 from tests.support.s3_node import S3Node, make_key, refusal
-from tests.support.waiting import PATIENCE_SECONDS
+from tests.support.waiting import PATIENCE_SECONDS, wait_until
 
 PART = 5 << 20
 
@@ -78,7 +82,7 @@ def test_without_a_key_id_a_key_is_made_that_serves(s3_node: S3Node, bucket: str
 
 
 @pytest.mark.slow
-def test_what_a_key_protects_goes_with_it(s3_node: S3Node, s3: Any, bucket: str) -> None:
+def test_a_key_is_deleted_only_when_nothing_needs_it(s3_node: S3Node, s3: Any, bucket: str) -> None:
     key = make_key(s3_node)
     asked = {"ServerSideEncryption": "aws:kms", "SSEKMSKeyId": key["arn"]}
     s3.put_object(Bucket=bucket, Key="old", Body=b"old", **asked)
@@ -86,12 +90,62 @@ def test_what_a_key_protects_goes_with_it(s3_node: S3Node, s3: Any, bucket: str)
     s3.put_object(Bucket=bucket, Key="new", Body=b"new", **asked)
     for name in ("old", "new"):
         assert s3.get_object(Bucket=bucket, Key=name)["Body"].read() == name.encode()
+    upload = s3.create_multipart_upload(Bucket=bucket, Key="parts", **asked)["UploadId"]
+    default = {"SSEAlgorithm": "aws:kms", "KMSMasterKeyID": f"alias/{key['name']}"}
+    s3.put_bucket_encryption(
+        Bucket=bucket, ServerSideEncryptionConfiguration={"Rules": [{"ApplyServerSideEncryptionByDefault": default}]}
+    )
     s3_node.manage("keys_disable", "--name", key["name"])
     until_refused("KMS.DisabledException", s3.get_object, Bucket=bucket, Key="old")
     until_refused("KMS.DisabledException", s3.put_object, Bucket=bucket, Key="k", Body=b"x", **asked)
     assert s3.head_object(Bucket=bucket, Key="old")["SSEKMSKeyId"] == key["arn"]
+
+    def require_kept(reason: str) -> None:
+        with pytest.raises(NodeFailed, match=reason):
+            s3_node.manage("keys_delete", "--name", key["name"])
+
+    require_kept(f"is the default of the bucket '{bucket}'")
+    s3.delete_bucket_encryption(Bucket=bucket)
+    require_kept("an unfinished upload of 'parts'")
+    s3.abort_multipart_upload(Bucket=bucket, Key="parts", UploadId=upload)
+    s3_node.manage("keys_enable", "--name", key["name"])
+
+    def can_write() -> bool:
+        with suppress(s3.exceptions.ClientError):
+            return bool(s3.put_object(Bucket=bucket, Key="new", Body=b"newer", **asked))
+        return False
+
+    wait_until(can_write, "the key works again after the refused deletions")
+    s3_node.manage("keys_disable", "--name", key["name"])
+    s3.delete_object(Bucket=bucket, Key="new")
+    s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
+    s3.delete_object(Bucket=bucket, Key="old")
+    require_kept("a version of 'old'")
+    s3.delete_object(Bucket=bucket, Key="old", VersionId="null")
     s3_node.manage("keys_delete", "--name", key["name"])
-    until_refused("KMS.NotFoundException", s3.get_object, Bucket=bucket, Key="new")
+    until_refused("KMS.NotFoundException", s3.put_object, Bucket=bucket, Key="k", Body=b"x", **asked)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("size", [10, 2 << 20])
+def test_a_write_that_outlasts_its_key_is_refused(s3_node: S3Node, s3: Any, bucket: str, size: int) -> None:
+    key, url = make_key(s3_node), urlsplit(s3_node.main.url)
+    asked = {"ServerSideEncryption": "aws:kms", "SSEKMSKeyId": key["arn"]}
+    link = s3.generate_presigned_url("put_object", {"Bucket": bucket, "Key": "late", **asked})
+    head = (
+        f"PUT {link.removeprefix(s3_node.main.url)} HTTP/1.1\r\nHost: {url.netloc}\r\nContent-Length: {size}\r\n"
+        f"x-amz-server-side-encryption: aws:kms\r\nx-amz-server-side-encryption-aws-kms-key-id: {key['arn']}\r\n"
+        "Expect: 100-continue\r\n\r\n"
+    )
+    with socket.create_connection((url.hostname, url.port), PATIENCE_SECONDS) as client, client.makefile("rb") as reply:
+        client.sendall(head.encode())
+        assert (reply.readline().split()[1], reply.readline()) == (b"100", b"\r\n")
+        for command in ("keys_disable", "keys_delete"):
+            s3_node.manage(command, "--name", key["name"])
+            client.sendall(b"x")
+        client.sendall(bytes(size - 2))
+        assert reply.readline().split()[1] == b"409"
+    assert "Contents" not in s3.list_objects_v2(Bucket=bucket)
 
 
 def test_the_encryption_context(s3_node: S3Node, s3: Any, bucket: str, key: dict[str, Any]) -> None:

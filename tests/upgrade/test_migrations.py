@@ -87,6 +87,8 @@ HARMLESS = {
     ("metadata.0056_object_changes", "upload_part"): "only the bodies of functions use it",
     ("metadata.0056_object_changes", "user_lease"): "only the bodies of functions use it",
     ("metadata.0056_object_changes", "version_part"): "only the bodies of functions use it",
+    ("metadata.0059_closed_keys", "object_version"): "adds a trigger, which reads no existing row",
+    ("metadata.0059_closed_keys", "upload"): "adds a trigger, which reads no existing row",
 }
 """Why a migration may do to a table what `dangers` objects to."""
 

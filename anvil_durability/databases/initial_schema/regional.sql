@@ -547,6 +547,19 @@ BEGIN
         part ->> 'checksum_value', part ->> 'checksum_type', new_blob)
     RETURNING created INTO moment;
 END $$;
+CREATE FUNCTION public.refuse_closed_key() RETURNS trigger
+    LANGUAGE plpgsql
+    SET search_path TO '$user', 'public'
+    AS $$
+DECLARE
+    key_id text := right(NEW.seal ->> 'holder', 36);
+BEGIN
+    PERFORM pg_advisory_xact_lock_shared(hashtextextended('closed_key/' || key_id, 0));
+    IF EXISTS (SELECT FROM closed_key WHERE id = key_id) THEN
+        RAISE lock_not_available USING MESSAGE = format('the encryption key %s is being deleted', key_id);
+    END IF;
+    RETURN NULL;
+END $$;
 CREATE FUNCTION public.remove_versions(bucket bigint, row_ids bigint[]) RETURNS void
     LANGUAGE plpgsql
     AS $$
@@ -858,6 +871,10 @@ CREATE TABLE public.bucket_usage (
     versions bigint DEFAULT 0 NOT NULL,
     bytes bigint DEFAULT 0 NOT NULL,
     updated timestamp with time zone DEFAULT clock_timestamp() NOT NULL
+);
+CREATE TABLE public.closed_key (
+    id text NOT NULL,
+    created timestamp with time zone DEFAULT clock_timestamp() NOT NULL
 );
 CREATE TABLE public.compression_change (
     id bigint NOT NULL,
@@ -1503,12 +1520,13 @@ INSERT INTO public.django_migrations VALUES
 	(55, 'metadata', '0055_index_backlog_order', now()),
 	(56, 'metadata', '0056_object_changes', now()),
 	(57, 'metadata', '0057_version_arrival', now()),
-	(58, 'metadata', '0058_region_records', now());
+	(58, 'metadata', '0058_region_records', now()),
+	(59, 'metadata', '0059_closed_keys', now());
 INSERT INTO public.journal_cursor VALUES
 	('recount', '0', 0, now(), NULL);
 SELECT pg_catalog.setval('public.access_log_id_seq', 1, false);
 SELECT pg_catalog.setval('public.compression_change_id_seq', 1, false);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 58, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 59, true);
 SELECT pg_catalog.setval('public.iceberg_namespace_id_seq', 1, false);
 SELECT pg_catalog.setval('public.iceberg_table_id_seq', 1, false);
 SELECT pg_catalog.setval('public.journal_id_seq', 1, false);
@@ -1536,6 +1554,8 @@ ALTER TABLE ONLY public.bucket_state
     ADD CONSTRAINT bucket_state_pkey PRIMARY KEY (bucket_id);
 ALTER TABLE ONLY public.bucket_usage
     ADD CONSTRAINT bucket_usage_pkey PRIMARY KEY (bucket_id);
+ALTER TABLE ONLY public.closed_key
+    ADD CONSTRAINT closed_key_pkey PRIMARY KEY (id);
 ALTER TABLE ONLY public.compression_change
     ADD CONSTRAINT compression_change_pkey PRIMARY KEY (id);
 ALTER TABLE ONLY public.compression_saving
@@ -1638,6 +1658,7 @@ CREATE INDEX access_log_due ON public.access_log USING btree (due);
 CREATE INDEX access_log_place ON public.access_log USING btree (target_bucket, prefix, id);
 CREATE INDEX blob_by_store ON public.blob USING gin (public.blob_store_keys(id, stores)) WITH (fastupdate=off);
 CREATE UNIQUE INDEX blob_coded_as ON public.blob USING btree (coded_as) WHERE (NOT (coded_as IS NULL));
+CREATE INDEX closed_key_id_4e0c621e_like ON public.closed_key USING btree (id text_pattern_ops);
 CREATE INDEX index_document_failed ON public.index_document USING btree (index_id, generation, key) WHERE (failure IS NOT NULL);
 CREATE INDEX index_document_newest ON public.index_document USING btree (index_id, generation, written DESC, key);
 CREATE INDEX index_document_words ON public.index_document USING gin (words) WITH (fastupdate='on', gin_pending_list_limit='1024');
@@ -1715,6 +1736,8 @@ ALTER INDEX public.journal_order ATTACH PARTITION public.journal_rest_xid_id_idx
 CREATE CONSTRAINT TRIGGER class_blob AFTER DELETE OR UPDATE OF refs, coded_as ON public.blob DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN ((old.storage_class IS NOT NULL)) EXECUTE FUNCTION public.class_track();
 CREATE CONSTRAINT TRIGGER class_insert AFTER INSERT ON public.object_version DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN ((new.storage_class IS NOT NULL)) EXECUTE FUNCTION public.class_track();
 CREATE CONSTRAINT TRIGGER class_update AFTER UPDATE OF id, blob_id, pack_id, storage_class, restored_until ON public.object_version DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN ((COALESCE(new.storage_class, old.storage_class) IS NOT NULL)) EXECUTE FUNCTION public.class_track();
+CREATE TRIGGER closed_key AFTER INSERT OR UPDATE OF seal ON public.object_version FOR EACH ROW WHEN (((new.seal ->> 'holder'::text) IS NOT NULL)) EXECUTE FUNCTION public.refuse_closed_key();
+CREATE TRIGGER closed_key AFTER INSERT ON public.upload FOR EACH ROW WHEN (((new.seal ->> 'holder'::text) IS NOT NULL)) EXECUTE FUNCTION public.refuse_closed_key();
 CREATE TRIGGER pack_delete AFTER DELETE ON public.object_version FOR EACH ROW WHEN ((old.size > 1024)) EXECUTE FUNCTION public.pack_track_version();
 CREATE TRIGGER pack_insert AFTER INSERT ON public.object_version FOR EACH ROW WHEN ((new.size > 1024)) EXECUTE FUNCTION public.pack_track_version();
 CREATE TRIGGER pack_update AFTER UPDATE OF id, body, blob_id, pack_id ON public.object_version FOR EACH ROW WHEN (((old.size > 1024) OR (new.size > 1024))) EXECUTE FUNCTION public.pack_track_version();

@@ -15,7 +15,7 @@ from control.api.name_lookup import NameLookupMixin, id_or_name_regex
 from control.api.strict_fields import StrictFieldsMixin
 from control.deployment import get_deployment
 from control.models import EncryptionKey, Tenant
-from control.services.accounts import encryption_keys
+from control.services.accounts import encryption_keys, key_deletion
 
 
 class EncryptionKeySerializer(StrictFieldsMixin, serializers.ModelSerializer[EncryptionKey]):
@@ -59,7 +59,7 @@ class EncryptionKeyRewrapSerializer(StrictFieldsMixin, serializers.Serializer[No
 class EncryptionKeyViewSet(NameLookupMixin, viewsets.ModelViewSet[EncryptionKey]):
     """Encryption keys are a tenant's named keys for SSE-KMS.
 
-    Disabling a key makes its objects unreadable within a second. Deleting a disabled key makes that permanent.
+    Disabling a key makes its objects unreadable within a second. A disabled key can be deleted once nothing needs it.
     """
 
     queryset = EncryptionKey.objects.select_related("tenant")
@@ -89,7 +89,7 @@ class EncryptionKeyViewSet(NameLookupMixin, viewsets.ModelViewSet[EncryptionKey]
             )
 
     def perform_destroy(self, instance: EncryptionKey) -> None:
-        encryption_keys.delete(instance, origin=origin_of(self.request))
+        key_deletion.delete(instance, region=get_deployment().regional.region, origin=origin_of(self.request))
 
     @extend_schema(request=None, responses=EncryptionKeySerializer)
     @action(detail=True, methods=["post"])

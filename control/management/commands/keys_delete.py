@@ -1,4 +1,4 @@
-"""Deletes a disabled encryption key. All objects encrypted with it become permanently unreadable."""
+"""Deletes a disabled encryption key that nothing needs."""
 
 from __future__ import annotations
 
@@ -10,15 +10,16 @@ from control.management.output import ControlCommand
 
 
 class Command(ControlCommand):
-    help = "Delete a disabled encryption key for good; the objects it encrypted are lost."
+    help = "Delete a disabled encryption key for good. It is refused while a version, upload or bucket needs it."
     modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
         add_key(parser)
 
     def run(self, **options: Any) -> None:
-        from control.services.accounts import encryption_keys
+        from control.deployment import get_deployment
+        from control.services.accounts import key_deletion
 
         key = key_of(options)
-        encryption_keys.delete(key, origin=self.origin(options))
+        key_deletion.delete(key, region=get_deployment().regional.region, origin=self.origin(options))
         self.show({"deleted": str(key)})

@@ -1,6 +1,6 @@
 """Manages tenants' named encryption keys and decrypts them for the data plane.
 
-Plaintext keys exist only in the memory of nodes. Deleting a key makes its objects permanently unreadable.
+Plaintext keys exist only in the memory of nodes.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from control.services.origin import AuditOrigin
 from dataplane.contracts.seals import NamedKey
 from dataplane.crypto.keys import KEY_BYTES, KeyRing
 from dataplane.crypto.vault import VaultTransit, require_vault
-from dataplane.errors import AlreadyExists, InUse, InvalidArgument, NoSuchResource, QuotaExceeded, VaultUnavailable
+from dataplane.errors import AlreadyExists, InvalidArgument, NoSuchResource, QuotaExceeded, VaultUnavailable
 
 VERSIONS_LIMIT = 1_000
 """The maximum number of versions per key, all of which are held in memory.
@@ -83,7 +83,7 @@ def rotate(
 ) -> EncryptionKey:
     """Add a key version for new objects. Objects encrypted with older versions remain readable."""
     with transaction.atomic():
-        row = _locked(key)
+        row = lock(key)
         numbers = [version.number for version in row.versions.all()]
         if len(numbers) >= VERSIONS_LIMIT:
             raise QuotaExceeded("The number of versions of an encryption key", VERSIONS_LIMIT)
@@ -111,7 +111,7 @@ def rewrap(
     if vault_key and without_vault:
         raise InvalidArgument("Vault key", vault_key, "it cannot be combined with without_vault.")
     with transaction.atomic():
-        row = _locked(key)
+        row = lock(key)
         before = audit.snapshot(row, *_AUDITED)
         stored = find(row.tenant_id, str(row.pk), key_ring=key_ring)
         assert stored is not None
@@ -126,25 +126,19 @@ def rewrap(
 def set_enabled(key: EncryptionKey, *, enabled: bool, origin: AuditOrigin) -> EncryptionKey:
     """Enable or disable a key on all nodes within a second. Objects cannot be read or written with a disabled key."""
     with transaction.atomic():
-        row = _locked(key)
+        row = lock(key)
         if row.enabled != enabled:
             before = audit.snapshot(row, *_AUDITED)
-            row.enabled = enabled
-            row.save(update_fields=["enabled"])
+            row.enabled, row.released_in = enabled, []
+            row.save(update_fields=["enabled", "released_in"])
             _record(origin, "encryption_key.update", row, before=before, after=audit.snapshot(row, *_AUDITED))
     return row
 
 
-def delete(key: EncryptionKey, *, origin: AuditOrigin) -> None:
-    """Delete a key, making its objects permanently unreadable. Raises `InUse` unless the key is disabled."""
-    with transaction.atomic():
-        row = _locked(key)
-        if row.enabled:
-            raise InUse(
-                "encryption key", str(row), "readable objects; disable it first and check that no client needs it"
-            )
-        _record(origin, "encryption_key.delete", row, before=audit.snapshot(row, *_AUDITED))
-        row.delete()
+def remove(row: EncryptionKey, *, origin: AuditOrigin) -> None:
+    """Remove a locked key. This is the last step of `key_deletion.delete`, which checks that nothing needs it."""
+    _record(origin, "encryption_key.delete", row, before=audit.snapshot(row, *_AUDITED))
+    row.delete()
 
 
 def find(tenant_id: int, reference: str, *, key_ring: KeyRing) -> NamedKey | None:
@@ -219,7 +213,8 @@ def secret_context(key_id: object, number: int | str) -> str:
     return f"encryption key:{key_id}/{number}"
 
 
-def _locked(key: EncryptionKey) -> EncryptionKey:
+def lock(key: EncryptionKey) -> EncryptionKey:
+    """Lock and return the key's current row. Raises `NoSuchResource`."""
     row = EncryptionKey.objects.select_for_update(of=("self",)).select_related("tenant").filter(pk=key.pk).first()
     if row is None:
         raise NoSuchResource("encryption key", key.name)

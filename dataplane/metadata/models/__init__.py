@@ -10,6 +10,7 @@ from dataplane.metadata.models.bucket_state import (
     CompressionChangeRow,
     CompressionSavingRow,
 )
+from dataplane.metadata.models.closed_key import ClosedKeyRow
 from dataplane.metadata.models.iceberg import IcebergNamespaceRow, IcebergTableRow
 from dataplane.metadata.models.journal import JournalCursorRow, JournalRow
 from dataplane.metadata.models.object_version import ObjectVersionRow, VersionPartRow
@@ -33,6 +34,7 @@ __all__ = [
     "BlobUserRow",
     "BucketStateRow",
     "BucketUsageRow",
+    "ClosedKeyRow",
     "CompressionChangeRow",
     "CompressionSavingRow",
     "IcebergNamespaceRow",

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from control.models import AuditEntry, EncryptionKeyVersion, Tenant
-from control.services.accounts import encryption_keys, tenants
+from control.models import AuditEntry, Bucket, EncryptionKeyVersion, Region, Tenant
+from control.services.accounts import encryption_keys, key_deletion, tenants
 from control.services.lookup import get_encryption_key
 from control.services.origin import AuditOrigin
+from control.services.topology import regions
 from dataplane.crypto.keys import DecryptionError, KeyRing
-from dataplane.errors import AlreadyExists, InUse, InvalidArgument, NoSuchResource
+from dataplane.errors import AlreadyExists, Conflict, InUse, InvalidArgument, NoSuchResource
+from dataplane.metadata.buckets import closed_keys
 
 
 def test_a_rotated_key_keeps_its_versions(tenant: Tenant, key_ring: KeyRing, origin: AuditOrigin) -> None:
@@ -42,16 +44,42 @@ def test_keys_are_their_tenants(tenant: Tenant, key_ring: KeyRing, origin: Audit
 
 def test_only_a_disabled_key_is_deleted(tenant: Tenant, key_ring: KeyRing, origin: AuditOrigin) -> None:
     key = encryption_keys.create(tenant, "payroll", key_ring=key_ring, origin=origin)
-    with pytest.raises(InUse, match="disable it first"):
-        encryption_keys.delete(key, origin=origin)
+    with pytest.raises(Conflict, match="disable it first"):
+        key_deletion.delete(key, region="us-east-1", origin=origin)
     encryption_keys.set_enabled(key, enabled=False, origin=origin)
     found = encryption_keys.find(tenant.pk, "payroll", key_ring=key_ring)
     assert found is not None
     assert not found.enabled
-    encryption_keys.delete(key, origin=origin)
+    key_deletion.delete(key, region="us-east-1", origin=origin)
     assert encryption_keys.find(tenant.pk, "payroll", key_ring=key_ring) is None
     with pytest.raises(NoSuchResource):
         encryption_keys.rotate(key, key_ring=key_ring, origin=origin)
+
+
+def test_every_region_with_buckets_of_the_tenant_must_release_a_key(
+    tenant: Tenant, region: Region, key_ring: KeyRing, origin: AuditOrigin
+) -> None:
+    key = encryption_keys.create(tenant, "payroll", key_ring=key_ring, origin=origin)
+    for each in (region, regions.create("far", origin=origin)):
+        Bucket.objects.create(name=f"in-{each.name}", tenant=tenant, region=each)
+    encryption_keys.set_enabled(key, enabled=False, origin=origin)
+    with pytest.raises(Conflict, match="also has buckets in far"):
+        key_deletion.delete(key, region=region.name, origin=origin)
+    with pytest.raises(InUse, match="2 buckets"):
+        tenants.delete(tenant, origin=origin)
+
+    # Once it is enabled, the key takes objects again, and the earlier release no longer counts.
+    for enabled in (False, True):
+        encryption_keys.set_enabled(key, enabled=enabled, origin=origin)
+        found = encryption_keys.find(tenant.pk, "payroll", key_ring=key_ring)
+        assert found is not None
+        key_deletion.reopen_if_enabled(found)
+        assert (closed_keys.closed_since(found.id) is None) == enabled
+    encryption_keys.set_enabled(key, enabled=False, origin=origin)
+    with pytest.raises(Conflict, match=f"also has buckets in {region.name}"):
+        key_deletion.delete(key, region="far", origin=origin)
+    key_deletion.delete(key, region=region.name, origin=origin)
+    assert not tenant.encryption_keys.exists()
 
 
 def test_a_sealed_key_moved_to_another_row_does_not_open(

@@ -8,9 +8,9 @@ from datetime import UTC, datetime
 import pytest
 
 from dataplane.contracts.buckets import BucketRecord
-from dataplane.contracts.seals import NamedKey
+from dataplane.contracts.seals import NamedKey, key_reference
 from s3gateway.http.errors import S3Error
-from s3gateway.shapes.encryption import CONTEXT, SSE, check_encryption, key_arn, key_reference, kms_context
+from s3gateway.shapes.encryption import CONTEXT, SSE, check_encryption, key_arn, kms_context
 
 BUCKET = BucketRecord(1, "files", 1, "acme", "eu-central-1", datetime(2026, 12, 17, tzinfo=UTC))
 
@@ -33,11 +33,11 @@ def test_a_context_has_one_form_that_any_database_keeps() -> None:
 def test_keys_are_called_by_id_name_alias_and_arn() -> None:
     arn = key_arn(BUCKET, NamedKey("1-2-3", "payroll", 1, True, "1", {}))
     assert arn == "arn:aws:kms:eu-central-1:acme:key/1-2-3"
-    assert key_reference(arn, BUCKET) == key_reference("1-2-3", BUCKET) == "1-2-3"
+    assert key_reference(arn, BUCKET.tenant_name) == key_reference("1-2-3", BUCKET.tenant_name) == "1-2-3"
     for name in ("payroll", "alias/payroll", "arn:aws:kms:eu-central-1:acme:alias/payroll"):
-        assert key_reference(name, BUCKET) == "payroll"
+        assert key_reference(name, BUCKET.tenant_name) == "payroll"
     for foreign in ("arn:aws:kms:eu-central-1:other:key/1-2-3", "arn:", "arn:aws", "k" * 129):
-        assert key_reference(foreign, BUCKET) is None
+        assert key_reference(foreign, BUCKET.tenant_name) is None
 
 
 def test_what_nobody_will_look_at_is_refused() -> None:
