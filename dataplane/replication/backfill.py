@@ -5,6 +5,8 @@ The scan keeps its position in its own task, so a worker that dies repeats at mo
 
 from __future__ import annotations
 
+from uuid import uuid4
+
 from dataplane.metadata.tasks.kinds import TaskKind as Kind
 from dataplane.metadata.tasks.task_enqueue import NewTask
 from dataplane.metadata.tasks.task_rows import TaskRows
@@ -20,13 +22,21 @@ QUEUE_FULL_DELAY_SECONDS = 5.0
 _BACKFILL_PRIORITY = 1
 
 
-def bucket_task(bucket_id: int, after: str = "", keys: int = 0, *, verify: bool = False) -> NewTask:
-    """Return the task that scans the keys after `after`. `keys` counts the keys that it has enqueued so far.
+def bucket_task(bucket_id: int, *, verify: bool = False) -> NewTask:
+    """Return the task that scans a bucket from its first key.
 
     `verify` also checks the replicas of completed versions. A scan that verifies keeps doing so when it is restarted.
     """
-    payload = {"bucket": bucket_id, "after": after, "keys": keys, **({"verify": True} if verify else {})}
-    return NewTask(Kind.REPLICATE_BUCKET, payload, key=str(bucket_id))
+    return _scan_task(bucket_id, after="", keys=0, requested=uuid4().hex, **({"verify": True} if verify else {}))
+
+
+def _scan_task(bucket_id: int, **fields: object) -> NewTask:
+    """Return a task whose fields replace those of the bucket's queued scan.
+
+    `after` is the last key that was scanned, and `keys` counts those enqueued. A page that is under way overwrites
+    both, so they are valid only while `running` names the scan that was last `requested`.
+    """
+    return NewTask(Kind.REPLICATE_BUCKET, {"bucket": bucket_id, **fields}, key=str(bucket_id))
 
 
 class ReplicationBackfill:
@@ -40,9 +50,11 @@ class ReplicationBackfill:
 
     async def run(self, payload: TaskPayload) -> None:
         """Handle one page. Enqueuing the next page changes this task, which makes it run again."""
+        requested = payload.get("requested")
+        after, count = (str(payload["after"]), int(payload["keys"])) if payload.get("running") == requested else ("", 0)
         for bucket, text in await self._buckets.of([int(payload["bucket"])]):
             replication = read_replication(text)
-            keys = await self._rows.keys(bucket.id, str(payload["after"]))
+            keys = await self._rows.keys(bucket.id, after)
             if replication is None or not keys:
                 return
             if await self._rows.has_queued(bucket.id, MAX_QUEUED):
@@ -51,7 +63,7 @@ class ReplicationBackfill:
             if payload.get("verify") or payload.get("again"):  # Older releases wrote "again".
                 await self._rows.mark_for_verification(bucket.id, covered)
             waiting = await self._rows.pending_keys(bucket.id, covered, replication.since)
-            following = bucket_task(bucket.id, keys[-1], int(payload["keys"]) + len(waiting))
+            following = _scan_task(bucket.id, after=keys[-1], keys=count + len(waiting), running=requested)
             tasks = [key_task(bucket.id, key, priority=_BACKFILL_PRIORITY) for key in waiting]
             await self._queue.make_due(Kind.REPLICATE_OBJECT, [task.key for task in tasks if task.key])
             await self._queue.enqueue([*tasks, following])
