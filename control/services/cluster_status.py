@@ -14,6 +14,7 @@ from control.deployment import get_deployment
 from control.embedded_database import ClusterDatabase, EmbeddedDatabase
 from control.models import Node, NodeState, Store
 from control.services import import_records, tiers
+from control.services.accounts import webhooks
 from control.services.buckets import unclaimed_buckets
 from control.services.repair import lost_objects, repair_status, repair_totals
 from control.services.repair.protection import Protection, protection
@@ -133,6 +134,7 @@ class ClusterStatus:
     just_stopped: Sequence[str] = ()
     """The IDs of the nodes that may be restarting."""
     bucket_problem: str = ""
+    webhook_problems: Sequence[str] = ()
 
     @property
     def stores(self) -> Mapping[str, Sequence[int]]:
@@ -160,7 +162,7 @@ class ClusterStatus:
         if self.cluster_database is not None:
             found += self.cluster_database.problems
         found += [*self.database_problems, *self.striping.problems, *self.tier_problems, self.lost_objects_problem]
-        found += [self.bucket_problem, self.secret_rotation_problem]
+        found += [self.bucket_problem, self.secret_rotation_problem, *self.webhook_problems]
         measured = [node for node in self.nodes if node.row.node_id in self.clock_offsets]
         found.append(clock_skew.problem({node.label: self.clock_offsets[node.row.node_id] for node in measured}))
         if shards := self.healing.short.shards:
@@ -247,6 +249,7 @@ def status() -> ClusterStatus:
         impairments,
         just_stopped,
         bucket_problem=unclaimed_buckets.problem(region),
+        webhook_problems=webhooks.problems(),
     )
 
 
