@@ -20,14 +20,14 @@ _PARTS: Final = ("year", "month", "day", "hour", "minute", "second")
 _ZONE_PARTS: Final = ("timezone_hour", "timezone_minute")
 
 _TIMES: Final = ("%H:%M", "%H:%M:%S", "%H:%M:%S.%f")
-_ZONES: Final = ("Z", "%z", "")
-"""The accepted time zone suffixes. A time without an offset is treated as UTC, as is usual in data files."""
-_INPUT_FORMATS: Final = (
-    *(f"%Y-%m-%d{between}{time}{zone}" for between in "T " for time in _TIMES for zone in _ZONES),
-    *(f"%Y%m%dT%H%M%S{zone}" for zone in _ZONES),
+_TIME_FORMATS: Final = (*(f"%Y-%m-%d{between}{time}" for between in "T " for time in _TIMES), "%Y%m%dT%H%M%S")
+_OFFSET_FORMATS: Final = [f"{form}%z" for form in _TIME_FORMATS]
+_UTC_FORMATS: Final = [
+    *(f"{form}{zone}" for form in _TIME_FORMATS for zone in ("Z", "")),
     *("%YT", "%Y-%mT", "%Y-%m-%dT", "%Y-%m-%d", "%Y-%m"),
-)
-_INPUT_FORMATS_SQL: Final = "[" + ", ".join(f"'{form}'" for form in _INPUT_FORMATS) + "]"
+]
+"""The formats without an offset. A time without a zone is treated as UTC, as is usual in data files."""
+_HAS_OFFSET: Final = "[0-9][T ][0-9:. ]+[+-]"
 _PLAUSIBLE: Final = r"\s*[0-9]{4}(-|T|[0-9]{4}T)"
 """The start of a timestamp. DuckDB alone would also accept `epoch`, and read `01-02-03` as a day in the year 1."""
 
@@ -49,10 +49,13 @@ _COMPUTED_SYMBOLS: Final = {
 def parse(text: str, literal: str | None, *, blank_is_null: bool) -> SqlTerm:
     """Parse the ISO 8601 formats that S3 accepts, including the one without separators."""
     if literal is not None and re.match(_PLAUSIBLE, literal) and not re.search(r"\.[0-9]{7}", literal):
-        return SqlTerm(f"CAST(strptime({text}, {_INPUT_FORMATS_SQL}) AS TIMESTAMP)", ValueKind.TIME)
+        formats = _OFFSET_FORMATS if re.search(_HAS_OFFSET, literal) else _UTC_FORMATS
+        return SqlTerm(f"CAST(strptime({text}, {formats}) AS TIMESTAMP)", ValueKind.TIME)
 
     def nanoseconds(value: str) -> str:
-        return _epoch_nanoseconds(f"strptime({value}, {_INPUT_FORMATS_SQL})")
+        # Given formats of both kinds, DuckDB applies the offset of an earlier record to a time that has none.
+        offset, utc = (_epoch_nanoseconds(f"strptime({value}, {each})") for each in (_OFFSET_FORMATS, _UTC_FORMATS))
+        return f"(CASE WHEN regexp_matches({value}, '{_HAS_OFFSET}') THEN {offset} ELSE {utc} END)"
 
     def body(value: str) -> str:
         absent = f"{value} IS NULL OR {is_blank(value)}" if blank_is_null else f"{value} IS NULL"

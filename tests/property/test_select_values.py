@@ -1,4 +1,4 @@
-"""S3 Select calculates with the numbers in CSV and JSON as Python's exact fractions do."""
+"""S3 Select calculates with numbers as Python's exact fractions do, and with timestamps as its datetimes do."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ import operator
 import random
 from collections.abc import Callable
 from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta, timezone
 from fractions import Fraction
 from typing import Any
 
@@ -133,3 +134,29 @@ def test_expressions_and_aggregates_are_exact(seed: int, source: Source) -> None
         aggregates = [f"{name}({value.sql})" for name in ("MIN", "MAX", "SUM")]
         totals = [function(values) if values else None for function in (min, max, sum)]
         assert results(aggregates, f"WHERE {where.sql}", data, source) == [totals], (value.sql, where.sql)
+
+
+def timestamp(rng: random.Random) -> tuple[str, datetime]:
+    """Return a timestamp in one of the accepted formats, and the time in UTC that it means."""
+    time = datetime(rng.choice([1500, 1969, 2024, 9998]), 1, 1, tzinfo=UTC) + timedelta(seconds=rng.uniform(0, 3e7))
+    suffix, minutes = rng.choice([("", 0), ("Z", 0), ("+00:00", 0), ("+02:00", 120), ("-0330", -210), ("+01", 60)])
+    form = rng.choice(
+        ["%Y-%m-%dT%H:%M:%S.%f", "%Y-%m-%d %H:%M:%S", "%Y-%m-%dT%H:%M", "%Y%m%dT%H%M%S", "%Y-%m-%d", "%YT"]
+    )
+    if "%H" not in form:
+        suffix, minutes = "", 0
+    text = time.strftime(form)
+    meant = datetime.strptime(text, form).replace(tzinfo=timezone(timedelta(minutes=minutes)))
+    return text + suffix, meant.astimezone(UTC)
+
+
+def test_timestamps_in_mixed_formats(seed: int) -> None:
+    rng = random.Random(seed)
+    pairs = [(timestamp(rng), timestamp(rng)) for _ in range(300)]
+    data = "a,b\n" + "".join(f"{a},{b}\n" for (a, _), (b, _) in pairs)
+    columns = ["DATE_ADD(day, 3, a)", "TO_TIMESTAMP(a) < b", "DATE_DIFF(hour, a, b)", "EXTRACT(HOUR FROM b)"]
+    expected = [
+        [(a + timedelta(days=3)).isoformat().replace("+00:00", "Z"), a < b, int((b - a) / timedelta(hours=1)), b.hour]
+        for (_, a), (_, b) in pairs
+    ]
+    assert results(columns, "", data, CSV) == expected
