@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterable
 from control.directory.lookups import bucket_records_with
 from control.models import Bucket, BucketDocument, Remote, Webhook
 from control.services.accounts import remotes, webhooks
-from control.services.accounts.destination_pause import postpone_if_paused
+from control.services.accounts.destination_pause import postpone_if_paused, postpone_if_undefined
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.tasks.subqueues import Subject
@@ -81,11 +81,12 @@ def load_remote(
 def open_webhook(webhook_id: int, key_ring: KeyRing) -> delivery.WebhookEndpoint | None:
     """Return a webhook's URL and secret, or None if it is deleted or disabled.
 
-    Raise `TaskPostponed` if it is paused.
+    Raise `TaskPostponed` if it is paused, or was disabled only because its variables were removed.
     """
-    row = Webhook.objects.filter(pk=webhook_id, enabled=True).select_related("tenant").first()
-    if row is None:
+    row = Webhook.objects.filter(pk=webhook_id).select_related("tenant").first()
+    if row is None or not (row.enabled or row.lacks_variables):
         return None
+    postpone_if_undefined(row)
     postpone_if_paused(row)
     return delivery.WebhookEndpoint(
         row.url, webhooks.decrypt_secret(row, key_ring=key_ring), webhooks.decrypt_credential(row, key_ring=key_ring)

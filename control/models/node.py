@@ -28,6 +28,8 @@ class Node(models.Model):
     cluster_addresses = models.JSONField(default=list, db_default=[], editable=False)
     """The multiaddrs advertised to peers, in order of preference. A standalone node has none."""
     version = models.CharField(max_length=64, blank=True)
+    event_targets = models.JSONField(null=True, editable=False)
+    """The `names` of the event targets in the node's environment, and the `version` that recorded them."""
     state = models.CharField(
         max_length=16,
         choices=NodeState.choices,

@@ -31,6 +31,8 @@ class Webhook(models.Model):
     enabled = models.BooleanField(default=True)
     paused = models.BooleanField(default=False, db_default=False)
     """Messages for a paused webhook wait until it is resumed, whereas those for a disabled one are discarded."""
+    lacks_variables = models.BooleanField(default=False, db_default=False, editable=False)
+    """Whether this target was disabled because no node defines it. Its messages then wait until it is enabled."""
     created_at = models.DateTimeField(db_default=Now(), editable=False)
 
     class Meta:

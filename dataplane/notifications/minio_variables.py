@@ -67,6 +67,10 @@ class _Settings:
     id: str
     values: dict[str, str] = field(default_factory=dict, repr=False)
 
+    @property
+    def name(self) -> str:
+        return f"{self.id}:{self.kind.lower()}"
+
     def variable(self, setting: str) -> str:
         return f"{PREFIX}{self.kind}_{setting}" + ("" if self.id == _DEFAULT_ID else f"_{self.id}")
 
@@ -129,8 +133,14 @@ def read_targets(environment: Mapping[str, str], *, strict: bool = True) -> tupl
     return targets, ignored
 
 
+def defined_names(environment: Mapping[str, str]) -> set[str]:
+    """Return the names of the targets that are not off, including those with invalid settings."""
+    groups, _ = _group_variables(environment)
+    return {settings.name for settings in groups if settings.values.get("ENABLE", "off").lower() not in _OFF}
+
+
 def _read_target(settings: _Settings) -> MinioTarget:
-    name, switch = f"{settings.id}:{settings.kind.lower()}", settings.variable("ENABLE")
+    name, switch = settings.name, settings.variable("ENABLE")
     if not settings.is_on("ENABLE"):
         return MinioTarget(name, switch)
     if not re.fullmatch(r"[A-Za-z0-9._-]{1,55}", settings.id):

@@ -28,7 +28,7 @@ from anvil_site.configuration.minio_variables import ON, SERVER_MODE_VARIABLE
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
 from anvil_site.configuration.provisioning_options import IMPORTING_VARIABLE, DefaultBucket
-from anvil_site.node.features.buckets.minio_targets import provision_targets
+from anvil_site.node.features.buckets.minio_targets import provision_targets, record_targets
 from anvil_site.node.start.default_buckets import create_default_bucket
 from anvil_site.node.start.import_marker import ImportMarker, read_marker, write_marker
 from anvil_site.node.start.minio_directories import (
@@ -279,6 +279,7 @@ def register(
             cluster_addresses=cluster_addresses,
             version=__version__,
         )
+        record_targets(os.environ, node)
         for store_id, space in spaces.items():
             number = numbers.get(store_id)
             nodes.register_store(store_id, node=node, origin=origin, capacity_bytes=space.total_bytes, number=number)

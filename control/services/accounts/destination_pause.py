@@ -27,9 +27,15 @@ def postpone_if_paused(destination: Remote | Webhook) -> None:
         raise TaskPostponed(_reason(destination), RECHECK_SECONDS)
 
 
+def postpone_if_undefined(webhook: Webhook) -> None:
+    """Raise `TaskPostponed` if the webhook is a target whose variables were removed."""
+    if webhook.lacks_variables:
+        raise TaskPostponed(_undefined_reason(webhook), RECHECK_SECONDS)
+
+
 def wake_on_commit(destination: Remote | Webhook) -> None:
     """Make the tasks that wait for the destination due once the current transaction has committed."""
-    waiting = Q(last_error=_reason(destination))
+    waiting = Q(last_error__in=(_reason(destination), _undefined_reason(destination)))
     # Repeating a webhook's running task could deliver a message twice, so it waits for its next check instead.
     kinds = [TaskKind.REPLICATE_OBJECT] if isinstance(destination, Remote) else []
     transaction.on_commit(lambda: wake_tasks(waiting, running_kinds=kinds), robust=True)
@@ -37,6 +43,10 @@ def wake_on_commit(destination: Remote | Webhook) -> None:
 
 def _reason(destination: Remote | Webhook) -> str:
     return f"The {_noun(destination)} {destination} is paused. Resume it with `{resume_command(destination)}`."
+
+
+def _undefined_reason(destination: Remote | Webhook) -> str:
+    return f"No node has the variables of the {_noun(destination)} {destination}. Set them again, or delete it."
 
 
 def _noun(destination: Remote | Webhook) -> str:

@@ -40,7 +40,7 @@ from dataplane.notifications.deferred import webhook_of
 WEBHOOKS_PER_TENANT_LIMIT = 100
 CREDENTIAL_LIMIT_CHARACTERS = 8000
 
-_AUDITED = ("name", "enabled", "paused", "key_id", "has_credential")
+_AUDITED = ("name", "enabled", "paused", "lacks_variables", "key_id", "has_credential")
 _TRUST_OPTIONS = ("tls_verify", "ca_file", "advertised", "sasl")
 """The options of a broker that affect who can obtain its password."""
 _INVALID_URL_CHARACTER = re.compile(r"[^\x21-\x7e]")
@@ -132,8 +132,9 @@ def update(
                 "together with the new URL (--credential-file on the command line), or remove it (--no-credential).",
             )
         row.enabled = row.enabled if enabled is None else enabled
-        if row.paused and paused is False:
+        if (row.paused and paused is False) or (row.lacks_variables and enabled is not None):
             wake_on_commit(row)
+        row.lacks_variables &= enabled is None
         row.paused = row.paused if paused is None else paused
         if credential is not None:
             assert key_ring is not None
@@ -143,7 +144,9 @@ def update(
         if row.url != former_url:
             after["url_changed"] = True  # The redacted URLs may be equal.
         if after != before:
-            row.save(update_fields=["url", "enabled", "paused", "credential_key_id", "sealed_credential"])
+            row.save(
+                update_fields=["url", "enabled", "paused", "lacks_variables", "credential_key_id", "sealed_credential"]
+            )
             _record(origin, "webhook.update", row, before=before, after=after)
     return row
 

@@ -9,7 +9,7 @@ from control.models import Node, NodeState, Store
 from control.services import audit
 from control.services.lookup import get_region
 from control.services.origin import AuditOrigin
-from control.services.topology import database_roles, shard_counts, stores
+from control.services.topology import database_roles, event_targets, shard_counts, stores
 from control.services.topology.failure_tolerance import keeping_tolerance
 from control.sizes import in_units
 from dataplane.contracts.storage import StoreState
@@ -82,6 +82,7 @@ def remove(node: Node, *, origin: AuditOrigin) -> Node:
             raise NodeNotEmpty(_name(locked), _describe_remaining(remaining), _advice(locked))
         database_roles.remove_with_node(locked, origin=origin)
         _set_state(locked, NodeState.REMOVED, "node.remove", origin)
+        event_targets.disable_undefined(origin=origin)
     return locked
 
 

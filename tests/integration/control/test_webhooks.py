@@ -6,6 +6,7 @@ import io
 import json
 import sys
 from collections.abc import Iterator
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
@@ -14,17 +15,19 @@ from django.core.management import CommandError, call_command
 from django.db import connection
 
 from anvil_site.configuration.minio_variables import SERVER_MODE_VARIABLE
-from anvil_site.node.features.buckets.minio_targets import provision_targets
+from anvil_site.node.features.buckets.minio_targets import provision_targets, record_targets
 from control import deployment
 from control.deployment import Deployment, RegionalServices
 from control.directory.subscriptions import bucket_ids_with, open_webhook, subscribed_buckets
-from control.models import AuditEntry, Tenant, Webhook
+from control.models import AuditEntry, Node, Tenant, Webhook
 from control.services.accounts import tenants, webhooks
 from control.services.buckets import bucket_documents, buckets
 from control.services.origin import AuditOrigin
+from control.services.topology import node_lifecycle, nodes, regions
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import AlreadyExists, InvalidArgument
+from dataplane.tasks.registry import TaskPostponed
 
 URL = "https://example.com/events"
 
@@ -197,13 +200,72 @@ def test_urls_that_older_versions_audit_are_redacted() -> None:
     assert [*stored] == [({"url": url, "name": "hook"},) * 2 for url in urls.values()] * 2
 
 
+TARGET = {"MINIO_NOTIFY_WEBHOOK_ENABLE_A": "on", "MINIO_NOTIFY_WEBHOOK_ENDPOINT_A": URL}
+
+
+@dataclass(frozen=True)
+class Cluster:
+    tenant: Tenant
+    key_ring: KeyRing
+    origin: AuditOrigin
+
+    def register(self, name: str, version: str = "0.5.0") -> Node:
+        """Register a node in a region of its own."""
+        regions.ensure(f"region-{name}", origin=self.origin)
+        return nodes.register_node(name, region=f"region-{name}", origin=self.origin, version=version)
+
+    def start(self, name: str, environment: dict[str, str]) -> None:
+        record_targets(environment, self.register(name))
+        provision_targets(environment, self.tenant, key_ring=self.key_ring, origin=self.origin)
+
+
+@pytest.fixture
+def cluster(tenant: Tenant, key_ring: KeyRing, origin: AuditOrigin) -> Cluster:
+    return Cluster(tenant, key_ring, origin)
+
+
+def enabled() -> list[str]:
+    return [row.name for row in Webhook.objects.filter(enabled=True)]
+
+
+def test_a_target_is_disabled_when_the_last_node_drops_it(cluster: Cluster) -> None:
+    webhooks.create(cluster.tenant, "own", URL, key_ring=cluster.key_ring, origin=cluster.origin)
+    for name, environment in (("a", TARGET), ("b", TARGET), ("c", {}), ("a", {})):
+        cluster.start(name, environment)
+    cluster.start("b", {"MINIO_NOTIFY_WEBHOOK_ENABLE_A": "on"})  # A mistake in the settings is no removal.
+    assert enabled() == ["A:webhook", "own"]
+    cluster.start("b", {})
+    assert enabled() == ["own"]
+    target = Webhook.objects.get(name="A:webhook").pk
+    with pytest.raises(TaskPostponed, match="No node has the variables"):
+        open_webhook(target, cluster.key_ring)
+    cluster.start("b", TARGET | {"MINIO_NOTIFY_WEBHOOK_ENABLE_A": "off"})
+    assert open_webhook(target, cluster.key_ring) is None
+    cluster.start("c", TARGET)
+    assert open_webhook(target, cluster.key_ring) is not None
+    node_lifecycle.remove(Node.objects.get(node_id="c"), origin=cluster.origin)
+    assert enabled() == ["own"]
+
+
+@pytest.mark.parametrize("is_rolled_back", [False, True])
+def test_a_node_of_an_older_release_may_define_any_target(cluster: Cluster, is_rolled_back: bool) -> None:
+    if is_rolled_back:
+        cluster.start("old", {})
+    cluster.register("old", "0.4.0")
+    cluster.start("new", TARGET)
+    cluster.start("new", {})
+    assert enabled() == ["A:webhook"]
+    cluster.start("old", {})
+    assert enabled() == []
+
+
 def test_targets_follow_the_environment(
-    tenant: Tenant, key_ring: KeyRing, origin: AuditOrigin, monkeypatch: pytest.MonkeyPatch
+    key_ring: KeyRing, origin: AuditOrigin, cluster: Cluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def start(**changes: str) -> Webhook:
         settings = {"ENABLE": "on", "ADDRESS": "broker", "SUBJECT": "events", "TOKEN": "first"} | changes
         environment = {f"MINIO_NOTIFY_NATS_{name}": value for name, value in settings.items()}
-        provision_targets(environment | {SERVER_MODE_VARIABLE: "1"}, tenant, key_ring=key_ring, origin=origin)
+        cluster.start("a", environment | {SERVER_MODE_VARIABLE: "1"})
         return Webhook.objects.get()
 
     webhooks.update(start(), paused=True, origin=origin)

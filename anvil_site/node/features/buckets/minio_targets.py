@@ -1,4 +1,4 @@
-"""Creates or updates a webhook for each target in the `MINIO_NOTIFY_*` variables."""
+"""Keeps a webhook for each target in the `MINIO_NOTIFY_*` variables."""
 
 from __future__ import annotations
 
@@ -6,14 +6,19 @@ import logging
 from collections.abc import Mapping
 
 from anvil_site.configuration.minio_variables import SERVER_MODE_VARIABLE
-from control.models import Tenant
+from control.models import Node, Tenant
 from control.services.accounts import webhooks
 from control.services.origin import AuditOrigin
+from control.services.topology import event_targets
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidArgument, QuotaExceeded
-from dataplane.notifications.minio_variables import MinioTarget, read_targets
+from dataplane.notifications.minio_variables import MinioTarget, defined_names, read_targets
 
 logger = logging.getLogger("anvil_site.node.features.buckets.minio_targets")
+
+
+def record_targets(environment: Mapping[str, str], node: Node) -> None:
+    event_targets.record(node, defined_names(environment))
 
 
 def provision_targets(
@@ -22,8 +27,7 @@ def provision_targets(
     """Apply the variables to the tenant's webhooks.
 
     An unusable target raises `InvalidArgument` under `anvil server`. Otherwise it causes only a warning, because the
-    variables may be left over from MinIO. A target without variables is left unchanged, because another node's
-    environment may define it.
+    variables may be left over from MinIO. Targets that no node defines are disabled, so call `record_targets` first.
     """
     strict = SERVER_MODE_VARIABLE in environment
     targets, ignored = read_targets(environment, strict=strict)
@@ -36,6 +40,14 @@ def provision_targets(
             if strict:
                 raise
             _warn_ignored(target.variable, str(error))
+    own = defined_names(environment)
+    for row, nodes in event_targets.disable_undefined(origin=origin).items():
+        if not nodes:
+            message = "A notification target was disabled, because no node has its variables. Its queued events wait"
+            logger.warning(message, extra={"arn": row.minio_arn})
+        elif row.name not in own:
+            message = "A notification target stays enabled until these nodes start without its variables or are removed"
+            logger.info(message, extra={"arn": row.minio_arn, "nodes": [one.hostname or str(one) for one in nodes]})
 
 
 def _provision_target(target: MinioTarget, tenant: Tenant | None, key_ring: KeyRing, origin: AuditOrigin) -> None:
