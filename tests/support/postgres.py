@@ -10,6 +10,7 @@ import atexit
 import functools
 import itertools
 import shutil
+import subprocess
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -94,6 +95,18 @@ class Cluster:
 def postgres_programs() -> Path:
     """Return the directory of the `pg_dump` and `pg_restore` that match the server."""
     return find_binaries()
+
+
+def dump_database(url: str) -> bytes:
+    return subprocess.check_output([postgres_programs() / "pg_dump", "--format=custom", url])
+
+
+def restore_database(url: str, dump: bytes) -> None:
+    """Replace the content of a database, which may be in use."""
+    with psycopg.connect(url) as connection:
+        connection.execute("DROP SCHEMA public CASCADE; CREATE SCHEMA public")
+    command = [postgres_programs() / "pg_restore", "--no-owner", "--single-transaction", "--dbname", url]
+    subprocess.run(command, input=dump, check=True)
 
 
 @functools.cache

@@ -14,8 +14,9 @@ shard. These safeguards prevent a needed file from being removed:
   deployment, or a database restored to a time before the store existed. A store from another region cannot register at
   all. If such a store is copied without its file times, the time of the last sweep noted on it identifies it.
 - A database restored to an earlier time lacks the rows of newer files. If it has no record of the last sweep noted on
-  the store, or if more than 1,000 files and more than a tenth of the store appear orphaned, files without a row are
-  retained until an operator approves their removal (`REMOVE_ORPHANS`).
+  the store, if it is a copy of the one that the last sweep used, or if more than 1,000 files and more than a tenth of
+  the store appear orphaned, files without a row are retained until an operator approves their removal
+  (`REMOVE_ORPHANS`).
 - `anvil recover` places the same hold on every store (`held_state`).
 - Files whose names are not shard names are counted and skipped.
 - The files of metadata snapshots have no rows. They are neither counted nor removed.
@@ -62,6 +63,7 @@ SKIP_REASONS = ("young", "held", "foreign", "misplaced", "stuck", "strange")
 """The reasons why an unexpected file was not removed. They are used as metric labels."""
 
 _REMOVING = "remove"
+_LINEAGE = "lineage"
 _HOLDING = "holding"
 _ROLLED_BACK = "rolled_back"
 _USED_BEFORE = "used_before"
@@ -70,6 +72,10 @@ _USED_BEFORE = "used_before"
 class OrphanRows(BlobRows, Protocol):
     async def bar(self, blob_ids: Sequence[UUID], *, keep_seconds: float) -> frozenset[UUID]:
         """Prevent blobs that have no row from being committed later, and return the IDs for which that succeeded."""
+        ...
+
+    async def lineage(self) -> str:
+        """Return a value that changes when the database is replaced by a copy that may be older."""
         ...
 
     async def move_shards(self, blob: BlobRecord, stores: Sequence[int]) -> bool:
@@ -151,6 +157,12 @@ class OrphanSweep:
 
     async def _work(self, progress: PassProgress) -> float | None:
         state = progress.state
+        lineage = await self._rows.lineage()
+        if state.about.get(_LINEAGE, lineage) != lineage:
+            state.about[_ROLLED_BACK] = "yes"
+            if state.phase == _REMOVING:
+                state.options[_HOLDING] = True
+        state.about[_LINEAGE] = lineage
         if state.phase != _REMOVING:
             await self._detect_rollback(state)
             await self._walk_through(progress, self._count)
@@ -187,7 +199,7 @@ class OrphanSweep:
             logger.error(
                 "Orphan files are kept: %s. They may be the only copy of objects that the database has lost; see "
                 "docs/operate/recover.md",
-                "suspiciously many" if too_many else "the database is older than the last sweep of the store",
+                "suspiciously many" if too_many else "the database may be an older copy",
                 extra={"store": self._store.number, "orphans": unknown, "files": files},
             )
             unknown = 0

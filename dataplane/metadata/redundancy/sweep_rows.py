@@ -10,8 +10,10 @@ from __future__ import annotations
 import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Final
 from uuid import UUID
+
+import psycopg
 
 from dataplane.contracts.storage import BlobRecord
 from dataplane.metadata.database.arrays import UuidArray
@@ -83,6 +85,11 @@ COUNT_REPAIRS = statement(
     """
 )
 
+# Restoring a dump gives the tables new OIDs. A point-in-time recovery or a failover begins a new timeline.
+_RESTORE_MARK: Final = f"SELECT concat_ws('/', '{BLOB}'::regclass::oid, '{TASK}'::regclass::oid"
+LINEAGE = statement(f"{_RESTORE_MARK})")
+LINEAGE_WITH_TIMELINE = statement(f"{_RESTORE_MARK}, left(pg_walfile_name(pg_current_wal_lsn()), 8))")
+
 
 @dataclass(frozen=True, slots=True)
 class KnownBlob:
@@ -99,8 +106,18 @@ class KnownBlob:
 class RepairScanRows:
     """Reads and updates blob rows for store sweeps. Each process has one instance."""
 
-    def __init__(self, pool: MetadataPool) -> None:
+    def __init__(self, pool: MetadataPool, *, has_safe_failovers: bool = False) -> None:
+        """`has_safe_failovers` says that a new primary has every commit, as it does in a database that nodes run."""
         self._pool = pool
+        self._lineage = LINEAGE if has_safe_failovers else LINEAGE_WITH_TIMELINE
+
+    async def lineage(self) -> str:
+        """Return a value that changes when the database is replaced by a copy that may be older."""
+        try:
+            [(found,)] = await self._pool.read(self._lineage, {})
+        except (psycopg.ProgrammingError, psycopg.NotSupportedError, psycopg.errors.ObjectNotInPrerequisiteState):
+            [(found,)] = await self._pool.read(LINEAGE, {})  # Some managed servers do not expose their WAL.
+        return str(found)
 
     async def blobs(self, shards_ids: Sequence[UUID]) -> Mapping[UUID, KnownBlob]:
         """Return the blobs whose shard files are named with the given ids, keyed by those ids."""

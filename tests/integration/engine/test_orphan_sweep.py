@@ -29,7 +29,7 @@ from dataplane.shards.store.sweep_mark import advance_mark
 from tests.support.crashes.damage import flip, shard_file
 from tests.support.engine import MemoryBody
 from tests.support.metadata import assert_consistent, rows
-from tests.support.postgres import Databases
+from tests.support.postgres import Databases, dump_database, restore_database
 from tests.support.store_passes import PLAIN, SETTINGS, PassBench, pass_bench
 
 GRACE = SETTINGS.orphan_grace_seconds
@@ -308,12 +308,24 @@ async def test_no_orphan_is_removed_after_a_database_rollback(
         await sweep.run()
         assert bench.files() == 12, "it is not forgotten from one sweep to the next"
     assert metric("anvil_orphan_files", store="1", kind="held") == 1
-    assert "the database is older than the last sweep of the store" in caplog.text
+    assert "the database may be an older copy" in caplog.text
 
     assert await request_pass(bench.leases, "orphans/1", "a command", {REMOVE_ORPHANS: True})
     await sweep.run()
     assert bench.files() == 11
     assert metric("anvil_orphan_files", store="1", kind="held") == 0
+
+
+async def test_no_orphan_is_removed_after_a_dump_from_after_the_last_sweep_is_restored(bench: PassBench) -> None:
+    await bench.sweep_orphans()
+    dump = await asyncio.to_thread(dump_database, bench.url)
+    await bench.put("written after the dump")
+    await asyncio.to_thread(restore_database, bench.url, dump)
+    for _ in range(2):
+        bench.clock.ahead_seconds += 2 * GRACE
+        await bench.sweep_orphans()
+    assert bench.files() == 6
+    assert (await bench.counts("orphans/1"))["held"] == 1
 
 
 async def test_orphans_are_kept_if_the_sweep_mark_is_unknown_to_the_database(bench: PassBench) -> None:

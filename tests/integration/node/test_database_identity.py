@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import subprocess
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -15,7 +14,7 @@ import pytest
 
 from tests.integration.node.conftest import Node, StartNode
 from tests.support.first_app import app_of
-from tests.support.postgres import Cluster, Databases, postgres_programs
+from tests.support.postgres import Cluster, Databases, dump_database, restore_database
 from tests.support.s3_node import refusal
 from tests.support.waiting import wait_until
 
@@ -64,15 +63,6 @@ def add_tenant(node: Node, name: str) -> dict[str, str]:
     return issued
 
 
-def dump(url: str) -> bytes:
-    return subprocess.check_output([postgres_programs() / "pg_dump", "--format=custom", url])
-
-
-def restore(url: str, content: bytes) -> None:
-    command = [postgres_programs() / "pg_restore", "--clean", "--no-owner", "--single-transaction", "--dbname", url]
-    subprocess.run(command, input=content, check=True)
-
-
 def keys(s3: Any, bucket: str) -> list[str]:
     return [each["Key"] for each in s3.list_objects_v2(Bucket=bucket).get("Contents", [])]
 
@@ -87,7 +77,7 @@ def test_an_older_global_database_gives_nothing_to_a_newcomer(site: Site, tmp_pa
     node = site.start("a")
     acme = add_tenant(node, "acme")
     app_of(node, acme).s3().create_bucket(Bucket="reused")
-    copy = dump(site.databases.global_url)
+    copy = dump_database(site.databases.global_url)
     node.stop()
 
     node = site.start("a", STORAGE_PATH=f"{first},{added}")
@@ -103,7 +93,7 @@ def test_an_older_global_database_gives_nothing_to_a_newcomer(site: Site, tmp_pa
     }
     node.stop()
 
-    restore(site.databases.global_url, copy)
+    restore_database(site.databases.global_url, copy)
     node = site.start("a", STORAGE_PATH=f"{first},{newer},{added}")
     stores = json.loads(node.command("stores_list", "--format", "json").stdout)
     assert {row["store_id"]: row["number"] for row in stores}.items() > numbers.items()
@@ -175,7 +165,7 @@ def test_the_restore_of_a_region_names_what_an_older_global_database_lacks(
     acme = add_tenant(node, "acme")
     with psycopg.connect(site.databases.global_url) as control:  # The node will have been gone for long.
         control.execute("UPDATE control_store SET last_seen_at = now() - interval '1 hour'")
-    copy, s3 = dump(site.databases.global_url), app_of(node, acme).s3()
+    copy, s3 = dump_database(site.databases.global_url), app_of(node, acme).s3()
     s3.create_bucket(Bucket="payroll")
     s3.put_bucket_tagging(Bucket="payroll", Tagging={"TagSet": [{"Key": "team", "Value": "hr"}]})
     s3.put_object(Bucket="payroll", Key="k", Body=LARGE)
@@ -183,7 +173,7 @@ def test_the_restore_of_a_region_names_what_an_older_global_database_lacks(
     node.command("backup_create", place)
     node.stop()
 
-    restore(site.databases.global_url, copy)
+    restore_database(site.databases.global_url, copy)
     node = site.start("b", REGIONAL_DATABASE_URL=other.regional_url)
     done = node.command("backup_restore", place, "--region-only", check=False)
     assert done.returncode == 1

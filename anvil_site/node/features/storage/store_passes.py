@@ -36,7 +36,7 @@ async def open_store_passes(
         node.stores,
         known_since,
         engine.transport,
-        rows=RepairScanRows(pool),
+        rows=RepairScanRows(pool, has_safe_failovers=node.embedded_database or node.is_member),
         reports=reports,
         leases=leases,
         keeper=keeper,
