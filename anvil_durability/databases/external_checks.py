@@ -7,16 +7,17 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 import psycopg
+from psycopg.conninfo import conninfo_to_dict
 
 from anvil_durability.databases.db_router import URL_VARIABLES
 from dataplane.metadata.database.failover_connection import FailoverConnection
+from dataplane.metadata.database.replication_mode import ASYNCHRONOUS_ADVICE, IS_ASYNCHRONOUS
 from dataplane.metadata.database.session_settings import MINIMUM_SERVER_VERSION, REQUIRED
 
 logger = logging.getLogger("anvil_durability.databases.external_checks")
 
 _SETTINGS = (
     "synchronous_commit",
-    "synchronous_standby_names",
     "fsync",
     "full_page_writes",
     "default_transaction_read_only",
@@ -24,11 +25,11 @@ _SETTINGS = (
     "server_version_num",
 )
 # The server's start time and the database name identify a database regardless of its address.
-_QUERY = """
+_QUERY = f"""
     SELECT pg_backend_pid(), concat(pg_postmaster_start_time(), ' ', current_database()), pg_is_in_recovery(),
-        current_schema(), to_regclass('django_migrations') IS NOT NULL,
+        current_schema(), to_regclass('django_migrations') IS NOT NULL, {IS_ASYNCHRONOUS},
         (SELECT json_object_agg(name, current_setting(name)) FROM unnest(%s::text[]) AS s (name))
-    """
+    """  # noqa: S608 - built from constants
 _POOLER_SETTINGS = {name: REQUIRED[name] for name in ("default_transaction_isolation", "standard_conforming_strings")}
 """Settings that must already be correct behind a pooler, as they cannot be set per statement or in a shared session."""
 
@@ -46,6 +47,8 @@ class _DatabaseInfo:
     schema: str | None
     in_use: bool
     """Whether a node has used the database before."""
+    has_lagging_standby: bool
+    """Whether the URL lists several servers, and commits do not wait for a standby that follows."""
     settings: Mapping[str, str]
 
 
@@ -72,11 +75,8 @@ def check_external_databases(urls: Mapping[str, str]) -> None:
             )
         if problem := _version_problem(found):
             logger.warning("Database server is too old", extra={"database": alias, "reason": problem})
-        if found.settings["synchronous_standby_names"] and found.settings["synchronous_commit"] == "local":
-            logger.warning(
-                "Commits do not wait for the standby, so a failover can lose acknowledged writes",
-                extra={"database": alias, "setting": "synchronous_commit", "value": "local"},
-            )
+        if found.has_lagging_standby:
+            logger.error("The database's %s", ASYNCHRONOUS_ADVICE, extra={"database": alias})
         for name in ("fsync", "full_page_writes"):
             if found.settings[name] == "off":
                 logger.warning(
@@ -103,6 +103,9 @@ def _problem(found: _DatabaseInfo) -> str:
             "the database has synchronous_commit = off: a crash could lose acknowledged writes. Set it to on for the "
             "node's role or database (ALTER ROLE ... SET synchronous_commit = on)."
         )
+    # A database in use has this state whenever Patroni's standby catches up. The status reports it.
+    if found.has_lagging_standby and not found.in_use:
+        return ASYNCHRONOUS_ADVICE
     if settings["server_encoding"] != "UTF8" and not found.in_use:
         return (
             f"the database has the encoding {settings['server_encoding']}, which cannot store every object key. "
@@ -140,10 +143,13 @@ def _inspect(variable: str, url: str) -> _DatabaseInfo:
         reason = " ".join(str(error).split())
         raise UnsuitableDatabase(f"{variable}: the database is unreachable: {reason}") from error
     assert row is not None
-    pid, database, in_recovery, schema, in_use, settings = row
+    pid, database, in_recovery, schema, in_use, is_asynchronous, settings = row
+    can_fail_over = "," in str(conninfo_to_dict(url).get("host", ""))
     if pid != reported_pid:
         logger.info(
             "Database is behind a connection pooler: prepared statements are off, which lowers throughput",
             extra={"option": variable},
         )
-    return _DatabaseInfo(database, pid != reported_pid, in_recovery, schema, in_use, settings)
+    return _DatabaseInfo(
+        database, pid != reported_pid, in_recovery, schema, in_use, can_fail_over and is_asynchronous, settings
+    )

@@ -1,4 +1,4 @@
-"""Detects two faults of PostgreSQL that stay silent until writes stop: rows that vacuum cannot freeze, and damage."""
+"""Detects silent faults of PostgreSQL: rows that vacuum cannot freeze, damage, and a standby that may lack commits."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from typing import NamedTuple
 from django.db import connections, router
 
 from control.models import Node
+from dataplane.metadata.database.replication_mode import ASYNCHRONOUS_ADVICE, IS_ASYNCHRONOUS
 from dataplane.metadata.models import LeaseRow
 from dataplane.telemetry import metrics
 
@@ -15,18 +16,20 @@ MAX_AGE = 1_000_000_000
 """About half of the age at which PostgreSQL stops writes. The alert `AnvilDatabaseWraparound` has the same limit."""
 _MANUAL = "docs/operate/monitor.md#wraparound-and-damaged-pages"
 # The oldest database of a server stops the writes to all of them.
-_HEALTH = """
+_HEALTH = f"""
     SELECT max(age(datfrozenxid)), max(mxid_age(datminmxid)),
         (SELECT coalesce(sum(checksum_failures), 0)::bigint FROM pg_stat_database
-         WHERE checksum_last_failure > now() - interval '1 day')
+         WHERE checksum_last_failure > now() - interval '1 day'),
+        %s AND {IS_ASYNCHRONOUS}
     FROM pg_database
-"""
+"""  # noqa: S608 - built from constants
 
 
 class DatabaseHealth(NamedTuple):
     transaction_age: int
     multixact_age: int
     checksum_failures: int
+    has_lagging_standby: bool
 
     @property
     def problems(self) -> list[str]:
@@ -38,6 +41,8 @@ class DatabaseHealth(NamedTuple):
         ]
         if self.checksum_failures:
             found.append(f"PostgreSQL has read a damaged page within the last day. Check its drive; see {_MANUAL}.")
+        if self.has_lagging_standby:
+            found.append(f"PostgreSQL's {ASYNCHRONOUS_ADVICE}")
         return found
 
 
@@ -45,8 +50,9 @@ def measure() -> DatabaseHealth:
     """Return the worst values of the global and the regional server."""
     rows = []
     for model in (Node, LeaseRow):
-        with connections[router.db_for_write(model)].cursor() as cursor:
-            cursor.execute(_HEALTH)
+        connection = connections[router.db_for_write(model)]
+        with connection.cursor() as cursor:
+            cursor.execute(_HEALTH, ["," in connection.settings_dict["HOST"]])
             rows.append(cursor.fetchone())
     return DatabaseHealth(*map(max, *rows))
 

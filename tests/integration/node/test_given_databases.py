@@ -10,11 +10,15 @@ from pathlib import Path
 import psycopg
 import pytest
 from psycopg import sql
+from pytest_django import DjangoDbBlocker
 
 from anvil_durability.databases import migrate
 from anvil_durability.databases.external_checks import UnsuitableDatabase, check_external_databases
-from tests.support.postgres import Cluster, Databases
+from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE
+from control.services.topology import database_health
+from tests.support.postgres import Cluster, Databases, django_connected_to
 from tests.support.programs.pgbouncer import pgbouncer
+from tests.support.programs.server_pair import server_pair
 from tests.support.waiting import wait_until
 
 
@@ -34,6 +38,24 @@ def test_asynchronous_commits_are_refused(databases: Databases) -> None:
         check_external_databases(urls)
     set_for_database(databases.regional_url, "synchronous_commit", "local")
     check_external_databases(urls)
+
+
+def test_a_standby_that_may_lack_commits_is_refused_or_reported(
+    tmp_path: Path, django_db_blocker: DjangoDbBlocker
+) -> None:
+    with server_pair(tmp_path, synchronous=False, migrated=True) as pair:
+        with psycopg.connect(pair.primary.local_url("postgres"), autocommit=True) as connection:
+            wait_until(lambda: connection.execute("SELECT FROM pg_stat_replication").rowcount, "the standby follows")
+        with pytest.raises(UnsuitableDatabase, match="GLOBAL_DATABASE_URL: commits do not wait for the standby"):
+            check_external_databases({"default": pair.url("postgres")})
+        check_external_databases({"default": pair.primary.local_url("postgres")})
+        check_external_databases({"default": pair.url(GLOBAL_DATABASE)})  # It is in use.
+        for url, count in ((pair.url, 1), (pair.primary.local_url, 0)):
+            with (
+                django_db_blocker.unblock(),
+                django_connected_to(Databases(url(GLOBAL_DATABASE), url(REGIONAL_DATABASE))),
+            ):
+                assert sum("would lose acknowledged" in each for each in database_health.measure().problems) == count
 
 
 @pytest.mark.parametrize(
