@@ -5,7 +5,7 @@ Checks for S3 requests have their own threads, so they never wait behind long lo
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Collection, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 from datetime import UTC, datetime
 from typing import Final, TypeVar
 
@@ -23,6 +23,7 @@ from dataplane.relations.api_types import (
     RelationshipFilter,
     RelationshipPrecondition,
     RelationshipUpdate,
+    UpdateKind,
 )
 from dataplane.relations.changes import RETENTION, ChangeLogPosition, RelationChange
 from dataplane.relations.evaluate import PermissionResult
@@ -41,7 +42,9 @@ class DjangoRelations:
     It is bound to the event loop that first uses it. Call `close()` at shutdown.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, require_space: Callable[[], Awaitable[None]] | None = None) -> None:
+        """`require_space` raises `StorageFull` if the database takes no new rows. Deletions do not call it."""
+        self._require_space = require_space
         self._readers = OrmThreadPool("relations-read", READ_THREADS, repeatable=True)
         self._writers = OrmThreadPool("relations-write", WRITE_THREADS, repeatable=False)
 
@@ -66,6 +69,8 @@ class DjangoRelations:
         def write(tenant: Tenant) -> None:
             relationships.write(tenant, updates, conditions, origin=AuditOrigin(actor))
 
+        if self._require_space is not None and any(each.change is not UpdateKind.DELETE for each in updates):
+            await self._require_space()
         return (await self._change(tenant_id, write))[1]
 
     async def delete(

@@ -387,8 +387,9 @@ class MirrorSet:
         )
         unrecorded = "" if self._is_recorded else "The list of the database's mirrors cannot be written to the stores."
         problems = tuple(filter(None, (self._damage_problem(), self._shortage_problem(), unrecorded, *failing)))
+        needed_bytes = self._needed_bytes if len(self.current()) < self._target_count else 0
         return DatabaseStatus(
-            str(self._layout.root), self._target_count, mirrors, problems, tuple(self._stores.notices())
+            str(self._layout.root), self._target_count, mirrors, problems, tuple(self._stores.notices()), needed_bytes
         )
 
     def _damage_problem(self) -> str:

@@ -50,7 +50,10 @@ RESERVE_BYTES = 64 << 20
 """The space reserved on every store, because a completely full file system may not even allow deletes."""
 
 UNCHECKED_BYTES = 1 << 20
-"""The maximum shard size that is written without a new free space check. The reserve covers the difference."""
+"""The maximum shard size that is written without a new free space check, unless the store is nearly full."""
+
+NEARLY_FULL_BYTES = 4 << 30
+"""The free space below which every write is checked. Unchecked ones take less between two probes of the store."""
 
 _HEADROOM_BYTES = 32 << 20
 """The most free space that a store reports while its last inodes are kept for compaction. It then counts as full."""
@@ -96,7 +99,8 @@ class StoreDirectory:
         self._min_reserve_bytes = reserve_bytes
         self._reserve_by_device = reserve_by_device or {}
         self._native = native
-        self._has_scarce_inodes = False
+        self.is_nearly_full = False
+        """Whether the last probe found few free bytes or inodes."""
         self._sync = DirectorySync()
         self._known: OrderedDict[str, None] = OrderedDict()
         self._known_lock = threading.Lock()
@@ -137,7 +141,7 @@ class StoreDirectory:
             inodes = count_inodes(temporary, found)
         available, reserve = found.f_bavail * found.f_frsize, self._reserve_bytes
         free, kept = max(0, available - reserve), min(available, reserve)
-        self._has_scarce_inodes = inodes is not None and inodes.is_scarce
+        self.is_nearly_full = free < NEARLY_FULL_BYTES or (inodes is not None and inodes.is_scarce)
         if inodes is None:
             return StoreSpace(total_bytes, free, kept, device)
         # Bytes are of no use without inodes. Placement, status, alerts and other nodes all go by the bytes.
@@ -160,7 +164,7 @@ class StoreDirectory:
         self, blob_id: UUID, index: int, expected_bytes: int, *, replacing: bool = False, whole: bool = False
     ) -> PendingFile:
         with self._translate_errors("create", f"{blob_id}.{index}"):
-            if expected_bytes > UNCHECKED_BYTES or self._has_scarce_inodes:
+            if expected_bytes > UNCHECKED_BYTES or self.is_nearly_full:
                 self.require_space(expected_bytes)
             pending = PendingFile(self, blob_id, index, replacing=replacing)
             if not whole:
@@ -469,9 +473,11 @@ class PendingFile:
             ) from error
 
     def _write_back(self) -> None:
-        if self._position - self._written_back >= WRITEBACK_BYTES:
+        is_due = self._position - self._written_back >= WRITEBACK_BYTES
+        if is_due or self._store.is_nearly_full:
             # Concurrent writers each had enough space when they began, but together they may run out.
             self._store.require_space(0)
+        if is_due:
             start_writeback(self._descriptor, self._written_back, self._position - self._written_back)
             self._written_back = self._position
 

@@ -359,3 +359,10 @@ def test_ids_are_ordered_by_time(monkeypatch: pytest.MonkeyPatch) -> None:
     earlier = new_blob_id()
     monkeypatch.setattr(time, "time_ns", lambda: moment + 1_000_000)
     assert earlier < new_blob_id()
+
+
+def test_a_nearly_full_store_checks_even_the_smallest_shard(tmp_path: Path) -> None:
+    store = StoreDirectory(1, tmp_path, prepare_store(tmp_path).id, reserve_bytes=1 << 60)
+    assert store.space().free_bytes == 0
+    with pytest.raises(StoreFull):
+        store.create(new_blob_id(), 0, 100)
