@@ -47,7 +47,7 @@ CREDENTIALS = {
 }  # fmt: skip
 OF_OTHER_PROGRAMS = re.compile(
     r"ICEBERG_OPENAPI|INTEROP_TLS|TEST_SEED|NODE_EXTRA_CA_CERTS|RCLONE_CA_CERT|VAULT_SKIP_VERIFY|VAULT_TOKEN|"
-    r"STRICT_SKIPS|"
+    r"STRICT_SKIPS|XDG_CACHE_HOME|"
     r"STORAGE_PATHS|"  # The manual shows the warning for this misspelling.
     r"ETCD_FROM_DEBIAN|"  # This is an argument of the image's build.
     r"GALLERY_SECRET|"  # The examples of `anvil apply` read this variable.
