@@ -431,6 +431,18 @@ def test_a_store_that_takes_the_place_of_a_database_nodes_own_stays_intact(clust
         store.rename(arriving)
         own.rename(store)
 
+    # The path by which a crashed primary has reached its files is gone at its next start.
+    second.start("serve")
+    cluster.settle(*nodes)
+    [primary] = [node for node in nodes if node.name == first.status.primary]
+    primary.kill()
+    cluster.check(next(node for node in nodes if node is not primary))
+    primary.start("serve")
+    cluster.settle(*nodes)
+    log = (find_layout(primary.stores).postgres / "patroni.log").read_text()
+    assert "doing crash recovery in a single user mode" in log
+    assert "Crash recovery finished with code" not in log
+
 
 def test_a_node_without_a_mirror_replaces_a_copy_with_a_damaged_page(cluster: Cluster) -> None:
     cluster.form()

@@ -141,6 +141,7 @@ class PatroniServer:
                 Path(f"{socket_path(self._files.sockets, SERVER_PORT)}.lock").unlink(missing_ok=True)
             free_ballast_if_needed(self._files.directory)
             ensure_ballast(self._files.directory)
+            _forget_configuration_path(self._files.data)
             environment = {name: os.environ[name] for name in _PYTHON_VARIABLES if name in os.environ}
             environment |= {"PGHOST": str(self._files.sockets), "HOME": str(self._files.directory)}
             command = [sys.executable, "-P", "-c", _LAUNCHER, "patroni", str(self._files.patroni_configuration)]
@@ -205,6 +206,14 @@ class PatroniServer:
                 if process.pid != self._etcd.pid and os.getsid(process.pid) != os.getsid(0):
                     found.append(process)
         return found
+
+
+def _forget_configuration_path(data: Path) -> None:
+    """Remove the path of an earlier anchor from the server's last options, which Patroni reuses for crash recovery."""
+    with contextlib.suppress(OSError):  # If that recovery fails, the node copies the database again.
+        options = (file := data / "postmaster.opts").read_bytes()
+        if (kept := re.sub(rb' "--config-file=[^"]*"', b"", options)) != options:
+            write_private(file, kept, inherit_owner=True)
 
 
 def _end_processes(processes: list[psutil.Process]) -> None:
