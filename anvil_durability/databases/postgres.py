@@ -48,6 +48,7 @@ from anvil_durability.supervised_process import start_process, stop_process
 from dataplane.runtime.failpoints import hit
 from dataplane.runtime.system_limits.scratch_space import temporary_directory
 from dataplane.shards.store.durable_directory import make_durable_directory, sync_name
+from dataplane.shards.store.pinned_directory import with_plain_paths
 
 GLOBAL_DATABASE = "anvil_global"
 REGIONAL_DATABASE = "anvil_regional"
@@ -319,7 +320,8 @@ class EmbeddedPostgres:
         except (OSError, subprocess.SubprocessError) as error:
             raise self._launch_error(error, account, search=search) from error
         if result.returncode != 0:
-            raise EmbeddedPostgresError(f"initdb failed in {unfinished}: {result.stderr.strip()[-2000:]}")
+            reason = with_plain_paths(result.stderr.strip()[-2000:])
+            raise EmbeddedPostgresError(f"initdb failed in {unfinished}: {reason}")
         hit("node.cluster_initialised")
         unfinished.rename(self._data_dir)
         sync_name(self._data_dir)
@@ -416,7 +418,7 @@ class EmbeddedPostgres:
                 lines = log.read().decode(errors="replace").splitlines()[start > self._log_start :]
         except OSError as error:
             return f"(no log: {error})"
-        lines = [line.replace(f"{self._locked_directory}/", f"{self._directory}/") for line in lines]
+        lines = [with_plain_paths(line) for line in lines]
         errors = [line for line in lines if re.search(r"\b(FATAL|PANIC|DETAIL|HINT):", line)]
         messages = (" ".join(line.rpartition("] ")[2].split()).rstrip(".") for line in (errors or lines)[-3:])
         return f"{'; '.join(messages) or 'it logged nothing'} (see {path})."

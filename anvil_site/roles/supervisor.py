@@ -79,6 +79,7 @@ from dataplane.erasure.profile import choose_profile
 from dataplane.errors import DomainError
 from dataplane.runtime import failpoints
 from dataplane.runtime.system_limits.scratch_space import temporary_directory
+from dataplane.shards.store.pinned_directory import with_plain_paths
 
 logger = logging.getLogger("anvil_site.roles.supervisor")
 
@@ -168,7 +169,7 @@ class Supervisor:
             self._stop()
 
     def _fail(self, message: str) -> int:
-        lines = (message, self._memory.explain_kill(), *explain_failed_start(self._options, message))
+        lines = (with_plain_paths(message), self._memory.explain_kill(), *explain_failed_start(self._options, message))
         sys.stderr.writelines(f"anvil: {line}\n" for line in lines if line)
         return 1
 

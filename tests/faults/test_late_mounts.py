@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from anvil.client import Client, Unavailable
 from tests.support.crashes.damaged_node import can_mount, small_drive
 from tests.support.crashes.drive_load import BUCKET, DriveLoad
 from tests.support.crashes.drive_node import DriveNode, drive_node
@@ -47,8 +48,13 @@ def test_stores_that_arrive_under_a_running_node_stay_intact(stores: int, is_sto
         node.credentials = {}
         node.start()
         node.app.s3().create_bucket(Bucket=BUCKET)
-        move(node.paths, "", ".interim")
-        assert node.app.raw("PUT", f"/{BUCKET}/small", body=b"small").status == 503
+        with Client(node.url, node.app.access_key, node.app.secret_key) as client:
+            (bucket := client.bucket(BUCKET)).put("small", b"small")
+            move(node.paths, "", ".interim")
+            assert node.app.raw("PUT", f"/{BUCKET}/small", body=b"small").status == 503
+            if stores == 1:  # Otherwise, the mirrors are gone too, and commits wait for them.
+                with pytest.raises(Unavailable, match="accepts no writes"):
+                    bucket.delete("small")
         supervisor = node.life.process
         supervisor.send_signal(signal.SIGSTOP)  # The workers and the database go on without noticing.
         move(node.paths, ".real", "")

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import errno
 import os
+import re
 import weakref
 from functools import cached_property
 from pathlib import Path, PosixPath
@@ -76,6 +77,11 @@ class PinnedDirectory:
                 return f"{directory.address}/{text[len(prefix) + 1 :]}" if f"{text}/".startswith(f"{prefix}/") else text
 
         return PinnedPath(self.name)
+
+
+def with_plain_paths(message: str) -> str:
+    """Replace the addresses of open directories, which errors of the system contain, by paths that a person knows."""
+    return re.sub(r"/proc/self/fd/\d+", lambda match: os.path.realpath(match[0]), message)
 
 
 def pin_store(path: Path, store_id: str | None) -> PinnedDirectory:
