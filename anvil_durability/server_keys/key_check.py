@@ -51,7 +51,11 @@ class KeyCheck:
         missing = self._needed_ids(own)
         if not keys.keys() & self._deployment.used_ids:
             missing |= {ring.current_id for ring in others} - keys.keys()
-        return _describe_missing(missing) if missing else None
+        if missing:
+            return _describe_missing(missing)
+        if (unretired := self._unretired_ids(own) & self._deployment.used_ids) and self._is_sample_partial():
+            return f"{_describe_missing(unretired)} Remove a key only when `anvil admin server-key status` is complete."
+        return None
 
     def command_problem(self, current_id: str, keys: Mapping[str, bytes], *, exact: bool = False) -> str | None:
         """Return why a command must not use these keys, or None.
@@ -84,6 +88,11 @@ class KeyCheck:
         from anvil_durability.server_keys.stored_values import sample_stored_values  # noqa: PLC0415 - rarely needed
 
         return sample_stored_values()
+
+    def _is_sample_partial(self) -> bool:
+        from anvil_durability.server_keys.stored_values import is_sample_partial  # noqa: PLC0415 - rarely needed
+
+        return is_sample_partial()
 
     def _is_checked(self, own: NodeKeys, key_id: str) -> bool:
         used = self._deployment.used.get(key_id)

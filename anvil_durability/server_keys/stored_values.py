@@ -15,6 +15,7 @@ from dataplane.metadata.models import BlobRow, ObjectVersionRow, UploadRow
 _ROWS_AT_EACH_END: Final = 200
 _TRIAL_ID: Final = "(trial)"
 """An ID that no option can give to a key."""
+_OBJECT_MODELS: Final = (BlobRow, ObjectVersionRow, UploadRow)
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,7 +26,7 @@ class StoredValue:
 
     @property
     def is_object_key(self) -> bool:
-        return self.table.model in (BlobRow, ObjectVersionRow, UploadRow)
+        return self.table.model in _OBJECT_MODELS
 
     def opens_with(self, key: bytes) -> bool:
         ring = KeyRing(_TRIAL_ID, {_TRIAL_ID: os.urandom(KEY_BYTES), self.column.key_id(self.row): key})
@@ -39,6 +40,11 @@ class StoredValue:
 def sample_stored_values() -> dict[str, list[StoredValue]]:
     """Return the values in the first and last rows of each table. The databases need not be migrated."""
     return group_by_key_id(value for table in WRAPPED_TABLES for value in _sample(table))
+
+
+def is_sample_partial() -> bool:
+    """Return whether a table of objects has rows that a sample leaves out."""
+    return any(model.objects.values("pk")[2 * _ROWS_AT_EACH_END :].exists() for model in _OBJECT_MODELS)
 
 
 def group_by_key_id(values: Iterable[StoredValue]) -> dict[str, list[StoredValue]]:

@@ -133,6 +133,15 @@ def test_nodes_and_their_commands_work_throughout_a_rolling_rotation() -> None:
     assert [command_problem(each, exact=True) for each in (NEW, ROTATED)] == ["", ""]
 
 
+def test_a_key_cannot_be_removed_while_rows_outside_the_sample_may_need_it() -> None:
+    start(RIGHT)
+    start(ROTATED)
+    for keys, count in ((ROTATED, 250), (RIGHT, 1), (ROTATED, 250)):
+        put(keys, count)
+    assert "needs the server key 'primary'" in node_problem(NEW)
+    assert not node_problem(NEW, accept_loss=True)
+
+
 def test_a_mistake_in_a_key_that_is_not_in_use_yet_can_be_corrected() -> None:
     start(RIGHT, "b")
     start({"k2": b"x" * 32} | RIGHT)
