@@ -8,8 +8,10 @@ from io import StringIO
 from typing import Any
 
 import pytest
-from django.core.management import call_command
+from django.core.management import CommandError, call_command
 
+from anvil_site.management.commands import search as search_command
+from dataplane.search.notices import names_truncated
 from tests.support.s3_node import App, S3Node
 from tests.support.text_search import hits, keys, make_index
 
@@ -136,6 +138,24 @@ def test_a_date_stands_for_its_whole_day(s3_node: S3Node, s3: Any, bucket: str) 
     assert holding("modified", today - timedelta(1)) == holding("due", "2026-03-30") == later
     assert holding("modified", today + timedelta(1)) == holding("modified", "9999-12-31") == earlier
     assert (holding("due", "2026-03-31"), holding("due", "2026-04-01")) == (same, earlier)
+
+
+@pytest.mark.parametrize(
+    ("arguments", "page", "message"),
+    [
+        (["--all"], {"incomplete": True}, "The result is incomplete"),
+        (["--all"], {"notices": [names_truncated()._asdict()]}, "too many objects"),
+        (["--count=team"], {"facets": {"complete": False}}, "Not all hits were counted"),
+    ],
+)
+def test_the_command_fails_if_a_limit_has_cut_the_result(
+    s3_node: S3Node, monkeypatch: pytest.MonkeyPatch, arguments: list[str], page: dict[str, Any], message: str
+) -> None:
+    """A real node reaches these limits only with tens of thousands of objects."""
+    sign_commands_as(s3_node.main, monkeypatch)
+    monkeypatch.setattr(search_command, "send_json_request", lambda *_: {"hits": [], "next_token": None, **page})
+    with pytest.raises(CommandError, match=message):
+        call_command("search", "s3://docs", "walrus", *arguments, stdout=StringIO(), stderr=StringIO())
 
 
 def test_the_target_of_a_link_is_not_revealed(s3_node: S3Node, s3: Any, bucket: str) -> None:

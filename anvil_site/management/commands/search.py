@@ -116,7 +116,7 @@ class Command(AnvilCommand):
         if given["count"]:
             page = fetch(facets=given["count"], limit=1)
             self.stdout.write(json.dumps(page["facets"], indent=2, ensure_ascii=False))
-            self._report(page, "" if page["facets"]["complete"] else _NOT_ALL_COUNTED)
+            self._report(page, failure="" if page["facets"]["complete"] else _NOT_ALL_COUNTED)
         else:
             limit = math.inf if given["all"] else given["limit"]
             self._print_hits(fetch, limit, _as_json if given["json"] else _as_text, _no_hits_hint(given))
@@ -139,18 +139,18 @@ class Command(AnvilCommand):
             token = page["next_token"]
             if token is None:
                 remark = f"{_no_hits(page)} {hint}" if hint and not printed else ""
-                return self._report(page, _INCOMPLETE if page.get("incomplete") else remark)
+                return self._report(page, failure=_INCOMPLETE) if page.get("incomplete") else self._report(page, remark)
             if printed >= limit and page.get("incomplete"):
                 return self._report(page, _MORE.format(count=printed, are="may be"))
 
-    def _report(self, page: Page, remark: str) -> None:
-        """Write what the search left out to standard error. Raises `CommandError` if the index is not built yet."""
+    def _report(self, page: Page, remark: str = "", *, failure: str = "") -> None:
+        """Write what the search left out to standard error. Raises `CommandError` if a limit has cut the result."""
         notices = {notice["code"]: notice["message"] for notice in page.get("notices", ())}
-        building = notices.pop("building", None)
+        failures = [notices.pop("building", ""), notices.pop("names-cut", ""), failure]
         for line in filter(None, (*notices.values(), remark)):
             self.stderr.write(line, style_func=str)
-        if building:
-            raise CommandError(building)
+        if any(failures):
+            raise CommandError(" ".join(filter(None, failures)))
 
 
 def _no_hits(page: Page) -> str:
