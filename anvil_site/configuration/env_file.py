@@ -6,9 +6,10 @@ Lines that set no Anvil option are never rejected, since other programs may shar
 
 from __future__ import annotations
 
+import difflib
 import io
 import re
-from collections.abc import Collection, Container
+from collections.abc import Collection, Container, Iterable
 from typing import ClassVar
 
 from environ import Env
@@ -17,6 +18,8 @@ from anvil_site.configuration.minio_variables import SERVER_MODE_VARIABLE, Handl
 from anvil_site.configuration.option_suggestions import is_environment_only, suggest_option
 
 _LINE = re.compile(r"(?P<before>\s*(?:export\s+)?)(?P<name>[A-Za-z_0-9]+)(?P<sign>\s*[=:])(?P<value>.*)")
+_MISSPELLING = 0.92
+"""The similarity from which a name counts as misspelled. It allows for one wrong letter in a name of usual length."""
 _COMMENT = re.compile(r"\s#|^#\s")
 _QUOTED = re.compile(r"'.*'|\".*\"")
 _WITHOUT_SIGN = re.compile(r"(?P<before>\s*(?:export\s+)?)(?P<name>[A-Za-z_0-9]+)(?P<sign>\s+)(?P<value>\S.*)")
@@ -44,6 +47,18 @@ def parse_env_file(text: str, options: Container[str]) -> tuple[dict[str, str], 
         elif match["name"] in options:
             problems.append(f"{match['name']}: line {number} of ENV_FILE: {problem}")
     return _values("\n".join(clear)), problems
+
+
+def misspelled_options(names: Iterable[str], options: Collection[str], given: Container[str]) -> list[str]:
+    """Return an error for each name that is almost that of an option which is not `given`, and so keeps its default."""
+    return [
+        f"{name}: ENV_FILE has this name, but the option is {meant}. Correct or remove the line. A node that has run "
+        f"with it has used the default of {meant}."
+        for name in names
+        if name not in options and name.removesuffix("_FILE") not in options
+        for meant in difflib.get_close_matches(name.upper(), options, n=1, cutoff=_MISSPELLING)
+        if meant not in given
+    ]
 
 
 def env_file_warnings(text: str, options: Collection[str], environ: Container[str]) -> list[str]:

@@ -12,7 +12,7 @@ from typing import Any
 
 from anvil.s3.text_files import UnreadableText, read_text_file
 from anvil_site.configuration import option_kinds as kinds
-from anvil_site.configuration.env_file import env_file_warnings, parse_env_file
+from anvil_site.configuration.env_file import env_file_warnings, misspelled_options, parse_env_file
 from anvil_site.configuration.option_checks import find_option_conflicts
 from anvil_site.configuration.option_definition import InvalidOptions, Option, flag
 from anvil_site.configuration.option_kinds import ListenAddress
@@ -65,6 +65,7 @@ def options_from(environ: Mapping[str, str], flags: Mapping[str, Any]) -> Option
     problems: list[str] = []
     sources = [environment_with_flags(environ, flags)]
     sources.append(_env_file(sources[0], problems))
+    problems += misspelled_options(sources[1], _NAMES, {*sources[0], *sources[1]})
     sources[0] = without_vault_cli_variables(sources[0], sources[1])
     sources = apply_minio_switches(sources)
     values: dict[str, Any] = {}

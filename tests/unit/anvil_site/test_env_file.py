@@ -101,8 +101,7 @@ def test_comments_that_others_pass_on_are_noticed() -> None:
 @pytest.mark.parametrize(
     ("line", "advice", "secret"),
     [
-        ("STORAGE_PATHS=hunter2", "Did you mean STORAGE_PATH?", None),
-        ("storage_path=hunter2", "Did you mean STORAGE_PATH?", None),
+        ("STORAGE_DIR=hunter2", "STORAGE_DIR is not an option", None),
         ("MINIO_VOLUMES=hunter2", "Did you mean STORAGE_PATH?", None),
         ("ANVIL_WORKERS=2", "Did you mean WORKERS?", None),
         ("MINIO_ROOT_PASSWORD=hunter2", "Did you mean ROOT_USER and ROOT_PASSWORD?", None),
@@ -124,6 +123,15 @@ def test_a_doubtful_line_is_reported_and_no_secret_changes(
     assert advice in warning
     assert "hunter" not in warning
     assert load_options(environ).jwt_secret == secret
+
+
+@pytest.mark.parametrize("name", ["STORAGE_PATHS", "storage_path", "STORGE_PATH"])
+def test_a_misspelled_option_is_refused_unless_the_option_is_set(name: str, tmp_path: Path) -> None:
+    (tmp_path / "env").write_text(f"{name}=/mnt/d1,/mnt/d2\n")
+    environ = {"ENV_FILE": str(tmp_path / "env")}
+    with pytest.raises(InvalidOptions, match=f"{name}: ENV_FILE has this name, but the option is STORAGE_PATH"):
+        load_options(environ)
+    assert load_options({**environ, "STORAGE_PATH": "/data"}).storage_paths == (Path("/data"),)
 
 
 @pytest.mark.parametrize("following", ["set +a", "other_setting=1"])
