@@ -54,6 +54,7 @@ from anvil_site.node.features.queries.personaldb import projections_job
 from anvil_site.node.features.queries.search_backend import open_search_backend
 from anvil_site.node.features.queries.text_indexing import document_indexer
 from anvil_site.node.features.storage.backups import backup_source, backup_task
+from anvil_site.node.features.storage.corrections import correction_jobs
 from anvil_site.node.features.storage.deletions import deletions
 from anvil_site.node.features.storage.packing import packing_jobs
 from anvil_site.node.features.storage.repairs import open_repairs
@@ -156,6 +157,7 @@ async def open_steward(
                 completed_upload_seconds=options.completed_upload_seconds,
             ),
             *deletion_jobs,
+            *correction_jobs(options, node.node_id, pool, PassRunner(rows, keeper)),
             *passes.periodic(),
             *repairs.periodic,
             LostVersionRecheck(pool, engine.shard_reader, partial(in_thread, retry_now)).periodic_job(keeper),

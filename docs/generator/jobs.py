@@ -12,6 +12,7 @@ from control.services.repair.repair_rate import NAME as REPAIR_RATE
 from control.services.repair.repair_totals import NAME as HEALING_TALLY
 from control.services.topology.clock_skew import NAME as CLOCK_OFFSETS
 from control.services.topology.shard_counts import NAME as HELD_SHARDS
+from dataplane.jobs.cleanup.inherited_status import NAME as INHERITED_STATUS
 from dataplane.jobs.cleanup.lifecycle.schedule import NAME as LIFECYCLE
 from dataplane.jobs.key_usage import NAME as SERVER_KEY
 from dataplane.jobs.redundancy.move_shards import MOVES
@@ -94,6 +95,7 @@ LEASES: Final = (
     ((USAGE,), "adds up the usage of buckets"),
     (("forget-uploads",), "deletes the records of completed uploads (`COMPLETED_UPLOAD_SECONDS`)"),
     (("abandoned-uploads",), "aborts abandoned multipart uploads (`ABANDONED_UPLOAD_SECONDS`)"),
+    ((INHERITED_STATUS,), "clears the status `REPLICA` of objects that overwrote a replica before release 0.5.0, once"),
     ((LIFECYCLE,), "[lifecycle rules](../use/versioning.md#expire-objects-and-old-versions), each hour"),
     ((LIFECYCLE_COUNTS,), "stores the counts of the lifecycle pass in progress; no process holds this lease"),
     (

@@ -20,11 +20,12 @@ LEASE_NAME = "backup"
 SNAPSHOT_TIME_KEY = "before"
 """The key of the snapshot time in the lease's cursor. Older blobs are held, or all blobs while it is null."""
 
+# A blob that is dated in the future comes from a clock that was ahead, and may be older than the snapshot.
 HELD_BLOBS = statement(
     f"""
     SELECT b.id FROM {LEASE} l, {BLOB} b
     WHERE l.name = '{LEASE_NAME}' AND l.expires > clock_timestamp() AND b.id = ANY (%(blob_ids)s::uuid[])
-        AND b.created < coalesce((l.cursor ->> '{SNAPSHOT_TIME_KEY}')::timestamptz, 'infinity')
+        AND (b.created < coalesce((l.cursor ->> '{SNAPSHOT_TIME_KEY}')::timestamptz, 'infinity') OR b.created > now())
     """
 )
 

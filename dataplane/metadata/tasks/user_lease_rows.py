@@ -83,10 +83,12 @@ LIST_HELD = statement(
     """
 )
 
+# A token from a clock that was ahead is kept, because the next one must be higher.
 PRUNE = statement(
     f"""
     DELETE FROM {USER_LEASE} WHERE (bucket_id, name) IN (
         SELECT bucket_id, name FROM {USER_LEASE} WHERE expires < now() - make_interval(secs => %(kept_seconds)s::float8)
+            AND token < extract(epoch FROM now()) * 1000000
         ORDER BY expires LIMIT %(limit)s::bigint
         FOR UPDATE SKIP LOCKED
     )

@@ -45,6 +45,7 @@ NO_WAYS: Final[Mapping[str, tuple[str, ...]]] = {
     ),
     "It stores the id of the deployment, and no job holds it.": ("lease deployment",),
     "It stores a time that the database has reached, and no job holds it.": ("lease removals",),
+    "It clears a status and queues the key, whose replication is a way of its own.": ("lease inherited-status",),
     "It replaces wrapped keys, and neither shows nor changes an object.": ("lease server-key-rewrap",),
     "They work on shards, and neither show nor change an object.": (
         "task DeleteObject",
