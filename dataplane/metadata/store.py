@@ -392,7 +392,7 @@ class MetadataStore:
         )
 
     async def reload(self, version: ObjectVersion) -> ObjectVersion | None:
-        return await Inventory(self.pool).version(version.bucket_id, version.row_id)
+        return await Inventory(self.pool).reload(version)
 
     async def current_blobs(self, blob_ids: Sequence[UUID]) -> Mapping[UUID, BlobRecord]:
         return await BackupRows(self.pool).blobs(blob_ids)

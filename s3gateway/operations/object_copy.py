@@ -13,7 +13,7 @@ from dataplane.contracts.checksums import ChecksumAlgorithm
 from dataplane.contracts.guards import VersionReservation, WriteGuards
 from dataplane.contracts.objects import ObjectAttributes
 from dataplane.errors import OperationAborted
-from dataplane.metadata.records.version_ids import new_id
+from dataplane.metadata.records.version_ids import id_after, new_id
 from dataplane.objects.replaced_versions import change_latest
 from s3gateway.body.checksums import parse_algorithm
 from s3gateway.http.errors import S3Error, invalid_argument
@@ -74,7 +74,7 @@ async def copy_object(call: Call) -> Response:
         state, now = await call.objects.bucket_state(call.bucket), datetime.now(UTC)
         if state.versioning is Versioning.ENABLED:
             async with reservation.lock:
-                reservation.version_id = reservation.version_id or new_id(now)
+                reservation.version_id = reservation.version_id or await _next_version_id(call, now)
         return await reply_headers(reservation.version_id, now)
 
     async def plan_again() -> PlannedCopy:
@@ -102,6 +102,12 @@ async def copy_object(call: Call) -> Response:
             raise S3Error("ServiceUnavailable", "The key was written during the copy. Repeat the request.") from error
 
     return await (respond_to_copy(call, work, early_headers) if planned.source.version.inline is None else work())
+
+
+async def _next_version_id(call: Call, now: datetime) -> str:
+    page = await call.objects.list_versions(call.bucket, prefix=call.key, limit=1)
+    latest = next((version for version in page.versions if version.key == call.key), None)
+    return new_id(now) if latest is None else id_after(now, latest.version_id, latest.last_modified)
 
 
 async def plan_copy(call: Call) -> PlannedCopy:

@@ -84,11 +84,13 @@ _BROKEN = {
         """,
     "a current version that is not the newest": """
         SELECT c.bucket_id, c.key FROM object_version c JOIN object_version o USING (bucket_id, key)
-        WHERE c.is_current AND (o.id > c.id OR o.created > c.created)
+        WHERE c.is_current AND o.id > c.id
         """,
     "versions whose times and ids disagree": """
         SELECT a.bucket_id, a.key FROM object_version a JOIN object_version b USING (bucket_id, key)
         WHERE a.id < b.id AND a.created >= b.created
+            -- After a date in the future, only the version ID keeps the order.
+            AND (a.created = b.created OR (b.version_id <> '' AND b.version_id <= a.version_id))
         """,
     "two null versions of a key": """
         SELECT bucket_id, key FROM object_version WHERE version_id = '' GROUP BY 1, 2 HAVING count(*) > 1

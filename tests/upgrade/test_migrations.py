@@ -89,6 +89,12 @@ HARMLESS = {
     ("metadata.0056_object_changes", "version_part"): "only the bodies of functions use it",
     ("metadata.0059_closed_keys", "object_version"): "adds a trigger, which reads no existing row",
     ("metadata.0059_closed_keys", "upload"): "adds a trigger, which reads no existing row",
+    ("metadata.0060_version_positions", "bucket_state"): "only the bodies of functions use it",
+    ("metadata.0060_version_positions", "lease"): "only the bodies of functions use it",
+    ("metadata.0060_version_positions", "object_version"): "only the bodies of functions use it",
+    ("metadata.0060_version_positions", "task"): "only the bodies of functions use it",
+    ("metadata.0060_version_positions", "upload"): "only the bodies of functions use it",
+    ("metadata.0060_version_positions", "version_part"): "only the bodies of functions use it",
 }
 """Why a migration may do to a table what `dangers` objects to."""
 

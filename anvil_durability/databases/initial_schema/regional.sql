@@ -40,6 +40,7 @@ CREATE FUNCTION public.change_keys(requests jsonb) RETURNS TABLE(place integer, 
 DECLARE
     max_removed_parts CONSTANT integer := 10000;
     max_deferrable_parts CONSTANT integer := 100;
+    max_lead CONSTANT interval := '1 minute';  -- How far in the future a new version may be dated to keep the order.
     is_deferrable CONSTANT boolean := (requests -> 0) ? 'is_deferrable';
     request jsonb;
     state record;
@@ -110,11 +111,18 @@ BEGIN
             moment := coalesce((request ->> 'created')::timestamptz, clock_timestamp());
             IF request ? 'import' OR (bucket_versioning = 1 AND version IS NOT NULL) THEN
                 is_latest := latest.id IS NOT DISTINCT FROM target.id
-                    OR (latest.created, latest.version_id COLLATE "C") < (moment, version);
+                    OR (version_position(latest.created, latest.version_id), latest.version_id COLLATE "C")
+                        < (moment, version);
             ELSE
                 is_latest := true;
-                moment := greatest(moment, latest.created + interval '1 microsecond');
-                version := coalesce(version, version_id_prefix(moment) || (request ->> 'id_suffix'));
+                IF latest.created < clock_timestamp() + max_lead THEN
+                    moment := greatest(moment, latest.created + interval '1 microsecond');
+                END IF;
+                version := coalesce(version, next_version_id(bucket, object_key, latest, moment, request ->> 'id_suffix'));
+            END IF;
+            -- The ID of a replica or an announced copy may be ahead of the clock only to keep the order.
+            IF moment > clock_timestamp() + max_lead AND NOT request ? 'import' THEN
+                moment := clock_timestamp();
             END IF;
             IF is_deferrable AND (
                 (removes AND target.part_count > max_deferrable_parts) OR NOT (is_latest OR is_removal)
@@ -170,7 +178,7 @@ BEGIN
             ELSE
                 row_id := nextval('object_version_id_seq');
                 IF NOT is_latest THEN
-                    PERFORM renumber_newer_versions(bucket, object_key, moment, version);
+                    PERFORM renumber_newer_versions(bucket, object_key, version_position(moment, version), version);
                 ELSIF latest.id IS NOT NULL AND NOT (removes AND target.is_current) THEN
                     demoted := demoted || latest.id;
                 END IF;
@@ -206,6 +214,20 @@ BEGIN
             FROM unnest(uncovered_buckets, uncovered_keys) AS u (bucket_id, key)
         ));
     END IF;
+END $$;
+CREATE FUNCTION public.change_row_id(old_id bigint, new_id bigint) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+BEGIN
+    UPDATE version_part SET version_row_id = new_id WHERE version_row_id = old_id;
+    UPDATE object_version SET id = new_id WHERE id = old_id;
+    UPDATE task SET key = new_id || '/' || (payload ->> 'event'), changed = changed + 1,
+        payload = payload || jsonb_build_object('row_id', new_id)
+    WHERE kind = 'ReportMove' AND key IN (old_id || '/7', old_id || '/15') AND key IS NOT NULL AND NOT dead;
+    UPDATE lease SET cursor = jsonb_set(
+        cursor #- ARRAY['listed', old_id::text], ARRAY['listed', new_id::text], cursor -> 'listed' -> old_id::text
+    )
+    WHERE name = 'lost-versions' AND cursor -> 'listed' ? old_id::text;
 END $$;
 CREATE FUNCTION public.class_queue_blobs(ids uuid[], is_restore boolean) RETURNS void
     LANGUAGE plpgsql
@@ -478,6 +500,22 @@ BEGIN
     END IF;
     RETURN v;
 END $$;
+CREATE FUNCTION public.next_version_id(bucket bigint, object_key text, latest record, moment timestamp with time zone, suffix text) RETURNS text
+    LANGUAGE plpgsql
+    AS $$
+DECLARE
+    prefix text := version_id_prefix(moment);
+    previous timestamptz;
+BEGIN
+    IF latest.version_id = '' THEN
+        SELECT version_position(created, version_id) INTO previous FROM object_version
+        WHERE bucket_id = bucket AND key = object_key AND NOT is_current ORDER BY key, id DESC LIMIT 1;
+    ELSIF latest.id IS NULL OR (latest.created < moment AND latest.version_id COLLATE "C" < prefix) THEN
+        RETURN prefix || suffix;
+    END IF;
+    previous := greatest(previous, version_position(latest.created, latest.version_id));
+    RETURN version_id_prefix(greatest(moment, previous + interval '1 microsecond')) || suffix;
+END $$;
 CREATE FUNCTION public.pack_track_version() RETURNS trigger
     LANGUAGE plpgsql
     SET search_path TO '$user', 'public'
@@ -510,7 +548,8 @@ BEGIN
     RETURN CASE
         WHEN request ? 'import' THEN import_refusal(request, versioning, latest, target, is_latest)
         -- A copy cannot go below a newer version, whose conditions were checked without the copy.
-        WHEN request ? 'is_announced' AND (versioning <> 1 OR latest.created >= created) THEN 'conflict'
+        WHEN request ? 'is_announced'
+            AND (versioning <> 1 OR version_position(latest.created, latest.version_id) >= created) THEN 'conflict'
         WHEN versioning = 1 AND target.id IS NOT NULL THEN 'unless the version is not replicated yet'
         WHEN versioning <> 1 AND request ? 'is_moved' AND latest.created > created
             THEN 'unless the imported version is not older than the one that it replaces'
@@ -627,7 +666,6 @@ CREATE FUNCTION public.renumber_newer_versions(bucket bigint, object_key text, m
     AS $$
 DECLARE
     old_id bigint;
-    new_id bigint;
 BEGIN
     -- Current and noncurrent versions have separate indexes. OFFSET 0 keeps the planner from walking the primary key.
     FOR old_id IN
@@ -639,11 +677,9 @@ BEGIN
             WHERE bucket_id = bucket AND key = object_key AND NOT is_current
             OFFSET 0
         ) of_key
-        WHERE (created, version_id) > (moment, named) ORDER BY id
+        WHERE (version_position(created, version_id), version_id) > (moment, named) ORDER BY id
     LOOP
-        new_id := nextval('object_version_id_seq');
-        UPDATE version_part SET version_row_id = new_id WHERE version_row_id = old_id;
-        UPDATE object_version SET id = new_id WHERE id = old_id;
+        PERFORM change_row_id(old_id, nextval('object_version_id_seq'));
     END LOOP;
 END $$;
 CREATE FUNCTION public.request_refusal(bucket bigint, object_key text, request jsonb, v record, is_removal boolean, begun timestamp with time zone) RETURNS text
@@ -672,7 +708,11 @@ BEGIN
             WHEN is_payload_referenced(bucket, payload) THEN 'payload'
         END;
     END IF;
-    RETURN coalesce(refusal, CASE WHEN conditions IS NOT NULL AND v.created > begun THEN 'changed since' END);
+    -- A date that is still far ahead comes from a wrong clock, and does not show a write since the upload began.
+    RETURN coalesce(refusal, CASE
+        WHEN conditions IS NOT NULL AND v.created > begun
+            AND v.created < greatest(begun, clock_timestamp()) + interval '15 minutes' THEN 'changed since'
+    END);
 END $$;
 CREATE FUNCTION public.save_put_token(bucket bigint, object_key text, receipt jsonb, version text, moment timestamp with time zone) RETURNS text
     LANGUAGE plpgsql
@@ -788,6 +828,20 @@ BEGIN
         prefix := prefix || substr('0123456789abcdefghijklmnopqrstuv', ((microseconds >> shift) & 31)::integer + 1, 1);
     END LOOP;
     RETURN prefix;
+END $$;
+CREATE FUNCTION public.version_position(created timestamp with time zone, version_id text) RETURNS timestamp with time zone
+    LANGUAGE plpgsql
+    AS $$
+DECLARE
+    microseconds bigint := 0;
+BEGIN
+    IF (length(version_id) = 32 AND ltrim(version_id, '0123456789abcdefghijklmnopqrstuv') = '') IS NOT TRUE THEN
+        RETURN created;
+    END IF;
+    FOR place IN 1..11 LOOP
+        microseconds := microseconds * 32 + strpos('123456789abcdefghijklmnopqrstuv', substr(version_id, place, 1));
+    END LOOP;
+    RETURN greatest(created, to_timestamp(microseconds / 1000000) + microseconds % 1000000 * interval '1 microsecond');
 END $$;
 CREATE FUNCTION public.warehouse_track() RETURNS trigger
     LANGUAGE plpgsql
@@ -1521,12 +1575,13 @@ INSERT INTO public.django_migrations VALUES
 	(56, 'metadata', '0056_object_changes', now()),
 	(57, 'metadata', '0057_version_arrival', now()),
 	(58, 'metadata', '0058_region_records', now()),
-	(59, 'metadata', '0059_closed_keys', now());
+	(59, 'metadata', '0059_closed_keys', now()),
+	(60, 'metadata', '0060_version_positions', now());
 INSERT INTO public.journal_cursor VALUES
 	('recount', '0', 0, now(), NULL);
 SELECT pg_catalog.setval('public.access_log_id_seq', 1, false);
 SELECT pg_catalog.setval('public.compression_change_id_seq', 1, false);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 59, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 60, true);
 SELECT pg_catalog.setval('public.iceberg_namespace_id_seq', 1, false);
 SELECT pg_catalog.setval('public.iceberg_table_id_seq', 1, false);
 SELECT pg_catalog.setval('public.journal_id_seq', 1, false);

@@ -52,6 +52,8 @@ class BucketInventory(Protocol):
 
     async def version(self, bucket_id: int, row_id: int) -> ObjectVersion | None: ...
 
+    async def reload(self, version: ObjectVersion) -> ObjectVersion | None: ...
+
     async def parts(self, row_id: int, *, after_number: int = 0) -> list[PartRecord]: ...
 
     async def uploads(
@@ -93,7 +95,7 @@ class BucketVerifier:
         while versions := await self._inventory.versions(bucket.id, prefix=prefix, place=place):
             for finding in await _check_concurrently(partial(self._version, bucket), versions):
                 yield finding
-            place = InventoryCursor(versions[-1].key, versions[-1].row_id)
+            place = InventoryCursor.after(versions[-1])
 
     async def verify_row(self, bucket_id: int, row_id: int) -> VerifyResult:
         """Verify the version that a row holds now. A version that has been deleted is healthy."""
@@ -114,7 +116,7 @@ class BucketVerifier:
                 verdict = await self._verify_version(seen)
                 if verdict.state is Redundancy.FULL:
                     return self._count(bucket, seen, verdict)
-            current = await self._inventory.version(seen.bucket_id, seen.row_id)
+            current = await self._inventory.reload(seen)
             if verdict is not None and current is not None and _has_same_content(seen, current):
                 return self._count(bucket, seen, verdict)
             seen = current
@@ -232,8 +234,8 @@ class BucketVerifier:
 
 
 def _has_same_content(seen: ObjectVersion, current: ObjectVersion) -> bool:
-    """Return whether a row has been neither overwritten nor packed. The shards of its own blob may have moved."""
-    if seen.packed != current.packed:
+    """Return whether a row has not been overwritten, packed or renumbered. Its own blob's shards may have moved."""
+    if (seen.row_id, seen.packed) != (current.row_id, current.packed):
         return False
     return (seen.last_modified, seen.etag, seen.part_count, seen.delete_marker, seen.blob and seen.blob.id) == (
         current.last_modified,

@@ -16,6 +16,7 @@ from dataplane.contracts.storage import BlobRecord
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import (
     BLOB,
+    INDEXED_BY_ID,
     OBJECT_VERSION,
     UPLOAD,
     UPLOAD_PART,
@@ -40,6 +41,7 @@ VERSIONS_PER_PAGE = 64
 
 PARTS_PER_PAGE = 256
 UPLOADS_PER_PAGE = 64
+MAX_ROW_ID = 2**63 - 1
 
 VERSION_COLUMNS = f"""
     v.key, {columns(ObjectVersionRow, *VERSION_FIELDS, prefix="v.")}, {columns(BlobRow, *BLOB_FIELDS, prefix="b.")}
@@ -59,12 +61,26 @@ def _range_query(kind: str, keys: str, order: str) -> str:
         """
 
 
-_REST_OF_KEY = "key = %(key)s::text AND id < %(below_id)s::bigint"
+_OF_KEY = "bucket_id = %(bucket_id)s::bigint AND key = %(key)s::text"
+_NOT_OLDER = """
+    id >= %(row_id)s::bigint AND (version_position(created, version_id), version_id)
+        >= (version_position(%(created)s::timestamptz, %(version_id)s::text), %(version_id)s::text)
+    """
+# A late replica or import gives higher row IDs to all newer versions of its key, so versions that the scan has not seen
+# can be above the cursor's row ID. The scan continues below the first row from there on that it is done with.
+_BOUNDARY = f"""
+    SELECT coalesce(least(
+        (SELECT id FROM {OBJECT_VERSION} WHERE {_OF_KEY} AND is_current AND {_NOT_OLDER} LIMIT 1),
+        (SELECT id FROM {OBJECT_VERSION} WHERE {_OF_KEY} AND NOT is_current AND {_NOT_OLDER} ORDER BY id LIMIT 1)
+    ), {MAX_ROW_ID}) AS id
+    """
+_REST_OF_KEY = "key = %(key)s::text AND id < (SELECT id FROM boundary)"
 _KEYS_BEYOND = "key >= %(start)s::text AND key < %(stop)s::text"
 
 # One statement reads current and noncurrent versions, so a version that changes between the two is not missed.
 PAGE_OF_VERSIONS = f"""
     (
+        WITH boundary AS MATERIALIZED ({_BOUNDARY})
         SELECT id, key FROM (
             {_range_query("is_current", _REST_OF_KEY, "key")}
             UNION ALL {_range_query("NOT is_current", _REST_OF_KEY, "key, id DESC")}
@@ -90,6 +106,18 @@ VERSION_OF_ROW = statement(
     SELECT {VERSION_COLUMNS}
     FROM (
         SELECT * FROM {OBJECT_VERSION} WHERE id = %(row_id)s::bigint AND bucket_id = %(bucket_id)s::bigint LIMIT 1
+    ) v {BLOB_OF_VERSION}
+    """
+)
+
+VERSION_BY_NAME = statement(
+    f"""
+    SELECT {VERSION_COLUMNS}
+    FROM (
+        SELECT * FROM {OBJECT_VERSION} WHERE {_OF_KEY} AND version_id = %(version_id)s::text AND is_current
+        UNION ALL
+        SELECT * FROM {OBJECT_VERSION} WHERE {_OF_KEY} AND version_id = %(version_id)s::text AND {INDEXED_BY_ID}
+        LIMIT 1
     ) v {BLOB_OF_VERSION}
     """
 )
@@ -129,10 +157,16 @@ LIVE_BLOB = statement(f"SELECT {columns(BlobRow, *BLOB_FIELDS)} FROM {BLOB} WHER
 
 @dataclass(frozen=True, slots=True)
 class InventoryCursor:
-    """The position of a version scan. All earlier keys are done, as are the rows of `key` with id >= `below_id`."""
+    """The position of a version scan, which is the last version returned, or only a key to begin with."""
 
     key: str
-    below_id: int
+    row_id: int = MAX_ROW_ID
+    created: datetime | None = None
+    version_id: str = ""
+
+    @classmethod
+    def after(cls, version: ObjectVersion) -> InventoryCursor:
+        return cls(version.key, version.row_id, version.last_modified, version.version_id)
 
 
 @dataclass(frozen=True, slots=True)
@@ -155,7 +189,9 @@ def page_parameters(bucket_id: int, prefix: str, place: InventoryCursor | None, 
     return {
         "bucket_id": bucket_id,
         "key": place.key if place else "",
-        "below_id": place.below_id if place else 0,
+        "row_id": place.row_id if place else MAX_ROW_ID,
+        "created": place.created if place else None,
+        "version_id": place.version_id if place else "",
         "start": key_successor(place.key) if place else prefix,
         "stop": prefix_end(prefix) or BEYOND_ANY_KEY,
         "limit": limit,
@@ -180,6 +216,12 @@ class Inventory:
         """Return the version that a row currently holds, or None if the row was deleted."""
         rows = await self._pool.read(VERSION_OF_ROW, {"bucket_id": bucket_id, "row_id": row_id})
         return read_version(bucket_id, rows[0][0], rows[0][1:]) if rows else None
+
+    async def reload(self, version: ObjectVersion) -> ObjectVersion | None:
+        """Return the version that has this one's key and version ID now, even if its row has been renumbered."""
+        parameters = {"bucket_id": version.bucket_id, "key": version.key, "version_id": version.version_id}
+        rows = await self._pool.read(VERSION_BY_NAME, parameters)
+        return read_version(version.bucket_id, rows[0][0], rows[0][1:]) if rows else None
 
     async def parts(self, row_id: int, *, after_number: int = 0, limit: int = PARTS_PER_PAGE) -> list[PartRecord]:
         """Return a page of a version's parts in order. It is empty at the end or if the version was deleted."""

@@ -17,6 +17,7 @@ from dataplane.contracts.pages import ListedVersion, VersionPage
 from dataplane.errors import InvalidArgument
 from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.database.tables import INDEXED_BY_ID, OBJECT_VERSION, columns, statement
+from dataplane.metadata.listings.inventory import MAX_ROW_ID
 from dataplane.metadata.listings.keyspace import common_prefix, truncate_at_nul
 from dataplane.metadata.listings.skip_scan import skip_scan_parameters, skip_scan_query
 from dataplane.metadata.models import ObjectVersionRow
@@ -46,7 +47,6 @@ _KEY = 1
 _CURRENT = "bucket_id = %(bucket_id)s::bigint AND is_current"
 _NONCURRENT = "bucket_id = %(bucket_id)s::bigint AND NOT is_current"
 _END_OF_TIME = datetime(9999, 1, 1, tzinfo=UTC)
-_MAX_ID = 2**63 - 1
 
 _KEYS = "key >= %(start)s::text AND key < %(stop)s::text"
 
@@ -78,11 +78,30 @@ LIST_VERSION_ENTRIES = statement(
     )
 )
 
-_OLDER = "key = %(key)s::text AND id < %(below_id)s::bigint AND created < %(before)s::timestamptz"
+_KEY_OF_MARKER = "key = %(key)s::text"
 
-# Versions may have become current or noncurrent since the marker was issued.
+MARKER_ROW = statement(
+    f"""
+    (SELECT id FROM {OBJECT_VERSION} WHERE {_CURRENT} AND {_KEY_OF_MARKER} AND version_id = %(version_id)s::text)
+    UNION ALL
+    (SELECT id FROM {OBJECT_VERSION}
+        WHERE bucket_id = %(bucket_id)s::bigint AND {INDEXED_BY_ID}
+            AND {_KEY_OF_MARKER} AND version_id = %(version_id)s::text)
+    """
+)
+
+_OLDER = f"""
+    {_KEY_OF_MARKER} AND id < coalesce((SELECT id FROM marker), {MAX_ROW_ID}) AND (
+        (SELECT id FROM marker) IS NOT NULL
+        OR (version_position(created, version_id), version_id) < (%(before)s::timestamptz, %(version_id)s::text)
+    )
+    """
+
+# The same statement must find the marker's row, because a late replica or import renumbers the rows of its key.
+# Versions may also have become current or noncurrent since the marker was issued.
 REST_OF_KEY = statement(
     f"""
+    WITH marker AS MATERIALIZED ({MARKER_ROW.decode()} LIMIT 1)
     SELECT {_LISTED} FROM (
         (SELECT {_LISTED} FROM {OBJECT_VERSION} WHERE {_CURRENT} AND {_OLDER} LIMIT 1)
         UNION ALL
@@ -91,17 +110,6 @@ REST_OF_KEY = statement(
     ) rest
     ORDER BY id DESC
     LIMIT %(limit)s::bigint
-    """
-)
-
-MARKER_ROW = statement(
-    f"""
-    (SELECT id FROM {OBJECT_VERSION}
-        WHERE {_CURRENT} AND key = %(key)s::text AND version_id = %(version_id)s::text)
-    UNION ALL
-    (SELECT id FROM {OBJECT_VERSION}
-        WHERE bucket_id = %(bucket_id)s::bigint AND {INDEXED_BY_ID}
-            AND key = %(key)s::text AND version_id = %(version_id)s::text)
     """
 )
 
@@ -125,7 +133,7 @@ async def list_versions(
     parameters = {"bucket_id": bucket.id, "limit": limit + 1, **skip_scan_parameters(prefix, delimiter, marker)}
     rows: list[Sequence[Any]] = []
     if after_version_id is not None and marker.startswith(prefix) and not common_prefix(marker, prefix, delimiter):
-        rest = {**parameters, "key": marker, **await _position(reads, bucket, marker, after_version_id)}
+        rest = {**parameters, "key": marker, **_position(after_version_id)}
         rows = [(*row, 0) for row in await reads.read(REST_OF_KEY, rest, timed_as=DATABASE_LIST)]
     if len(rows) <= limit:
         parameters["limit"] = limit + 1 - len(rows)
@@ -134,21 +142,16 @@ async def list_versions(
     return _page(rows, limit)
 
 
-async def _position(reads: DatabaseReader, bucket: BucketRecord, key: str, version_id: str) -> dict[str, Any]:
-    """Return the query bounds for the versions of `key` that follow the version marker.
+def _position(version_id: str) -> dict[str, Any]:
+    """Return the query parameters for the versions that follow the version marker.
 
-    The marker's version may no longer exist, for example if a client empties a bucket page by page. The creation time
-    encoded in its id is then used. The null version and foreign ids encode no time, so all remaining versions of the
-    key are listed.
+    The marker's version may no longer exist, for example if a client empties a bucket page by page. The time encoded in
+    its id is then used. The null version and foreign ids encode no time, so all remaining versions of the key are
+    listed.
     """
-    found = await reads.read(
-        MARKER_ROW, {"bucket_id": bucket.id, "key": key, "version_id": version_id}, timed_as=DATABASE_LIST
-    )
-    if found:
-        return {"below_id": found[0][0], "before": _END_OF_TIME}
     if version_id != NULL_VERSION and not is_version_id(version_id):
         raise InvalidArgument("version-id-marker", version_id, "no version of this store can have this id")
-    return {"below_id": _MAX_ID, "before": id_timestamp(version_id) or _END_OF_TIME}
+    return {"version_id": version_id, "before": id_timestamp(version_id) or _END_OF_TIME}
 
 
 def _page(rows: Sequence[Sequence[Any]], limit: int) -> VersionPage:

@@ -12,9 +12,9 @@ from dataplane.metadata.models.fields import ClockTimestamp, KeyField
 class ObjectVersionRow(AttributeColumns, ChecksumColumns):
     """One version of a key. Its data is in at most one of `body`, `pack_id`, `blob_id` and rows of `version_part`.
 
-    Exactly one row of each key has `is_current` set, and it is the newest. Both `id` and `created` order the versions
-    of a key: a writer raises `created` above its predecessor's if the clock has not advanced. `version_id` is "" for
-    the null version, of which a key has at most one.
+    Exactly one row of each key has `is_current` set, and it is the newest. Both `id` and the function
+    `version_position` order the versions of a key. So does `created`, except after a date from a clock that was ahead.
+    `version_id` is "" for the null version, of which a key has at most one.
 
     In a bucket that never had versioning, every row is a current null version and is overwritten in place. An overwrite
     must not change an indexed column, or it would have to update the indexes. Only that of a packed body does.

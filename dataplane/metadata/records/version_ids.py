@@ -30,6 +30,11 @@ def new_id(created: datetime) -> str:
     return _encode((created - _EPOCH) // _MICROSECOND, secrets.randbits(_RANDOM_BITS))
 
 
+def id_after(created: datetime, previous_id: str, previous_created: datetime) -> str:
+    """Return an id that sorts after a version, even one from a clock that was ahead. See `next_version_id` in SQL."""
+    return new_id(max(created, (id_timestamp(previous_id) or previous_created) + _MICROSECOND))
+
+
 def random_suffix() -> str:
     """Return the random part of an id. The database function `version_id_prefix` supplies the part with the time."""
     return secrets.token_bytes(_RANDOM_BITS // 5).translate(_DIGIT_OF_BYTE).decode()

@@ -22,7 +22,7 @@ VERSIONS_PER_PAGE = 100
 MARK_PAGE = statement(
     f"""
     WITH seen AS MATERIALIZED (
-        SELECT v.id, v.key, coalesce(v.blob_id, v.pack_id) AS blob_id, v.part_count,
+        SELECT v.id, v.key, v.created, v.version_id, coalesce(v.blob_id, v.pack_id) AS blob_id, v.part_count,
             coalesce(v.storage_class, '{STANDARD}') <> ALL (%(other_classes)s::text[]) AS asks
         FROM {PAGE_OF_VERSIONS}
     )
@@ -35,7 +35,7 @@ MARK_PAGE = statement(
             WHERE seen.part_count > 0 AND asks
         ))
     )
-    SELECT key, id FROM seen ORDER BY key DESC, id LIMIT 1
+    SELECT key, id, created, version_id FROM seen ORDER BY key DESC, id LIMIT 1
     """
 )
 

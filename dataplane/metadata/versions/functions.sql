@@ -60,6 +60,42 @@ BEGIN
     RETURN prefix;
 END $$;
 
+-- Returns the time that orders a version among those of its key. It is the time in the version's ID, which is later
+-- than its date if the version follows one from a clock that was ahead. Null and foreign IDs have no time.
+CREATE FUNCTION version_position(created timestamptz, version_id text) RETURNS timestamptz
+    LANGUAGE plpgsql
+    AS $$
+DECLARE
+    microseconds bigint := 0;
+BEGIN
+    IF (length(version_id) = 32 AND ltrim(version_id, '0123456789abcdefghijklmnopqrstuv') = '') IS NOT TRUE THEN
+        RETURN created;
+    END IF;
+    FOR place IN 1..11 LOOP
+        microseconds := microseconds * 32 + strpos('123456789abcdefghijklmnopqrstuv', substr(version_id, place, 1));
+    END LOOP;
+    RETURN greatest(created, to_timestamp(microseconds / 1000000) + microseconds % 1000000 * interval '1 microsecond');
+END $$;
+
+-- Returns an ID for a version of the date `moment`, which sorts after all versions of the key.
+CREATE FUNCTION next_version_id(bucket bigint, object_key text, latest record, moment timestamptz, suffix text)
+    RETURNS text
+    LANGUAGE plpgsql
+    AS $$
+DECLARE
+    prefix text := version_id_prefix(moment);
+    previous timestamptz;
+BEGIN
+    IF latest.version_id = '' THEN
+        SELECT version_position(created, version_id) INTO previous FROM object_version
+        WHERE bucket_id = bucket AND key = object_key AND NOT is_current ORDER BY key, id DESC LIMIT 1;
+    ELSIF latest.id IS NULL OR (latest.created < moment AND latest.version_id COLLATE "C" < prefix) THEN
+        RETURN prefix || suffix;
+    END IF;
+    previous := greatest(previous, version_position(latest.created, latest.version_id));
+    RETURN version_id_prefix(greatest(moment, previous + interval '1 microsecond')) || suffix;
+END $$;
+
 -- Locks the blobs that a copy will share and release, and returns whether all shared ones are still referenced.
 -- Without the order, two copies that each share what the other releases would deadlock.
 CREATE FUNCTION lock_shared_blobs(shared uuid[], released uuid[]) RETURNS boolean
@@ -116,13 +152,29 @@ BEGIN
     PERFORM count_blob_references(bucket, released, -1);
 END $$;
 
+-- Moves what refers to a version by its row ID: its parts, its awaited events (awaited_moves.py), and its entry among
+-- the lost versions (lost_versions.py).
+CREATE FUNCTION change_row_id(old_id bigint, new_id bigint) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+BEGIN
+    UPDATE version_part SET version_row_id = new_id WHERE version_row_id = old_id;
+    UPDATE object_version SET id = new_id WHERE id = old_id;
+    UPDATE task SET key = new_id || '/' || (payload ->> 'event'), changed = changed + 1,
+        payload = payload || jsonb_build_object('row_id', new_id)
+    WHERE kind = 'ReportMove' AND key IN (old_id || '/7', old_id || '/15') AND key IS NOT NULL AND NOT dead;
+    UPDATE lease SET cursor = jsonb_set(
+        cursor #- ARRAY['listed', old_id::text], ARRAY['listed', new_id::text], cursor -> 'listed' -> old_id::text
+    )
+    WHERE name = 'lost-versions' AND cursor -> 'listed' ? old_id::text;
+END $$;
+
 -- Gives new row IDs to the versions that are newer than a late arrival, because row IDs order the versions of a key.
 CREATE FUNCTION renumber_newer_versions(bucket bigint, object_key text, moment timestamptz, named text) RETURNS void
     LANGUAGE plpgsql
     AS $$
 DECLARE
     old_id bigint;
-    new_id bigint;
 BEGIN
     -- Current and noncurrent versions have separate indexes. OFFSET 0 keeps the planner from walking the primary key.
     FOR old_id IN
@@ -134,11 +186,9 @@ BEGIN
             WHERE bucket_id = bucket AND key = object_key AND NOT is_current
             OFFSET 0
         ) of_key
-        WHERE (created, version_id) > (moment, named) ORDER BY id
+        WHERE (version_position(created, version_id), version_id) > (moment, named) ORDER BY id
     LOOP
-        new_id := nextval('object_version_id_seq');
-        UPDATE version_part SET version_row_id = new_id WHERE version_row_id = old_id;
-        UPDATE object_version SET id = new_id WHERE id = old_id;
+        PERFORM change_row_id(old_id, nextval('object_version_id_seq'));
     END LOOP;
 END $$;
 
@@ -176,7 +226,8 @@ BEGIN
     RETURN CASE
         WHEN request ? 'import' THEN import_refusal(request, versioning, latest, target, is_latest)
         -- A copy cannot go below a newer version, whose conditions were checked without the copy.
-        WHEN request ? 'is_announced' AND (versioning <> 1 OR latest.created >= created) THEN 'conflict'
+        WHEN request ? 'is_announced'
+            AND (versioning <> 1 OR version_position(latest.created, latest.version_id) >= created) THEN 'conflict'
         WHEN versioning = 1 AND target.id IS NOT NULL THEN 'unless the version is not replicated yet'
         WHEN versioning <> 1 AND request ? 'is_moved' AND latest.created > created
             THEN 'unless the imported version is not older than the one that it replaces'
@@ -202,6 +253,7 @@ CREATE FUNCTION change_keys(requests jsonb) RETURNS TABLE (
 DECLARE
     max_removed_parts CONSTANT integer := 10000;
     max_deferrable_parts CONSTANT integer := 100;
+    max_lead CONSTANT interval := '1 minute';  -- How far in the future a new version may be dated to keep the order.
     is_deferrable CONSTANT boolean := (requests -> 0) ? 'is_deferrable';
     request jsonb;
     state record;
@@ -275,11 +327,18 @@ BEGIN
             moment := coalesce((request ->> 'created')::timestamptz, clock_timestamp());
             IF request ? 'import' OR (bucket_versioning = 1 AND version IS NOT NULL) THEN
                 is_latest := latest.id IS NOT DISTINCT FROM target.id
-                    OR (latest.created, latest.version_id COLLATE "C") < (moment, version);
+                    OR (version_position(latest.created, latest.version_id), latest.version_id COLLATE "C")
+                        < (moment, version);
             ELSE
                 is_latest := true;
-                moment := greatest(moment, latest.created + interval '1 microsecond');
-                version := coalesce(version, version_id_prefix(moment) || (request ->> 'id_suffix'));
+                IF latest.created < clock_timestamp() + max_lead THEN
+                    moment := greatest(moment, latest.created + interval '1 microsecond');
+                END IF;
+                version := coalesce(version, next_version_id(bucket, object_key, latest, moment, request ->> 'id_suffix'));
+            END IF;
+            -- The ID of a replica or an announced copy may be ahead of the clock only to keep the order.
+            IF moment > clock_timestamp() + max_lead AND NOT request ? 'import' THEN
+                moment := clock_timestamp();
             END IF;
 
             IF is_deferrable AND (
@@ -338,7 +397,7 @@ BEGIN
             ELSE
                 row_id := nextval('object_version_id_seq');
                 IF NOT is_latest THEN
-                    PERFORM renumber_newer_versions(bucket, object_key, moment, version);
+                    PERFORM renumber_newer_versions(bucket, object_key, version_position(moment, version), version);
                 ELSIF latest.id IS NOT NULL AND NOT (removes AND target.is_current) THEN
                     demoted := demoted || latest.id;
                 END IF;

@@ -19,7 +19,7 @@ async def walked(
     place = None
     while page := await inventory.versions(bucket.id, prefix=prefix, place=place, limit=limit):
         found += page
-        place = InventoryCursor(page[-1].key, page[-1].row_id)
+        place = InventoryCursor.after(page[-1])
     return found
 
 

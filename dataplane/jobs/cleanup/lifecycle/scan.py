@@ -47,9 +47,6 @@ TURN_SECONDS = 2.0
 RULES_LIFETIME = timedelta(seconds=30)
 """The time after reading the rules in which the database accepts changes that follow from them."""
 
-MAX_ROW_ID = 2**63 - 1
-"""A value greater than any row ID."""
-
 
 class LifecycleRuleSource(Protocol):
     """An uncached source of the lifecycle rules of the region's buckets."""
@@ -140,7 +137,7 @@ class LifecycleScan:
         return None
 
     async def _versions(self, prefix: str, position: ScanPosition, now: datetime) -> ScanPosition | None:
-        cursor = InventoryCursor(position.key, MAX_ROW_ID) if position.key > prefix else None
+        cursor = InventoryCursor(position.key) if position.key > prefix else None
         history, wanted = KeyHistory(), candidates(self._rules, prefix, now, self._deps.calendar)
         deadline, rest = now, None
         while rest is None and (
@@ -156,7 +153,7 @@ class LifecycleScan:
             if self._is_over() and last.key != (cursor.key if cursor else page[0].key):
                 page, rest = [each for each in page if each.key != last.key], replace(position, key=last.key)
             await self._apply([change for version in page for change in self._changes(history, version, now)], deadline)
-            cursor = InventoryCursor(last.key, last.row_id)
+            cursor = InventoryCursor(last.key, last.row_id, last.created, last.version_id)
         await self._apply(list(self._finish_purge()), deadline)
         return rest
 
@@ -293,7 +290,7 @@ class KeyHistory:
             version.tags or {},
             version.delete_marker,
             version.is_alone,
-            None if newer is None else newer.created,
+            None if newer is None else max(newer.created, version.created),  # The clock may have been set back.
             self._newer_noncurrent_count,
         )
         if not version.is_current and not version.delete_marker:

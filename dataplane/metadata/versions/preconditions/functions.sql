@@ -89,7 +89,11 @@ BEGIN
             WHEN is_payload_referenced(bucket, payload) THEN 'payload'
         END;
     END IF;
-    RETURN coalesce(refusal, CASE WHEN conditions IS NOT NULL AND v.created > begun THEN 'changed since' END);
+    -- A date that is still far ahead comes from a wrong clock, and does not show a write since the upload began.
+    RETURN coalesce(refusal, CASE
+        WHEN conditions IS NOT NULL AND v.created > begun
+            AND v.created < greatest(begun, clock_timestamp()) + interval '15 minutes' THEN 'changed since'
+    END);
 END $$;
 
 -- Stores a put's result under its idempotency token, and deletes some expired tokens. If puts of two keys have the same
