@@ -90,6 +90,8 @@ class Engine:
     shard_reader: ShardReader
     shard_writer: ShardWriter
     tiers: TierStore
+    database_store: Path | None
+    """The store that holds the node's embedded database, if it has one."""
 
     async def is_database_full(self) -> bool:
         """Return whether background work must stop adding rows, so that it leaves the database's reserve alone."""
@@ -167,7 +169,18 @@ async def _open_engine(
             return objects.is_reading or writer.memory.used_bytes > 0
 
         yield Engine(
-            metadata, own_stores, transport, objects, watch, set_peers, is_transferring, secrets, reader, writer, tiers
+            metadata,
+            own_stores,
+            transport,
+            objects,
+            watch,
+            set_peers,
+            is_transferring,
+            secrets,
+            reader,
+            writer,
+            tiers,
+            find_layout(options.storage_paths).root if node.embedded_database else None,
         )
     finally:
         await objects.close()

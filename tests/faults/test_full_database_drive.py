@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import io
 import os
+import tarfile
 from pathlib import Path
 from typing import Any
 
@@ -12,6 +14,8 @@ from botocore.config import Config
 from botocore.exceptions import ClientError
 
 from tests.support.crashes.damaged_node import MIB, can_mount, small_drive
+from tests.support.crashes.drive_node import drive_node
+from tests.support.metadata import rows
 from tests.support.node_process import running_node
 from tests.support.s3_node import App
 from tests.support.waiting import wait_until
@@ -63,3 +67,23 @@ def test_a_full_drive_takes_no_object_however_small_and_lets_them_go(tmp_path: P
         assert s3.list_objects_v2(Bucket="bucket")["KeyCount"] == 0
         ballast.unlink()
         wait_until(lambda: not refused(s3.put_object, Key="again", Body=b"small"), "there is room again")
+
+
+@pytest.mark.slow
+def test_the_space_of_deleted_tiny_objects_returns_to_a_nearly_full_drive(tmp_path: Path) -> None:
+    bodies = {f"{number:04}": os.urandom(1000) for number in range(2000)}
+    with tarfile.open(fileobj=(archive := io.BytesIO()), mode="w") as tar:
+        for name, body in bodies.items():
+            (entry := tarfile.TarInfo(name)).size = len(body)
+            tar.addfile(entry, io.BytesIO(body))
+    with small_drive(tmp_path / "d1", mib=380), drive_node(tmp_path, 1) as node:
+        node.start()
+        s3, extract = node.app.s3(), {"snowball-auto-extract": "true"}
+        s3.create_bucket(Bucket="bucket")
+        s3.put_object(Bucket="bucket", Key="all.tar", Body=archive.getvalue(), Metadata=extract)
+        [(name,)] = rows(node.databases.regional_url, "SELECT pg_relation_filepath('object_version')")
+        table = node.primary / "postgres" / "data" / name
+        full_bytes, names = table.stat().st_size, list(bodies)
+        s3.delete_objects(Bucket="bucket", Delete={"Objects": [{"Key": key} for key in names[:1000]]})
+        wait_until(lambda: table.stat().st_size < 0.7 * full_bytes, "the file has shrunk", pause_seconds=0.5)
+        assert all(node.app.raw("GET", f"/bucket/{key}").body == bodies[key] for key in names[1000::25])

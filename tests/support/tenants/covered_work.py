@@ -124,6 +124,7 @@ EXEMPT_JOBS: Final = {
         "remember-members tell-members handover name-members"
     ),
     "It measures the machine, and reads no rows.": "measure-flush measure-scheduling",
+    "They work only on a nearly full drive, and on whole files by design.": "shrink-database free-removed-wal",
     "It reads a status file, and no rows.": "database-ports",
     "It processes the whole deployment by design.": "clock inherited-status metadata-snapshot server-key-rewrap",
     "It reads the deletions that wait for snapshots, and only while a drive is more than half full.": "snapshot-holds",

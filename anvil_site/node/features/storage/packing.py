@@ -1,11 +1,14 @@
-"""Sets up the jobs that pack small objects and compact the packs."""
+"""Sets up the jobs that pack small objects, and that return the space of deleted ones from packs and tables."""
 
 from __future__ import annotations
 
 from functools import partial
 
+from anvil_durability.databases.configured_urls import urls_by_alias
+from anvil_durability.databases.db_router import REGIONAL_ALIAS
 from anvil_durability.databases.in_thread import in_thread
 from anvil_site.configuration.options import Options
+from anvil_site.node.drives.database_shrinking import DatabaseShrinking
 from anvil_site.node.engine import Engine
 from anvil_site.node.features.storage.past_states import recoverable_period
 from control.models import Bucket
@@ -42,6 +45,9 @@ def packing_jobs(options: Options, engine: Engine, keeper: LeaseManager) -> list
         settings = PackSettings(options.pack_after_seconds or LONG_IDLE_INTERVAL_SECONDS)
     snapshot_period = partial(recoverable_period, options, pool)
     compaction = Compactor(garbage, writer, keeper, snapshot_period, settings).periodic_jobs()
+    if engine.database_store is not None:
+        url = urls_by_alias(options)[REGIONAL_ALIAS]
+        compaction += DatabaseShrinking(url, engine.database_store, engine.own_stores).periodic_jobs()
     if options.pack_after_seconds == 0:
         return [*compaction, PeriodicJob(NAME, staging.stop, LONG_IDLE_INTERVAL_SECONDS)]
     nodes = NodeVersions(

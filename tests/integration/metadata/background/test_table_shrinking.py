@@ -1,0 +1,57 @@
+"""The space of deleted rows returns to the file system, and the remaining rows do not change."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import psycopg
+import pytest
+
+from anvil_durability.databases.table_shrinking import TableShrinker
+from tests.support.postgres import Databases
+
+FILL = """
+    INSERT INTO object_version (bucket_id, key, change, body)
+    SELECT 1, n, n, convert_to(repeat(md5(n::text), %s / 32), 'UTF8') FROM generate_series(1, %s::int) n
+    """
+CONTENT = """
+    SELECT (SELECT md5(string_agg(v::text, '' ORDER BY id)) FROM object_version v),
+        (SELECT count(*) FROM journal), (SELECT count(*) FROM staged_version)
+    """
+
+
+def size_of(connection: psycopg.Connection[Any], function: str = "pg_table_size") -> int:
+    [(size,)] = connection.execute(f"SELECT {function}('object_version')".encode()).fetchall()
+    return int(size)
+
+
+@pytest.mark.parametrize(
+    ("body_bytes", "count", "deleted"),
+    [(1000, 6000, "change <= 3000"), (32, 30_000, "change % 2 = 0"), (20_000, 600, "change % 2 = 0")],
+    ids=["the older half", "every other", "large values"],
+)
+def test_deleting_half_of_the_rows_returns_their_space(
+    databases: Databases, body_bytes: int, count: int, deleted: str
+) -> None:
+    with psycopg.connect(databases.regional_url, autocommit=True) as connection:
+        connection.execute(FILL, [body_bytes, count])
+        full = size_of(connection)
+        connection.execute(f"DELETE FROM object_version WHERE {deleted}".encode())
+        before = connection.execute(CONTENT).fetchall()
+        TableShrinker(databases.regional_url, lambda: True).run()
+        assert size_of(connection) < 0.6 * full
+        assert connection.execute(CONTENT).fetchall() == before
+
+
+def test_locked_rows_and_older_transactions_only_delay_it(databases: Databases) -> None:
+    shrinker = TableShrinker(databases.regional_url, lambda: True)
+    with psycopg.connect(databases.regional_url, autocommit=True) as connection:
+        connection.execute(FILL, [32, 40_000])
+        full = size_of(connection, "pg_total_relation_size")
+        with psycopg.connect(databases.regional_url) as request:
+            request.execute("DELETE FROM object_version WHERE change = 40000")
+            connection.execute("DELETE FROM object_version WHERE change < 39000")
+            shrinker.run()
+        shrinker.run()
+        assert size_of(connection, "pg_total_relation_size") < 0.1 * full
+        assert connection.execute("SELECT count(*), max(change) FROM object_version").fetchall() == [(1000, 39_999)]
