@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from tests.model.driver import run, shrink
-from tests.model.steps import KINDS, Step, Trait, draw_steps, parse_steps
+from tests.model.steps import KINDS, Step, Trait, draw_steps, draw_steps_around, parse_steps
 from tests.support.crashes.crashable_drive import FILE_SYSTEMS
 from tests.support.crashes.termination import termination_as_interrupt
 from tests.support.crashes.volatile_drive import why_not_volatile
@@ -58,14 +58,17 @@ def _parse_arguments() -> argparse.Namespace:
     )
     given.add_argument("--seed", type=_seed, help="repeat this seed")
     given.add_argument("--steps", type=_steps, help="run these steps, such as 'put:17 pack back_up restore'")
+    parser.add_argument("--around", type=_steps, help="let each seed run these steps, each after a random other one")
     parser.add_argument("--shrink-minutes", type=_minutes, default=0, help="shrink a failure on one node for this long")
     arguments = parser.parse_args()
     if arguments.minutes and (arguments.seed or arguments.steps):
         parser.error("MINUTES applies only to new seeds. Omit it to use --seed or --steps.")
+    if arguments.around and arguments.steps:
+        parser.error("--around applies only to seeds. Omit it to use --steps.")
     if arguments.on == "cluster" and arguments.shrink_minutes:
         parser.error("A concurrent run cannot be shrunk. Omit --shrink-minutes or --on cluster.")
     excluded = Trait.ONE_NODE if arguments.on == "cluster" else Trait.THREE_MACHINES
-    for step in arguments.steps or ():
+    for step in arguments.steps or arguments.around or ():
         if excluded in KINDS[step.name].traits:
             parser.error(
                 f"The step {step.name} runs only {'without' if arguments.on == 'cluster' else 'with'} --on cluster."
@@ -118,7 +121,10 @@ def main() -> int:
     while not passed or time.monotonic() - began < arguments.minutes * 60:
         seed = arguments.seed or secrets.token_hex(4)
         setup = arguments.on or FILE_SYSTEMS[0 if arguments.steps else sum(seed.encode()) % len(FILE_SYSTEMS)]
-        steps = arguments.steps or draw_steps(seed, is_concurrent=setup == "cluster")
+        if arguments.around:
+            steps = draw_steps_around(seed, [step.name for step in arguments.around], is_concurrent=setup == "cluster")
+        else:
+            steps = arguments.steps or draw_steps(seed, is_concurrent=setup == "cluster")
         print(f"{'The given steps' if arguments.steps else f'Seed {seed}'} on {setup}:", flush=True)
         done, error = _attempt(setup, steps)
         if error is not None:

@@ -14,6 +14,7 @@ from tests.model.observation import call, list_versions
 from tests.model.reference import LOCKED, PLAIN, REPLICATED, VERSIONED_BUCKETS, Name, State, Version, digest_of, require
 from tests.model.single_node import SingleNode
 from tests.model.world import REMOTE, REPLICA_BUCKET, World
+from tests.support.node_process import PRESENT
 
 _JOB_SECONDS = 120
 """The time after which a job that needs a few seconds counts as stalled."""
@@ -127,6 +128,7 @@ def wait_for_snapshot(world: World, clock_offset: float = 0.0) -> None:
 
     world.deployment.wait(is_taken, "there is a new snapshot", 2, _JOB_SECONDS)
     world.has_snapshot, world.shards_lost_since_snapshot = True, 0
+    world.snapshot_holds_content = not isinstance(world.deployment, SingleNode) or world.deployment.software == PRESENT
 
 
 def change_profile(world: World, chance: random.Random) -> None:

@@ -124,7 +124,8 @@ def repair_from_backups(world: World, chance: random.Random) -> None:
 def recover(world: World, chance: random.Random) -> None:
     """Lose the database with all its mirrors, and recover it from a snapshot.
 
-    Only versions that were deleted since may be lost, and not even those in a warehouse or a recovery window.
+    No version of the snapshot may be lost. If the last release took it, those that were deleted since are excused,
+    except in a warehouse or a recovery window.
     """
     node = world.deployment
     assert isinstance(node, SingleNode)
@@ -152,7 +153,8 @@ def recover(world: World, chance: random.Random) -> None:
     require(not misnamed and not unnamed, f"The recovery does not name exactly {sorted(lost)}. {outcome}")
     require(outcome.status or not named, f"The recovery has lost versions. {outcome}")
     if is_intact:
-        kept = {name for name in lost if has_window or name[0] == LAKE or (*name, versions[name].digest) in before}
+        keeps_all = has_window or world.snapshot_holds_content
+        kept = {name for name in lost if keeps_all or name[0] == LAKE or (*name, versions[name].digest) in before}
         require(not kept, f"The recovery has lost versions that had to be kept: {sorted(kept)}. {outcome}")
     world.abandoned_on_tier |= world.tier_keys(since=instant // 1)
     world.reset_transfers()

@@ -37,6 +37,7 @@ from tests.support.s3_node import App, Reply
 
 TIER = "COLD"
 MIB = 1 << 20
+NO_SPACE = 507
 KEYS = ("a", "dir/b.log", "dir/ü +%&.txt", "dir/sub/", "tmp/1", "tmp/2.log")
 MARKER = Version(is_marker=True)
 _OBJECT_BUCKETS = (PLAIN, PLAIN, *VERSIONED_BUCKETS)
@@ -56,8 +57,18 @@ class NoAnswer(Exception):
 class Client:
     """Uses only the keys below its own number, so that clients can run at once. Client 0 also writes the table."""
 
-    def __init__(self, model: Model, app: App, chance: random.Random, number: int = 0, *, may_fail: bool) -> None:
+    def __init__(
+        self,
+        model: Model,
+        app: App,
+        chance: random.Random,
+        number: int = 0,
+        *,
+        may_fail: bool,
+        may_lack_space: bool = False,
+    ) -> None:
         self._model, self._app, self._chance, self._number, self._may_fail = model, app, chance, number, may_fail
+        self._may_lack_space = may_lack_space
 
     def run(self, operation: Callable[[Client], None]) -> None:
         with suppress(NoAnswer):
@@ -342,7 +353,9 @@ class Client:
         found = 503 if method != "GET" and reply.status == 200 and b"<Error>" in reply.body else reply.status
         if found in ((status,) if status else (200, 204)):
             return reply
-        require(self._may_fail and found >= 500, f"{request} got {found}, not {status or 200}: {reply.body[:300]!r}")
+        is_refused = self._may_lack_space and method in ("PUT", "POST") and found == NO_SPACE
+        is_excused = is_refused or (self._may_fail and found >= 500)
+        require(is_excused, f"{request} got {found}, not {status or 200}: {reply.body[:300]!r}")
         raise NoAnswer
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import math
-import os
 import random
 import re
 import signal
@@ -89,24 +88,6 @@ def corrupt_drives(world: World, chance: random.Random) -> None:
             flip_byte(file, int(chance.random() * file.stat().st_size))
     world.shards_lost_since_snapshot += len(stores)
     world.work(chance)
-    world.heal()
-
-
-def fill_drive(world: World, chance: random.Random) -> None:
-    node = world.deployment
-    assert isinstance(node, SingleNode)
-    filler = chance.choice(node.in_use).path / "filler"
-    with filler.open("wb") as file:
-        size, step = 0, 1 << 30
-        while step >= 4096:
-            try:
-                os.posix_fallocate(file.fileno(), size, step)
-                size += step
-            except OSError:
-                step //= 2
-    world.work(chance)
-    filler.unlink()
-    node.wait_until_ready()
     world.heal()
 
 

@@ -13,8 +13,9 @@ from typing import Any
 
 import requests
 
+from anvil_durability.node_state.primary_store import find_layout
 from dataplane.runtime.failpoints import ENVIRONMENT_NAME, FAILPOINTS
-from tests.model.deployment import COMMAND_SECONDS, Deployment
+from tests.model.deployment import COMMAND_SECONDS, WAIT_SECONDS, Deployment
 from tests.model.reference import require
 from tests.support.cluster.member import clock_options
 from tests.support.crashes.drive_node import destroy
@@ -57,6 +58,8 @@ class SingleNode(Deployment):
             self.drives.append(VolatileDrive(directory, f"drive{number}", file_system))
             stack.callback(self.drives[-1].remove)
         self.in_use = self.drives[:DRIVES]
+        self.state_home = directory / "state"
+        """Where the node remembers its mount points."""
         self._log, self._traps = directory / "node.log", directory / "traps"
         self._traps.mkdir()
         self._port, self._admin_port = free_ports(2)
@@ -74,11 +77,28 @@ class SingleNode(Deployment):
     def stores(self) -> list[Path]:
         return [drive.path / "store" for drive in self.in_use]
 
+    @property
+    def primary_store(self) -> Path:
+        """The store that holds the database."""
+        return find_layout(self.stores).root
+
     def set_up(self) -> None:
         self.start_anew()
         self.credentials = read_credentials(self.stores[0] / "credentials.env")
 
     def start(self, jobs: Mapping[str, str] | None = None) -> None:
+        self._launch(jobs)
+        self.wait_until_ready()
+
+    def try_to_start(self) -> bool:
+        """Start a node that may refuse its drives, and return whether it serves."""
+        process = self._launch(None)
+        wait_until(
+            lambda: process.poll() is not None or self._is_ready(), "the node serves or exits", WAIT_SECONDS, 0.2
+        )
+        return process.poll() is None
+
+    def _launch(self, jobs: Mapping[str, str] | None) -> subprocess.Popen[bytes]:
         self._jobs = jobs or {}
         environment = self._environment(self.options) | self._failpoints() | self._jobs
         environment |= clock_options(f"+{self.clock_offset}s") if self.clock_offset else {}
@@ -87,24 +107,31 @@ class SingleNode(Deployment):
             self._process = subprocess.Popen(
                 command, cwd="/", env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log
             )
-        self.wait_until_ready()
+        return self._process
 
     def wait_until_ready(self) -> None:
-        def is_ready() -> bool:
-            try:
-                return requests.get(f"{self.apps[0].url}/ready", timeout=5).ok
-            except requests.RequestException:
-                return False
+        self.wait(self._is_ready, "the node is ready", 0.2)
 
-        self.wait(is_ready, "the node is ready", 0.2)
+    def _is_ready(self) -> bool:
+        try:
+            return requests.get(f"{self.apps[0].url}/ready", timeout=5).ok
+        except requests.RequestException:
+            return False
 
-    def restart(self, jobs: Mapping[str, str] | None = None) -> None:
+    def terminate(self) -> int:
+        """Ask the node to stop unless it has exited, and return its status."""
         assert self._process is not None
         self._process.terminate()
-        status = self._process.wait(STOP_SECONDS)
+        return self._process.wait(STOP_SECONDS)
+
+    def stop(self) -> None:
+        status = self.terminate()
         if self._has_crashed.is_set():
             raise Crashed
         require(status == 0, f"The node stopped with the status {status}.")
+
+    def restart(self, jobs: Mapping[str, str] | None = None) -> None:
+        self.stop()
         self.start(jobs)
 
     def enable(self, jobs: Mapping[str, str]) -> None:
@@ -242,6 +269,7 @@ class SingleNode(Deployment):
             "STORAGE_PATH": ",".join(map(str, self.stores)),
             "API_LISTEN_ADDR": f"127.0.0.1:{self._port}",
             "ADMIN_LISTEN_ADDR": f"127.0.0.1:{self._admin_port}",
+            "XDG_STATE_HOME": str(self.state_home),
             **_IDLE_JOBS,
             **options,
         }

@@ -11,9 +11,12 @@ from typing import NamedTuple
 from tests.model import background_steps as background
 from tests.model import backup_steps as backups
 from tests.model import clients, crash_steps
+from tests.model import dump_steps as dumps
 from tests.model import export_steps as exports
 from tests.model import fault_steps as faults
+from tests.model import mount_steps as mounts
 from tests.model import operator_steps as operator
+from tests.model import space_steps as space
 from tests.model.world import World
 
 
@@ -69,6 +72,8 @@ KINDS = {operation.__name__: _client_kind(operation) for operation in clients.OP
         Kind(backups.restore_bucket, Trait.ONE_NODE),
         Kind(backups.repair_from_backups, Trait.WITH_DAMAGE | Trait.ONE_NODE),
         Kind(backups.recover, Trait.ONE_NODE),
+        Kind(dumps.restore_global_database, Trait.ONE_NODE),
+        Kind(dumps.restore_regional_database, Trait.ONE_NODE),
         Kind(exports.export_backup, Trait.EXCLUSIVE),
         Kind(exports.export_drives, Trait.EXCLUSIVE),
         Kind(operator.restart, Trait.DISRUPTS | Trait.WITH_DAMAGE),
@@ -85,7 +90,11 @@ KINDS = {operation.__name__: _client_kind(operation) for operation in clients.OP
         Kind(faults.fail_flushes, Trait.DISRUPTS | Trait.ONE_NODE),
         Kind(faults.lose_drives, Trait.DISRUPTS),
         Kind(faults.corrupt_drives),
-        Kind(faults.fill_drive, Trait.DISRUPTS | Trait.ONE_NODE),
+        Kind(mounts.mount_late, Trait.ONE_NODE),
+        Kind(mounts.mount_some_late, Trait.DISRUPTS | Trait.ONE_NODE),
+        Kind(space.fill_drive, Trait.DISRUPTS | Trait.ONE_NODE),
+        Kind(space.crowd_drives, Trait.ONE_NODE),
+        Kind(space.run_out_of_space, Trait.ONE_NODE),
         Kind(faults.freeze_machine, Trait.DISRUPTS | Trait.THREE_MACHINES),
         Kind(faults.cut_off_machine, Trait.DISRUPTS | Trait.THREE_MACHINES),
         Kind(faults.impair_network, Trait.DISRUPTS | Trait.THREE_MACHINES),
@@ -99,6 +108,7 @@ KINDS = {operation.__name__: _client_kind(operation) for operation in clients.OP
 
 _MOVES = "pack pack move_to_tier change_profile rotate_key apply_lifecycle"
 _FAULTS = "crash crash crash kill lose_power fail_flushes lose_drives corrupt_drives fill_drive"
+_DUMPS = "restore_global_database restore_regional_database"
 _STORIES = (
     ("stop_packing", "lose_data", "back_up", "pack", "lose_data", "back_up", "restore repair_from_backups"),
     ("stop_packing", "take_snapshot", "pack", f"move_to_tier {_MOVES}", "recover"),
@@ -107,6 +117,7 @@ _STORIES = (
     ("back_up", "damage_backups", "restore restore back_up"),
     (_MOVES, _FAULTS, _FAULTS, "replicate undo_changes restore_bucket", "export_backup export_drives"),
     ("add_or_remove_drive jump_clock jump_clock undo_changes scrub restart", _FAULTS, f"back_up {_MOVES}"),
+    ("mount_late mount_late mount_some_late", "crowd_drives run_out_of_space", _DUMPS),
 )
 """Faults between features need several steps in order. A story takes one name from each of its strings."""
 _MACHINE_FAULTS = "kill freeze_machine cut_off_machine lose_power"
@@ -129,6 +140,14 @@ def draw_steps(seed: str, *, is_concurrent: bool) -> list[Step]:
     for story in chance.sample(stories, len(stories)):
         names += [chance.choice(choices.split()) for choices in story]
     return with_clients(names, chance)
+
+
+def draw_steps_around(seed: str, names: Sequence[str], *, is_concurrent: bool) -> list[Step]:
+    """Return each of the named steps once, in a random order, and each after one other step."""
+    chance, stories = random.Random(seed), _CLUSTER_STORIES if is_concurrent else _STORIES
+    others = [choices.split() for story in stories for choices in story]
+    pairs = [(chance.choice(chance.choice(others)), name) for name in chance.sample(names, len(names))]
+    return with_clients([name for pair in pairs for name in pair], chance)
 
 
 def with_clients(names: Sequence[str], chance: random.Random) -> list[Step]:

@@ -29,8 +29,10 @@ def needs_volatile_drives(tmp_path: Path) -> None:
         pytest.param("ext4", "back_up pack lose_data back_up restore repair_from_backups", marks=pytest.mark.long),
         pytest.param("ext4", "take_snapshot pack move_to_tier recover", marks=pytest.mark.long),
         pytest.param("ext4", "pack move_to_tier rotate_key export_backup export_drives", marks=pytest.mark.long),
+        pytest.param("ext4", "mount_late crowd_drives run_out_of_space", marks=pytest.mark.long),
+        pytest.param("ext4", "restore_global_database restore_regional_database", marks=pytest.mark.long),
     ],
-    ids=["power_loss", "lost_data", "recovery", "export"],
+    ids=["power_loss", "lost_data", "recovery", "export", "drives", "dumps"],
 )
 def test_the_node_equals_the_model(tmp_path: Path, file_system: str, names: str) -> None:
     run(tmp_path, file_system, with_clients(names.split(), random.Random(1)))

@@ -73,6 +73,8 @@ class World:
     owns_place: bool = True
     """A restored deployment has to adopt the place before it makes a backup."""
     has_snapshot: bool = False
+    snapshot_holds_content: bool = True
+    """Whether deleted content stays for the newest snapshot. The last release keeps only that of warehouses."""
     shards_lost_since_snapshot: float = 0
     """The most shards that one blob may have lost. Previous locations of data are kept, but not repaired."""
     clock_was_ahead_until: float = 0.0
@@ -113,8 +115,9 @@ class World:
         Catalog(self.app, LAKE).create(location=f"s3://{LAKE}/{TABLE.key}")
         self.model.commit({TABLE: (Version(),)}, began)
 
-    def client(self, chance: random.Random, number: int = 0) -> Client:
-        return Client(self.model, chance.choice(self.deployment.apps), chance, number, may_fail=self.may_fail)
+    def client(self, chance: random.Random, number: int = 0, *, may_lack_space: bool = False) -> Client:
+        app = chance.choice(self.deployment.apps)
+        return Client(self.model, app, chance, number, may_fail=self.may_fail, may_lack_space=may_lack_space)
 
     def work(self, chance: random.Random, operations: int = 20) -> None:
         """Let clients work for a while."""

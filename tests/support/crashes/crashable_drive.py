@@ -57,7 +57,7 @@ class CrashableDrive:
                 time.sleep(0.05)
         # Another test's mount namespace may hold a copy of the old mount, which keeps the failed file system alive.
         # Removing the mount point detaches it in all namespaces.
-        self.path.rmdir()
+        shutil.rmtree(self.path)  # It holds what was written while the drive was not mounted.
         self.path.mkdir()
 
     def sync(self) -> None:
