@@ -129,7 +129,7 @@ def test_a_rebuilt_database_is_refused_with_a_gap_in_its_wal(tmp_path: Path) -> 
         node.wait_mirrored(1)
         node.kill()
         destroy(node.primary)
-        node.start(EMBEDDED_DATABASE_MIRRORS="off")
+        node.start("--accept-data-loss", EMBEDDED_DATABASE_MIRRORS="off")
         assert node.logged(REBUILT)
         with connect(node) as connection:
             switch = "SELECT pg_logical_emit_message(true, 'test', ''), pg_walfile_name(pg_switch_wal())"
@@ -157,7 +157,7 @@ def test_a_scrub_replaces_a_damaged_mirror(part: str, tmp_path: Path) -> None:
         assert part in node.logged("Database mirror lost")[0]["reason"]
         node.wait_mirrored(1)
         node.kill()
-        destroy(node.primary)
+        destroy(node.primary / "postgres")
         node.start()
         load.check()
         assert has_mark(node)

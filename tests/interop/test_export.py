@@ -258,7 +258,7 @@ def test_drives_with_two_histories_fail_the_export(tmp_path: Path) -> None:
         node.stop()
         for absent in reversed(node.paths):
             away = absent.rename(tmp_path / "away")
-            node.start()
+            node.start("--accept-data-loss")
             node.app.s3().create_bucket(Bucket=f"without-{absent.name}")
             node.stop()
             away.rename(absent)

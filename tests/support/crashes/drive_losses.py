@@ -20,7 +20,8 @@ def lose(node: DriveNode, load: DriveLoad, lost: Sequence[Path], *, killed: bool
             node.kill()
         destroy(*lost)
         if killed:
-            node.launch()
+            # A start on half of the stores cannot know that the other half has not run meanwhile.
+            node.launch(*["--accept-data-loss"] * (2 * len(lost) == len(node.paths)))
         node.wait_ready(without=lost)
         load.wait_for_writes(1)
         seconds = time.monotonic() - began

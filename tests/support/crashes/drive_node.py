@@ -132,6 +132,8 @@ class DriveNode:
         if self._life is None:
             return
         family = family_of(self._life.process.pid)
+        # Otherwise, the database could begin its shutdown when it sees its parent die.
+        subprocess.run(["kill", "-STOP", *map(str, family)], check=False, capture_output=True)
         subprocess.run(["kill", "-KILL", *map(str, family)], check=False, capture_output=True)
         self._life.process.wait()
         wait_until(lambda: not any(map(is_alive, family)), "all processes have ended")
