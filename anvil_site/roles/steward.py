@@ -17,7 +17,6 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from datetime import timedelta
 from functools import partial
-from pathlib import Path
 
 from django.db import Error, close_old_connections
 
@@ -147,7 +146,7 @@ async def open_steward(
         periodic = [
             *membership_jobs,
             *([succession_job(node.node_id, membership)] if options.stateful_set else []),
-            *node_periodic_jobs(engine.own_stores, [Path(store.path) for store in node.stores]),
+            *node_periodic_jobs(engine.own_stores),
             *region_periodic_jobs(
                 pool,
                 uploads,

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from functools import partial
-from pathlib import Path
 
 from dataplane.jobs.cleanup.abandoned_uploads import AbandonedUploadsJob
 from dataplane.jobs.cleanup.completed_uploads import CompletedUploadsJob
@@ -36,10 +34,9 @@ def steward_tasks(
     return TaskRegistry([deletions.task_kind(), DeleteBucketHandler(uploads).task_kind(), repair.task_kind(), *others])
 
 
-def node_periodic_jobs(own_stores: LocalTransport, store_paths: Sequence[Path]) -> list[PeriodicJob]:
+def node_periodic_jobs(own_stores: LocalTransport) -> list[PeriodicJob]:
     """Return the periodic jobs that each node runs for its own stores."""
-    store_ids = {path: own_stores.store_ids[path] for path in store_paths}
-    return [SpoolCleanupJob(store_ids).periodic_job(), StoreMetricsJob(own_stores.spaces).periodic_job()]
+    return [SpoolCleanupJob(own_stores.store_ids).periodic_job(), StoreMetricsJob(own_stores.spaces).periodic_job()]
 
 
 def region_periodic_jobs(

@@ -56,6 +56,7 @@ from dataplane.contracts.storage import StoreRecord
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidArgument, TooManyBuckets
 from dataplane.runtime.failpoints import hit
+from dataplane.shards.store.file_systems import device_of
 from dataplane.shards.store.store_health import HANGING_SECONDS, FaultReason, StoreFault, probe_store
 from dataplane.transport.base import StoreSpace
 
@@ -309,4 +310,4 @@ def record_faults(node_id: str, stores: Sequence[StoreRecord], region: str) -> l
 
 def _drive_space(path: Path) -> StoreSpace:
     space = os.statvfs(path)
-    return StoreSpace(space.f_blocks * space.f_frsize, space.f_bavail * space.f_frsize, device=path.stat().st_dev)
+    return StoreSpace(space.f_blocks * space.f_frsize, space.f_bavail * space.f_frsize, device=device_of(path))

@@ -64,7 +64,7 @@ async def steward(engine: Engine, metadata: MetadataStore, *, grace_seconds: flo
                     RepairRows(metadata.pool), transport, dict, RepairThrottle(1 << 40), bytes_per_second=1 << 40
                 ),
             ),
-            node_periodic_jobs(transport, engine.stores.paths),
+            node_periodic_jobs(transport),
             stop,
         )
     )

@@ -180,7 +180,7 @@ async def test_the_steward_registers_all_tasks_and_periodic_jobs(tmp_path: Path)
         ("DeleteBucket", 0.0),
         ("RepairBlob", 0.0),
     }
-    periodic = node_periodic_jobs(stores.transport, stores.paths)
+    periodic = node_periodic_jobs(stores.transport)
     assert {job.name for job in periodic} == {"expire-spool", "measure-stores"}
     keeper = LeaseManager(MemoryLeaseRows(), "me")
     pool: Any = SimpleNamespace(read=steward_tasks)  # never called
