@@ -35,6 +35,7 @@ from anvil_site.configuration.options import Options
 from anvil_site.node.cluster.membership import Membership
 from anvil_site.node.database_access import install_deployment
 from anvil_site.node.delegation import open_delegation
+from anvil_site.node.drives.journal_limit import journal_limit_bytes
 from anvil_site.node.drives.repair_pause import RepairProgressReporter
 from anvil_site.node.drives.store_states import StoreHeartbeat
 from anvil_site.node.engine import Engine, open_engine
@@ -138,7 +139,7 @@ async def open_steward(
         reload_callbacks.append(repairs.apply_store_states)
         delegation = await stack.enter_async_context(open_delegation(options, engine, node.node_id))
         event_jobs, other_tasks = _event_jobs(options, engine, delegation.delegates, keeper, stack)
-        uploads, journal = UploadCleanup(pool), _journal(options, pool)
+        uploads, journal = UploadCleanup(pool), _journal(options, engine)
         deleter, deletion_jobs = deletions(options, engine)
         other_tasks += [*tiering_tasks(options, engine, repairs.throttle), lifecycle_task(options, pool)]
         other_tasks += [repairs.moves, backup_task(options, engine)]
@@ -189,7 +190,7 @@ def _event_jobs(
     remote = remote_destinations()
     stack.push_async_callback(remote.close)
     replicating, replicate = replication_jobs(options, engine, delegates, keeper, remote)
-    embedding_jobs, embedding_tasks = stack.enter_context(open_embedding_jobs(options, pool))
+    embedding_jobs, embedding_tasks = stack.enter_context(open_embedding_jobs(options, engine))
     projecting = projections_job(engine, delegates, keeper, stack)
     words = stack.enter_context(open_search_backend(options, pool))
     indexing = document_indexer(options.region, engine, words, embeds=bool(embedding_tasks))
@@ -259,12 +260,12 @@ async def _membership(
         yield jobs
 
 
-def _journal(options: Options, pool: MetadataPool) -> Journal:
+def _journal(options: Options, engine: Engine) -> Journal:
     retention = timedelta(seconds=options.journal_retention_seconds)
     return Journal(
-        pool,
+        engine.metadata.pool,
         retention=retention,
-        max_bytes=options.journal_max_bytes,
+        max_bytes=journal_limit_bytes(options, os.environ, engine.database_store),
         readers=[USAGE, NOTIFICATIONS, MINIO_NAME, REPLICATION],
         rebuilding_readers=[changed_keys.NAME],
     )

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import logging
-from collections.abc import Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from datetime import datetime
 from typing import Final
 
@@ -41,10 +41,19 @@ BATCH_SIZE: Final = 256
 """The number of documents per task."""
 BACKOFF: Final = Backoff(first_seconds=1.0, factor=2.0, max_seconds=300.0)
 """The backoff that applies to all tasks while the embedding server is unavailable."""
+FULL_DRIVE_WAIT_SECONDS: Final = 60.0
 
 
 class EmbeddingJob:
-    def __init__(self, pool: MetadataPool, embeddings: Embedder, *, clock: Clock = SYSTEM_CLOCK) -> None:
+    def __init__(
+        self,
+        pool: MetadataPool,
+        embeddings: Embedder,
+        *,
+        clock: Clock = SYSTEM_CLOCK,
+        is_database_full: Callable[[], Awaitable[bool]] | None = None,
+    ) -> None:
+        self._is_database_full = is_database_full
         self._embeddings = embeddings
         self._clock = clock
         self._indexes = IndexRows(pool)
@@ -86,6 +95,8 @@ class EmbeddingJob:
         `payload` is `{"bucket": <id>, "keys": [...]}` for specific documents, or has `"after"` instead of `"keys"` to
         continue a scan after that key.
         """
+        if self._is_database_full is not None and await self._is_database_full():
+            raise TaskPostponed("the database's drive is full", FULL_DRIVE_WAIT_SECONDS)
         index = await self._indexes.of_bucket(int(payload["bucket"]))
         if index is None or not index.generation:
             return

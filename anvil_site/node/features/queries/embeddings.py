@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from anvil_site.configuration.options import Options
-from dataplane.metadata.database.pool import MetadataPool
+from anvil_site.node.engine import Engine
 from dataplane.search.document_vectors import DocumentVectors
 from dataplane.search.embeddings import Embedder, EmbeddingServer, RemoteEmbedder
 from dataplane.search.indexer.embed_documents import EmbeddingJob
@@ -33,10 +33,9 @@ def create_embedder(options: Options) -> Embedder | None:
 
 
 @contextmanager
-def open_embedding_jobs(
-    options: Options, pool: MetadataPool
-) -> Iterator[tuple[list[PeriodicJob], list[TaskDefinition]]]:
+def open_embedding_jobs(options: Options, engine: Engine) -> Iterator[tuple[list[PeriodicJob], list[TaskDefinition]]]:
     """Yield the jobs and task kinds that embed documents and remove the vectors of deleted text indexes."""
+    pool = engine.metadata.pool
     cleanup = DocumentVectors(pool, options.embeddings_model).remove_obsolete
     jobs = [PeriodicJob("embeddings-of-deleted-indexes", cleanup, CLEANUP_INTERVAL_SECONDS, LONG_IDLE_INTERVAL_SECONDS)]
     embeddings = create_embedder(options)
@@ -44,7 +43,7 @@ def open_embedding_jobs(
         yield jobs, []
         return
     try:
-        embed = EmbeddingJob(pool, embeddings)
+        embed = EmbeddingJob(pool, embeddings, is_database_full=engine.is_database_full)
         yield [*jobs, embed.periodic_job()], [embed.task_kind()]
     finally:
         embeddings.close()
