@@ -126,7 +126,8 @@ def opendocument(kind: str, text: str) -> bytes:
     return packed({"mimetype": mime, "content.xml": content, "META-INF/manifest.xml": manifest})
 
 
-def epub(text: str) -> bytes:
+def epub(text: str, *, is_markup: bool = False) -> bytes:
+    paragraph = text if is_markup else escape(text)
     return packed(
         {
             "mimetype": "application/epub+zip",
@@ -137,7 +138,7 @@ def epub(text: str) -> bytes:
             'xmlns:dc="http://purl.org/dc/elements/1.1/"><dc:title>A book</dc:title><dc:identifier id="i">1'
             '</dc:identifier><dc:language>en</dc:language></metadata><manifest><item id="c" href="c.xhtml" '
             'media-type="application/xhtml+xml"/></manifest><spine><itemref idref="c"/></spine></package>',
-            "c.xhtml": f'<html xmlns="http://www.w3.org/1999/xhtml"><body><p>{escape(text)}</p></body></html>',
+            "c.xhtml": f'<html xmlns="http://www.w3.org/1999/xhtml"><body><p>{paragraph}</p></body></html>',
         }
     )
 

@@ -14,10 +14,11 @@ from dataplane.search.extraction.compound_files import (
     read_outlook_attachments,
     with_all_stories,
 )
+from dataplane.search.extraction.conversion_input import with_whole_words, without_cdata
 from dataplane.search.extraction.file_kinds import FileKind, FileLabel
 from dataplane.search.extraction.mail import ReadAttachment
 from dataplane.search.extraction.office_xml import read_xml_parts
-from dataplane.search.extraction.packages import PARAGRAPH_FORMATS, open_package, package_format
+from dataplane.search.extraction.packages import EPUB, PARAGRAPH_FORMATS, open_package, package_format
 from dataplane.search.extraction.results import (
     SPLIT_ADVICE,
     ExtractionError,
@@ -38,7 +39,10 @@ def read_office(data: bytes, kind: FileKind, label: FileLabel, read_attachment: 
     if kind is FileKind.PACKAGE:
         yield from _read_package(data, read_attachment)
         return
-    media_type = "application/rtf" if kind is FileKind.RTF else compound_format(data, label)
+    if kind is FileKind.RTF:
+        yield from _convert(with_whole_words(data), "application/rtf")
+        return
+    media_type = compound_format(data, label)
     yield from _convert(with_all_stories(data) if media_type == WORD else data, media_type)
     if media_type == OUTLOOK:
         yield from read_outlook_attachments(data, read_attachment)
@@ -47,7 +51,9 @@ def read_office(data: bytes, kind: FileKind, label: FileLabel, read_attachment: 
 def _read_package(data: bytes, read_attachment: ReadAttachment) -> TextPieces:
     with open_package(data) as package:
         media_type = package_format(package)
-        if not media_type.startswith(PARAGRAPH_FORMATS):
+        if media_type.startswith(EPUB):
+            yield from _convert(without_cdata(package) or data, media_type)
+        elif not media_type.startswith(PARAGRAPH_FORMATS):
             yield from _convert(data, media_type)
         yield from read_xml_parts(package)
         for name in filter(_EMBEDDED.fullmatch, package.namelist()):

@@ -24,7 +24,7 @@ _FOLDERS: Final[Mapping[str, str]] = {
     "ppt/": f"{_OPEN_XML}presentationml.presentation",
 }
 _BINARY_SHEET: Final = "application/vnd.ms-excel.sheet.binary.macroEnabled.12"
-_EPUB: Final = "application/epub+zip"
+EPUB: Final = "application/epub+zip"
 _OPEN_DOCUMENT: Final = "application/vnd.oasis.opendocument."
 PARAGRAPH_FORMATS: Final = (_FOLDERS["word/"], _FOLDERS["ppt/"], _OPEN_DOCUMENT)
 """The prefixes of the media types that keep all their text in XML paragraphs."""
@@ -50,10 +50,12 @@ def package_format(package: ZipFile) -> str:
     if any(each.flag_bits & 1 for each in members):
         raise encrypted_error()
     if "mimetype" in names:
-        declared = _head(package, "mimetype", 128).decode("ascii", "replace").strip()
-        if declared.startswith(_OPEN_DOCUMENT) and b"encryption-data" in _head(package, _MANIFEST, _MANIFEST_BYTES):
+        declared = read_member(package, "mimetype", 128).decode("ascii", "replace").strip()
+        if declared.startswith(_OPEN_DOCUMENT) and b"encryption-data" in read_member(
+            package, _MANIFEST, _MANIFEST_BYTES
+        ):
             raise encrypted_error()
-        if declared.startswith((_OPEN_DOCUMENT, _EPUB)):
+        if declared.startswith((_OPEN_DOCUMENT, EPUB)):
             return declared
     if "xl/workbook.bin" in names:
         return _BINARY_SHEET
@@ -63,7 +65,8 @@ def package_format(package: ZipFile) -> str:
     raise archive_error()
 
 
-def _head(package: ZipFile, name: str, size: int) -> bytes:
+def read_member(package: ZipFile, name: str, size: int) -> bytes:
+    """Return up to `size` bytes from the start of a member."""
     try:
         with package.open(name) as file:
             return file.read(size)

@@ -170,3 +170,22 @@ def test_pdf_comments_and_form_values() -> None:
 def test_text_before_the_time_limit_is_kept() -> None:
     found = collect(read_file(b"<p>word" * 5_000, FileLabel("a.html")), is_out_of_time=lambda: True)
     assert found.text.startswith("word") and found.reason is MissingTextReason.INCOMPLETE and "CPU time" in found.detail
+
+
+@pytest.mark.parametrize(
+    ("source", "text"),
+    [
+        (rb"un{\b believ}able {\i news} today", "unbelievable news today"),
+        (rb"{{\b Gr}}\'f6{\i \'df}\ul e", "Größe"),
+        (rb"{\fonttbl{\f0 Arial;}}\{a\}b c\\{\b d}e", "{a}b c\\de"),
+        (rb"{\b one}\par two{\b s}\tab three", "one twos three"),
+    ],
+)
+def test_formatting_does_not_split_a_word_in_rtf(source: bytes, text: str) -> None:
+    assert words(rb"{\rtf1\ansi " + source + b"}", "a.rtf") == text
+
+
+def test_an_epub_is_read_with_its_cdata_sections() -> None:
+    chapter = "<style><![CDATA[p { color: red }]]></style>one <![CDATA[two <three> & f]]>our"
+    assert "one two <three> & four" in (found := words(files.epub(chapter, is_markup=True), "a.epub"))
+    assert "color" not in found
