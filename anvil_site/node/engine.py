@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, replace
 from functools import partial
@@ -13,6 +13,7 @@ from typing import Protocol
 from django.db import DatabaseError, InterfaceError
 
 from anvil_durability.cluster.database.state import DatabaseFiles, standby_url
+from anvil_durability.cluster.database.status import read_cluster_database_status
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import REGIONAL_ALIAS
 from anvil_durability.databases.in_thread import in_thread
@@ -23,6 +24,7 @@ from anvil_site.configuration.options import Options
 from anvil_site.configuration.resources import usable_resources
 from anvil_site.node.cluster.live_secrets import LiveSecrets, open_secrets
 from anvil_site.node.cluster.peers import PeersCallback, region_transport
+from anvil_site.node.cluster.standby_check import StandbyCheck
 from anvil_site.node.connection_budget import SMALL_IDLE_SECONDS
 from anvil_site.node.drives.reserved_space import (
     MirrorCheck,
@@ -49,7 +51,7 @@ from dataplane.objects.compression.policy import CompressionDefault
 from dataplane.objects.metadata_port import ReleasedBlobs
 from dataplane.objects.reader import ObjectReader
 from dataplane.objects.settings import ObjectSettings
-from dataplane.objects.store import ObjectStore, writable
+from dataplane.objects.store import ObjectStore, WriteCheck, writable
 from dataplane.shards.reading.fragments import OnDamage
 from dataplane.shards.reading.reader import ReadSettings, ShardReader
 from dataplane.shards.store.files import StoreDirectory
@@ -145,6 +147,7 @@ async def _open_engine(
     tiers = TierStore(metadata.reads, KeyRing(*options.secret_keys), tier_retries)
     own_files, settings = own_stores if options.native_reads else None, _read_settings(options)
     reader = ShardReader(transport, envelope, settings, own_files=own_files, on_damage=_on_damage(repairs), tiers=tiers)
+    require_space, confirm_commit = _write_checks(options, node, own_stores, writer, metadata.pool)
     objects = ObjectStore(
         metadata,
         writer,
@@ -153,7 +156,8 @@ async def _open_engine(
         _object_settings(options),
         exclude_old_nodes=partial(_exclude_old_nodes, options.region, FORMATS_OF_0_2),
         spool_drives=own_stores.spool_drive,
-        require_space=_space_check(options, node, own_stores, writer),
+        require_space=require_space,
+        confirm_commit=confirm_commit,
         quotas=QuotaEnforcer(UsageRows(metadata.pool), buckets_of or tenant_buckets_lookup(options.region)),
     )
     try:
@@ -253,16 +257,14 @@ def tenant_buckets_lookup(region: str) -> BucketsOf:
     return buckets_of
 
 
-def _space_check(
-    options: Options, node: RunningNode, own_stores: LocalTransport, writer: ShardWriter
-) -> Callable[[], Awaitable[None]]:
+def _write_checks(
+    options: Options, node: RunningNode, own_stores: LocalTransport, writer: ShardWriter, pool: MetadataPool
+) -> tuple[WriteCheck, WriteCheck | None]:
+    """Return the checks that the database has room and redundancy: the one before a write, and the one after it."""
     layout = find_layout(options.storage_paths)
-    if node.is_member:
-        return cluster_space_check(DatabaseFiles(layout).full)
     others = {store.path: store.number for store in node.stores} if node.embedded_database else {}
     check_database = database_space_check(own_stores, others.pop(str(layout.root), None))
-    if not node.embedded_database or options.embedded_database_mirrors == "off":
-        return check_database
+    has_mirrors = node.embedded_database and options.embedded_database_mirrors != "off"
 
     def needs_redundancy() -> bool:
         floor, _ = minimum_redundancy(writer.transport, writer.settings)
@@ -274,7 +276,18 @@ def _space_check(
         await check_database()
         await mirrors.require()
 
-    return require
+    if not node.is_member:
+        return require if has_mirrors else check_database, None
+    check_cluster = cluster_space_check(DatabaseFiles(layout).full)
+    standby = StandbyCheck(pool, partial(read_cluster_database_status, layout), needs_redundancy)
+
+    async def require_in_cluster() -> None:
+        await check_cluster()
+        await standby.require()
+        if standby.is_only_database_node and has_mirrors and others:
+            await mirrors.require()
+
+    return require_in_cluster, standby.confirm
 
 
 def _directories(options: Options, node: RunningNode) -> list[tuple[StoreRecord, StoreDirectory]]:

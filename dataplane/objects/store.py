@@ -49,6 +49,8 @@ from dataplane.shards.writing.format_gate import ExcludeOldNodes
 from dataplane.shards.writing.writer import ShardWriter
 from dataplane.usage.quotas import NO_RESERVATION, QuotaEnforcer, QuotaReservation
 
+WriteCheck = Callable[[], Awaitable[None]]
+
 
 class ObjectStore(ObjectReader):
     """The storage engine, one per process. Close it before the transport and the metadata store that it uses."""
@@ -61,15 +63,20 @@ class ObjectStore(ObjectReader):
         envelope: Envelope,
         settings: ObjectSettings | None = None,
         *,
-        require_space: Callable[[], Awaitable[None]] | None = None,
+        require_space: WriteCheck | None = None,
+        confirm_commit: WriteCheck | None = None,
         quotas: QuotaEnforcer | None = None,
         exclude_old_nodes: ExcludeOldNodes | None = None,
         spool_drives: ChooseDrive | None = None,
     ) -> None:
-        """Create the engine. `require_space` raises `StorageFull` if the database is full. Deletes do not call it."""
+        """Create the engine. `require_space` raises `StorageFull` if the database is full. Deletes do not call it.
+
+        `confirm_commit` raises `MetadataUnavailable` if the object that was just committed must not be acknowledged.
+        """
         settings = settings or ObjectSettings()
         super().__init__(metadata, GetService(metadata, reader, envelope))
         self.require_space = require_space or _skip_space_check
+        self._confirm_commit = confirm_commit
         self._quotas = quotas
         self.spool_drives = spool_drives
         self._writer = writer
@@ -111,7 +118,13 @@ class ObjectStore(ObjectReader):
         await self.require_space()
         async with self.reserve_quota(bucket, objects=1, size=body.length or 0) as reservation:
             body = reservation.bounded(body)
-            return await self._put_service.put(bucket, key, body, attributes, conditions=conditions, kind=kind)
+            result = await self._put_service.put(bucket, key, body, attributes, conditions=conditions, kind=kind)
+        return await self._confirmed(result)
+
+    async def _confirmed(self, result: PutResult) -> PutResult:
+        if self._confirm_commit is not None:
+            await self._confirm_commit()
+        return result
 
     async def previous_put(self, bucket: BucketRecord, token: PutToken) -> RecordedPut | None:
         """Return the result of an earlier put with this token, or None.
@@ -142,7 +155,7 @@ class ObjectStore(ObjectReader):
             raise ValueError(f"the version of {source.key!r} is not of the bucket {source_bucket.name!r}")
         await self.require_space()
         async with self.reserve_quota(bucket, objects=1, size=source.size):
-            return await self._put_service.copy(
+            result = await self._put_service.copy(
                 source,
                 bucket,
                 key,
@@ -151,6 +164,7 @@ class ObjectStore(ObjectReader):
                 checksum_algorithm=checksum_algorithm,
                 share=share and source_bucket.tenant_id == bucket.tenant_id,
             )
+        return await self._confirmed(result)
 
     async def delete(self, bucket: BucketRecord, items: Sequence[DeleteItem]) -> list[DeleteResult | DomainError]:
         """Delete the items and return one outcome for each, in order. A task removes the shards later."""
@@ -288,7 +302,7 @@ class ObjectStore(ObjectReader):
         """
         is_new = bucket.quotas is not None and await self._multipart.is_open(bucket, key, upload)
         async with self.reserve_quota(bucket, objects=int(is_new)):
-            return await self._multipart.complete(
+            result = await self._multipart.complete(
                 bucket,
                 key,
                 upload,
@@ -298,6 +312,7 @@ class ObjectStore(ObjectReader):
                 object_size=object_size,
                 seal=seal,
             )
+        return await self._confirmed(result)
 
     async def abort_upload(self, bucket: BucketRecord, key: str, upload_id: str) -> None:
         await self._metadata.upload(bucket, key, upload_id)

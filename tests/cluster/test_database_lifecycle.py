@@ -129,6 +129,10 @@ class Cluster:
 
         eventually(write, f"{node.name} accepts a write")
         self._objects[key] = body
+        self.read(node)
+
+    def read(self, node: Node) -> None:
+        s3 = self.s3(node)
         assert {key: s3.get_object(Bucket="photos", Key=key)["Body"].read() for key in self._objects} == self._objects
 
 
@@ -159,7 +163,11 @@ def test_a_single_node_survives_drive_loss_after_a_second_joins_and_leaves(clust
     cluster.check(second)
 
     second.kill()
-    cluster.check(first)
+    for _ in range(3):  # The first write may begin before Patroni gives up the standby.
+        with pytest.raises(ClientError, match="ServiceUnavailable"):
+            cluster.s3(first).put_object(Bucket="photos", Key="alone", Body=b"small")
+    cluster.read(first)
+    cluster.s3(first).delete_object(Bucket="photos", Key="alone")
     first.command(shell_block("operate/cluster-database.md", "remove node3", {"node3": "node2"}))
     eventually(first.has_mirror, "the database has a mirror again")
     cluster.check(first)
