@@ -5,13 +5,23 @@ from __future__ import annotations
 import ctypes
 import os
 import re
+import struct
+import zlib
 from pathlib import Path
 from typing import NamedTuple
 
 _FUSE_MAGIC = 0x65735546
 _BTRFS_MAGIC = 0x9123683E
+_ZFS_MAGIC = 0x2FC12FC1
+_UNUSED_MINOR = 1 << 30
+"""The kernel's minor device numbers are below this."""
+_MOUNT_TABLE = Path("/proc/self/mountinfo")
 _STATFS_WORDS = 32
 """More than the size of `struct statfs`, whose first word is the type of the file system."""
+_AT_FDCWD = -100
+_STATX_BTIME = 0x800
+_STATX = struct.Struct("=I76xqI164x")
+"""`struct statx`, with the mask of the valid fields, and the seconds and nanoseconds of the birth time."""
 
 _libc = ctypes.CDLL(None, use_errno=True)
 
@@ -21,14 +31,16 @@ class Mount(NamedTuple):
     device: int
     """The device number of the whole file system."""
     point: Path
+    source: str
 
 
 def mounts() -> list[Mount]:
     """Return the mounts that this process sees. This touches no drive. Raises OSError."""
     found = []
-    for line in Path("/proc/self/mountinfo").read_bytes().splitlines():
-        number, _, device, _, point, *_ = os.fsdecode(line).split(" ")
-        found.append(Mount(int(number), os.makedev(*map(int, device.split(":"))), Path(unescape(point))))
+    for line in _MOUNT_TABLE.read_bytes().splitlines():
+        number, _, device, _, point, *rest = os.fsdecode(line).split(" ")
+        source = unescape(rest[rest.index("-") + 2])
+        found.append(Mount(int(number), os.makedev(*map(int, device.split(":"))), Path(unescape(point)), source))
     return found
 
 
@@ -50,11 +62,29 @@ def mount_of(path: Path) -> Mount | None:
 def device_of(path: Path) -> int:
     """Return a device number that all paths of a file system share. Raises OSError.
 
-    `stat` is not enough, because it reports another number for each subvolume of Btrfs.
+    `stat` is not enough, because it reports another number for each subvolume of Btrfs and each dataset of ZFS.
+    A ZFS pool has no number, so it gets one that is derived from its name.
     """
-    if _type_of(path) == _BTRFS_MAGIC and (mount := mount_of(path)) is not None:
+    kind = _type_of(path)
+    if kind not in (_BTRFS_MAGIC, _ZFS_MAGIC) or (mount := mount_of(path)) is None:
+        return path.stat().st_dev
+    if kind == _BTRFS_MAGIC:
         return mount.device
-    return path.stat().st_dev
+    pool = os.fsencode(mount.source.partition("/")[0])
+    return os.makedev(0, _UNUSED_MINOR + zlib.crc32(pool) % _UNUSED_MINOR)
+
+
+def creation_mark(path: Path) -> str:
+    """Return a value that a file keeps for life, and that a copy of it does not get. Raises OSError.
+
+    The inode's number is not enough, because new file systems hand out the same numbers.
+    """
+    inode, buffer = path.stat().st_ino, ctypes.create_string_buffer(_STATX.size)
+    if hasattr(_libc, "statx") and not _libc.statx(_AT_FDCWD, os.fsencode(path), 0, _STATX_BTIME, buffer):
+        mask, seconds, nanoseconds = _STATX.unpack(buffer.raw)
+        if mask & _STATX_BTIME:
+            return f"{inode}/{seconds}.{nanoseconds:09}"
+    return str(inode)
 
 
 def is_fuse(path: Path) -> bool:
