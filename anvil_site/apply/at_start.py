@@ -9,6 +9,7 @@ from anvil.s3.text_files import UnreadableText
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.options import Options
 from anvil_site.configuration.provisioning_options import IMPORTING_VARIABLE
+from control.services import skipped_settings
 from control.services.origin import AuditOrigin
 from control.services.provisioning import is_in_use
 
@@ -16,8 +17,11 @@ logger = logging.getLogger("anvil_site.apply.at_start")
 
 
 def apply_at_start(options: Options, origin: AuditOrigin) -> None:
-    """Raises `InvalidOptions` or `DomainError`. In a deployment that is in use, conflicts are only logged."""
-    if options.apply_file is None or IMPORTING_VARIABLE in os.environ:
+    """Raises `InvalidOptions` or `DomainError`. In a deployment that is in use, conflicts are only reported."""
+    if IMPORTING_VARIABLE in os.environ:
+        return
+    if options.apply_file is None:
+        skipped_settings.record(origin.actor)
         return
     from anvil_site.apply.files import apply_file  # noqa: PLC0415 - it loads the S3 gateway
 

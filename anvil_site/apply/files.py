@@ -20,6 +20,7 @@ from anvil_site.apply.source import Entry, Mistake, StateConflict, parse
 from anvil_site.apply.tenants import apply_tenants
 from anvil_site.apply.transaction import Run, both_databases, roll_back
 from anvil_site.configuration.options import Options
+from control.services import skipped_settings
 from control.services.origin import AuditOrigin
 from control.services.provisioning import lock_provisioning
 from dataplane.errors import DomainError
@@ -49,7 +50,7 @@ def apply_file(
     """Apply the file, or standard input for `-`, and return the run. Raises `InvalidFile` or `UnreadableText`.
 
     A run that `is_unattended` leaves out the settings that the live state refuses, and those that would restore
-    ended access. They remain in its `mistakes`.
+    ended access. They remain in its `mistakes`, and in the cluster's status until a run has none.
     """
     label = "standard input" if str(path) == "-" else str(path)
     try:
@@ -86,6 +87,8 @@ def apply_file(
         secrets.save_suspected()
     if mistakes := fatal(run):
         raise InvalidFile(label, mistakes)
+    if not dry_run:
+        skipped_settings.record(origin.actor, names, [f"Line {each.line}, {each}" for each in run.mistakes])
     return run
 
 

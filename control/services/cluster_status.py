@@ -13,7 +13,7 @@ from datetime import datetime
 from control.deployment import get_deployment
 from control.embedded_database import ClusterDatabase, EmbeddedDatabase
 from control.models import Node, NodeState, Store
-from control.services import import_records, tiers
+from control.services import import_records, skipped_settings, tiers
 from control.services.accounts import webhooks
 from control.services.buckets import unclaimed_buckets
 from control.services.repair import lost_objects, repair_status, repair_totals
@@ -135,6 +135,8 @@ class ClusterStatus:
     """The IDs of the nodes that may be restarting."""
     bucket_problem: str = ""
     webhook_problems: Sequence[str] = ()
+    start_problems: Sequence[str] = ()
+    """The messages about what a starting node has paused or skipped."""
 
     @property
     def stores(self) -> Mapping[str, Sequence[int]]:
@@ -162,7 +164,7 @@ class ClusterStatus:
         if self.cluster_database is not None:
             found += self.cluster_database.problems
         found += [*self.database_problems, *self.striping.problems, *self.tier_problems, self.lost_objects_problem]
-        found += [self.bucket_problem, self.secret_rotation_problem, *self.webhook_problems]
+        found += [self.bucket_problem, self.secret_rotation_problem, *self.webhook_problems, *self.start_problems]
         measured = [node for node in self.nodes if node.row.node_id in self.clock_offsets]
         found.append(clock_skew.problem({node.label: self.clock_offsets[node.row.node_id] for node in measured}))
         if shards := self.healing.short.shards:
@@ -250,6 +252,7 @@ def status() -> ClusterStatus:
         just_stopped,
         bucket_problem=unclaimed_buckets.problem(region),
         webhook_problems=webhooks.problems(),
+        start_problems=skipped_settings.problems(),
     )
 
 

@@ -10,6 +10,7 @@ from anvil_durability.server_keys.rewrap_state import LEASE_NAME as KEY_REWRAP
 from anvil_durability.snapshots.catalog import LEASE_NAME as METADATA_SNAPSHOT
 from control.services.repair.repair_rate import NAME as REPAIR_RATE
 from control.services.repair.repair_totals import NAME as HEALING_TALLY
+from control.services.skipped_settings import NAME as SKIPPED_SETTINGS
 from control.services.topology.clock_skew import NAME as CLOCK_OFFSETS
 from control.services.topology.shard_counts import NAME as HELD_SHARDS
 from dataplane.jobs.cleanup.inherited_status import NAME as INHERITED_STATUS
@@ -89,6 +90,10 @@ TASKS: Final[Mapping[TaskKind, tuple[str, str]]] = {
 LEASES: Final = (
     ((BACKUP, RESTORE_LEASE), "[backups](../operate/back-up.md)"),
     ((DEPLOYMENT_LEASE,), "stores the [deployment's id](../operate/back-up.md#one-deployment-per-place)"),
+    (
+        (LOCATION,),
+        "stores where the deployment runs, to [recognize a copy](../operate/back-up.md#a-copy-starts-paused)",
+    ),
     ((REMOVALS,), "dates the database, so that a node can [refuse an older copy](../operate/older-database.md)"),
     ((METADATA_SNAPSHOT,), "writes and checks [metadata snapshots](../operate/recover.md#metadata-snapshots)"),
     (("journal",), "deletes old entries from the change journal (`JOURNAL_RETENTION_SECONDS`)"),
@@ -129,7 +134,7 @@ LEASES: Final = (
     ),
     (("restore/N",), "is held while a single bucket is restored"),
     (
-        (HELD_SHARDS, REPAIR_RATE, HEALING_TALLY, CLOCK_OFFSETS, LOST_VERSIONS),
+        (HELD_SHARDS, REPAIR_RATE, HEALING_TALLY, CLOCK_OFFSETS, LOST_VERSIONS, SKIPPED_SETTINGS),
         "store figures for the [cluster status](../operate/nodes.md#status); no process holds these leases",
     ),
 )

@@ -17,6 +17,7 @@ from anvil_site.configuration.option_sources import load_options
 from control import deployment
 from control.deployment import Deployment, RegionalServices
 from control.models import App, Bucket, Credential, RevokedSecret, Webhook
+from control.services import cluster_status
 from control.services.accounts import apps, credentials, webhooks
 from control.services.buckets import buckets
 from control.services.origin import AuditOrigin
@@ -122,6 +123,28 @@ def test_only_the_command_restores_ended_access(
     assert describe() == given
     other.start()  # A start still ends access that was added since.
     assert describe() == restricted
+
+
+@pytest.mark.parametrize("remedy", ["command", "corrected file", "option removed"])
+def test_the_status_names_a_skipped_setting_until_a_run_succeeds(file: SettingsFile, remedy: str) -> None:
+    def reported() -> str:
+        return "".join(each for each in cluster_status.status().troubles if "APPLY_FILE" in each)
+
+    other = SettingsFile(file.path.with_name("other.yaml"))
+    file.write(bucket(public_read=True)).start()
+    assert not reported()
+    other.write(bucket(public_read=False)).apply()
+    file.start()
+    other.apply()
+    file.apply("--dry-run")
+    assert "public_read" in reported() and f"`anvil apply {file.path}`" in reported()
+    if remedy == "command":
+        file.apply()
+    elif remedy == "corrected file":
+        file.write(bucket(public_read=False)).start()
+    else:
+        apply_at_start(load_options(SERVER_KEY), NODE)
+    assert not reported()
 
 
 def test_an_edited_file_gives_only_its_new_grants(file: SettingsFile) -> None:
