@@ -21,8 +21,10 @@ from tests.support.snapshots import object_files
 _LEFT_BYTES = 96 * MIB
 """Too little for new objects on any drive, but enough for the database and its mirrors to go on."""
 _STRIDE_BYTES = 4 * MIB
-_BALLASTS = ((4, 24 * MIB),)
-"""The number and size of objects that outweigh a WAL segment on each drive."""
+_BALLASTS = ((4, 24 * MIB), (1200, 60_000))
+"""The number and size of objects with shards, and of objects in the database. Either outweighs a WAL segment."""
+_WAL_MARGIN_BYTES = 24 * MIB
+"""More than the database may return by chance, when it removes a WAL segment."""
 _RETURN_SECONDS = 120
 
 
@@ -93,6 +95,9 @@ def run_out_of_space(world: World, chance: random.Random) -> None:
         node.wait(free_some_and_upload, "uploads go on after space was freed", 0.5, _RETURN_SECONDS)
         if "RECOVERY_WINDOW_SECONDS" not in node.options:
             node.wait(lambda: not upload(), "the uploads have filled the drives again", 0.01)
+            if size < MIB:
+                with node.primary_store.with_name("filler").open("ab") as file:
+                    os.posix_fallocate(file.fileno(), file.tell(), _WAL_MARGIN_BYTES)
             delete(keys[:count])  # The newer rows stay, so PostgreSQL cannot simply truncate its files.
             node.wait(upload, "uploads go on after objects were deleted", 1, _RETURN_SECONDS)
     delete(keys)
