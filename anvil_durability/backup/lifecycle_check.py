@@ -15,7 +15,7 @@ from anvil_durability.backup.manifest import BACKUPS, BLOBS
 from anvil_durability.backup.targets.base import BackupFailed
 from anvil_durability.backup.targets.locations import open_store
 from control.backup_destination import BackupDestination
-from dataplane.tiers.remote_rules import harmful_rule
+from dataplane.tiers.remote_rules import announced_expiry, harmful_rule
 
 _ADVICE: Final = "New backups reuse old files, so they would be lost too. Remove the rule, or exclude this folder."
 
@@ -57,8 +57,8 @@ def _read_rules(store: S3Client, bucket: str) -> bytes | None:
 def _check_file(store: S3Client, place: BackupDestination, name: str) -> str | None:
     with suppress(NotFoundError):  # The backup has reported the content that it could not copy.
         _, reply = store.head(ObjectPath(place.bucket, place.folder + name))
-        if "expiry-date=" in (expiration := reply.header("x-amz-expiration")):
-            return f"A lifecycle rule will expire {name} in {place.text} ({expiration:.200}). {_ADVICE}"
+        if expiration := announced_expiry(reply.header("x-amz-expiration")):
+            return f"A lifecycle rule will expire {name} in {place.text} ({expiration}). {_ADVICE}"
         if tier := reply.header("x-amz-archive-status"):
             return (
                 f"Intelligent-Tiering has archived {name} in {place.text} ({tier:.50}). Turn off its archive tiers for "

@@ -213,12 +213,14 @@ async def _check(
         async with asyncio.timeout(_CHECK_SECONDS):
             await bucket.check_reads()
             if not is_in_use:
-                _require_safe_place(
-                    tier, await bucket.harmful_rule(), is_own=await bucket.responding_host() in own_nodes
-                )
+                _require_other_store(tier, is_own=await bucket.responding_host() in own_nodes)
+                await bucket.check_lifecycle()
             await bucket.check_versioning()
             if is_in_use or not bucket.versioning.keeps_deleted_objects:
                 await bucket.check_writes()
+            if bucket.lifecycle_problem and not is_in_use:
+                reason = f"{bucket.lifecycle_problem}. Remove that rule, or use a prefix that it does not cover."
+                raise InvalidArgument("bucket", tier.bucket, reason)
             if bucket.versioning.keeps_deleted_objects and not is_in_use:
                 reason = "it has versioning enabled, so deleted data would stay in it. Use an unversioned bucket."
                 raise InvalidArgument("bucket", tier.bucket, reason)
@@ -234,17 +236,10 @@ async def _check(
     return bucket.versioning.keeps_deleted_objects
 
 
-def _require_safe_place(tier: TierRow, harmful_rule: str | None, *, is_own: bool) -> None:
+def _require_other_store(tier: TierRow, *, is_own: bool) -> None:
     if is_own:
         reason = "it leads to this cluster, whose rules would move the tier's own objects again. Use another store."
         raise InvalidArgument("url", tier.url, reason)
-    if harmful_rule is not None:
-        raise InvalidArgument(
-            "bucket",
-            tier.bucket,
-            f"its lifecycle rule {harmful_rule!r:.100} would expire or archive the tier's data. Remove that rule, or "
-            "use a prefix that it does not cover.",
-        )
 
 
 def _apply(tier: TierRow, given: Mapping[str, str], secrets: TierSecrets) -> None:

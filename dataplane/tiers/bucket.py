@@ -8,18 +8,19 @@ from contextlib import aclosing, suppress
 from typing import Final
 from uuid import uuid4
 
+from dataplane.contracts.objects import ARCHIVE_CLASSES
 from dataplane.crypto.keys import DecryptionError
 from dataplane.errors import TierCopyDamaged, TierUnavailable
 from dataplane.metadata.models import TierRow
 from dataplane.runtime.piece_buffer import in_blocks
 from dataplane.telemetry import metrics
 from dataplane.tiers.layout import BLOCK_BYTES, FORMAT, SEALED_BLOCK_BYTES, CopyLayout, RemoteExtent
-from dataplane.tiers.remote_rules import harmful_rule
+from dataplane.tiers.remote_rules import announced_expiry, harmful_rule
 from dataplane.tiers.requests import RemoteObjectMissing, TierRequests
 from dataplane.tiers.retries import CHECK, PATIENT, RetryLimits
 from dataplane.tiers.secrets import TierSecrets
 from dataplane.tiers.versioning import VersioningEvidence
-from dataplane.transport.remote_s3 import RemoteResponse, RemoteS3Client
+from dataplane.transport.remote_s3 import RemoteResponse, RemoteResponseError, RemoteS3Client
 
 _TEST_OBJECT_BYTES: Final = 1024
 
@@ -35,6 +36,10 @@ class TierBucket:
         self.refuses_writes = False
         """Whether the last upload failed at the remote."""
         self.versioning = VersioningEvidence()
+        self.lifecycle_problem = ""
+        """The evidence that the bucket takes data away. It lasts until the tier is resumed or changed."""
+        self.hides_rules = False
+        """Whether the store has refused to show the lifecycle rules."""
         self._requests = TierRequests(client, tier, secrets.secret_key)
         self.outage = self._requests.outage
         self._data_key = secrets.data_key
@@ -55,6 +60,7 @@ class TierBucket:
                     self.refuses_writes = True
                     raise
                 self.versioning.record_upload(response.headers)
+                self._record_lifecycle(response.headers)
                 metrics.TIER_BYTES.labels(self.tier.name, "sent").inc(len(extent.span))
         self.refuses_writes = False
 
@@ -105,6 +111,7 @@ class TierBucket:
             "PutObject", "PUT", path, limits=CHECK, headers=self._upload_headers, body=body
         )
         self.refuses_writes = False
+        self._record_lifecycle(_headers(written))
         try:
             await self.verify(copy, CHECK)
             await self.verify_presence(copy, CHECK)
@@ -125,10 +132,43 @@ class TierBucket:
         query = {"list-type": "2", "prefix": self.tier.prefix, "max-keys": "1"}
         return _headers(await self._ask("ListObjectsV2", query)).get("x-amz-id-2", "")
 
-    async def harmful_rule(self) -> str | None:
-        """Return the ID of a lifecycle rule that would take the data away, if the key may read the rules."""
-        response = await self._ask("GetBucketLifecycleConfiguration", {"lifecycle": ""})
-        return None if response is None else harmful_rule(response.body, f"{self.tier.prefix}{FORMAT}/")
+    async def check_lifecycle(self, sample: CopyLayout | None = None) -> None:
+        """Update `lifecycle_problem` from the bucket's rules, or from the `sample` if the key may not read them."""
+
+        def record_refusal(error: RemoteResponseError) -> bool:
+            self.hides_rules = error.code != "NoSuchLifecycleConfiguration"
+            return True
+
+        if not self.hides_rules:
+            operation, path = "GetBucketLifecycleConfiguration", f"/{self.tier.bucket}"
+            rules = await self._requests.send(
+                operation, "GET", path, {"lifecycle": ""}, limits=CHECK, tolerates=record_refusal
+            )
+            if rules is not None and (rule := harmful_rule(rules.body, f"{self.tier.prefix}{FORMAT}/")) is not None:
+                self.lifecycle_problem = f"its lifecycle rule {rule!r:.100} would expire or archive the tier's data"
+        if self.hides_rules and sample is not None:
+            path = self._requests.path(next(iter(sample.objects())).key)
+            head = await self._requests.send("HeadObject", "HEAD", path, limits=CHECK, tolerates=lambda _: True)
+            self._record_lifecycle(_headers(head))
+
+    async def require_lasting(self, sample: CopyLayout | None = None) -> None:
+        """Raise `TierUnavailable` if the bucket must not be given the only copy of anything."""
+        if not self.lifecycle_problem:
+            await self.check_lifecycle(sample)
+        if self.lifecycle_problem:
+            raise TierUnavailable(
+                self.tier.name,
+                f"no data moves to the bucket {self.tier.bucket!r}, because {self.lifecycle_problem}. Remove that rule "
+                f"at once, and run `anvil admin tiers resume {self.tier.name}` and `anvil verify`",
+            )
+
+    def _record_lifecycle(self, headers: Mapping[str, str]) -> None:
+        if self.lifecycle_problem:
+            return
+        if expiry := announced_expiry(headers.get("x-amz-expiration", "")):
+            self.lifecycle_problem = f"its lifecycle rule would expire the tier's data ({expiry})"
+        elif headers.get("x-amz-storage-class") in ARCHIVE_CLASSES or "x-amz-archive-status" in headers:
+            self.lifecycle_problem = "one of its rules has archived the tier's data"
 
     async def _ask(self, operation: str, query: Mapping[str, str]) -> RemoteResponse | None:
         """Read something about the bucket, or return None if the store refuses."""

@@ -7,6 +7,11 @@ from xml.etree import ElementTree
 from dataplane.contracts.objects import ARCHIVE_CLASSES
 
 
+def announced_expiry(header: str) -> str | None:
+    """Return the date and the rule in `x-amz-expiration`, which stores send even to keys that may not read rules."""
+    return header[:200] if "expiry-date=" in header else None
+
+
 def harmful_rule(document: bytes, folder: str) -> str | None:
     """Return the ID of a rule that expires or archives objects below `folder`, or None. A rule may have the ID ""."""
     try:

@@ -14,6 +14,7 @@ import pytest
 
 from tests.support import snapshots
 from tests.support.crashes.drive_node import DriveNode, drive_node
+from tests.support.identities import document
 from tests.support.metadata import assert_consistent, rows
 from tests.support.minio_admin import add_user
 from tests.support.packs import wait_until_packed
@@ -454,3 +455,59 @@ def test_a_tier_is_refused_where_rules_would_multiply_or_expire_its_data(
     (file := tmp_path / "keys.csv").write_text("Access key ID,Secret access key\r\nKEY,SECRET\r\n")
     done = node.command("admin", "tiers", "update", tier.name, "--secret-key-file", str(file), check=False)
     assert f"The file {file} has spaces or several lines. It must contain only the secret key." in done.stderr
+
+
+def key_that_cannot_read_rules(tier: Tier, folder: Path) -> dict[str, str]:
+    store, actions = tier.store, ["s3:ListBucket", "s3:GetObject", "s3:PutObject", "s3:DeleteObject"]
+    admin = McAdmin(App(store.url, store.region, store.access_key, store.secret_key), folder)
+    (folder / "policy").write_text(
+        document({"Effect": "Allow", "Action": actions, "Resource": f"arn:aws:s3:::{tier.bucket}*"})
+    )
+    admin.run("user", "add", "s", tier.bucket, "tier-secret")
+    admin.run("policy", "create", "s", tier.bucket, str(folder / "policy"))
+    admin.run("policy", "attach", "s", tier.bucket, "--user", tier.bucket)
+    return {"access_key": tier.bucket, "secret_key": "tier-secret"}
+
+
+def expire_everything(tier: Tier) -> None:
+    rules = [{"ID": "tidy", "Status": "Enabled", "Filter": {"Prefix": ""}, "Expiration": {"Days": 30}}]
+    tier.remote.put_bucket_lifecycle_configuration(Bucket=tier.bucket, LifecycleConfiguration={"Rules": rules})
+
+
+def test_a_rule_that_the_key_cannot_read_never_gets_the_only_copy(
+    node: DriveNode, minio: OtherStore, s3: Any, bucket: str, tmp_path: Path
+) -> None:
+    tier = Tier(node, minio)
+    settings = tier.settings | key_that_cannot_read_rules(tier, tmp_path)
+    expire_everything(tier)
+    assert "would expire" in rest(node, "POST", "tiers/", **settings).text
+    tier.remote.delete_bucket_lifecycle(Bucket=tier.bucket)
+    assert rest(node, "POST", "tiers/", **settings).ok
+
+    expire_everything(tier)
+    s3.put_object(Bucket=bucket, Key="only-copy", Body=BODIES["large"], StorageClass=tier.name)
+    refused = "SELECT FROM task WHERE kind = 'PlaceBlob' AND last_error LIKE '%%would expire%%'"
+    wait_until(lambda: is_remote(node, "only-copy") or rows(node.databases.regional_url, refused), "the move is tried")
+    assert not is_remote(node, "only-copy")
+    tier.remote.delete_bucket_lifecycle(Bucket=tier.bucket)
+    node.command("admin", "tiers", "resume", tier.name)
+    wait_until(lambda: is_remote(node, "only-copy"), "the object is on the tier")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("may_read_rules", [True, False])
+def test_a_rule_that_is_added_later_is_reported(
+    node: DriveNode, minio: OtherStore, bucket: str, tmp_path: Path, may_read_rules: bool
+) -> None:
+    tier, s3 = Tier(node, minio), node.app.s3()
+    key = {} if may_read_rules else key_that_cannot_read_rules(tier, tmp_path)
+    assert rest(node, "POST", "tiers/", **tier.settings | key).ok
+    s3.put_object(Bucket=bucket, Key="at-risk", Body=BODIES["large"], StorageClass=tier.name)
+    wait_until(lambda: is_remote(node, "at-risk"), "the object is on the tier")
+    expire_everything(tier)
+    wait_until(lambda: "would expire" in (tier.request("GET").json()["problem"] or ""), "it is found", pause_seconds=1)
+    status = node.command("cluster_status", check=False)
+    assert status.returncode and f"anvil admin tiers resume {tier.name}" in status.stdout + status.stderr
+    assert s3.get_object(Bucket=bucket, Key="at-risk")["Body"].read() == BODIES["large"]
+    tier.remote.delete_bucket_lifecycle(Bucket=tier.bucket)
+    node.command("admin", "tiers", "resume", tier.name)

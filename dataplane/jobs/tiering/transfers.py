@@ -69,12 +69,14 @@ class TierTransfers:
         """Copy a blob to a tier. The caller must reload it, because a concurrent change can prevent the switch."""
         copy = CopyLayout(new_blob_id(), blob.id, StripeLayout.of(blob).content_bytes)
         async with self._using(tier_id) as bucket:
+            await bucket.require_lasting()
             if not await self._copies.record(bucket.tier, copy.id, blob.id, copy.size):
                 return
             hit("tiers.recorded")
             await bucket.write(copy, self._verified_content(blob))
             hit("tiers.uploaded")
             await bucket.verify(copy)
+            await bucket.require_lasting(copy)
             hit("tiers.verified")
             await self._copies.adopt(bucket.tier, copy.id, blob, blob if keep_shards else _without_shards(blob))
             hit("tiers.switched")
@@ -85,6 +87,7 @@ class TierTransfers:
         """Release the shards of a restored blob if its copy is still intact. Otherwise give up the copy."""
         assert blob.tier_copy is not None
         async with self._using(blob.tier_copy.tier_id) as bucket:
+            await bucket.require_lasting(layout_of(blob))
             try:
                 await bucket.verify(layout_of(blob))
             except TierCopyDamaged as damage:

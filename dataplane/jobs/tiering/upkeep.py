@@ -49,6 +49,7 @@ class TierUpkeep:
         self._drive_classes = drive_classes
         self._scrub_seconds = scrub_seconds
         self._known: dict[str, int] = {}
+        self._samples: dict[int, UUID] = {}
 
     def periodic_jobs(self) -> list[PeriodicJob]:
         seconds = min(CHECK_SECONDS, self._scrub_seconds or CHECK_SECONDS)
@@ -71,6 +72,7 @@ class TierUpkeep:
             await bucket.check_versioning()
             if bucket.refuses_writes or (bucket.versioning.needs_test and not bucket.tier.paused):
                 await bucket.check_writes()
+            await bucket.require_lasting(await self._sample(tier_id) if bucket.hides_rules else None)
             if bucket.versioning.keeps_deleted_objects:
                 warning = versioning_problem(name)
         except TierUnavailable as error:
@@ -80,6 +82,17 @@ class TierUpkeep:
         metrics.TIER_UP.labels(name).set(not problem)
         metrics.TIER_MISSING.labels(name).set(await self._copies.count_missing(tier_id))
         await self._copies.set_problem(tier_id, problem or warning)
+
+    async def _sample(self, tier_id: int) -> CopyLayout | None:
+        """Return the tier's oldest copy, which a lifecycle rule reaches first.
+
+        The search resumes where it ended, so that it does not pass the older copies of other tiers at every check.
+        """
+        copy = await self._copies.first_of_tier(tier_id, self._samples.get(tier_id, UUID(int=0)))
+        if copy is None:
+            return None
+        self._samples[tier_id] = copy.id
+        return CopyLayout(copy.id, copy.blob_id, copy.size)
 
     async def backfill(self) -> None:
         """Queue the placement of existing objects once their class has got drives or a tier."""

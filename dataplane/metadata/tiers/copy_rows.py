@@ -67,6 +67,12 @@ _COPIES = f"""
     """
 COPY_BY_ID = statement(f"{_COPIES} WHERE id = %(copy_id)s::uuid")
 NEXT_COPIES = statement(f"{_COPIES} WHERE id > %(after)s::uuid ORDER BY id LIMIT {PAGE_SIZE}")
+FIRST_OF_TIER = statement(
+    f"""
+    {_COPIES} WHERE id >= %(start)s::uuid AND tier_id = %(tier_id)s::bigint AND NOT is_released AND NOT is_missing
+    ORDER BY id LIMIT 1
+    """
+)
 IS_AWAITING_DELETION = statement(f"SELECT FROM {BLOB} WHERE id = %(blob_id)s::uuid AND refs = 0")
 FORGET_COPY = statement(f"DELETE FROM {TIER_COPY} WHERE id = %(copy_id)s::uuid AND is_released")
 MARK_MISSING = statement(
@@ -138,6 +144,11 @@ class TierCopyRows:
 
     async def page(self, after: UUID) -> list[RecordedCopy]:
         return [RecordedCopy(*row) for row in await self._pool.read(NEXT_COPIES, {"after": after})]
+
+    async def first_of_tier(self, tier_id: int, start: UUID) -> RecordedCopy | None:
+        """Return the tier's oldest copy from `start` on that is neither released nor missing."""
+        rows = await self._pool.read(FIRST_OF_TIER, {"tier_id": tier_id, "start": start})
+        return RecordedCopy(*rows[0]) if rows else None
 
     async def is_awaiting_deletion(self, blob_id: UUID) -> bool:
         return bool(await self._pool.read(IS_AWAITING_DELETION, {"blob_id": blob_id}))
