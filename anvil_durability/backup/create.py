@@ -23,6 +23,7 @@ from anvil_durability.backup.content.stored_blobs import StoredBlob, stored_blob
 from anvil_durability.backup.deployment import DeploymentIdentity
 from anvil_durability.backup.folder_check import FolderCheck
 from anvil_durability.backup.lifecycle_check import find_lifecycle_problem
+from anvil_durability.backup.lock_extension import extend_locks
 from anvil_durability.backup.manifest import (
     Manifest,
     VaultDependency,
@@ -97,8 +98,9 @@ async def create(
 ) -> BackupResult:
     """Create a backup, verify it if `verify` is set, and then remove the backups that `keep` does not cover.
 
-    `progress` counts the data written. With `place`, the location of `target`, other nodes share the copying, and the
-    bucket's lifecycle rules are checked. `accept_folder` overrides the signs that a folder's drive is not mounted.
+    `progress` counts the data written. With `place`, the location of `target`, other nodes share the copying, the
+    bucket's lifecycle rules are checked, and object locks are extended. `accept_folder` overrides the signs that a
+    folder's drive is not mounted.
     May raise `BackupFailed`, `LeaseLostError` or `MetadataUnavailable`.
     """
 
@@ -118,8 +120,8 @@ async def create(
             await in_thread(folder.record_backup, manifest.id)
         repair, pruned = await backup.check(manifest, everything=verify, metadata=keep is not None), PruneResult()
         problems = [*backup.copied.problems, *repair.problems]
-        if place is not None and (problem := await asyncio.to_thread(backup.lifecycle_problem, place, manifest)):
-            problems.append(problem)
+        if place is not None:
+            problems += await asyncio.to_thread(backup.secure_files, place, manifest)
         problems += map(_describe_missing_key, await in_thread(source.missing_server_keys))
         if keep is not None and not problems:
             holdings = await asyncio.to_thread(claim, target, deployment)
@@ -218,9 +220,11 @@ class _Backup:
 
         return await check_and_repair(self._source, self._target, manifest, BackupProgress(), is_wanted)
 
-    def lifecycle_problem(self, place: BackupDestination, manifest: Manifest) -> str | None:
+    def secure_files(self, place: BackupDestination, manifest: Manifest) -> list[str]:
+        """Extend the locks of reused files, and return the reasons why the place may lose files of this backup."""
         files = [manifest_file(manifest.id), *map(blob_file, self._samples.values())]
-        return find_lifecycle_problem(place, files, self._archived)
+        found = find_lifecycle_problem(place, files, self._archived), extend_locks(place, self._target, manifest)
+        return list(filter(None, found))
 
     def _sharing(self, lease: HeldLease, place: BackupDestination | None, manifest: Manifest) -> CopySharing | None:
         if place is None:

@@ -7,6 +7,7 @@ import subprocess
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -136,3 +137,31 @@ def test_archived_files_are_copied_again(source: RunningNode, s3_node: S3Node) -
         s3.copy_object(Bucket=bucket, Key=file["Key"], CopySource=f"{bucket}/{file['Key']}", StorageClass="GLACIER")
         assert backup(source, "create", f"s3://{bucket}", key=app, error=error)["blobs_written"] == 1
         assert s3.list_objects_v2(Bucket=bucket, Prefix="blobs/")["Contents"][0]["StorageClass"] == "STANDARD"
+
+
+def test_reused_files_stay_locked_as_long_as_the_backup(source: RunningNode, minio: OtherStore, tmp_path: Path) -> None:
+    s3, place = minio.s3(), minio_place(minio, tmp_path)
+    location = f"s3://{place.bucket}"
+
+    def lock_for(days: int) -> None:
+        rule = {"ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": "COMPLIANCE", "Days": days}}}
+        s3.put_object_lock_configuration(Bucket=place.bucket, ObjectLockConfiguration=rule)
+
+    def locked_days() -> int:
+        files = s3.list_objects_v2(Bucket=place.bucket, Prefix="blobs/")["Contents"]
+        ends = [s3.head_object(Bucket=place.bucket, Key=each["Key"])["ObjectLockRetainUntilDate"] for each in files]
+        return int((min(ends) - datetime.now(UTC)).days)
+
+    lock_for(1)
+    backup(source, "create", location, key=place.root)
+    lock_for(40)  # To the files, this is the same as a later backup.
+    # The manual's key may read retentions, but not set them.
+    result = backup(source, "create", location, "--keep=1", key=place.key, error="s3:PutObjectRetention")
+    assert (result["blobs_written"], result["removed"]) == (0, [])
+    backup(source, "create", location, key=place.root)
+    assert 40 <= locked_days() <= 51
+
+    App(source.url, source.region, source.access_key, source.secret_key).raw("PUT", "/data/new", body=bytes(3 << 20))
+    backup(source, "create", location, key=place.root)
+    assert locked_days() >= 49
+    App(source.url, source.region, source.access_key, source.secret_key).raw("DELETE", "/data/new")
