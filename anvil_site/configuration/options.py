@@ -524,8 +524,7 @@ class Options(SignInOptions):
         "",
         "An OpenSearch cluster, as https://search.example.com:9200, that has the words of text indexes in place of the "
         "regional database. They are in anvil-REGION-1, an index for one store only; a template of yours can give it "
-        "shards and replicas. Set it on every node: text indexes are built anew. After a restore of the database "
-        "create them again.",
+        "shards and replicas. Set it on every node: text indexes are built anew.",
     )
     opensearch_credentials: str = _option(
         "OPENSEARCH_CREDENTIALS", kinds.TEXT, "", "USER:PASSWORD for it.", secret=True

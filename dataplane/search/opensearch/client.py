@@ -58,6 +58,13 @@ class OpenSearchClient:
             raise OpenSearchFailed(", ".join(sorted(errors)))
         return {document["_id"] for document in found if document["found"]}
 
+    async def source(self, document_id: str) -> dict[str, Any]:
+        """Return a document's fields, or none if it does not exist. Raises `OpenSearchFailed`."""
+        [found] = (await self.call("POST", "/_mget", {"ids": [document_id]}, SEARCH_SECONDS))["docs"]
+        if "error" in found:
+            raise OpenSearchFailed(found["error"]["type"])
+        return dict(found.get("_source", {}))
+
     async def refresh(self) -> None:
         """Make all writes visible to searches. Raises `OpenSearchFailed`."""
         if (await self.call("POST", "/_refresh"))["_shards"]["failed"]:

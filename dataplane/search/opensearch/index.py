@@ -11,6 +11,7 @@ import hashlib
 import json
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
+from itertools import chain
 from typing import Any, Final
 
 from dataplane.metadata.database.arrays import TextArray
@@ -23,12 +24,14 @@ from dataplane.search.opensearch.documents import DEFINITION, join_chunks, label
 from dataplane.search.opensearch.search import MAX_RESULT_WINDOW, OpenSearchSearch
 from dataplane.search.postgres.document_rows import MARKED, IndexedDocument, marks_of
 from dataplane.search.postgres.document_search import SearchBounds
-from dataplane.search.postgres.external_index_rows import EXTERNAL, database_time_ms
+from dataplane.search.postgres.external_index_rows import EXTERNAL, database_time_ms, journal_position
 from dataplane.search.postgres.index_rows import IndexRows, TextIndex
 
 BULK_BYTES: Final = 16 << 20
 """The maximum size of a bulk request. OpenSearch accepts 100 MiB by default."""
 DELETE_BATCH_SIZE: Final = 10_000
+POSITION_MARKER: Final = "journal position"
+"""The ID of the document that records the journal position of the last write. A database behind it was restored."""
 
 
 class OpenSearchBackend:
@@ -50,13 +53,18 @@ class OpenSearchBackend:
             self._present = set()
             await self._cluster.call("PUT", "-1", {**DEFINITION, "aliases": {self._cluster.name: {}}})
             return {*begun.values()}
+        recorded = (await self._cluster.source(POSITION_MARKER)).get("written", 0)
+        if recorded > await journal_position(self._pool):
+            self._present = set()
+            return {*begun.values()}
         self._present = begun.keys() & (self._present | existing)
         return {begun[mark] for mark in begun.keys() - self._present}
 
     async def start(self, index: TextIndex) -> None:
         assert index.building is not None, "only what is being built is started"
+        await self._remove(index.id, index.building)  # A restored database uses the same numbers again.
         mark = start_marker(index.id, index.building)
-        await self._cluster.bulk(self._lines(mark, {"labels": [mark]}), refresh=False)
+        await self._cluster.bulk(await self._position_lines() + self._lines(mark, {"labels": [mark]}), refresh=False)
 
     async def write(
         self,
@@ -70,7 +78,8 @@ class OpenSearchBackend:
         keys = [document.key for document in documents]
         parameters = {"bucket_id": index.bucket_id, "owner": index.owner, "keys": TextArray(keys)}
         marks = marks_of(index, await self._pool.read(MARKED, parameters) if keys else [])
-        parts = join_chunks(self._changes(label_of(index.id, generation), documents, gone, marks), BULK_BYTES)
+        changes = self._changes(label_of(index.id, generation), documents, gone, marks)
+        parts = join_chunks(chain([await self._position_lines()], changes), BULK_BYTES)
         while (part := await asyncio.to_thread(next, parts, None)) is not None:
             await self._cluster.bulk(part, refresh=at_once)
         return [replace(document, words="", sequence="", marks=EXTERNAL) for document in documents]
@@ -80,10 +89,7 @@ class OpenSearchBackend:
 
     async def remove_obsolete(self) -> None:
         for index_id, generation in await IndexRows(self._pool).obsolete_generations():
-            labels = [label_of(index_id, generation), start_marker(index_id, generation)]
-            await self._cluster.refresh()
-            while await self._cluster.remove({"terms": {"labels": labels}}, limit=DELETE_BATCH_SIZE):
-                pass
+            await self._remove(index_id, generation)
 
     def search(
         self,
@@ -99,6 +105,15 @@ class OpenSearchBackend:
         ranked = bounds.ranked if wanted == MATCH_ALL and not suffix else MAX_RESULT_WINDOW
         bounds = bounds._replace(ranked=min(ranked, MAX_RESULT_WINDOW), judged=min(bounds.judged, MAX_RESULT_WINDOW))
         return OpenSearchSearch(self._cluster, reads, index, text, bounds)
+
+    async def _remove(self, index_id: int, generation: int) -> None:
+        labels = [label_of(index_id, generation), start_marker(index_id, generation)]
+        await self._cluster.refresh()
+        while await self._cluster.remove({"terms": {"labels": labels}}, limit=DELETE_BATCH_SIZE):
+            pass
+
+    async def _position_lines(self) -> bytes:
+        return self._lines(POSITION_MARKER, {"written": await journal_position(self._pool)})
 
     def _changes(
         self, label: str, documents: Sequence[IndexedDocument], gone: Sequence[str], marks: Mapping[str, str]

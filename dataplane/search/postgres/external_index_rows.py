@@ -6,9 +6,10 @@ from datetime import datetime
 from typing import Final
 
 from dataplane.metadata.database.replica import DatabaseReader
-from dataplane.metadata.database.tables import INDEX_DOCUMENT, statement
+from dataplane.metadata.database.tables import INDEX_DOCUMENT, JOURNAL_CURSOR, statement
 from dataplane.metadata.listings.key_ranges import KeyRanges
 from dataplane.metadata.listings.range_sql import range_parameters
+from dataplane.search.postgres.changed_keys import NAME
 from dataplane.search.postgres.document_labels import mark_query
 from dataplane.search.postgres.document_search import NEWEST
 from dataplane.search.postgres.index_rows import TextIndex
@@ -26,6 +27,8 @@ FIRST = statement(
 
 NOW = statement("SELECT (extract(epoch FROM clock_timestamp()) * 1000)::bigint")
 
+POSITION = statement(f"SELECT position_xid::text FROM {JOURNAL_CURSOR} WHERE name = '{NAME}'")
+
 OLDER = statement(f"SELECT written FROM ({NEWEST} OFFSET %(judged)s::bigint LIMIT 1) older")
 
 
@@ -40,6 +43,12 @@ async def database_time_ms(reads: DatabaseReader) -> int:
     """Return the database's current time in milliseconds since the epoch. All nodes share this clock."""
     [(now,)] = await reads.read(NOW, {})
     return int(now)
+
+
+async def journal_position(reads: DatabaseReader) -> int:
+    """Return how far the indexer has read the journal. Only a restore or a lossy failover lowers the value."""
+    rows = await reads.read(POSITION, {})
+    return int(rows[0][0]) if rows else 0
 
 
 async def nth_newest_time(

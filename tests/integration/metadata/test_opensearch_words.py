@@ -7,6 +7,7 @@ import random
 from collections.abc import AsyncIterator
 from typing import Any
 
+import psycopg
 import pytest
 
 from dataplane.access.policy.scope import KeyScope
@@ -18,8 +19,9 @@ from dataplane.search.backend import SearchBackend
 from dataplane.search.indexer.index_documents import LEASE, DocumentIndexer
 from dataplane.search.model.definition import IndexDefinition
 from dataplane.search.opensearch.client import OpenSearchClient, OpenSearchFailed
-from dataplane.search.opensearch.index import OpenSearchBackend
+from dataplane.search.opensearch.index import POSITION_MARKER, OpenSearchBackend
 from dataplane.search.paging import SearchCaller
+from dataplane.search.postgres.index_rows import IndexRows
 from dataplane.search.query import parse_query
 from dataplane.search.service import SearchService
 from tests.support.indexed_bucket import InlineObjects
@@ -127,12 +129,35 @@ async def test_what_is_lost_is_built_anew(region: Region) -> None:
     region.server.lose_everything()
     await region.build(words)
     assert await region.found(words, "late") == ["1.txt", "2.txt"]
-    kept = region.server.document_ids("anvil")
+    kept = region.server.document_ids("anvil") - {POSITION_MARKER}
     await SearchService(region.store.pool, "s").indexes.put(region.bucket, IndexDefinition())
     await region.build(words)
     assert await region.found(words, "late") == ["1.txt", "2.txt"]
-    new = region.server.document_ids("anvil")
+    new = region.server.document_ids("anvil") - {POSITION_MARKER}
     assert len(new) == len(kept) and not new & kept, "the former generation is gone"
+
+
+@pytest.mark.parametrize("is_rebuilt_later", [False, True])
+async def test_an_older_database_does_not_get_later_words(region: Region, is_rebuilt_later: bool) -> None:
+    tables, indexes = ("object_version", "text_index", "index_document", "journal_cursor"), IndexRows(region.store.pool)
+    await region.put("1.txt", "early")
+    await region.build(region.words())
+    with psycopg.connect(region.url, autocommit=True) as database:
+        for table in tables:
+            database.execute(f"CREATE TEMPORARY TABLE saved_{table} AS TABLE {table}")
+        [(last,)] = database.execute("SELECT max(id) FROM journal")
+        for key in ("1.txt", "2.txt"):
+            await region.put(key, "late")
+        if is_rebuilt_later:  # The restored database will use the same generation number again.
+            await indexes.put(region.bucket, IndexDefinition())
+        await region.build(region.words())
+        assert await region.found(region.words(), "late") == ["1.txt", "2.txt"]
+        for table in tables:
+            database.execute(f"DELETE FROM {table}; INSERT INTO {table} TABLE saved_{table}")
+        database.execute("DELETE FROM journal WHERE id > %s", [last])
+    await region.build(region.words())
+    assert [await region.found(region.words(), word) for word in ("early", "late")] == [["1.txt"], []]
+    assert len(region.server.document_ids("anvil") - {POSITION_MARKER}) == 2, "the document and the start marker"
 
 
 async def test_a_builder_that_comes_late_changes_nothing(region: Region) -> None:

@@ -71,13 +71,7 @@ class OpenSearchServer:
             return {"acknowledged": True, "index": name}
         index = self.aliases.get(name)
         if action == "_mget":
-            missing = {"error": {"type": "index_not_found_exception"}}
-            return {
-                "docs": [
-                    {"_id": each, **(missing if index is None else {"found": each in index.documents})}
-                    for each in json.loads(body)["ids"]
-                ]
-            }
+            return {"docs": [{"_id": each, **_get(index, each, options)} for each in json.loads(body)["ids"]]}
         if index is None:
             raise Refused(404, "index_not_found_exception")
         if action == "_bulk":
@@ -135,6 +129,14 @@ class RealServer(OpenSearchServer):
         url = f"{os.environ[REAL_URL]}{target}"
         answer = httpx.request(method, url, headers=headers, content=body, timeout=120, trust_env=False, verify=False)
         return answer.status_code, answer.json()
+
+
+def _get(index: Index | None, document_id: str, options: Mapping[str, str]) -> dict[str, Any]:
+    if index is None:
+        return {"error": {"type": "index_not_found_exception"}}
+    if document_id not in index.documents or options.get("_source") == "false":
+        return {"found": document_id in index.documents}
+    return {"found": True, "_source": index.documents[document_id]}
 
 
 def search(index: Index, asked: Mapping[str, Any]) -> Any:

@@ -25,7 +25,7 @@ from dataplane.search.opensearch.index import OpenSearchBackend
 from dataplane.search.opensearch.search import MAX_RANGES
 from dataplane.search.postgres.document_rows import MARKED, IndexedDocument
 from dataplane.search.postgres.document_search import BOUNDS, DocumentMatches, SearchBounds
-from dataplane.search.postgres.external_index_rows import NOW, OLDER
+from dataplane.search.postgres.external_index_rows import NOW, OLDER, POSITION
 from dataplane.search.postgres.index_rows import OBSOLETE_GENERATIONS, TextIndex
 from tests.support.programs.open_search import CREDENTIALS, OpenSearchServer, open_search
 
@@ -58,6 +58,8 @@ class Bucket:
     async def read(self, query: bytes, asked: dict[str, Any], **_: Any) -> list[tuple[Any, ...]]:
         if query == MARKED:
             return [(key, True, False) for key in asked["keys"].values if key in self.foreign]
+        if query == POSITION:
+            return []
         if query == NOW:
             return [(time.time_ns() // 1_000_000,)]
         if query == OBSOLETE_GENERATIONS[0][0]:
