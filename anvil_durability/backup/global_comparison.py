@@ -1,4 +1,4 @@
-"""Compares a backup with a global database that stays as it is, for a restore of only the region."""
+"""Compares a backup or a snapshot with a global database that stays as it is, when only the region is restored."""
 
 from __future__ import annotations
 
@@ -6,11 +6,13 @@ from datetime import datetime
 
 from anvil_durability.backup.rows.saved_tables import SavedTables
 from anvil_durability.backup.targets.base import BackupFailed
-from control.models import Bucket, EncryptionKeyVersion, Tenant
+from control.models import Bucket, BucketPhase, EncryptionKeyVersion, Tenant
+from control.services.buckets import unclaimed_buckets
+from dataplane.metadata.database.tables import BUCKET_STATE
 
 
-def require_same_ids(tables: SavedTables, region: str) -> None:
-    """Raise `BackupFailed` if an ID in the backup now stands for another bucket or tenant, which would get the data.
+def require_same_ids(tables: SavedTables, region: str, advice: str) -> None:
+    """Raise `BackupFailed` if a saved ID now stands for another bucket or tenant, which would get the data.
 
     IDs that were once issued by a counter can repeat, in another deployment or after a restore.
     """
@@ -21,13 +23,29 @@ def require_same_ids(tables: SavedTables, region: str) -> None:
             if created is not None and created != datetime.fromisoformat(saved["created_at"] or ""):
                 kind = model._meta.model_name
                 raise BackupFailed(
-                    f"The {kind} {saved['name']!r} of the backup has the ID of another {kind}, {name!r}, which would "
-                    "get its data. Restore into a new cluster without --region-only, or restore single buckets with "
-                    "--bucket NAME."
+                    f"The saved {kind} {saved['name']!r} has the ID of another {kind}, {name!r}, which would get its "
+                    f"data. {advice}"
                 )
 
 
-def describe_missing_keys(tables: SavedTables, region: str) -> list[str]:
+def describe_unclaimed_buckets(region: str) -> list[str]:
+    """Return a message for each bucket of the restored region that the global database lacks."""
+    found = unclaimed_buckets.find(region)
+    return [f"The bucket {each.label!r} is not served, because the global database lacks it." for each in found]
+
+
+def describe_later_buckets(tables: SavedTables, region: str) -> list[str]:
+    """Return a message for each bucket of the region that only the global database knows."""
+    saved = {row["bucket_id"] for row in tables.rows(BUCKET_STATE)}
+    buckets = Bucket.objects.filter(region__name=region, state=BucketPhase.READY).order_by("name")
+    return [
+        f"The bucket {name!r} is empty, because it was created later. Whatever it held is lost."
+        for pk, name in buckets.values_list("pk", "name")
+        if str(pk) not in saved
+    ]
+
+
+def describe_missing_keys(tables: SavedTables, region: str, action: str) -> list[str]:
     """Return a message for each named key of the region's tenants of which the global database lacks a version."""
     if "control_encryptionkeyversion" not in tables:
         return []
@@ -38,7 +56,7 @@ def describe_missing_keys(tables: SavedTables, region: str) -> list[str]:
     missing = {row["key_id"] for row in versions if (row["key_id"], row["number"]) not in present}
     return [
         f"The global database lacks the encryption key {row['name']!r} ({row['id']}) or a version of it, so objects "
-        "that use it cannot be read. Unless the key was deleted, restore this backup first, without --region-only."
+        f"that use it cannot be read. Unless the key was deleted, {action} first, without --region-only."
         for row in tables.rows("control_encryptionkey")
         if row["id"] in missing and row["tenant_id"] in tenants
     ]

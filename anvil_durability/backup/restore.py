@@ -312,7 +312,8 @@ class _Restore:
         needed = [table for table in self._manifest.tables if DATABASES[table["database"]] in aliases]
         require_intact(self._target, self._manifest, needed)
         if self._request.region_only:
-            require_same_ids(SavedTables(self._target, self._manifest, self._envelope), self._manifest.region)
+            advice = "Restore into a new cluster without --region-only, or restore single buckets with --bucket NAME."
+            require_same_ids(SavedTables(self._target, self._manifest, self._envelope), self._manifest.region, advice)
 
     async def load_region(self) -> RestoreLosses:
         """Restore the content, and then the regional rows."""

@@ -193,6 +193,21 @@ def test_a_killed_recovery_is_finished_by_the_next_run(site: Site, databases: Da
         assert keys_in(other) == set(BODIES)
 
 
+def test_a_region_is_compared_with_the_global_database(site: Site, databases: Databases) -> None:
+    def recover_region(status: int) -> str:
+        with postgres.test_cluster().databases() as new:
+            environ = site.environ(Databases(databases.global_url, new.regional_url))
+            return recover(environ, "--region-only", status=status)[1]
+
+    recover(site.environ(databases), status=0)
+    rows(databases.global_url, "UPDATE control_bucket SET name = 'later', created_at = now() RETURNING id")
+    assert "has the ID of another bucket, 'later'" in recover_region(status=1)
+    rows(databases.global_url, "UPDATE control_bucket SET id = id + 1 RETURNING id")
+    messages = recover_region(status=4)
+    assert "The bucket 'data' is not served" in messages
+    assert "The bucket 'later' is empty" in messages
+
+
 def wait_until_blocked_by(obstacle: psycopg.Connection[Any]) -> None:
     wait_until(lambda: blocks_another_session(obstacle), "the recovery waits for a lock")
 

@@ -193,7 +193,7 @@ def test_a_recovery_finds_objects_that_moved_to_or_from_a_tier_later(tmp_path: P
         wait_until(lambda: len(rows(url, held)) == 3, "both previous locations are kept")
         node.stop()
         destroy(node.primary / "postgres")
-        _, messages = snapshots.recover(options | {"STORAGE_PATH": ",".join(map(str, node.paths))}, status=0)
+        _, messages = snapshots.recover(options | {"STORAGE_PATH": ",".join(map(str, node.paths))}, status=4)
         assert "Blobs on tiers" in messages
         node.start()
         assert read_all(s3, "data") == BODIES | {"later": BODIES["large"]}

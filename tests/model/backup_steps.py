@@ -174,7 +174,10 @@ def _restore_bucket(world: World, backup: Backup, bucket: str, *flags: str) -> N
     world.check()
     is_complete = not any(name[0] == bucket for name in lost_in(world.model.state))
     require(outcome.status or is_complete, f"{bucket} still has lost versions. {outcome}")
-    require(backup.missing or not is_complete or not outcome.status, f"The restore of {bucket} has failed. {outcome}")
+    is_superseded = bool(outcome.json["superseded"])
+    require(outcome.status or not is_superseded, f"{bucket} still lacks versions of the backup. {outcome}")
+    may_fail = backup.missing or not is_complete or is_superseded
+    require(may_fail or not outcome.status, f"The restore of {bucket} has failed. {outcome}")
 
 
 def _backups_with(world: World, name: VersionName, *, or_damaged: bool = False) -> list[Backup]:

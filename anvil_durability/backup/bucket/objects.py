@@ -41,9 +41,18 @@ PARTS: Final = "backup_part"
 PACK_COPIES: Final = "backup_pack_copy"
 
 _SKIP_EXISTING_KEYS: Final = f"""
-    DELETE FROM {VERSIONS} v
-    WHERE EXISTS (SELECT FROM {OBJECT_VERSION} o WHERE o.bucket_id = %(bucket_id)s AND o.key = v.key AND o.is_current)
+    WITH skipped AS (
+        DELETE FROM {VERSIONS} v USING {OBJECT_VERSION} c
+        WHERE c.bucket_id = %(bucket_id)s AND c.key = v.key AND c.is_current
+        RETURNING v.key, v.version_id, v.etag, v.delete_marker, v.is_current AND c.delete_marker AS is_hidden,
+            (v.version_id, v.etag) = (c.version_id, c.etag) AS is_same
+    )
+    SELECT s.key, s.version_id, o.id IS NULL FROM skipped s LEFT JOIN {OBJECT_VERSION} o
+        ON o.bucket_id = %(bucket_id)s AND NOT o.is_current AND NOT o.delete_marker
+        AND (o.key, o.version_id, o.etag) = (s.key, s.version_id, s.etag)
+    WHERE NOT s.delete_marker AND NOT s.is_same AND (o.id IS NULL OR s.is_hidden)
     """
+"""The statement that drops the keys that the bucket has, and selects their versions that it lacks or hides."""
 
 # Another bucket has other replication rules, so nothing counts as copied to their destinations.
 _RESET_REPLICATION: Final = f"""
@@ -61,7 +70,6 @@ _VERIFY_REPLICAS: Final = f"""
 
 PREPARE_TABLES: Final = (
     f"CREATE INDEX ON {VERSIONS} (key COLLATE \"C\", id)",
-    _SKIP_EXISTING_KEYS,
     _RESET_REPLICATION,
     _VERIFY_REPLICAS,
     f"CREATE UNIQUE INDEX ON {VERSIONS} (id)",
@@ -117,7 +125,9 @@ class BucketRestoreReport:
     repaired: int = 0
     """The blobs and packs whose unreadable content was replaced, in full or in part."""
     behind_marker: int = 0
-    """Keys of the backup that are skipped because they have a delete marker now."""
+    """Objects of the backup that the bucket still has, but behind a delete marker."""
+    superseded: int = 0
+    """Versions that the bucket lacks and does not get, because their key has another version or a marker."""
 
     def omit(self, what: str, reason: str) -> None:
         self.left_out += 1
@@ -199,14 +209,14 @@ def totals(connection: Connection, keys: Sequence[str] | None = None) -> tuple[i
     return key_count, versions, size
 
 
-def count_behind_marker(connection: Connection, bucket_id: int) -> int:
-    """Count the objects of the backup that have a delete marker now. Call it before `PREPARE_TABLES`."""
-    query = f"""
-        SELECT count(*) FROM {VERSIONS} v JOIN {OBJECT_VERSION} o ON o.bucket_id = %s AND o.key = v.key
-        WHERE v.is_current AND NOT v.delete_marker AND o.is_current AND o.delete_marker
-        """
-    [(count,)] = connection.execute(query, [bucket_id]).fetchall()
-    return int(count)
+def skip_existing_keys(connection: Connection, bucket_id: int, report: BucketRestoreReport) -> None:
+    """Exclude the keys that the bucket has from the restore, and report the versions that stay missing as a result."""
+    for key, version_id, is_missing in connection.cursor().stream(_SKIP_EXISTING_KEYS, {"bucket_id": bucket_id}):
+        if is_missing:
+            report.superseded += 1
+            report.notify(f"{_version(key, version_id)} is not restored: its key has another version or a marker now.")
+        else:
+            report.behind_marker += 1
 
 
 def has_compressed(connection: Connection) -> bool:
@@ -239,6 +249,7 @@ def commit(
     hold_ids: Sequence[int],
     *,
     lease: Lease,
+    report: BucketRestoreReport,
 ) -> bool:
     """Insert the versions of `keys` and their blob references in one transaction, which also ends the holds.
 
@@ -259,7 +270,7 @@ def commit(
         _insert_versions(connection, keys, bucket_id)
     except UniqueViolation:
         connection.rollback()
-        connection.execute(_SKIP_EXISTING_KEYS, {"bucket_id": bucket_id})
+        skip_existing_keys(connection, bucket_id, report)
         connection.commit()
         return False
     commit_under_lease(connection, lease)

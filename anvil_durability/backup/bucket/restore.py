@@ -166,8 +166,11 @@ class BucketRestore:
         ):
             connection.execute(f"CREATE TEMPORARY TABLE {name} (LIKE {table} INCLUDING DEFAULTS)")
             load(connection, name, self._tables.columns(table), (line + b"\n" for line in text))
-        self._report.behind_marker = objects.count_behind_marker(connection, bucket_id)
-        for change in (*LIST_CONTENT, *PREPARE_TABLES) if repair else PREPARE_TABLES:
+        connection.execute(f"ANALYZE {VERSIONS}")
+        for change in LIST_CONTENT if repair else ():
+            connection.execute(change, {"bucket_id": bucket_id})
+        objects.skip_existing_keys(connection, bucket_id, self._report)
+        for change in PREPARE_TABLES:
             connection.execute(change, {"bucket_id": bucket_id})
         connection.commit()
         objects.exclude_without_server_key(connection, list(self._options.secret_keys[1]), self._report)
@@ -228,7 +231,16 @@ class BucketRestore:
                 await self._copy_packs(connection, keys, bucket_id, repair.stores)
                 needed, _ = await in_thread_to_end(objects.blobs_of, connection, keys)
                 if needed.keys() <= readable and await in_thread_to_end(
-                    partial(objects.commit, connection, keys, bucket_id, needed, holds, lease=repair.lease)
+                    partial(
+                        objects.commit,
+                        connection,
+                        keys,
+                        bucket_id,
+                        needed,
+                        holds,
+                        lease=repair.lease,
+                        report=self._report,
+                    )
                 ):
                     return
             raise BackupFailed(f"the content of {keys[0]!r} is deleted again and again while it is restored")

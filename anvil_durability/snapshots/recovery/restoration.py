@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any, Final
 
 from django.db import transaction
 from psycopg.types.json import Jsonb
 
+from anvil_durability.backup import global_comparison
 from anvil_durability.backup.restore import lacks_pgvector, make_missing_bucket_states
 from anvil_durability.backup.rows.data_migrations import replay_data_migrations
+from anvil_durability.backup.rows.saved_tables import SavedTables
 from anvil_durability.backup.rows.snapshot import disable_timeouts, open_connection
 from anvil_durability.backup.targets.base import BackupFailed
 from anvil_durability.databases.configured_urls import urls_by_alias
@@ -21,7 +23,7 @@ from anvil_durability.databases.migrate import migrate
 from anvil_durability.options import DurabilityOptions
 from anvil_durability.snapshots.catalog import SnapshotCatalog
 from anvil_durability.snapshots.descriptor import SnapshotDescriptor
-from anvil_durability.snapshots.reader import ShardFiles
+from anvil_durability.snapshots.reader import ShardFiles, SnapshotSource
 from anvil_durability.snapshots.recovery import loader, staging
 from anvil_durability.snapshots.recovery.blobs import BlobCounts, LostObject, adopt_shards, lost_objects
 from anvil_durability.snapshots.recovery.preconditions import AUDIT_ACTION, lock_empty_global, lock_unused_regional
@@ -53,11 +55,15 @@ class RecoveryResult:
     blobs: BlobCounts
     missing_stores: list[int]
     lacks_pgvector: bool
+    mismatches: Sequence[str] = ()
+    """Messages about the buckets and keys that only one of the two databases knows."""
 
     @property
     def is_complete(self) -> bool:
-        """Whether nothing is known to be lost."""
-        return not (self.skipped_snapshots or self.unreadable or self.blobs.later)
+        """Whether nothing is known to be lost, and all content of the snapshot was checked."""
+        return not (
+            self.skipped_snapshots or self.unreadable or self.blobs.later or self.blobs.remote or self.mismatches
+        )
 
 
 class SnapshotRestore:
@@ -76,6 +82,7 @@ class SnapshotRestore:
         self._choice = choice
         self._contents = choice.contents
         self._instant = datetime.fromisoformat(choice.contents.manifest.instant)
+        self._tables = SavedTables(SnapshotSource(files, self._contents), self._contents.manifest, Envelope(self._ring))
         self._reported = reported
         self._origin = origin
 
@@ -84,12 +91,16 @@ class SnapshotRestore:
     ) -> RecoveryResult:
         """Restore the databases. `token` identifies the recovery, so that a later run recognizes this one's work."""
         migrate(self._urls)
+        if region_only:
+            advice = "Recover into two new empty databases, without --region-only."
+            global_comparison.require_same_ids(self._tables, self._region, advice)
         if with_global:
             self._load_global(token)
         self._register_later_stores()
         outcome = self._load_regional(show_lost)
         make_missing_bucket_states(self._region)
         replay_data_migrations(self._contents.manifest, [REGIONAL_ALIAS] if region_only else self._urls)
+        outcome = replace(outcome, mismatches=self._compare_databases(region_only=region_only))
         if not with_global:
             with transaction.atomic():
                 audit.record(self._origin, AUDIT_ACTION, outcome.snapshot, after={"region": self._region})
@@ -97,6 +108,14 @@ class SnapshotRestore:
             staging.drop(regional)
             regional.commit()
         return outcome
+
+    def _compare_databases(self, *, region_only: bool) -> list[str]:
+        if lines := global_comparison.describe_unclaimed_buckets(self._region):
+            lines.append("Their data is recovered. Start the nodes, and run `anvil admin buckets reclaim NAME`.")
+        if region_only:
+            lines += global_comparison.describe_later_buckets(self._tables, self._region)
+            lines += global_comparison.describe_missing_keys(self._tables, self._region, "recover this region")
+        return lines
 
     def _load_global(self, token: str) -> None:
         origin, name = self._origin, self._contents.layout.name

@@ -31,7 +31,7 @@ class Command(BackupCommand):
         "Restore a backup into the running, empty cluster of this node: other nodes and drives than before are fine. "
         "Start it with the server key (ANVIL_SECRET_ENCRYPTION_KEY) of the cluster that was backed up. If it is "
         "interrupted, run it again. Remotes, webhooks, tiers and schedules come back paused. With --bucket the "
-        "cluster may be in use. Exit 1 if anything was left out."
+        "cluster may be in use. Exit 1 if anything was left out or cannot be read."
     )
     modifies_state = True
 
@@ -87,9 +87,10 @@ class Command(BackupCommand):
         except KeyboardInterrupt:
             self.stderr.write("The restore is not finished. Run the same command again to continue it.")
             raise
-        for problem in find_vault_problems(options.vault):
+        problems = list(find_vault_problems(options.vault, bucket=given["into"] or given["bucket"]))
+        for problem in problems:
             self.stderr.write(problem)
-        if not is_complete:
+        if problems or not is_complete:
             sys.exit(EXIT_FAILURE)
 
     def _restore_bucket(
@@ -118,6 +119,7 @@ class Command(BackupCommand):
                 "keys": report.keys,
                 "made_private": report.changed,
                 "left_out": report.left_out,
+                "superseded": report.superseded,
                 "behind_delete_marker": report.behind_marker,
                 "repaired_blobs": report.repaired,
             }
@@ -127,9 +129,14 @@ class Command(BackupCommand):
                 f"Keys that were skipped because they have a delete marker now: {report.behind_marker:,}. Delete the "
                 "markers to get their versions back, or restore into another bucket with --into."
             )
+        if report.superseded:
+            self.stderr.write(
+                f"Versions of the backup that the bucket still lacks: {report.superseded:,}. Keys that exist are never "
+                "changed. To get these versions, create another bucket and restore into it with --into."
+            )
         if request.repair and not report.left_out:
             self.stderr.write("All objects in the bucket are readable.")
-        elif not (report.keys or report.left_out or report.repaired):
+        elif not (report.keys or report.left_out or report.repaired or report.superseded):
             self.stderr.write(
                 f"Nothing was restored: the backup {manifest.id} has no key that the bucket lacks. If the objects were "
                 "deleted before it was made, give an earlier TIME after the place; `anvil backup list` shows the "
@@ -137,7 +144,7 @@ class Command(BackupCommand):
             )
         if request.repair and report.left_out:
             self.stderr.write("An older backup may have what this one lacks: give an earlier TIME after the place.")
-        return not report.left_out
+        return not (report.left_out or report.superseded)
 
     def _restore_all(self, options: Options, target: BackupTarget, manifest: Manifest, given: dict[str, Any]) -> bool:
         from anvil_durability.backup.affected_objects import describe_affected_objects
@@ -190,20 +197,17 @@ class Command(BackupCommand):
 
 def _describe_missing(options: Options, target: BackupTarget, manifest: Manifest, *, region_only: bool) -> list[str]:
     """Return a message for each restored bucket that the global database lacks, and for each key that it lacks."""
-    from anvil_durability.backup.global_comparison import describe_missing_keys
+    from anvil_durability.backup.global_comparison import describe_missing_keys, describe_unclaimed_buckets
     from anvil_durability.backup.rows.saved_tables import SavedTables
-    from control.services.buckets import unclaimed_buckets
     from dataplane.crypto.envelope import Envelope
     from dataplane.crypto.keys import KeyRing
 
-    found = unclaimed_buckets.find(options.region)
-    lines = [f"The bucket {each.label!r} is not served, because the global database lacks it." for each in found]
-    if found:
+    if lines := describe_unclaimed_buckets(options.region):
         lines.append(
             "Their data is restored. To get a bucket back with its settings, run `anvil backup restore PLACE --bucket "
             "NAME`. To get it back without them, or to delete it afterwards, run `anvil admin buckets reclaim NAME`."
         )
     if region_only:
         tables = SavedTables(target, manifest, Envelope(KeyRing(*options.secret_keys)))
-        lines += describe_missing_keys(tables, options.region)
+        lines += describe_missing_keys(tables, options.region, "restore this backup")
     return lines

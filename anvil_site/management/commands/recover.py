@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from django.core.management.base import CommandError
 
-from control.management.output import EXIT_FAILURE, EXIT_USAGE, MAX_LIST_LIMIT, ControlCommand
+from control.management.output import EXIT_FAILURE, EXIT_USAGE, MAX_LIST_LIMIT, ControlCommand, printable
 
 if TYPE_CHECKING:
     from anvil_durability.snapshots.local_files import StorePath
@@ -27,8 +27,8 @@ class Command(ControlCommand):
     help = (
         "Rebuild lost databases from the newest complete metadata snapshot in the stores. Stop the nodes, create empty "
         "databases, and run it on each node with that node's options. It changes nothing in the stores. If it is "
-        "interrupted, run it again. Exit 0: everything came back; 1: nothing was recovered; 3: it has yet to run on "
-        "other nodes; 4: the databases are recovered, but some data is lost."
+        "interrupted, run it again. Exit 0: everything in the snapshot came back; 1: nothing was recovered; 3: it has "
+        "yet to run on other nodes; 4: the databases are recovered, but some data is lost, unreadable or unchecked."
     )
     modifies_state = True
 
@@ -121,9 +121,10 @@ class Command(ControlCommand):
                 returncode=WAITING,
             )
         self.show(_summary(outcome) | ({"objects": unreadable} if given["format"] == "json" else {}))
-        for sentence in (*find_vault_problems(options.vault), *_conclusion(outcome)):
-            self.stderr.write(sentence)
-        if not outcome.is_complete:
+        problems = list(find_vault_problems(options.vault))
+        for sentence in (*problems, *outcome.mismatches, *_conclusion(outcome)):
+            self.stderr.write(printable(sentence))
+        if problems or not outcome.is_complete:
             sys.exit(INCOMPLETE)
 
 

@@ -169,9 +169,13 @@ def plaintext_versions(key: NamedKey, vault: VaultTransit | None) -> Mapping[str
     return dict(zip(key.wrapped_versions, require_vault(vault).unwrap(key.vault_key, wrapped), strict=True))
 
 
-def find_vault_problems(vault: VaultTransit | None) -> Iterator[str]:
-    """Yield a message for each key that Vault cannot unwrap, or a single message if Vault is unavailable."""
-    for key in EncryptionKey.objects.exclude(vault_key="").select_related("tenant"):
+def find_vault_problems(vault: VaultTransit | None, *, bucket: str | None = None) -> Iterator[str]:
+    """Yield a message for each key that Vault cannot unwrap, or a single message if Vault is unavailable.
+
+    With `bucket`, only the keys of its tenant are tried.
+    """
+    keys = EncryptionKey.objects.exclude(vault_key="").select_related("tenant")
+    for key in keys if bucket is None else keys.filter(tenant__buckets__name=bucket):
         try:
             plaintext_versions(_wrapped_key(key, list(key.versions.order_by("number"))), vault)
         except VaultUnavailable as error:

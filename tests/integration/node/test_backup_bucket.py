@@ -72,6 +72,11 @@ def fill(s3: Any) -> None:
     s3.put_object(Bucket="reused", Key="sealed", Body=b"outdated")
     s3.put_object(Bucket="reused", Key="sealed", Body=b"secret", **CUSTOMER)
 
+    s3.create_bucket(Bucket="attacked")
+    s3.put_bucket_versioning(Bucket="attacked", **VERSIONED)
+    for key in ("hidden", "purged", "ransomed", "trimmed", "trimmed", "untouched"):
+        s3.put_object(Bucket="attacked", Key=key, Body=b"precious")
+
     s3.put_object(Bucket="tightened", Key="public", Body=b"public", ACL="public-read")
     s3.put_object(Bucket="tightened", Key="rewritten", Body=b"old")
     s3.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
@@ -164,6 +169,26 @@ def test_a_command_that_finds_nothing_says_why(saved: Saved) -> None:
     assert (missing.returncode, "There is no folder" in missing.stderr) == (1, True)
 
 
+def test_versions_that_stay_lost_are_named(saved: Saved) -> None:
+    s3, before = saved.s3, saved.versions("attacked")
+    lost = [each for each in before if each[0] in ("purged", "ransomed") or not each[3]]
+    for key, version_id, _, _ in lost:
+        s3.delete_object(Bucket="attacked", Key=key, VersionId=version_id)
+    s3.put_object(Bucket="attacked", Key="ransomed", Body=b"pay")
+    for key in ("hidden", "purged"):
+        s3.delete_object(Bucket="attacked", Key=key)
+
+    summary, said = saved.restore("attacked", status=1)
+    assert (summary["superseded"], summary["behind_delete_marker"], "--into" in said) == (3, 1, True)
+    for key, version_id, _, _ in lost:
+        assert f"{key!r} (version {version_id}) is not restored" in said
+    s3.create_bucket(Bucket="rescued")
+    s3.put_bucket_versioning(Bucket="rescued", **VERSIONED)
+    for _ in range(2):
+        saved.restore("attacked", "--into", "rescued")
+        assert saved.versions("rescued") == before
+
+
 def owner(saved: Saved) -> App:
     given = saved.node.credentials
     return app_of(
@@ -233,8 +258,8 @@ def test_rules_that_were_tightened_since_the_backup_hold(saved: Saved) -> None:
     assert "The quota of the bucket" in saved.restore("tightened", "--ignore-new-defaults", status=1)[1]
     saved.manage("buckets_set_quota", "--bucket", "tightened", "--objects", "2")
 
-    summary, _ = saved.restore("tightened", "--ignore-new-defaults")
-    assert (summary["keys"], summary["made_private"]) == (1, 1)
+    summary, said = saved.restore("tightened", "--ignore-new-defaults", status=1)
+    assert (summary["keys"], summary["made_private"], "'rewritten' is not restored" in said) == (1, 1, True)
     assert App(saved.node.description["api_url"], "").raw("GET", "/tightened/public").status == 403
     assert [s3.get_object(**named, Key=key)["Body"].read() for key in ("public", "rewritten")] == [b"public", b"new"]
     # The restored object counts towards the quota.

@@ -291,6 +291,11 @@ def test_a_backup_is_restored_after_all_keys_were_rotated(site: Site, vault: Vau
         assert "cannot be read" not in restored.command("backup_restore", str(tmp_path / "backup")).stderr
         app = app_at(restored, node.credentials)
         assert [app.raw("GET", f"/data/{key}").body for key in ("plain", "secret")] == [BODY, BODY]
+        vault.call(f"transit/keys/{site.transit_key}/rotate")
+        vault.call(f"transit/keys/{site.transit_key}/config", min_decryption_version=3)
+        done = restored.command("backup_restore", str(tmp_path / "backup"), "--bucket", "data", check=False)
+        vault.call(f"transit/keys/{site.transit_key}/config", min_decryption_version=2)
+        assert (done.returncode, "cannot be read yet" in done.stderr) == (1, True), done.stderr
     [record] = (tmp_path / "backup").glob("backups/*/vault.json")
     snapshots.flip_byte(record, 10)
     assert node.command("backup_verify", str(tmp_path / "backup"), check=False).returncode == 1
