@@ -418,7 +418,8 @@ class Options(SignInOptions):
         kinds.size(1 << 20, 1 << 50),
         "8GiB",
         "Size limit of the change journal: its oldest partitions are dropped first, even within the retention, "
-        "but not before they are read. A change takes some 200 bytes and its key.",
+        "but not before they are read. A change takes some 200 bytes and its key. The default is lowered to a "
+        "twentieth of the embedded database's drive.",
         unit="bytes",
     )
     embedded_database_binaries: Path | None = _option(
