@@ -100,7 +100,7 @@ class CrashRounds(MortalNode):
             path = f"/{PLAIN}/{upload.findtext('Key')}"
             self._judge.asked("DELETE", path, f"uploadId={upload.findtext('UploadId')}")
         assert self._node.stop() == 0
-        self._environ |= SWEEPING
+        self._environ |= SWEEPING | {"METADATA_SNAPSHOT_INTERVAL_SECONDS": "0"}  # A snapshot holds deleted content.
         self._node = self._start()
         url = self._regional_url()
         _wait_empty("files that no row names", lambda: self._files() - self._named_files())

@@ -29,7 +29,7 @@ from tests.support.doubles.memory_directory import MemoryDirectory
 from tests.support.engine import memory_engine
 from tests.support.gateway import gateway_over
 from tests.support.listener import listening
-from tests.support.metadata import make_bucket
+from tests.support.metadata import make_bucket, rows
 from tests.support.node_process import ROOT
 from tests.support.postgres import Databases
 from tests.support.programs.other_stores import OtherStore, program
@@ -112,6 +112,16 @@ def test_an_announced_version_goes_neither_above_nor_below_a_newer_one(slow: Slo
     with pytest.raises(ClientError, match="ServiceUnavailable"):
         slow.s3.copy_object(Bucket="versioned", Key="copy", CopySource="plain/source")
     assert [each["Size"] for each in slow.s3.list_object_versions(Bucket="versioned")["Versions"]] == [len(b"newer")]
+
+
+def test_a_slow_copy_follows_a_version_from_a_clock_that_was_ahead(slow: SlowGateway, databases: Databases) -> None:
+    slow.s3.put_object(Bucket="versioned", Key="copy", Body=b"earlier")
+    ahead = "UPDATE object_version SET created = created + interval '1 year' WHERE key = 'copy' RETURNING 1"
+    rows(databases.regional_url, ahead)
+    copied = slow.s3.copy_object(Bucket="versioned", Key="copy", CopySource="plain/source")
+    new, old = slow.s3.list_object_versions(Bucket="versioned")["Versions"]
+    assert (new["VersionId"], new["IsLatest"]) == (copied["VersionId"], True)
+    assert (old["LastModified"] - new["LastModified"]).days > 360
 
 
 def test_a_client_that_retries_does_not_notice_a_write_during_its_copy(slow: SlowGateway) -> None:

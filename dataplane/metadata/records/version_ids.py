@@ -32,7 +32,8 @@ def new_id(created: datetime) -> str:
 
 def id_after(created: datetime, previous_id: str, previous_created: datetime) -> str:
     """Return an id that sorts after a version, even one from a clock that was ahead. See `next_version_id` in SQL."""
-    return new_id(max(created, (id_timestamp(previous_id) or previous_created) + _MICROSECOND))
+    position = max(previous_created, id_timestamp(previous_id) or previous_created)
+    return new_id(max(created, position + _MICROSECOND))
 
 
 def random_suffix() -> str:
