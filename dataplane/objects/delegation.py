@@ -8,12 +8,12 @@ raises the `DomainError` that the request would get.
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Awaitable, Callable
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
 from typing import Protocol
 
 from dataplane.access.mandates import Mandate
 from dataplane.contracts.buckets import BucketRecord
-from dataplane.contracts.objects import ObjectVersion
+from dataplane.contracts.objects import NO_CONDITIONS, ObjectVersion, WriteConditions
 
 IsReplicated = Callable[[str, str | None], Awaitable[bool]]
 """A callback that returns whether a source object, by key and version id, is replicated to the same destination."""
@@ -53,7 +53,23 @@ class Delegate(Protocol):
         """Yield the bytes [start, stop) of a version that this delegate opened."""
         ...
 
-    async def put(self, bucket: BucketRecord, key: str, data: bytes, *, content_type: str) -> None:
+    async def find_replaced(self, bucket: BucketRecord, key: str, *, with_content: bool = False) -> ObjectVersion:
+        """Return the version that a `put` would replace, or raise `NoSuchKey`. `with_content` opens it for `read`.
+
+        This needs only the right to write, so the result must serve only to decide whether to replace it.
+        """
+        ...
+
+    async def put(
+        self,
+        bucket: BucketRecord,
+        key: str,
+        data: bytes,
+        *,
+        content_type: str,
+        metadata: Mapping[str, str] | None = None,
+        conditions: WriteConditions = NO_CONDITIONS,
+    ) -> None:
         """Store `data` as PutObject does."""
         ...
 

@@ -7,19 +7,28 @@ from __future__ import annotations
 
 import logging
 import time
-from collections.abc import AsyncIterator
-from dataclasses import dataclass, replace
+from collections.abc import AsyncIterator, Iterable
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from anvil.personaldb.format.entries import read_statement
 from dataplane.access.mandates import owner_mandate, read_mandate
 from dataplane.contracts.buckets import BucketRecord
-from dataplane.errors import BadInput, DomainError, InvalidArgument, Unavailable, VaultUnavailable
+from dataplane.contracts.objects import WriteConditions
+from dataplane.errors import BadInput, DomainError, InvalidArgument, NoSuchKey, Unavailable, VaultUnavailable
 from dataplane.objects.delegation import Delegate, DelegateFactory
 from dataplane.personaldb.postgres.group_rows import GroupRows, PersonalDbGroup
 from dataplane.personaldb.postgres.projection_rows import ProjectionState
 from dataplane.personaldb.projection_readers import ReaderAccess, find_readers
-from dataplane.personaldb.projections import CONTENT_TYPE, ProjectionBuilder, ProjectionDefinition
+from dataplane.personaldb.projections import (
+    CONTENT_TYPE,
+    ProjectionBuilder,
+    ProjectionDefinition,
+    file_metadata,
+    is_file_of,
+    is_generated,
+    may_be_unmarked_file,
+)
 from dataplane.relations.port import PermissionSource
 from dataplane.tasks.lease_state import HeldLease
 from dataplane.tasks.leased import LeaseManager
@@ -41,30 +50,52 @@ class _GroupFiles:
 
     delegate: Delegate
     bucket: BucketRecord
-    group: str
+    name: str
+    group: PersonalDbGroup
+    _conditions: dict[str, WriteConditions] = field(default_factory=dict)
 
     async def writable(self, definition: ProjectionDefinition) -> tuple[ProjectionDefinition, str | None]:
-        """Return the files that have a valid key, and what is wrong with the others.
+        """Return the files whose key is valid and not taken, and what is wrong with the others.
 
         Raise `AccessDenied` before any file is made unless the author may read the group and write all of them.
         """
-        await self.delegate.require_read(self.bucket, self.group)
+        await self.delegate.require_read(self.bucket, self.name)
         valid, fault = {}, None
         for key, spec in definition.items():
             try:
                 await self.delegate.require_write(self.bucket, key)
+                self._conditions[key] = await self._require_replaceable(key, spec)
                 valid[key] = spec
             except BadInput as error:  # Earlier releases accepted any key.
                 fault = str(error)
         return valid, fault
 
+    async def _require_replaceable(self, key: str, tables: Iterable[str]) -> WriteConditions:
+        """Raise `InvalidArgument` if another object has the key. Return the conditions that protect a later one."""
+        try:
+            found = await self.delegate.find_replaced(self.bucket, key)
+            is_own = is_file_of(self.group, found)
+            if not is_own and may_be_unmarked_file(found):
+                opened = await self.delegate.find_replaced(self.bucket, key, with_content=True)
+                pieces = [bytes(piece) async for piece in self.delegate.read(opened, 0, min(found.size, opened.size))]
+                is_own = is_generated(b"".join(pieces), tables)
+        except NoSuchKey:
+            return WriteConditions(if_none_match=True)
+        if not is_own:
+            reason = "Another object has this key. Delete it or choose another key, and define the projections again."
+            raise InvalidArgument("projection", key, reason)
+        return WriteConditions(if_match=found.etag)
+
     async def read(self, name: str) -> AsyncIterator[bytes | memoryview]:
-        version = await self.delegate.open(self.bucket, f"{self.group}/{name}")
+        version = await self.delegate.open(self.bucket, f"{self.name}/{name}")
         async for piece in self.delegate.read(version, 0, version.size):
             yield piece
 
     async def write(self, key: str, data: bytes) -> None:
-        await self.delegate.put(self.bucket, key, data, content_type=CONTENT_TYPE)
+        metadata, conditions = file_metadata(self.group, key), self._conditions[key]
+        await self.delegate.put(
+            self.bucket, key, data, content_type=CONTENT_TYPE, metadata=metadata, conditions=conditions
+        )
 
 
 class ProjectionJob:
@@ -135,7 +166,7 @@ class ProjectionJob:
     ) -> str | None:
         """Write the projection files. Return any fault that will last until the group or the definition changes."""
         mandate = owner_mandate(bucket) if previous.mandate is None else read_mandate(previous.mandate)
-        files = _GroupFiles(await self._delegates.acting_for(mandate), bucket, name)
+        files = _GroupFiles(await self._delegates.acting_for(mandate), bucket, name, group)
         definition, fault = await files.writable(previous.definition)
         try:
             await self._projections.write(group, definition, readers.shared, files.read, files.write)

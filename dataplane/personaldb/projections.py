@@ -7,12 +7,14 @@ a column, `"$reader": USER` selects the rows that relationships let this user re
 
 from __future__ import annotations
 
+import hashlib
 import json
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from typing import Any, Final
 
 from anvil.personaldb.format.entries import PROJECTION
 from dataplane.contracts.json_errors import describe_json_error
+from dataplane.contracts.objects import ObjectVersion
 from dataplane.errors import InvalidArgument
 from dataplane.personaldb.postgres.group_rows import GroupRows, PersonalDbGroup
 from dataplane.personaldb.stored_history import ReadPayload, load_history
@@ -22,6 +24,8 @@ from dataplane.runtime.sandbox.task_protocol import TaskLimits, run_task
 MAX_PROJECTIONS: Final = 20
 MAX_FILE_BYTES: Final = 64 << 20
 CONTENT_TYPE: Final = "application/vnd.sqlite3"
+_MARK: Final = "anvil-projection"
+_CHANGE_COUNTER: Final = slice(24, 28)
 _LIMITS: Final = TaskLimits(memory_bytes=1 << 30, cpu_seconds=30)
 
 ProjectionDefinition = dict[str, Any]
@@ -56,6 +60,29 @@ def read_definition(text: bytes) -> ProjectionDefinition:
     if len(found) > MAX_PROJECTIONS:
         raise InvalidArgument("body", f"{len(found)} files", f"a group has {MAX_PROJECTIONS} projections at the most")
     return dict(found)
+
+
+def file_metadata(group: PersonalDbGroup, key: str) -> dict[str, str]:
+    """Return the metadata that marks a group's projection file. It depends on the key, so a copy is not marked."""
+    return {_MARK: hashlib.sha256(f"{group.uid}/{key}".encode()).hexdigest()[:32]}
+
+
+def is_file_of(group: PersonalDbGroup, version: ObjectVersion) -> bool:
+    return file_metadata(group, version.key).items() <= version.user_metadata.items()
+
+
+def may_be_unmarked_file(version: ObjectVersion) -> bool:
+    """Return whether an object has the attributes of a projection file that an earlier release wrote."""
+    has_type = version.headers.content_type == CONTENT_TYPE
+    return has_type and not version.user_metadata and version.size <= MAX_FILE_BYTES
+
+
+def is_generated(data: bytes, tables: Iterable[str]) -> bool:
+    """Return whether a SQLite file looks like a projection of these tables.
+
+    Projections are built in memory, where SQLite counts no commits. Only the addition of a full-text table is counted.
+    """
+    return data[_CHANGE_COUNTER] == bytes(4) or any(f"{name}CREATE VIRTUAL TABLE".encode() in data for name in tables)
 
 
 class ProjectionBuilder:

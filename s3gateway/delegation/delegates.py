@@ -6,14 +6,14 @@ as.
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Mapping
 from dataclasses import replace
 from typing import Protocol
 
 from dataplane.access.mandates import Mandate, MandateKind, acting_principal, owner_mandate, owner_principal
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.identity import SessionSource
-from dataplane.contracts.objects import DeleteItem, ObjectVersion
+from dataplane.contracts.objects import NO_CONDITIONS, DeleteItem, ObjectVersion, WriteConditions
 from dataplane.contracts.principals import Principal
 from dataplane.errors import AccessDenied, CustomerKeyNeeded, DomainError
 from dataplane.objects.bytes_body import BytesBody
@@ -145,11 +145,28 @@ class GatewayDelegate:
     def read(self, version: ObjectVersion, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
         return self._calls.services.objects.read(version, start, stop)
 
-    async def put(self, bucket: BucketRecord, key: str, data: bytes, *, content_type: str) -> None:
+    async def find_replaced(self, bucket: BucketRecord, key: str, *, with_content: bool = False) -> ObjectVersion:
+        async with self._calls.check_call("PutObject", bucket, key) as call:
+            await call.authorization.before_lookup()
+            if with_content:
+                return await _unlock(call, await call.objects.open(bucket, key))
+            return await call.objects.head(bucket, key)
+
+    async def put(
+        self,
+        bucket: BucketRecord,
+        key: str,
+        data: bytes,
+        *,
+        content_type: str,
+        metadata: Mapping[str, str] | None = None,
+        conditions: WriteConditions = NO_CONDITIONS,
+    ) -> None:
         headers = {b"content-type": content_type.encode()}
+        headers |= {f"x-amz-meta-{name}".encode(): value.encode() for name, value in (metadata or {}).items()}
         async with self._calls.logged_call("PutObject", bucket, key, headers, size=len(data)) as call:
             await call.authorization.before_lookup()
-            await _store(call, data)
+            await _store(call, data, conditions)
 
     async def delete(self, bucket: BucketRecord, key: str) -> None:
         async with self._calls.logged_call("DeleteObject", bucket, key) as call:
@@ -183,9 +200,9 @@ class GatewayDelegate:
         return await replicas.update_replica(self._calls, source, bucket, version_id)
 
 
-async def _store(call: Call, data: bytes) -> None:
+async def _store(call: Call, data: bytes, conditions: WriteConditions = NO_CONDITIONS) -> None:
     attributes = await new_object(call, call.request.headers, size=len(data))
-    await call.objects.put(call.bucket, call.key, BytesBody(data), attributes)
+    await call.objects.put(call.bucket, call.key, BytesBody(data), attributes, conditions)
 
 
 async def _unlock(call: Call, version: ObjectVersion) -> ObjectVersion:

@@ -163,8 +163,53 @@ def test_conditions_see_where_the_files_were_ordered(
     assert (_settled(owner, bucket)["fault"] is None) == is_written
 
 
-def test_another_object_is_not_overwritten(s3_node: S3Node, s3: Any, bucket: str) -> None:
-    s3_node.main.raw("PUT", f"/{bucket}/notes", "personaldb", body=way.SCHEMA)
-    s3.put_object(Bucket=bucket, Key="report.pdf", Body=b"%PDF")
-    refused = _define(s3_node.main, bucket, "report.pdf")
-    assert (refused.status, b"Another object has this key" in refused.body) == (400, True)
+def _put_own_file(s3: Any, bucket: str, key: str, folder: Path) -> bytes:
+    with closing(sqlite3.connect(folder / "own.db")) as database:
+        database.execute("CREATE TABLE notes (id INTEGER PRIMARY KEY)")
+    body = (folder / "own.db").read_bytes()
+    s3.put_object(Bucket=bucket, Key=key, Body=body, ContentType="application/vnd.sqlite3")
+    return body
+
+
+def test_only_the_groups_own_files_can_be_defined_again(s3_node: S3Node, s3: Any, bucket: str, tmp_path: Path) -> None:
+    app = s3_node.main
+    for group in ("notes", "other"):
+        app.raw("PUT", f"/{bucket}/{group}", "personaldb", body=way.SCHEMA)
+    _put_own_file(s3, bucket, "own.db", tmp_path)
+    assert _define(app, bucket, "copy.db").status == 200
+    _settled(app, bucket)
+    assert _define(app, bucket).status == 200
+    s3.copy_object(Bucket=bucket, Key="saved.db", CopySource=f"{bucket}/copy.db")
+    for refused in (
+        _define(app, bucket, "own.db"),
+        _define(app, bucket, "saved.db"),
+        app.raw("PUT", f"/{bucket}/other", "personaldb-projections", body=b'{"copy.db": {"notes": {}}}'),
+    ):
+        assert (refused.status, b"Another object has this key" in refused.body) == (400, True)
+    assert _define(app, bucket, "copy.db").status == 200
+    assert _settled(app, bucket)["fault"] is None
+
+
+def test_an_object_that_replaced_a_file_is_kept(s3_node: S3Node, s3: Any, bucket: str, tmp_path: Path) -> None:
+    app = s3_node.main
+    group = app.raw("PUT", f"/{bucket}/notes", "personaldb", body=way.SCHEMA)
+    assert _define(app, bucket, "taken.db", "unmarked.db").status == 200
+    _settled(app, bucket)
+    own = _put_own_file(s3, bucket, "taken.db", tmp_path)
+    written = app.raw("GET", f"/{bucket}/unmarked.db").body  # Earlier releases wrote it without metadata.
+    s3.put_object(
+        Bucket=bucket,
+        Key="unmarked.db",
+        Body=written,
+        ContentType="application/vnd.sqlite3",
+        ServerSideEncryption="aws:kms",
+    )
+    _add_row(app, bucket, group)
+    fault = _settled(app, bucket)["fault"]
+    assert app.raw("GET", f"/{bucket}/taken.db").body == own
+    assert "taken.db" in fault
+    assert app.raw("GET", f"/{bucket}/unmarked.db").body != written
+
+    s3.delete_object(Bucket=bucket, Key="taken.db")
+    assert _define(app, bucket, "taken.db").status == 200
+    assert _settled(app, bucket)["fault"] is None

@@ -10,7 +10,7 @@ from dataplane.access.actions import OBJECT_READ, OBJECT_WRITE
 from dataplane.access.mandates import read_mandate, write_mandate
 from dataplane.errors import NoSuchKey
 from dataplane.personaldb.postgres.group_rows import GroupRows, PersonalDbGroup
-from dataplane.personaldb.projections import CONTENT_TYPE, read_definition
+from dataplane.personaldb.projections import is_file_of, read_definition
 from s3gateway.authorization.stages import ResourceAccess
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.response import Response
@@ -34,7 +34,7 @@ async def put_personal_db_projections(call: Call) -> Response:
         await call.authorization.require(ResourceAccess(OBJECT_WRITE, ("s3:PutObject",), call.bucket, key))
     group = await rows.find(call.bucket.id, call.key)
     for key in definition.keys() - (await rows.projections.get(group.id)).definition.keys():
-        await _require_free(call, key)
+        await _require_free(call, group, key)
     await rows.projections.set(group.id, definition, write_mandate(call.mandate))
     await call.audit("personaldb.project", {"files": sorted(definition)})
     return await _status_response(rows, group)
@@ -46,13 +46,13 @@ async def get_personal_db_projections(call: Call) -> Response:
     return await _status_response(rows, await rows.find(call.bucket.id, call.key))
 
 
-async def _require_free(call: Call, key: str) -> None:
-    """Raise InvalidArgument if writing to `key` would overwrite an object that is not an earlier projection file."""
+async def _require_free(call: Call, group: PersonalDbGroup, key: str) -> None:
+    """Raise InvalidArgument if writing to `key` would overwrite anything but a projection file of the group."""
     try:
         found = await call.objects.head(call.bucket, key)
     except NoSuchKey:
         return
-    if found.headers.content_type != CONTENT_TYPE:
+    if not is_file_of(group, found):
         raise invalid_argument("key", key, "Another object has this key. Delete it first, or choose another key.")
 
 
