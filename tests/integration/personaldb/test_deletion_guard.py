@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import shutil
+import sqlite3
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -59,6 +61,28 @@ def test_an_old_copy_of_the_file_does_not_delete_newer_rows(tmp_path: Path, jour
     ann.path.unlink()
     assert converged(devices, "SELECT count(*) FROM notes") == [(4,)]
     assert ann.send("DELETE FROM notes WHERE id = 1").sent_bytes
+
+
+@pytest.mark.parametrize(
+    "script", ["INSERT INTO notes VALUES (2, 'tea')", "UPDATE notes SET text = 'tea'", "DELETE FROM notes"]
+)
+def test_an_old_copy_in_wal_mode_does_not_undo_the_devices_own_changes(tmp_path: Path, script: str) -> None:
+    ann, bob = share(
+        tmp_path,
+        "PRAGMA journal_mode = WAL; CREATE TABLE notes (id INTEGER PRIMARY KEY, text);"
+        "INSERT INTO notes VALUES (1, 'milk')",
+    )
+    shutil.copyfile(ann.path, tmp_path / "backup")
+    with closing(sqlite3.connect(ann.path)) as program:
+        program.executescript(script)
+        ann.send()
+        expected = program.execute("SELECT * FROM notes").fetchall()
+    shutil.copyfile(tmp_path / "backup", ann.path)
+    with pytest.raises(ConfirmationNeededError, match="older copy"):
+        ann.send()
+    assert converged([bob], "SELECT * FROM notes") == expected
+    ann.send(allow_deletions=True)
+    assert converged([ann, bob], "SELECT * FROM notes") == [(1, "milk")]
 
 
 def test_a_restore_needs_no_second_confirmation(tmp_path: Path) -> None:

@@ -69,11 +69,10 @@ def check_age(path: Path, base_copy: BaseCopy) -> None:
         found = find_changes(live, base_copy)
     if not found.schema.statements:
         return  # An empty file is rejected elsewhere, even with a confirmation.
-    deleted, changed = (_count(found.changes, operation).total() for operation in ("DELETE", "UPDATE"))
-    if deleted or changed or found.schema != base_copy.schema:
-        effect = (
-            f"delete {deleted:,} and change {changed:,} of the rows" if deleted or changed else "replace the schema"
-        )
+    deleted, changed, added = (_count(found.changes, kind).total() for kind in ("DELETE", "UPDATE", "INSERT"))
+    if found.changes or found.schema != base_copy.schema:
+        rows = f"delete {deleted:,} and change {changed:,} of the rows, and add {added:,},"
+        effect = rows if found.changes else "replace the schema"
         raise ConfirmationNeededError(
             f"{path} seems to have been replaced by an older copy: this sync would {effect} on every device", path
         )
@@ -84,6 +83,19 @@ def record_age(path: Path, base_copy: BaseCopy) -> None:
     age = json.dumps(_read_counters(path)) if path.exists() else None
     if age != base_copy.state(_STATE):
         base_copy.set_state(_STATE, age)
+
+
+def advance_age(path: Path, base_copy: BaseCopy) -> None:
+    """Make the file newer than every existing copy of it, before its changes are sent.
+
+    In WAL mode, changes of rows may advance no counter. A new schema version only makes programs read the schema again.
+    """
+    with closing(open_live(path)) as live:
+        if live.pragma("journal_mode") == "wal":
+            live.execute("BEGIN IMMEDIATE")
+            live.pragma("schema_version", live.pragma("schema_version") + 1)
+            live.execute("COMMIT")
+            record_age(path, base_copy)
 
 
 def _read_counters(path: Path) -> _FileCounters:

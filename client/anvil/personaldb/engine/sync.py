@@ -25,7 +25,7 @@ from anvil.personaldb.engine.base_copy import (
 from anvil.personaldb.engine.conflict_list import count_conflicts, start_reporting, take_unreported
 from anvil.personaldb.engine.conflicts import ConflictPolicy, MergeConflict
 from anvil.personaldb.engine.declarations import Declarations
-from anvil.personaldb.engine.deletion_guard import check_age, check_changes, check_migration, record_age
+from anvil.personaldb.engine.deletion_guard import advance_age, check_age, check_changes, check_migration, record_age
 from anvil.personaldb.engine.entry_checks import verify_chain
 from anvil.personaldb.engine.errors import AccessError, ConfirmationNeededError, DeclarationNeededError, SyncError
 from anvil.personaldb.engine.local_changes import find_changes
@@ -310,6 +310,7 @@ class SharedFile:
             return self._send_migration(base_copy)
         if found.changes:
             self._guard(lambda: check_changes(self._path, base_copy, found.changes))
+            advance_age(self._path, base_copy)
             self._fsync_live_file()
             if not self._resubmit_schema(base_copy):
                 return None
