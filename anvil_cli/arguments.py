@@ -152,6 +152,8 @@ def _add_declarations(verbs: Mapping[str, argparse.ArgumentParser]) -> None:
         ),
         ((sync, watch), "--same-rows", "TABLE", "new rows that are equal or share a unique value are one row"),
         ((sync, watch), "--distinct-rows", "TABLE", "equal new rows are two rows, even if they look like copies"),
+        ((sync, watch), "--edited-rows", "TABLE", "a changed last row was edited, not deleted and added"),
+        ((sync, watch), "--replaced-rows", "TABLE", "a changed last row is a new row with a reused number"),
         ((sync, watch), "--counter", "TABLE.COLUMN", "the changes of two devices to this number are added"),
         ((sync, watch), "--same-value", "TABLE.COLUMN", "equal changes of two devices to this number are one change"),
     ):

@@ -79,6 +79,8 @@ def _declarations(arguments: Namespace) -> Declarations:
         references=given.get("reference", ()),
         same_rows=given.get("same_rows", ()),
         distinct_rows=given.get("distinct_rows", ()),
+        edited_rows=given.get("edited_rows", ()),
+        replaced_rows=given.get("replaced_rows", ()),
         counters=given.get("counter", ()),
         same_values=given.get("same_value", ()),
         allow_deletions=given.get("allow_deletions", False),

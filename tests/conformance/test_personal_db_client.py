@@ -125,7 +125,7 @@ def test_conflicts_stay_until_they_are_cleared(laptop: Device, s3_node: S3Node, 
     laptop.sql("UPDATE notes SET title = 'tea'")
     PersonalDB(laptop.file).sync()
     phone.sql("UPDATE notes SET title = 'coffee'")
-    synced = notes.sync(keep="theirs")
+    synced = notes.sync(keep="theirs", edited_rows=["notes"])
     [listed] = notes.conflicts()
     assert (listed["kept"], listed["dropped"], synced.kept_conflicts) == ("tea", "coffee", 1)
     assert synced.conflicts[0].items() <= listed.items()

@@ -11,6 +11,7 @@ import pytest
 
 pytest.importorskip("apsw")
 
+from anvil.personaldb.engine.declarations import Declarations
 from anvil.personaldb.engine.sync import SharedFile
 from anvil.personaldb.engine.verify import verify
 from tests.support.doubles.memory_group import MemoryGroup
@@ -44,7 +45,7 @@ def test_the_exact_value_arrives(tmp_path: Path, table: str, old: str, new: str,
         run(laptop, "UPDATE t SET other = 1")
         run(phone, "UPDATE t SET other = 2")
     for path in (phone, laptop, phone):
-        SharedFile(path, group).sync()
+        SharedFile(path, group, Declarations(edited_rows=["t"])).sync()
     for path in (laptop, phone):
         assert run(path, "SELECT quote(value) FROM t") == [(new,)]
         assert verify(path).faults == ()

@@ -10,7 +10,6 @@ pytest.importorskip("apsw")
 
 from anvil.personaldb.engine.errors import DeclarationNeededError, SyncError
 from anvil.personaldb.engine.reference_list import list_references
-from tests.support.programs.migrations import rebuild
 from tests.support.programs.shared_files import Device, converged, share
 
 NOTES = "CREATE TABLE notes (id INTEGER PRIMARY KEY, title TEXT, body TEXT);"
@@ -173,14 +172,3 @@ def test_a_renamed_table_whose_name_is_reused_needs_a_declaration(tmp_path: Path
     ann.send(renames=["notes=archive"])
     assert converged(devices, "SELECT name, title FROM files LEFT JOIN archive ON id = up") == [("B", "B")]
     assert converged(devices, "SELECT title FROM notes") == [("tea",)]
-
-
-@pytest.mark.parametrize("order", [1, -1])
-def test_a_row_that_may_have_been_replaced_during_a_rebuild_is_listed(tmp_path: Path, order: int) -> None:
-    schema = files("note_id").replace("INTEGER PRIMARY KEY", "INTEGER PRIMARY KEY AUTOINCREMENT")
-    ann, bob = devices = share(tmp_path, schema + MILK)
-    migration = rebuild("notes", "id INTEGER PRIMARY KEY AUTOINCREMENT, title TEXT, body TEXT, views INT", "*, 0")
-    ann.write(f"DELETE FROM notes; {migration} INSERT INTO notes VALUES (NULL, 'tea', 'green', 0)")
-    bob.write("INSERT INTO files VALUES ('receipt', 1)")
-    conflicts = [one for device in devices[::order] for one in device.send().conflicts]
-    assert [one.dropped["title"] for one in conflicts if "replaced by a new row" in one.what] == ["milk"]

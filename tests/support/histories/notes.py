@@ -74,6 +74,8 @@ class Notes:
         """Add the true answer to a question of a sync."""
         if "--reference places.place=" in choices:
             return replace(known, references=["places.place="])
+        if "--edited-rows notes" in choices:  # A new note would differ in all its values, and cause no question.
+            return replace(known, edited_rows=["notes"])
         if "--counter counts.number" in choices:  # A note was counted, and deleted again before the sync.
             return replace(known, counters=["counts.number"])
         assert "--same-value places.place" in choices, f"none of these choices is true: {choices}"

@@ -96,6 +96,8 @@ class Shop:
                 return replace(known, drops=[*known.drops, value])
             if option == "--distinct-rows":
                 return replace(known, distinct_rows=[*known.distinct_rows, value])
+            if option == "--edited-rows":
+                return replace(known, edited_rows=[*known.edited_rows, value])
             if option == "--fill":
                 return replace(known, fills=[*known.fills, f"{old}={COMPUTED}"])
             if option == "--schema":
@@ -135,7 +137,7 @@ class Shop:
             sequences = database.execute("SELECT seq, name FROM sqlite_sequence").fetchall()
             database.executescript(self._versions[number].script + record)
             if _path(database) in self.unsent_deletions:
-                # A rebuild frees the numbers of these rows. That their reuse looks like an edit is a documented limit.
+                # A rebuild frees the numbers of these rows. Preventing their reuse keeps `--edited-rows` true.
                 database.executemany("UPDATE sqlite_sequence SET seq = max(seq, ?) WHERE name = ?", sequences)
             self._seen["migrations"] += 1
 

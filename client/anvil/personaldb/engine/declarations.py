@@ -34,6 +34,10 @@ class Declarations:
     """The tables in which new rows of two devices are one row if they are equal or have the same unique value."""
     distinct_rows: Sequence[str] = ()
     """The tables in which equal new rows of two devices are two rows, even if they look like copies."""
+    edited_rows: Sequence[str] = ()
+    """The tables whose last rows were edited, if they may also have been replaced by rows with the same numbers."""
+    replaced_rows: Sequence[str] = ()
+    """The tables in which such rows were replaced."""
     counters: Sequence[str] = ()
     """The columns in which the changes of two devices are added, each `TABLE.COLUMN`."""
     same_values: Sequence[str] = ()
@@ -66,15 +70,18 @@ class Declarations:
             raise SyncError(f"{format_flag('--reference', text)}: {problem}")
 
     def _check_tables(self, tables: Collection[str]) -> None:
-        """Raise `SyncError` if `--same-rows` or `--distinct-rows` names an unknown table, or both name the same one."""
-        for option, names in (("--same-rows", self.same_rows), ("--distinct-rows", self.distinct_rows)):
-            for name in names:
+        """Raise `SyncError` if a flag about rows names an unknown table, or opposite flags name the same one."""
+        for opposites in (
+            {"--same-rows": self.same_rows, "--distinct-rows": self.distinct_rows},
+            {"--edited-rows": self.edited_rows, "--replaced-rows": self.replaced_rows},
+        ):
+            for option, name in ((option, name) for option, names in opposites.items() for name in names):
                 if name not in tables:
                     raise SyncError(
                         f"{format_flag(option, name)}: name one of the tables {', '.join(tables)}. Nothing was sent"
                     )
-                if name in self.same_rows and name in self.distinct_rows:
-                    raise SyncError(f"{name} has both --same-rows and --distinct-rows: give only one. Nothing was sent")
+                if all(name in names for names in opposites.values()):
+                    raise SyncError(f"{name} has both {' and '.join(opposites)}: give only one. Nothing was sent")
 
     def _check_columns(self, columns: Collection[str]) -> None:
         """Raise `SyncError` if `--counter` or `--same-value` names an unknown column, or both name the same one."""

@@ -8,7 +8,7 @@ from typing import Final
 
 from anvil.personaldb.engine.conflicts import MergeConflict, dropped_row
 from anvil.personaldb.engine.merging.merge_context import MergeContext, Referrer
-from anvil.personaldb.engine.merging.reused_numbers import possible_reuses, reused_numbers
+from anvil.personaldb.engine.merging.reused_numbers import reused_numbers
 from anvil.personaldb.engine.merging.row_identity import identify_new_rows
 from anvil.personaldb.engine.merging.row_references import ReferenceBasis, parents_first
 from anvil.personaldb.engine.merging.undeclared_references import require_declared_references
@@ -31,7 +31,7 @@ def renumber(context: MergeContext, *, skipped: Collection[str]) -> list[MergeCo
         if context.tables[name].integer_key and name not in skipped
     ]
     reused = {name: dict(reused_numbers(context, name)) for name in names}
-    conflicts = [one for name in names for one in possible_reuses(context, name, reused[name])]
+    conflicts: list[MergeConflict] = []
     for index, name in enumerate(names):
         found = identify_new_rows(context, name, names[index:])
         displaced = reused[name] | found.displaced

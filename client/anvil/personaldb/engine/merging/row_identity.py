@@ -175,10 +175,14 @@ def _require_row_numbers(context: MergeContext, name: str, displaced: list[int])
 def _is_natural_key(context: MergeContext, name: str, number: int) -> bool:
     """Return whether a key looks like data, such as a version or an ID from another system."""
     column = context.tables[name].number_column
-    if context.layout[name].autoincrement:
-        return False
+    return not context.layout[name].autoincrement and (not is_identifier(column) or follows_gap(context, name, number))
+
+
+def follows_gap(context: MergeContext, name: str, number: int) -> bool:
+    """Return whether a number is so far above the preceding row's that SQLite has probably not chosen it."""
+    column = context.tables[name].number_column
     query = (
         f"SELECT coalesce(max({quote_identifier(column)}), "
         f"0) FROM main.{quote_identifier(name)} WHERE {quote_identifier(column)} < ?"
     )
-    return not is_identifier(column) or number - context.database.execute(query, (number,)).get > _MAX_GAP
+    return bool(number - context.database.execute(query, (number,)).get > _MAX_GAP)
