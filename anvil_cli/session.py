@@ -9,10 +9,12 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from anvil.s3.client import S3Client, StoredObject
+from anvil.s3.client import BucketConnection, S3Client, StoredObject
 from anvil.s3.connection import S3Connection
 from anvil.s3.endpoints import Endpoint, endpoint_from_environment, read_aliases
 from anvil.s3.errors import CommandFailed, UsageError
+from anvil.s3.past_time import PastTime
+from anvil.s3.undo import histories
 from anvil_cli.names import escape_unprintable, unicode_variants
 from anvil_cli.output import CommandOutput
 from anvil_cli.patterns import NameFilter
@@ -24,7 +26,7 @@ from anvil_cli.s3.locations import (
     parse_location,
     parse_remote,
 )
-from anvil_cli.s3.past import require_history, versions_at
+from anvil_cli.s3.past import PastListing, require_history
 from anvil_cli.transfers.local_files import SkipReason, SkipReporter, walk_files
 from anvil_cli.tree_diff import TreeEntry
 
@@ -112,17 +114,22 @@ class CommandSession:
 
         return Downloader(self.store(found), self.workers)
 
+    def past(self, location: RemoteLocation, moment: datetime) -> PastListing:
+        require_history(self.store(location), location.place.bucket)
+        return PastListing(self.store(location), location, moment, self.output.failure)
+
     def find(
         self, requested: RemoteLocation, *, has_recursive_flag: bool = False
     ) -> tuple[RemoteLocation, StoredObject]:
         """Look up an object, also trying other Unicode normalizations of its key. Raises `CommandFailed` if missing."""
         store = self.store(requested)
-        if self.at:
-            require_history(store, requested.place.bucket)
         for key in (requested.place.key, *unicode_variants(requested.place.key)):
             named = requested.at(key)
             if self.at:
-                if (version := next(versions_at(store.versions_of_key(named.place), self.at), None)) is None:
+                require_history(store, named.place.bucket)
+                time = PastTime(BucketConnection(store.connection, named.place.bucket), key, self.at)
+                history = next(histories(store.versions_of_key(named.place)), None)
+                if history is None or (version := time.version_of(*history)) is None:
                     continue
                 named = requested.at(key, version.id)
             if (found := store.find(named.place)) is not None:
@@ -155,11 +162,12 @@ class CommandSession:
         folder = source.folder()
         start = len(folder.place.key)
         if self.at:
-            require_history(self.store(source), folder.place.bucket)
-            for old in versions_at(self.store(source).versions_below(folder.place), self.at):
+            past = self.past(source, self.at)
+            for old in past.versions(self.store(source).versions_below(folder.place), name_filter):
                 if name := old.key[start:]:
                     may_be_link = not old.size and not name.endswith("/")
                     yield TreeEntry(name, old.size, old.modified.timestamp(), old.etag, may_be_link, old.id)
+            past.report_erased_keys()
             return
         for one in self.store(source).objects(folder.place):
             if name := one.key[start:]:

@@ -40,6 +40,8 @@ class GatewaySettings:
 
     archives_need_restore: bool = False
     """Whether GLACIER and DEEP_ARCHIVE objects can be read only while they are restored (ARCHIVES_NEED_RESTORE)."""
+    lifecycle_day_seconds: float = 86400.0
+    """The length of a day in lifecycle rules (LIFECYCLE_DAY_SECONDS)."""
     accountless_tenant: str = ""
     """The tenant whose ARNs have no account, as in Ceph (ACCOUNTLESS_TENANT), or "" if all ARNs have one."""
     lists_usable_buckets: bool = True

@@ -16,7 +16,6 @@ from anvil_cli.names import escape_unprintable
 from anvil_cli.output import iso_time, readable_size
 from anvil_cli.patterns import NameFilter, matches_file_name
 from anvil_cli.s3.locations import RemoteLocation
-from anvil_cli.s3.past import folder_at, require_history, versions_at
 from anvil_cli.session import CommandSession
 
 
@@ -73,15 +72,16 @@ def _list_past(
     session: CommandSession, requested: RemoteLocation, moment: datetime, *, recursive: bool
 ) -> Iterator[StoredObject | ListedPrefix]:
     store, folder = session.store(requested), requested.folder().place
-    require_history(store, folder.bucket)
-    named = versions_at(store.versions_of_key(requested.place) if requested.place != folder else (), moment)
-    below = versions_at(store.versions_below(folder), moment) if recursive else folder_at(store, folder, moment)
+    past = session.past(requested, moment)
+    named = past.versions(store.versions_of_key(requested.place) if requested.place != folder else ())
+    below = past.versions(store.versions_below(folder)) if recursive else past.folder_entries()
     for each in chain(named, below):
         yield (
             StoredObject(each.key, each.size, each.modified.timestamp(), each.etag)
             if isinstance(each, Version)
             else each
         )
+    past.report_erased_keys()
 
 
 def _list_versions(

@@ -23,7 +23,6 @@ from anvil.s3.undo import (
     Change,
     apply_change,
     endangered_table,
-    histories,
     is_needed,
     listed_versioning,
 )
@@ -31,6 +30,7 @@ from anvil_cli.commands.pattern_checks import refuse_misplaced_patterns
 from anvil_cli.names import escape_unprintable
 from anvil_cli.output import counted, readable_size
 from anvil_cli.patterns import NameFilter
+from anvil_cli.s3.past import PastListing
 from anvil_cli.session import CommandSession
 
 _SHOWN_CHANGES: Final = 20
@@ -82,24 +82,25 @@ class _UndoCommand:
     def _candidates(self, name_filter: NameFilter) -> Iterator[Change]:
         place, folder = self._location.place, self._location.folder().place
         named = self._versions_of_named_key() if place != folder else ()
-        plan, is_empty = PLANNERS[self._arguments.command], True
+        listing = chain(named, self._store.versions_below(folder))
+        if (first := next(listing, None)) is None and place.key:
+            raise CommandFailed(f"there are no versions at {self._location}: check the name with `anvil ls --versions`")
+        past = PastListing(self._store, self._location, self._arguments.moment, self._session.output.failure)
         tables, kept = TableFolders(self._objects), Counter[str]()
-        for current, older in histories(chain(named, self._store.versions_below(folder))):
-            is_empty = False
-            change = plan(current, older, self._arguments.moment)
-            if change and name_filter(current.key[len(folder.key) :] or current.key):
-                if (table := endangered_table(tables, change)) is None:
-                    yield change
-                else:
-                    kept[table] += 1
+        for change in past.decisions(
+            chain([first] if first else [], listing), PLANNERS[self._arguments.command], name_filter
+        ):
+            if (table := endangered_table(tables, change)) is None:
+                yield change
+            else:
+                kept[table] += 1
+        past.report_erased_keys()
         for table, count in kept.items():
             reason = (
                 f"this Iceberg table keeps its {counted(count, 'newer file')}, because it would be unreadable without "
                 "them: roll it back with a query engine, and leave it out here with --exclude"
             )
             self._session.output.failure(str(self._location.at(table)), CommandFailed(reason))
-        if is_empty and place.key:
-            raise CommandFailed(f"there are no versions at {self._location}: check the name with `anvil ls --versions`")
 
     def _versions_of_named_key(self) -> Iterator[Version]:
         try:

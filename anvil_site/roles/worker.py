@@ -320,6 +320,7 @@ def _gateway_settings(options: Options, node: RunningNode, regions: RegionEndpoi
         compresses_by_default=bool(options.compress_objects),
         encrypts_at_rest=options.encrypt_at_rest,
         archives_need_restore=options.archives_need_restore,
+        lifecycle_day_seconds=options.lifecycle_day_seconds,
         workers=options.workers,
         max_parallel_requests=options.max_requests,
         max_open_transfers=transfers_for(open_files_limit(), options.max_connections, len(node.stores)),

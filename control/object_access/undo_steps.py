@@ -13,6 +13,7 @@ from itertools import islice
 from typing import Final
 
 from anvil.s3.errors import S3ResponseError
+from anvil.s3.past_time import PastTime, UnknownPastError
 from anvil.s3.protocol import Version, versions_query
 from anvil.s3.table_folders import TableFolders
 from anvil.s3.undo import CHANGED_SINCE_PLAN, PLANNERS, Change, apply_change, endangered_table, histories, is_needed
@@ -87,8 +88,7 @@ class SelectionUndo:
 
     def _batches(self, step: UndoStep, after: str) -> Iterator[list[Change]]:
         """Yield batches of changes until the step's time is up, and set its cursor."""
-        plan, deadline = PLANNERS[self.mode], time.monotonic() + STEP_SECONDS
-        keys = ((current.key, plan(current, older, self.moment)) for current, older in histories(self._versions(after)))
+        deadline, keys = time.monotonic() + STEP_SECONDS, self._changes(step, after)
         tables = TableFolders(self.objects)
         while batch := list(islice(keys, _KEYS_PER_BATCH)):
             self.require_versioning()
@@ -100,6 +100,19 @@ class SelectionUndo:
             if time.monotonic() >= deadline and len(batch) == _KEYS_PER_BATCH:
                 step.next = batch[-1][0]
                 return
+
+    def _changes(self, step: UndoStep, after: str) -> Iterator[tuple[str, Change | None]]:
+        """Yield each key with its change, and count what lifecycle rules have made unknown."""
+        past = PastTime(self.objects, self.selection.base, self.moment)
+        folders = (item.key for item in self.selection.items if item.is_folder)
+        if self.mode == "rewind" and any(map(past.incompleteness, folders)):
+            step.counts["incomplete"] = 1
+        for current, older in histories(self._versions(after)):
+            try:
+                yield current.key, PLANNERS[self.mode](current, older, past)
+            except UnknownPastError:
+                step.counts["unknown"] += 1
+                yield current.key, None
 
     def _versions(self, after: str) -> Iterator[Version]:
         for item in self.selection.items:

@@ -19,6 +19,7 @@ from s3gateway.http.request import QueryParams
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.call import Call
 from s3gateway.operations.extensions.folder_usage import USAGE_PARAMETER, folder_usage
+from s3gateway.operations.extensions.listed_lifecycle import LIFECYCLE_PARAMETER, listed_lifecycle
 from s3gateway.operations.extensions.listed_metadata import listed_metadata
 from s3gateway.operations.visible_objects import visible_page
 from s3gateway.shapes.listing import (
@@ -127,6 +128,8 @@ async def list_object_versions(call: Call) -> Response:
     """List object versions, continuing after the entry that `key-marker` and `version-id-marker` name."""
     if USAGE_PARAMETER in call.request.query:
         return await folder_usage(call, uploads=False)
+    if LIFECYCLE_PARAMETER in call.request.query:
+        return await listed_lifecycle(call)
     request = _listing_request(call)
     query = call.request.query
     key_marker, version_marker = query.get("key-marker"), query.find("version-id-marker")

@@ -164,3 +164,19 @@ def test_a_rewind_leaves_tables_alone(console: WebDriver, node: RunningNode, s3:
     click(console, "#undo-start")
     await_text(console, "Finished: 1 of 1 change made.")
     assert catalog.call("GET", ORDERS)["metadata"] == table["metadata"]
+
+
+@pytest.mark.long
+def test_a_rewind_leaves_out_what_a_rule_may_have_removed(console: WebDriver, s3: Any, bucket: str) -> None:
+    then = next_second()[0]
+    for key in ("added", "replaced", "replaced"):
+        s3.put_object(Bucket=bucket, Key=key, Body=b"new")
+    rule = {"Status": "Enabled", "Filter": {}, "NoncurrentVersionExpiration": {"NewerNoncurrentVersions": 1}}
+    s3.put_bucket_lifecycle_configuration(Bucket=bucket, LifecycleConfiguration={"Rules": [rule]})
+    console.get(admin_url(console, f"control/bucket/objects/{bucket}/?at={then:%Y-%m-%dT%H:%M:%S}"))
+    await_text(console, "A lifecycle rule may have removed versions of that time")
+    click(console, "#undo-folder")
+    await_text(console, "This leaves out 1 object whose earlier version a lifecycle rule may have removed.")
+    click(console, "#undo-start")
+    await_text(console, "Finished: 1 of 1 change made.")
+    assert list(listing(s3, bucket)) == ["replaced"]

@@ -100,6 +100,23 @@ def test_the_past_can_be_read_and_rewound_to(anvil: Anvil, bucket: Bucket) -> No
     assert "nothing to change" in anvil("rewind", folder, "--to", then).errors
 
 
+@also_minio
+def test_only_rules_that_can_have_removed_a_version_stop_a_rewind(anvil: Anvil, bucket: Bucket) -> None:
+    then = next_second()[0].isoformat()
+    for text in "123":
+        bucket.fill({"by-age/new": text, "by-count/new": text})
+    bucket.fill({"by-count/once": "1"})
+    expiries = {"by-age/": {"NoncurrentDays": 30}, "by-count/": {"NewerNoncurrentVersions": 2}}
+    rules = [
+        {"ID": prefix, "Status": "Enabled", "Filter": {"Prefix": prefix}, "NoncurrentVersionExpiration": expiry}
+        for prefix, expiry in expiries.items()
+    ]
+    bucket.s3.put_bucket_lifecycle_configuration(Bucket=bucket.name, LifecycleConfiguration={"Rules": rules})
+    result = anvil("rewind", str(bucket), "--to", then, "--yes")
+    assert (result.status, "by-count/new: its state at that time is unknown" in result.errors) == (1, True)
+    assert bucket.contents("") == {"by-count/new": "3"}
+
+
 def test_rewind_keeps_attributes_links_and_parts(anvil: Anvil, bucket: Bucket, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(version_restore, "MAX_COPY_BYTES", 1 << 20)
     s3, name = bucket.s3, bucket.name

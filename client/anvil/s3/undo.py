@@ -7,13 +7,13 @@ is resumed by planning again. Times are compared in whole seconds, which is the 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from datetime import datetime
 from itertools import chain, groupby
 from operator import attrgetter
 from typing import Final, NamedTuple
 
 from anvil.s3.bucket_requests import BucketRequests
 from anvil.s3.errors import CommandFailed, FatalError, S3ResponseError
+from anvil.s3.past_time import PastTime
 from anvil.s3.protocol import Version, versions_query
 from anvil.s3.table_folders import TableFolders
 from anvil.s3.version_restore import restore_version, version_attributes
@@ -60,28 +60,26 @@ def histories(listing: Iterable[Version]) -> Iterator[tuple[Version, Iterator[Ve
         yield current, versions  # noqa: B031 - only the first version was consumed
 
 
-def version_at(current: Version, older: Iterable[Version], moment: datetime) -> Version | None:
-    """Return the version that was current at the end of the second `moment`, or None if the object did not exist."""
-    found = next((each for each in chain([current], older) if each.modified.replace(microsecond=0) <= moment), None)
-    return None if found is None or found.is_marker else found
-
-
-def plan_rewind(current: Version, older: Iterable[Version], moment: datetime) -> Change | None:
-    wanted = version_at(current, older, moment)
+def plan_rewind(current: Version, older: Iterable[Version], past: PastTime) -> Change | None:
+    wanted = past.version_of(current, older)
     return None if wanted == (None if current.is_marker else current) else Change(current, wanted)
 
 
-def plan_undelete(current: Version, older: Iterable[Version], since: datetime) -> Change | None:
+def plan_undelete(current: Version, older: Iterable[Version], since: PastTime) -> Change | None:
     """Restore a key that was deleted at or after `since`. Deleting it a second time does not count as a deletion."""
+    markers = 0
     for version in chain([current], older):
         if not version.is_marker:
             return None if version is current else Change(current, version)
-        if version.modified < since.replace(microsecond=0):
-            break
+        if version.modified < since.moment.replace(microsecond=0):
+            return None
+        markers += 1
+    since.require_no_gap(version, markers - 1)
     return None
 
 
 PLANNERS: Final = {"rewind": plan_rewind, "undelete": plan_undelete}
+"""The function that plans the change of one key, by command. It may raise `UnknownPastError`."""
 
 
 def endangered_table(tables: TableFolders, change: Change) -> str | None:

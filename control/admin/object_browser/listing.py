@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from datetime import datetime
 from typing import Any, Final, NamedTuple
 
 from django.http import HttpRequest
 
+from anvil.s3.errors import S3ResponseError
+from anvil.s3.past_time import PastTime
 from control.admin.object_browser.object_detail import OBJECT
 from control.admin.object_browser.pages import BrowserPage, links_among, past_time
 from control.admin.object_browser.views import FOLDER, SEARCH, Breadcrumb, may_write
+from control.object_access.client import GatewayError
 from control.object_access.file_icons import icon_of
 from control.object_access.listings import (
     SCAN_LIMIT,
@@ -64,6 +68,7 @@ class ListingPage(BrowserPage):
             "typed": self.typed,
             "order": self.order,
             "at": at,
+            "may_have_expired": at is not None and self._may_have_expired(at),
             "may_change": self.offers_writes(self.request) and at is None,
             "crumbs": self._crumbs(),
             "filter_url": self._url(q=""),
@@ -102,6 +107,12 @@ class ListingPage(BrowserPage):
             "first_page_url": self._url() if is_continued or offset else "",
             "next_page_url": self._batch_url(self.start, stage, str(end)) if end < len(entries) else next_batch_url,
         }
+
+    def _may_have_expired(self, at: datetime) -> bool:
+        try:
+            return PastTime(self.objects, self.prefix, at).may_have_gaps(self.prefix)
+        except S3ResponseError as error:
+            raise GatewayError(error.http_status, error.code, error.message) from None
 
     def _read_batch(self, stage: Stage) -> tuple[EntryPage, NameFilter]:
         scanner = Scanner(self.objects, past_time(self.request), SCAN_LIMIT)

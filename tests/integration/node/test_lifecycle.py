@@ -9,21 +9,29 @@ from typing import Any
 import pytest
 
 from tests.integration.node.conftest import Node
+from tests.support.programs.user_commands import Anvil, anvil, read_files
 from tests.support.s3_node import refusal
-from tests.support.waiting import wait_until
+from tests.support.waiting import next_second, wait_until
 
 pytestmark = pytest.mark.slow
 
+__all__ = ["anvil"]
+
 
 @pytest.fixture(scope="module")
-def s3(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Any]:
-    """Of a node whose days last a second."""
+def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
+    """A node whose days last a second."""
     node = Node(tmp_path_factory.mktemp("rules") / "data", {"LIFECYCLE_DAY_SECONDS": "1"})
     try:
         node.wait_ready()
-        yield node.s3()
+        yield node
     finally:
         node.kill()
+
+
+@pytest.fixture(scope="module")
+def s3(node: Node) -> Any:
+    return node.s3()
 
 
 def keys(s3: Any, bucket: str, kind: str) -> list[str]:
@@ -76,3 +84,36 @@ def test_locked_versions_outlive_every_rule(s3: Any) -> None:
     for (key, version), body in kept.items():
         assert s3.get_object(Bucket="locked", Key=key, VersionId=version)["Body"].read() == body
     assert refusal(s3.delete_bucket, Bucket="locked") == (409, "BucketNotEmpty")
+
+
+@pytest.mark.parametrize("removes_markers", [False, True])
+def test_an_expired_past_is_not_guessed(node: Node, s3: Any, anvil: Anvil, removes_markers: bool) -> None:
+    bucket = f"past-{removes_markers:d}"
+    s3.create_bucket(Bucket=bucket)
+    s3.put_bucket_versioning(Bucket=bucket, VersioningConfiguration={"Status": "Enabled"})
+    for key in ("f/deleted", "f/replaced", "f/same", "kept/replaced"):
+        s3.put_object(Bucket=bucket, Key=key, Body=b"old")
+    then, after = (moment.isoformat() for moment in next_second())
+    for key in ("f/replaced", "kept/new", "kept/replaced"):
+        s3.put_object(Bucket=bucket, Key=key, Body=b"new")
+    s3.delete_object(Bucket=bucket, Key="f/deleted")
+    rule = {"Status": "Enabled", "Filter": {"Prefix": "f/"}, "NoncurrentVersionExpiration": {"NoncurrentDays": 1}}
+    rule |= {"Expiration": {"ExpiredObjectDeleteMarker": True}} if removes_markers else {}
+    s3.put_bucket_lifecycle_configuration(Bucket=bucket, LifecycleConfiguration={"Rules": [rule]})
+    wait_until(lambda: keys(s3, bucket, "Versions")[:2] == ["f/replaced", "f/same"], "the old versions are gone")
+    wait_until(lambda: bool(keys(s3, bucket, "DeleteMarkers")) != removes_markers, "the marker is gone")
+    anvil.set(**node.credentials | {"AWS_ENDPOINT_URL": node.description["api_url"]})
+
+    root = f"s3://{bucket}/"
+    deleted = f"{bucket}: objects of that time may be missing" if removes_markers else f"{root}f/deleted: its state"
+    assert deleted in anvil("undelete", root, "--since", after, "--yes").errors
+    for command in (("ls", "-r", root, "--at"), ("cp", "-r", root, "out", "--at"), ("rewind", root, "--yes", "--to")):
+        result = anvil(*command, then)
+        assert result.status == 1
+        assert f"{root}f/replaced: its state at that time is unknown" in result.errors
+        assert deleted in result.errors
+    assert read_files("out") == {"f/same": "old", "kept/replaced": "old"}
+    assert "is unknown" in anvil("cat", f"{root}f/replaced", "--at", then).errors
+    anvil.succeeds("cp", "-r", root, "now")
+    assert read_files("now") == {"f/replaced": "new", "f/same": "old", "kept/replaced": "old"}
+    anvil.succeeds("rewind", f"{root}kept/", "--to", then)

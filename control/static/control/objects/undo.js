@@ -34,13 +34,16 @@ async function runPass(plan, options, handle) {
   return true;
 }
 
-function describeTables({ counts }) {
-  if (!counts.table_files) return '';
-  return ` Iceberg tables are not rewound: they need their ${countText(counts.table_files, 'newer file')}. Roll them back with a query engine.`;
+function describeOmissions({ counts }) {
+  return [
+    counts.table_files && ` Iceberg tables are not rewound: they need their ${countText(counts.table_files, 'newer file')}. Roll them back with a query engine.`,
+    counts.unknown && ` This leaves out ${countText(counts.unknown, 'object')} whose earlier version a lifecycle rule may have removed.`,
+    counts.incomplete && ' Objects of that time may be missing, because a lifecycle rule may have removed all their versions.',
+  ].filter(Boolean).join('');
 }
 
 function describe(plan) {
-  if (!totalOf(plan) && plan.counts.table_files) return 'Nothing else differs from that time.';
+  if (!totalOf(plan) && describeOmissions(plan)) return plan.request.mode === 'rewind' ? 'Nothing else differs from that time.' : 'Nothing else can be restored.';
   if (!totalOf(plan) && !plan.request.time) return 'There are no deleted objects.';
   if (!totalOf(plan)) return dialog.dataset.mode === 'rewind' ? 'Nothing differs from that time.' : 'Nothing was deleted since that time.';
   const sentences = Object.entries(ACTIONS).filter(([action]) => plan.counts[action]).map(([action, text]) => text(plan.counts[action]));
@@ -62,7 +65,7 @@ async function makePlan() {
       show(`Planning… ${countText(totalOf(plan), 'change')} so far.`);
     });
     if (!isComplete) return;
-    show(totalOf(plan) ? describe(plan) + describeTables(plan) : `${describeTables(plan)} ${describe(plan)}`.trim());
+    show(totalOf(plan) ? describe(plan) + describeOmissions(plan) : `${describeOmissions(plan)} ${describe(plan)}`.trim());
     byId('undo-start').disabled = !totalOf(plan);
   } catch (error) {
     if (plan === currentPlan) show(error.message);
@@ -86,7 +89,7 @@ async function apply(plan) {
     for (const links of plan.counts.links ? [false, true] : [false]) {
       if (!await runPass(plan, { newest: plan.newest, links }, update)) return;
     }
-    show(`Finished: ${progress()}${describeTables(plan)}`);
+    show(`Finished: ${progress()}${describeOmissions(plan)}`);
   } catch (error) {
     show(`${progress()} ${error.message} To resume, restore again with the same time.`);
   }
