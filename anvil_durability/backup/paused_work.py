@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shlex
 from dataclasses import dataclass
 
 from anvil_durability.options import DurabilityOptions
@@ -29,8 +28,8 @@ def paused_work(region: str) -> PausedWork:
     return PausedWork(
         {str(remote): resume_command(remote) for remote in remotes},
         {str(webhook): resume_command(webhook) for webhook in webhooks},
-        {each.place: f"anvil backup schedule {shlex.quote(each.place)} --resume --adopt" for each in schedules},
-        {tier.name: f"anvil admin tiers resume {tier.name}" for tier in TierRow.objects.filter(paused=True)},
+        {each.place: resume_command(each) for each in schedules},
+        {tier.name: resume_command(tier) for tier in TierRow.objects.filter(paused=True)},
     )
 
 

@@ -13,7 +13,7 @@ from datetime import datetime
 from control.deployment import get_deployment
 from control.embedded_database import ClusterDatabase, EmbeddedDatabase
 from control.models import Node, NodeState, Store
-from control.services import import_records, skipped_settings, tiers
+from control.services import copy_pause, import_records, skipped_settings, tiers
 from control.services.accounts import webhooks
 from control.services.buckets import unclaimed_buckets
 from control.services.repair import lost_objects, repair_status, repair_totals
@@ -252,7 +252,7 @@ def status() -> ClusterStatus:
         just_stopped,
         bucket_problem=unclaimed_buckets.problem(region),
         webhook_problems=webhooks.problems(),
-        start_problems=skipped_settings.problems(),
+        start_problems=[copy_pause.problem(region), *skipped_settings.problems()],
     )
 
 

@@ -8,6 +8,8 @@ from typing import Final
 from anvil_durability.backup.rows.tables import DEPLOYMENT_LEASE, RESTORE_LEASE
 from anvil_durability.server_keys.rewrap_state import LEASE_NAME as KEY_REWRAP
 from anvil_durability.snapshots.catalog import LEASE_NAME as METADATA_SNAPSHOT
+from anvil_site.node.start.copy_check import NAME as LOCATION
+from control.services.copy_pause import NAME as PAUSED_COPY
 from control.services.repair.repair_rate import NAME as REPAIR_RATE
 from control.services.repair.repair_totals import NAME as HEALING_TALLY
 from control.services.skipped_settings import NAME as SKIPPED_SETTINGS
@@ -134,7 +136,7 @@ LEASES: Final = (
     ),
     (("restore/N",), "is held while a single bucket is restored"),
     (
-        (HELD_SHARDS, REPAIR_RATE, HEALING_TALLY, CLOCK_OFFSETS, LOST_VERSIONS, SKIPPED_SETTINGS),
+        (HELD_SHARDS, REPAIR_RATE, HEALING_TALLY, CLOCK_OFFSETS, LOST_VERSIONS, PAUSED_COPY, SKIPPED_SETTINGS),
         "store figures for the [cluster status](../operate/nodes.md#status); no process holds these leases",
     ),
 )

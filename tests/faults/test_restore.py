@@ -100,6 +100,9 @@ def test_a_node_restored_from_dumps_keeps_its_data_and_continues_working(
         new = Node(new_storage, new_environ)
         try:
             new.wait_ready()
+            status = new.command("cluster_status", check=False)
+            assert status.returncode == 1 and "started from a copy" in status.stdout + status.stderr
+            new.command("webhooks_resume", "hook", "--tenant-name", TENANT)
             go_on(app_of(new, issued), receiver, new_environ)
             assert "was restored from another server's dump" in new.log.read_text()
         finally:

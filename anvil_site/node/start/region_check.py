@@ -9,6 +9,7 @@ from uuid import UUID
 
 from anvil_durability.backup.deployment import regional_database_id
 from anvil_site.configuration.options import Options
+from anvil_site.node.start.copy_check import pause_if_copied
 from control.services.buckets import regional_states, unclaimed_buckets
 from control.services.origin import AuditOrigin
 from control.services.topology import region_database, regions
@@ -25,6 +26,7 @@ def join_region(options: Options, node_id: str, store_ids: Collection[str]) -> N
     _refuse_second_database(options.region, database_id, node_id)
     region, _ = regions.ensure(options.region, origin=AuditOrigin(f"node:{node_id}"))
     region_database.adopt(region, database_id)
+    pause_if_copied(options)
     regional_states.reconcile(options.region)
     if problem := unclaimed_buckets.problem(options.region):
         logger.error(problem)

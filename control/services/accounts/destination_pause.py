@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import shlex
 from typing import Final
 
 from django.db import transaction
 from django.db.models import Q
 
-from control.models import Remote, Webhook
+from control.models import BackupSchedule, Remote, Webhook
+from dataplane.metadata.models import TierRow
 from dataplane.metadata.tasks.kinds import TaskKind
 from dataplane.metadata.tasks.task_admin import wake_tasks
 from dataplane.tasks.registry import TaskPostponed
@@ -16,8 +18,12 @@ RECHECK_SECONDS: Final = 300.0
 """How often a waiting task checks the flag. Resuming wakes only the tasks of the region in which it is done."""
 
 
-def resume_command(destination: Remote | Webhook) -> str:
+def resume_command(destination: Remote | Webhook | BackupSchedule | TierRow) -> str:
     """Return the command that resumes the destination."""
+    if isinstance(destination, BackupSchedule):
+        return f"anvil backup schedule {shlex.quote(destination.place)} --resume --adopt"
+    if isinstance(destination, TierRow):
+        return f"anvil admin tiers resume {destination.name}"
     return f"anvil admin {_noun(destination)}s resume {destination.name} --tenant-name {destination.tenant.name}"
 
 
