@@ -61,7 +61,7 @@ from anvil_site.node.processes.prefork import prefork, preload_steward
 from anvil_site.node.processes.process_setup import trim_heap
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.processes.sockets import BindFailed, BoundSocket, bind, bind_console
-from anvil_site.node.start import provisioning
+from anvil_site.node.start import provisioning, region_check
 from anvil_site.node.start.banner import format_banner
 from anvil_site.node.start.memory_limit import MemoryLimit
 from anvil_site.node.start.server_keys import adopt_server_keys, refuse_wrong_keys
@@ -269,6 +269,7 @@ class Supervisor:
                 options=self._options,
             )
         cluster_addresses = tuple(str(address) for address in self._cluster.told) if self._cluster else ()
+        region_check.join_region(self._options, identity.node_id, [store.store_id for store in stores])
         records = provisioning.register(
             identity.node_id,
             stores,

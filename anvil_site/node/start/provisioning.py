@@ -25,7 +25,6 @@ from anvil_durability.node_state.stores import LocalStore, boot_id
 from anvil_durability.storage_layout import NESTED_STORE, StorageError, StorageLayout
 from anvil_site import __version__
 from anvil_site.configuration.minio_variables import ON, SERVER_MODE_VARIABLE
-from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
 from anvil_site.configuration.provisioning_options import IMPORTING_VARIABLE, DefaultBucket
 from anvil_site.node.features.buckets.minio_targets import provision_targets, record_targets
@@ -36,7 +35,6 @@ from anvil_site.node.start.minio_directories import (
     OWN_DIRECTORIES,
     remove_bucket_directories,
 )
-from anvil_site.node.start.region_check import join_region
 from control.models import AdminUser, Credential, Tenant
 from control.services import import_records
 from control.services.origin import AuditOrigin
@@ -49,7 +47,7 @@ from control.services.provisioning import (
 )
 from control.services.root_access import adopt_setting, lock_root, unlock_root
 from control.services.root_user import set_root_user
-from control.services.topology import nodes, region_database, store_faults
+from control.services.topology import nodes, region_database, regions, store_faults
 from control.services.topology.failure_tolerance import keeping_tolerance
 from control.services.topology.stores import record_initial_space
 from dataplane.contracts.storage import StoreRecord
@@ -266,7 +264,7 @@ def register(
     cluster_addresses: Sequence[str] = (),
 ) -> tuple[StoreRecord, ...]:
     """Register this node and its stores in the database, and return the stores with their regional numbers."""
-    join_region(load_options(os.environ), node_id, [store.store_id for store in stores])
+    regions.ensure(region, origin=origin)
     spaces = {store.store_id: _drive_space(store.path) for store in stores if not store.fault}
     numbers = region_database.store_numbers()
     with keeping_tolerance(region, origin=origin):
