@@ -31,7 +31,9 @@ _TRANSIENT_NAMES = ("pg_internal.init", "pgsql_tmp")
 _CONTROL_HEADER = struct.Struct("=Q8xi12xQQI")
 """The fields of PostgreSQL's `ControlFileData` that `_Control` holds after its digest, in the same order."""
 _WAL_PAGE_ADDRESS = struct.Struct("=8xQ")
-_SHUT_DOWN, _IN_PRODUCTION = 1, 6
+_SHUT_DOWN = 1
+_CRASHED = (3, 6)
+"""The states of a primary that was killed during its shutdown, or while it ran."""
 
 
 class PartialCopy(Exception):
@@ -79,10 +81,10 @@ def check_stopped_files(data: Path) -> list[str] | None:
     """
     control = _read_control(data)
     expected = _read_inventory(data, control)
-    if control.state in (_SHUT_DOWN, _IN_PRODUCTION) and not (data / "backup_label").exists():
+    if control.state in (_SHUT_DOWN, *_CRASHED) and not (data / "backup_label").exists():
         _require_checkpoint(data / "pg_wal", control)
     if expected is None:
-        if control.state == _IN_PRODUCTION and _has_linear_history(data, control):
+        if control.state in _CRASHED and _has_linear_history(data, control):
             _check_wal(data / "pg_wal", control)
         return None
     found = _file_sizes(data, (*CONTENT_DIRECTORIES, "pg_wal"))
@@ -129,7 +131,7 @@ def _read_inventory(data: Path, control: _Control) -> dict[str, int] | None:
 
 def _has_linear_history(data: Path, control: _Control) -> bool:
     """Return whether this is a primary that was never rewound or restored, which can leave files of a later state."""
-    return control.state in (_SHUT_DOWN, _IN_PRODUCTION) and not any(data.glob("backup_label*"))
+    return control.state in (_SHUT_DOWN, *_CRASHED) and not any(data.glob("backup_label*"))
 
 
 def _require_checkpoint(directory: Path, control: _Control) -> None:

@@ -6,6 +6,7 @@ import os
 import shutil
 import signal
 import subprocess
+import sys
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -165,6 +166,16 @@ def test_a_crashed_database_starts_only_with_all_of_its_wal(copy: Copy) -> None:
             execute(directory)
         segment.write_bytes(content)
     assert execute(directory) == 1003
+
+
+def test_a_database_that_was_killed_during_its_shutdown_needs_all_of_its_wal(copy: Copy) -> None:
+    _, middle, _ = write_three_segments(directory := copy("true"), EmbeddedPostgres.abandon)
+    with (directory / "data" / inventory.CONTROL_FILE).open("r+b") as control:
+        control.seek(16)
+        control.write((3).to_bytes(4, sys.byteorder))  # The state DB_SHUTDOWNING.
+    middle.unlink()
+    with pytest.raises(PostgresStartFailed, match=f"{middle.name} is missing"):
+        execute(directory)
 
 
 @pytest.mark.long
