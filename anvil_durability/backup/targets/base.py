@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Final, NamedTuple, Protocol
 
 from anvil_durability.backup.targets.external_sort import sort_names
-from dataplane.shards.store.durable_directory import make_durable_directory, sync_directory
+from dataplane.shards.store.durable_directory import make_durable_directory, sync_name
 
 CHUNK_BYTES: Final = 1 << 20
 _SMALL_FILE_BYTES: Final = 64 << 20
@@ -201,7 +201,7 @@ class _FileWriter:
             os.fsync(self._file.fileno())
             self._file.close()
             self._temporary.replace(self._path)
-            sync_directory(self._path.parent)
+            sync_name(self._path)
         except OSError as error:
             raise BackupFailed(f"{self._path} cannot be written: {error}") from error
         finally:
