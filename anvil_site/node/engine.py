@@ -163,23 +163,14 @@ async def _open_engine(
     try:
         await metadata.open()
         await watch.look()
-
-        def set_peers(peers: Mapping[str, Peer]) -> None:
-            if region is not None:
-                region.set_peers(peers)
-                watch.refresh_soon()
-
-        def is_transferring() -> bool:
-            return objects.is_reading or writer.memory.used_bytes > 0
-
         yield Engine(
             metadata,
             own_stores,
             transport,
             objects,
             watch,
-            set_peers,
-            is_transferring,
+            partial(_set_peers, region, watch),
+            lambda: objects.is_reading or writer.memory.used_bytes > 0,
             secrets,
             reader,
             writer,
@@ -194,6 +185,12 @@ async def _open_engine(
             await region.close()
         own_stores.close()
         await metadata.close()
+
+
+def _set_peers(region: RegionTransport | None, watch: StoreStateCache, peers: Mapping[str, Peer]) -> None:
+    if region is not None:
+        region.set_peers(peers)
+        watch.refresh_soon()
 
 
 def _store_states(options: Options, transport: RegionTransport | LocalTransport) -> StoreStateCache:
