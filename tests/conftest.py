@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import atexit
 import gc
 import os
+import tempfile
 from collections.abc import Iterator
 
 import pytest
@@ -27,6 +29,10 @@ compile_once(os.environ)
 os.environ["GRPC_ENABLE_FORK_SUPPORT"] = "0"
 # Tests that damage shard files or roll back must not depend on their duration. Set 0.2 to run others with packs.
 os.environ.setdefault("PACK_AFTER_SECONDS", "86400")
+# A node notes the mount points of its stores there, and a later run may use the same paths.
+_state = tempfile.TemporaryDirectory(prefix="anvil-state-", ignore_cleanup_errors=True)
+atexit.register(_state.cleanup)
+os.environ["XDG_STATE_HOME"] = _state.name
 # Collected tests and loaded modules are long-lived. The default threshold makes the collector scan them too often.
 gc.set_threshold(20_000)
 # Hypothesis must not fail a test because the machine is busy, and its examples depend only on the run's seed.

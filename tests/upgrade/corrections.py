@@ -36,6 +36,12 @@ CORRECTIONS: dict[str, str] = {
     r"^option REPAIR_BYTES_PER_SECOND: default was `64MiB`, is not set$": (
         "a value that is set means the same; without one, repairs yield to clients and may use at least the old rate"
     ),
+    r"^option MIN_PROFILE: default was `1\+0`, is not set$": (
+        "a value that is set means the same; without one, a deployment with redundancy never writes without it"
+    ),
+    r"^logger anvil_site\.node\.features\.queries\.tenant_vectors of \w+ is gone$": (
+        "its job is gone, because a tenant with vector buckets is not deleted"
+    ),
     r"^logger \S+ of (cf1e570b|5d7618d7|bc251e18) ": (
         "loggers were named after modules, which moved before 0.2.0; the release notes say so, and 0.2.0's names stay"
     ),
