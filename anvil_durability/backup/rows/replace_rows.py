@@ -17,6 +17,7 @@ from anvil_durability.backup.rows.tables import SCHEDULE, TOPOLOGY_TABLES, load
 from control.services.topology.node_versions import ALL_FORMATS
 from dataplane.metadata.database.tables import JOURNAL, PACK_STATE, TASK, TEXT_INDEX, TIER, VECTOR_INDEX
 from dataplane.metadata.journal.restored_journal import REQUEST_RECOUNT
+from dataplane.metadata.tasks.kinds import RESTORE_HOLD_DAYS
 
 TableDumps = Iterable[tuple[str, Sequence[str], Iterator[bytes]]]
 """The tables to load, each given as its name, its columns and its rows in COPY format."""
@@ -54,7 +55,6 @@ _PAUSE: Final = (
     "UPDATE control_remote SET paused = true",
     "UPDATE control_webhook SET paused = true",
 )
-_HELD_DAYS: Final = 36_500
 
 
 def load_regional(connection: Connection, _region: str, dumps: TableDumps) -> None:
@@ -72,12 +72,12 @@ def load_regional_with_tasks_held(connection: Connection, region: str, dumps: Ta
     """
     load_regional(connection, region, dumps)
     connection.execute(f"UPDATE {TIER} SET paused = true, revision = revision + 1")
-    connection.execute(f"UPDATE {TASK} SET due = due + interval '{_HELD_DAYS} days'")
+    connection.execute(f"UPDATE {TASK} SET due = due + interval '{RESTORE_HOLD_DAYS} days'")
 
 
 def release_tasks(connection: Connection) -> None:
-    held = f"due > now() + interval '{_HELD_DAYS // 2} days'"
-    connection.execute(f"UPDATE {TASK} SET due = due - interval '{_HELD_DAYS} days' WHERE {held}")
+    held = f"due > now() + interval '{RESTORE_HOLD_DAYS // 2} days'"
+    connection.execute(f"UPDATE {TASK} SET due = due - interval '{RESTORE_HOLD_DAYS} days' WHERE {held}")
 
 
 def load_global(connection: Connection, region: str, dumps: TableDumps) -> None:

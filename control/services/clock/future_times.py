@@ -20,7 +20,7 @@ from control.models import AdminUser, CacheEntry, Lease, OutboxEntry, Store
 from dataplane.metadata import models as regional
 from dataplane.metadata.models.text_index import IndexRetryRow
 from dataplane.metadata.redundancy.removal_rows import WINDOW_PRIORITY
-from dataplane.metadata.tasks.kinds import TaskKind
+from dataplane.metadata.tasks.kinds import RESTORE_HOLD_DAYS, TaskKind
 
 TOLERANCE: Final = timedelta(minutes=1)
 BATCH_ROWS: Final = 5000
@@ -101,6 +101,8 @@ def _restarted(rows: QuerySet[Any]) -> _Correction:
 def _tasks(recovery_window: timedelta) -> Iterator[_Correction]:
     # The task that ends a restore from a tier is due at a date that the client has been told.
     tasks = regional.TaskRow.objects.filter(dead=False).exclude(kind=TaskKind.PLACE_BLOB, key__contains="/")
+    # An unfinished restore releases its tasks itself. Their buckets and webhooks may not exist yet.
+    tasks = tasks.exclude(due__gt=F("created") + timedelta(days=RESTORE_HOLD_DAYS - 365))
     yield _restarted(tasks)
 
     # A handler checks again whether it has to wait. The exception is the deletion of a row that bars an orphan's ID.

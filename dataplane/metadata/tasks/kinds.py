@@ -6,7 +6,10 @@ import enum
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Any
+from typing import Any, Final
+
+RESTORE_HOLD_DAYS: Final = 36_500
+"""The delay that keeps restored tasks from running until the restore has finished."""
 
 
 class JournalKind(enum.IntEnum):

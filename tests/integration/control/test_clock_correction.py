@@ -6,8 +6,10 @@ import uuid
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
+import psycopg
 import pytest
 
+from anvil_durability.backup.rows.replace_rows import load_regional_with_tasks_held, release_tasks
 from control.models import Bucket, BucketDocument, BucketPhase, Region, Tenant
 from control.services.clock.correction import ClockCorrection
 from dataplane.contracts.buckets import DocumentKind
@@ -16,6 +18,7 @@ from dataplane.metadata.models import BlobRow, LeaseRow, TaskRow, UserLeaseRow
 from dataplane.notifications.document import read_subscriptions, write_subscriptions
 from dataplane.notifications.subscriptions import NotificationDestination, Subscription
 from dataplane.replication.rules import ReplicationConfig, ReplicationRule, read_replication, write_replication
+from tests.support.postgres import Databases
 
 pytestmark = pytest.mark.usefixtures("control_databases")
 
@@ -62,6 +65,19 @@ def test_only_the_tasks_that_wait_for_a_wrong_time_are_advanced() -> None:
     assert [minutes_until(row.due) for row in expected_minutes] == list(expected_minutes.values())
     assert max(minutes_until(row.created) for row in expected_minutes) == 0
     assert minutes_until(datetime.fromtimestamp(held.payload["in_use"][1], UTC)) == 0
+
+
+def test_tasks_wait_for_the_end_of_a_restore(control_databases: Databases) -> None:
+    queued = task("NotifyWebhook", -DAY, 30 * MINUTE)
+    with psycopg.connect(control_databases.regional_url) as connection:
+        load_regional_with_tasks_held(connection, "us-east-1", [])
+        connection.commit()
+        correct()
+        queued.refresh_from_db()
+        assert queued.due > datetime.now(UTC) + YEAR
+        release_tasks(connection)
+    queued.refresh_from_db()
+    assert minutes_until(queued.due) == 30
 
 
 def test_leases_end_when_their_holders_expect_it() -> None:
