@@ -9,6 +9,7 @@ from __future__ import annotations
 from xml.etree import ElementTree
 
 from django.db import transaction
+from django.db.models import Q
 
 from control.models import Bucket, BucketDocument, EncryptionKey
 from control.services.accounts import encryption_keys
@@ -17,6 +18,7 @@ from dataplane.contracts.buckets import DocumentKind
 from dataplane.contracts.seals import NamedKey, key_reference
 from dataplane.errors import Conflict
 from dataplane.metadata.buckets import closed_keys
+from dataplane.metadata.models import BucketStateRow, ClosedKeyRow
 
 
 def delete(key: EncryptionKey, *, region: str, origin: AuditOrigin) -> None:
@@ -26,12 +28,12 @@ def delete(key: EncryptionKey, *, region: str, origin: AuditOrigin) -> None:
         _require_no_default(_require_disabled(key))
         closed_at = closed_keys.close(key_id)
     # The search reads all of the tenant's versions, so the key's row is not locked meanwhile.
-    names = dict(buckets.filter(region__name=region).values_list("pk", "name"))
-    if user := closed_keys.find_user(key_id, names.keys()):
+    labels = _label_buckets(key.tenant_id, region)
+    if user := closed_keys.find_user(key_id, labels.keys()):
         closed_keys.reopen(key_id)
         raise Conflict(
             f"The encryption key {str(key)!r} is needed by {'an unfinished upload' if user.is_upload else 'a version'} "
-            f"of {user.key!r} in the bucket {names[user.bucket_id]!r}. Delete all versions and abort all uploads that "
+            f"of {user.key!r} in {labels[user.bucket_id]}. Delete all versions and abort all uploads that "
             "are encrypted with it, or leave it disabled."
         )
     with transaction.atomic():
@@ -54,9 +56,29 @@ def reopen_if_enabled(key: NamedKey) -> None:
     """Let this region write under a key again that was enabled after an unfinished deletion, in any region."""
     enabled_again = EncryptionKey.objects.filter(pk=key.id, enabled=True, released_in__isnull=False)
     if enabled_again.exists() and closed_keys.closed_since(key.id):
-        with transaction.atomic():
-            if enabled_again.select_for_update().first():
-                closed_keys.reopen(key.id)
+        _reopen([key.id])
+
+
+def reopen_restored() -> None:
+    """Let this region write under the deleted keys that an older copy of the global database has brought back."""
+    _reopen(list(ClosedKeyRow.objects.values_list("pk", flat=True)))
+
+
+def _reopen(key_ids: list[str]) -> None:
+    with transaction.atomic():
+        for row in EncryptionKey.objects.filter(pk__in=key_ids, enabled=True).order_by("pk").select_for_update():
+            if row.released_in:  # A node of 0.4.0 has enabled the key, and left the releases in place.
+                EncryptionKey.objects.filter(pk=row.pk).update(released_in=[])
+            closed_keys.reopen(str(row.pk))
+
+
+def _label_buckets(tenant_id: int, region: str) -> dict[int, str]:
+    """Describe the region's buckets that may be the tenant's by ID, including those that the global database lacks."""
+    states = BucketStateRow.objects.filter(Q(tenant_id=tenant_id) | Q(tenant_id=None), deleted=False)
+    known = Bucket.objects.filter(tenant_id=tenant_id, region__name=region)
+    return {pk: f"the unclaimed bucket {name or str(pk)!r}" for pk, name in states.values_list("pk", "name")} | {
+        pk: f"the bucket {name!r}" for pk, name in known.values_list("pk", "name")
+    }
 
 
 def _require_disabled(key: EncryptionKey) -> EncryptionKey:

@@ -21,7 +21,7 @@ from control.services.constraints import violated_constraint
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
 from dataplane.errors import AlreadyExists, Conflict, InUse, InvalidArgument, NoSuchResource
-from dataplane.metadata.models import VectorBucketRow
+from dataplane.metadata.models import BucketStateRow, VectorBucketRow
 
 BUCKET_LIMIT_CEILING = 1_000_000
 """The highest allowed bucket limit. Above it, counting a tenant's buckets would noticeably slow each creation."""
@@ -142,6 +142,9 @@ def delete(tenant: Tenant, *, origin: AuditOrigin) -> None:
             raise InUse("tenant", row.name, f"{apps} apps and {buckets} buckets")
         if names := list(VectorBucketRow.objects.filter(tenant_id=row.pk).values_list("name", flat=True)[:_MAX_NAMED]):
             raise InUse("tenant", row.name, f"the vector buckets {', '.join(names)}")
+        unclaimed = BucketStateRow.objects.filter(tenant_id=row.pk, deleted=False).order_by("name")
+        if listed := ", ".join(state.name or str(state.pk) for state in unclaimed[:_MAX_NAMED]):
+            raise InUse("tenant", row.name, f"the unclaimed buckets {listed} (see `anvil admin buckets reclaim`)")
         if admins := ", ".join(row.admins.values_list("username", flat=True)[:_MAX_NAMED]):
             raise InUse("tenant", row.name, f"the console users {admins}")
         before = audit.snapshot(row, *_AUDITED)

@@ -7,6 +7,7 @@ from typing import Final
 from django.db import connections, router, transaction
 
 from control.models import Bucket, BucketPhase
+from control.services.accounts import key_deletion
 from control.services.buckets import bucket_phases
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from dataplane.metadata.buckets.bucket_states import LABEL, REVIVE, state_parameters
@@ -19,7 +20,9 @@ def reconcile(region: str) -> None:
     """Record each bucket's name and owner in the region, and give an empty state to a bucket that has none.
 
     A bucket has none if it was created after the regional database's copy, or deleted after the global one's.
+    Encryption keys that were deleted after the global one's copy take objects again.
     """
+    key_deletion.reopen_restored()
     buckets = Bucket.objects.filter(region__name=region).exclude(state=BucketPhase.CREATING).order_by("pk")
     rows, after = buckets.values_list("pk", "name", "tenant__name", "tenant_id"), 0
     while page := list(rows.filter(pk__gt=after)[:_PAGE_SIZE]):

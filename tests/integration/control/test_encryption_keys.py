@@ -6,12 +6,14 @@ import pytest
 
 from control.models import AuditEntry, Bucket, EncryptionKeyVersion, Region, Tenant
 from control.services.accounts import encryption_keys, key_deletion, tenants
+from control.services.buckets import regional_states
 from control.services.lookup import get_encryption_key
 from control.services.origin import AuditOrigin
 from control.services.topology import regions
 from dataplane.crypto.keys import DecryptionError, KeyRing
 from dataplane.errors import AlreadyExists, Conflict, InUse, InvalidArgument, NoSuchResource
 from dataplane.metadata.buckets import closed_keys
+from dataplane.metadata.models import BucketStateRow, ObjectVersionRow
 
 
 def test_a_rotated_key_keeps_its_versions(tenant: Tenant, key_ring: KeyRing, origin: AuditOrigin) -> None:
@@ -80,6 +82,34 @@ def test_every_region_with_buckets_of_the_tenant_must_release_a_key(
         key_deletion.delete(key, region="far", origin=origin)
     key_deletion.delete(key, region=region.name, origin=origin)
     assert not tenant.encryption_keys.exists()
+
+
+@pytest.mark.parametrize("is_owner_recorded", [True, False])
+def test_an_unclaimed_bucket_keeps_its_key(
+    tenant: Tenant, key_ring: KeyRing, origin: AuditOrigin, is_owner_recorded: bool
+) -> None:
+    key = encryption_keys.create(tenant, "payroll", key_ring=key_ring, origin=origin)
+    label = {"name": "later", "tenant_id": tenant.pk} if is_owner_recorded else {}
+    BucketStateRow.objects.create(bucket_id=7, versioning=0, object_lock=False, **label)
+    seal = {"holder": f"{tenant.pk}/{key.pk}"}
+    ObjectVersionRow.objects.create(bucket_id=7, key="k", version_id="", is_current=True, change=1, seal=seal)
+    encryption_keys.set_enabled(key, enabled=False, origin=origin)
+    with pytest.raises(Conflict, match="a version of 'k' in the unclaimed bucket"):
+        key_deletion.delete(key, region="us-east-1", origin=origin)
+    if is_owner_recorded:
+        with pytest.raises(InUse, match="unclaimed buckets later"):
+            tenants.delete(tenant, origin=origin)
+
+
+def test_a_key_that_an_older_global_database_brings_back_takes_objects(
+    tenant: Tenant, region: Region, key_ring: KeyRing, origin: AuditOrigin
+) -> None:
+    back, disabled = (encryption_keys.create(tenant, name, key_ring=key_ring, origin=origin) for name in ("a", "b"))
+    encryption_keys.set_enabled(disabled, enabled=False, origin=origin)
+    for key in (back, disabled):
+        closed_keys.close(str(key.pk))
+    regional_states.reconcile(region.name)
+    assert [closed_keys.closed_since(str(key.pk)) is None for key in (back, disabled)] == [True, False]
 
 
 def test_a_sealed_key_moved_to_another_row_does_not_open(
