@@ -95,7 +95,7 @@ class DatabaseContents:
         tenants = await in_thread(lambda: dict(Tenant.objects.values_list("pk", "name")))
         for index in self._rows(_INDEXES):
             if (tenant := tenants.get(index.pop("tenant_id"))) is None:
-                continue  # The index was deleted with its tenant, and awaits its removal.
+                continue  # It holds the embeddings of a text index, or has been reported as unclaimed.
             vectors = self._rows(_VECTORS, index.pop("id"), cursor_name="vectors")
             lines = (f"{json.dumps(row, ensure_ascii=False)}\n".encode() for row in chain([index], vectors))
             name = f"{index['bucket']}/{index['index']}"

@@ -26,6 +26,7 @@ from anvil_durability.export.objects import SourceObjects, describe_version, ope
 from anvil_durability.export.source import ExportFailed, ExportRequest, ExportSource
 from control.directory.lookups import load_bucket
 from control.models import Bucket
+from control.services.buckets import unclaimed_buckets
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.objects import ObjectVersion
 from dataplane.contracts.pages import ListedVersion
@@ -65,6 +66,9 @@ class Exporter:
         for bucket in elsewhere:
             advice = "export it from there, and select this region's buckets with --bucket"
             self.output.failure(bucket.name, f"the bucket is in the region {bucket.region}; {advice}")
+        for unclaimed in () if request.buckets else unclaimed_buckets.find(self.source.region):
+            advice = "run `anvil admin buckets reclaim` on a node with this data, and export it from there"
+            self.output.failure(unclaimed.label, f"the global database lacks this bucket; {advice}")
         with open_connection(self.source.urls[REGIONAL_ALIAS]) as connection:
             ids = [bucket.id for bucket in buckets]
             selection = {"ids": ids, "prefix": request.prefix, "versions": request.with_versions}

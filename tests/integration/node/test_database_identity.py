@@ -108,6 +108,11 @@ def test_an_older_global_database_gives_nothing_to_a_newcomer(site: Site, tmp_pa
     assert unclaimed(node) == [("reused", "acme"), ("payroll", "acme"), ("embeddings", "")]
     status = node.command("cluster_status", check=False)
     assert (status.returncode, "reused, payroll, embeddings" in status.stdout + status.stderr) == (1, True)
+    assert json.loads(node.command("verify", "--format", "json").stdout)["totals"]["objects"] == 3
+    node.command("backup_create", str(tmp_path / "backups"))
+    exported = node.command("export", str(tmp_path / "backups"), str(tmp_path / "exported"), check=False)
+    assert exported.returncode == 1
+    assert all(f"{name}: the global database lacks" in exported.stderr for name in ("payroll", "embeddings"))
     for arguments, advice in (
         (("reused",), "--into"),
         (("payroll", "--tenant-name", "later"), "belongs to the tenant 'acme'"),
