@@ -44,6 +44,10 @@ _STATISTICS: Final = """
     """
 _LOCK: Final = "SELECT pg_try_advisory_lock(hashtextextended(%s, 0))"
 _SIZES: Final = "SELECT pg_relation_size(t), pg_indexes_size(t) FROM CAST(%s AS regclass) t"
+_SMALL_TABLES_INDEXES: Final = """
+    SELECT indexrelid::regclass::text FROM pg_class t JOIN pg_index ON indrelid IN (t.oid, t.reltoastrelid)
+    WHERE t.oid = %s::regclass AND pg_relation_size(indrelid) <= %s
+    """
 _TOAST_TABLE: Final = "SELECT reltoastrelid::regclass::text FROM pg_class WHERE oid = %s::regclass"
 _COLUMNS: Final = """
     SELECT attname::text, atttypid = 'bytea'::regtype FROM pg_attribute
@@ -168,7 +172,9 @@ def _rebuild_small_indexes(connection: Connection, table: str) -> None:
         with suppress(errors.LockNotAvailable), connection.transaction():
             connection.execute("SET LOCAL lock_timeout = '200ms'")
             connection.execute(sql.SQL("LOCK TABLE {}").format(sql.Identifier(table)))
-            connection.execute(sql.SQL("REINDEX TABLE {}").format(sql.Identifier(table)))
+            # REINDEX TABLE would also read the TOAST table, which can have gigabytes.
+            for (index,) in connection.execute(_SMALL_TABLES_INDEXES, [table, MAX_REINDEXED_BYTES]).fetchall():
+                connection.execute(sql.SQL("REINDEX INDEX {}").format(sql.Identifier(*index.split("."))))
 
 
 def _row(connection: Connection, query: str, name: str) -> tuple[Any, ...]:

@@ -7,6 +7,7 @@ from typing import Any
 import psycopg
 import pytest
 
+from anvil_durability.databases import table_shrinking
 from anvil_durability.databases.table_shrinking import TableShrinker
 from tests.support.postgres import Databases
 
@@ -17,6 +18,10 @@ FILL = """
 CONTENT = """
     SELECT (SELECT md5(string_agg(v::text, '' ORDER BY id)) FROM object_version v),
         (SELECT count(*) FROM journal), (SELECT count(*) FROM staged_version)
+    """
+TOAST_INDEX_FILE = """
+    SELECT pg_relation_filenode(indexrelid) FROM pg_index JOIN pg_class t ON indrelid = reltoastrelid
+    WHERE t.oid = 'object_version'::regclass
     """
 
 
@@ -55,3 +60,17 @@ def test_locked_rows_and_older_transactions_only_delay_it(databases: Databases) 
         shrinker.run()
         assert size_of(connection, "pg_total_relation_size") < 0.1 * full
         assert connection.execute("SELECT count(*), max(change) FROM object_version").fetchall() == [(1000, 39_999)]
+
+
+def test_requests_do_not_wait_for_a_scan_of_many_large_values(
+    databases: Databases, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(table_shrinking, "MAX_REINDEXED_BYTES", 1 << 20)
+    with psycopg.connect(databases.regional_url, autocommit=True) as connection:
+        connection.execute(FILL, [20_000, 150])
+        connection.execute(FILL.replace("SELECT 1,", "SELECT 2,").encode(), [32, 20_000])
+        connection.execute("DELETE FROM object_version WHERE bucket_id = 2")
+        before, index_bytes = connection.execute(TOAST_INDEX_FILE).fetchall(), size_of(connection, "pg_indexes_size")
+        TableShrinker(databases.regional_url, lambda: True).run()
+        assert size_of(connection, "pg_indexes_size") < 0.2 * index_bytes
+        assert connection.execute(TOAST_INDEX_FILE).fetchall() == before, "its rebuild locks the table for a full scan"
