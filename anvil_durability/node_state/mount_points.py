@@ -10,7 +10,7 @@ import contextlib
 import hashlib
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from anvil_durability.durable_files import make_private_directory, write_private
@@ -27,7 +27,8 @@ def refuse_unmounted(path: Path) -> None:
     """Raise `StorageError` if `path` has no store and is at or below an unmounted mount point. May raise OSError."""
     if (path / IDENTITY_FILE).exists():  # This also makes an automounter mount the drive.
         return
-    real, mounted = Path(os.path.realpath(str(path))), {mount.point for mount in mounts()}
+    real = Path(os.path.realpath(str(path)))
+    mounted = {Path("/"), *(mount.point for mount in mounts())}  # A chroot may have no mount at its root.
     configured, note = dict(_configured_mount_points()), _note_of(path)
     remembered = Path(_read(note)) if note is not None else None
     for directory in (real, *real.parents):
@@ -46,9 +47,14 @@ def refuse_unmounted(path: Path) -> None:
         )
 
 
-def remember_mount_point(store: Path) -> None:
-    """Note the mount point of the store's drive, if the account has a home on another drive. Raises OSError."""
+def remember_mount_point(store: Path, storage_paths: Sequence[Path]) -> None:
+    """Note the mount point of the store's drive, if the account has a home on another drive. Raises OSError.
+
+    No note is put below the node's `storage_paths`, where it would keep an empty drive from replacing a lost store.
+    """
     if (mount := mount_of(store)) is None or (note := _note_of(store)) is None:
+        return
+    if any(note.is_relative_to(path) for path in storage_paths):
         return
     if note.is_relative_to(mount.point):
         note.unlink(missing_ok=True)

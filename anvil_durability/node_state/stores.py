@@ -113,7 +113,7 @@ def prepare_stores(paths: Sequence[Path], layout: StorageLayout, *, is_pod: bool
         write_private(layout.known_stores, json.dumps({**known, **lines}, indent=1).encode() + b"\n")
     working = [store.path for store in stores if not store.fault]
     record_mounts(working, layout)
-    call_on_drives(working, remember_mount_point)
+    call_on_drives(working, lambda path: remember_mount_point(path, paths))
     return stores
 
 
