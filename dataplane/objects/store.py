@@ -7,6 +7,7 @@ Background work reads through `ObjectReader` and writes through `dataplane.objec
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
 from datetime import datetime
 
 from dataplane.contracts.buckets import BucketRecord, DefaultRetention, Retention, Versioning
@@ -28,7 +29,7 @@ from dataplane.contracts.objects import (
 from dataplane.contracts.pages import PartPage, UploadPage
 from dataplane.contracts.seals import ObjectSeal
 from dataplane.crypto.envelope import Envelope
-from dataplane.errors import DomainError
+from dataplane.errors import DomainError, StorageFull
 from dataplane.objects.commit import Committer
 from dataplane.objects.compression.policy import CompressionPolicy
 from dataplane.objects.get import GetService
@@ -300,6 +301,8 @@ class ObjectStore(ObjectReader):
 
         The parts' bytes were counted against the quota when they were uploaded.
         """
+        with suppress(StorageFull):  # The object's row needs redundancy, but it only replaces the upload's rows.
+            await self.require_space()
         is_new = bucket.quotas is not None and await self._multipart.is_open(bucket, key, upload)
         async with self.reserve_quota(bucket, objects=int(is_new)):
             result = await self._multipart.complete(

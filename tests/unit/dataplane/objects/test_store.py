@@ -14,7 +14,7 @@ import pytest
 
 from dataplane.contracts.buckets import DefaultRetention, LockMode, Retention, Versioning
 from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm
-from dataplane.contracts.objects import DeleteItem, ObjectAttributes, ObjectHeaders, WriteConditions
+from dataplane.contracts.objects import CompletedPart, DeleteItem, ObjectAttributes, ObjectHeaders, WriteConditions
 from dataplane.errors import (
     BadDigest,
     IncompleteBody,
@@ -26,6 +26,7 @@ from dataplane.errors import (
     NoSuchVersion,
     ObjectDamaged,
     PreconditionFailed,
+    QuorumNotReached,
     StorageFull,
 )
 from dataplane.objects.settings import ObjectSettings
@@ -375,6 +376,28 @@ async def test_without_room_for_metadata_nothing_is_added_and_the_rest_goes_on(
         await objects.delete(bucket, [DeleteItem("key")])
         with pytest.raises(NoSuchKey):
             await objects.head(bucket, "key")
+
+
+async def test_completing_an_upload_needs_redundancy_but_no_room(tmp_path: Path, metadata: MemoryMetadata) -> None:
+    bucket = metadata.bucket()
+    refusal: Exception | None = None
+
+    async def require_space() -> None:
+        if refusal is not None:
+            raise refusal
+
+    async with running_engine(tmp_path, metadata, require_space=require_space) as engine:
+        objects = engine.objects
+        await objects.put(bucket, "key", MemoryBody(b"old"), PLAIN)
+        upload_id = (await objects.create_upload(bucket, "key", PLAIN)).upload_id
+        parts = [CompletedPart(1, (await objects.upload_part(bucket, "key", upload_id, 1, MemoryBody(b"new"))).etag)]
+        refusal = QuorumNotReached(1, 2, "no store can mirror the database")
+        with pytest.raises(QuorumNotReached):
+            await objects.complete_upload(bucket, "key", upload_id, parts)
+        assert await engine.read_all(await objects.open(bucket, "key")) == b"old"
+        refusal = StorageFull(1)
+        await objects.complete_upload(bucket, "key", upload_id, parts)
+        assert await engine.read_all(await objects.open(bucket, "key")) == b"new"
 
 
 async def test_shards_that_are_read_for_long_are_asked_for(tmp_path: Path, metadata: MemoryMetadata) -> None:
