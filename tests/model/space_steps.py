@@ -20,6 +20,8 @@ from tests.support.snapshots import object_files
 
 _LEFT_BYTES = 96 * MIB
 """Too little for new objects on any drive, but enough for the database and its mirrors to go on."""
+_DATABASE_LEFT_BYTES = 140 * MIB
+"""A little more than the half of its reserve that the database needs to accept rows."""
 _STRIDE_BYTES = 4 * MIB
 _BALLASTS = ((4, 24 * MIB), (1200, 60_000))
 """The number and size of objects with shards, and of objects in the database. Either outweighs a WAL segment."""
@@ -83,21 +85,30 @@ def run_out_of_space(world: World, chance: random.Random) -> None:
             os.truncate(filler, max(0, filler.stat().st_size - _STRIDE_BYTES))
         return upload()
 
+    def upload_until_refused(left_bytes: int) -> None:
+        """Another program takes what the database returns meanwhile, which small uploads would need minutes to fill."""
+
+        def is_refused() -> bool:
+            _grow(database_filler, left_bytes)
+            return not upload()
+
+        node.wait(is_refused, "uploads are refused", 0.01)
+
+    database_filler = node.primary_store.with_name("filler")
     node.disable_jobs()  # Packing would move the small objects out of the database.
     call(world.app, "PUT", bucket)
     require(all(upload(size) for _ in range(count)), "An upload is refused although the drives have space.")
     if chance.random() < 0.5:  # It holds the objects after their deletion, which full drives must overrule.
         take_snapshot(world, chance)
     with _filled(node.stores, _LEFT_BYTES) as fillers:
-        node.wait(lambda: not upload(), "uploads are refused")
+        upload_until_refused(_LEFT_BYTES)
         _work_without_space(world, chance, 20)
         world.check()
         node.wait(free_some_and_upload, "uploads go on after space was freed", 0.5, _RETURN_SECONDS)
         if "RECOVERY_WINDOW_SECONDS" not in node.options:
-            node.wait(lambda: not upload(), "the uploads have filled the drives again", 0.01)
+            upload_until_refused(_DATABASE_LEFT_BYTES)
             if size < MIB:
-                with node.primary_store.with_name("filler").open("ab") as file:
-                    os.posix_fallocate(file.fileno(), file.tell(), _WAL_MARGIN_BYTES)
+                _grow(database_filler, shutil.disk_usage(database_filler).free - _WAL_MARGIN_BYTES)
             delete(keys[:count])  # The newer rows stay, so PostgreSQL cannot simply truncate its files.
             node.wait(upload, "uploads go on after objects were deleted", 1, _RETURN_SECONDS)
     delete(keys)
@@ -116,17 +127,21 @@ def _filled(stores: Sequence[Path], left_bytes: int) -> Iterator[list[Path]]:
     """Put a file beside each store that takes all but `left_bytes` of its drive, and yield these files."""
     fillers = [store.with_name("filler") for store in stores]
     for filler in fillers:
-        with filler.open("wb") as file:
-            size, step = 0, 1 << 30
-            while step >= 4096:
-                if left_bytes and shutil.disk_usage(filler).free - step < left_bytes:
-                    step //= 2
-                    continue
-                try:
-                    os.posix_fallocate(file.fileno(), size, step)
-                    size += step
-                except OSError:
-                    step //= 2
+        _grow(filler, left_bytes)
     yield fillers
     for filler in fillers:
         filler.unlink()
+
+
+def _grow(filler: Path, left_bytes: int) -> None:
+    with filler.open("ab") as file:
+        size, step = file.tell(), 1 << 30
+        while step >= 4096:
+            if left_bytes and shutil.disk_usage(filler).free - step < left_bytes:
+                step //= 2
+                continue
+            try:
+                os.posix_fallocate(file.fileno(), size, step)
+                size += step
+            except OSError:
+                step //= 2
