@@ -99,14 +99,15 @@ class TableShrinker:
         vacuum = sql.SQL("VACUUM (INDEX_CLEANUP ON) {}").format(sql.Identifier(table))
         connection.execute(vacuum)
         columns = connection.execute(_COLUMNS, [table]).fetchall()
-        if self._move_values(connection, table, [name for name, is_binary in columns if is_binary]):
+        if moved := self._move_values(connection, table, [name for name, is_binary in columns if is_binary]):
             connection.execute(vacuum)
-        moved = self._move_rows(connection, table, columns[0][0])
+        moved += self._move_rows(connection, table, columns[0][0])
         connection.execute(vacuum)
         _rebuild_small_indexes(connection, table)
         connection.execute("SELECT pg_stat_force_next_flush()")
         changes, live, dead, new_bytes = _row(connection, _STATISTICS, table)
-        # An older transaction, such as that of a snapshot, keeps the vacuum from removing rows.
+        # An older transaction, such as that of a snapshot, keeps the vacuum from removing rows. Moved values then
+        # find no gaps, so only a run that moves nothing shows that the table is finished.
         if moved or dead > MIN_CHANGED_SHARE * live or not self._may_continue():
             self._finished_at.pop(table, None)
         else:
