@@ -116,7 +116,10 @@ class Aggregator:
         disputed = f"WHEN {word} IS NULL AND NOT {agree} THEN {failure('CastFailed', message, best_number, best_text)}"
         if term.kind is ValueKind.STRING:
             return SqlTerm(f"(CASE {disputed} ELSE {best_text} END)", ValueKind.STRING)
-        of_numbers = f"CASE WHEN {word} IS NULL THEN {best_number} ELSE {numerals.not_a_number(word)} END"
+        # Leading zeros belong to a code such as 00501, but no JSON number can have them.
+        stored = SqlTerm(f"arg_{name}({text}, {numerals.sort_key(number)})", ValueKind.TEXT)
+        best = f"CASE WHEN regexp_full_match({stored.sql}, '0[0-9]+') THEN {as_json(stored)} ELSE {best_number} END"
+        of_numbers = f"CASE WHEN {word} IS NULL THEN {best} ELSE {numerals.not_a_number(word)} END"
         if term.kind is ValueKind.FIELD:
             of_texts = as_json(SqlTerm(best_text, ValueKind.TEXT))
             return SqlTerm(f"(CASE WHEN count({number}) > 0 THEN {of_numbers} ELSE {of_texts} END)", ValueKind.JSON)

@@ -177,7 +177,7 @@ class SqlTranslator:
             return text_constant(node.name)
         if not node.name.replace(".", "", 1).isdecimal():
             return SqlTerm(finite(f"CAST({text_literal(node.name)} AS DOUBLE)"), ValueKind.FLOAT)
-        constant = fixed_point_constant(node.name)
+        constant = fixed_point_constant(f"{node.name}0" if node.name.endswith(".") else node.name)
         if constant is None:
             raise SelectError("IntegerOverflow", f"A number has at most {DECIMAL_DIGITS} digits.")
         return constant
