@@ -107,8 +107,8 @@ def _describe(session: CommandSession, folder: RemoteLocation, entry: TreeEntry)
 def _compare_digests(file: ComparisonSide | None, objects: Sequence[_Object]) -> bool | None:
     """Return what the digests prove, or None. The caller has found no two equal MD5s or ETags.
 
-    Equal CRCs do not count against ETags that should be equal too: all files of one size that end with their own CRC,
-    as firmware images do, have the same CRC.
+    A CRC can only prove a difference, because all files that end with their own CRC, as firmware images do, have the
+    same one.
     """
     if all(has_md5_etag(one.description) and one.found.etag.strip("0") for one in objects):
         return False
@@ -117,10 +117,8 @@ def _compare_digests(file: ComparisonSide | None, objects: Sequence[_Object]) ->
     for algorithm in checksums.supported_algorithms():
         found = [full_object_checksum(one.description, (algorithm,)) for one in objects]
         if len(values := [each[1] for each in found if each]) == len(objects):
-            if values[0] != (values[1] if file is None else algorithm.text(algorithm.of(_blocks(file)))):
-                return False
-            has_other_parts = len({one.part_count for one in objects}) > 1
-            return True if has_other_parts or any(one.uses_kms for one in objects) else None
+            other = values[1] if file is None else algorithm.text(algorithm.of(_blocks(file)))
+            return None if values[0] == other else False
     return None
 
 

@@ -153,10 +153,14 @@ def test_an_upload_in_other_parts_is_not_downloaded(anvil: Anvil, aws: AwsS3) ->
     assert "GET" not in object_requests(aws)
 
 
-def test_files_that_end_with_their_own_crc_differ(anvil: Anvil, aws: AwsS3) -> None:
+@pytest.mark.parametrize("kind", ["multipart with a CRC", "encrypted with a CRC"])
+def test_files_that_end_with_their_own_crc_differ(anvil: Anvil, aws: AwsS3, kind: str) -> None:
     old, new = (text + zlib.crc32(text).to_bytes(4, "little") for text in (b"firmware 1", b"firmware 2"))
     assert crc32(old) == crc32(new)
-    aws.buckets["b"]["image"] = KINDS["multipart with a CRC"](old)
+    aws.buckets["b"]["image"] = KINDS[kind](old)
+    aws.fill("c", {})
+    aws.buckets["c"]["image"] = Object(new, crc32(new))
+    assert anvil("diff", "s3://b", "s3://c")[:2] == (1, "content      image\n")
     Path("image").write_bytes(new)
     anvil.succeeds("sync", ".", "s3://b")
     assert aws.buckets["b"]["image"].body == new
