@@ -209,6 +209,21 @@ def test_du_shows_no_more_than_a_listing_would(anvil: Anvil, bucket: Bucket, s3_
     assert s3_node.other.raw("GET", f"/{bucket.name}", query="versions=&x-anvil-usage=2").status == 403
 
 
+def test_lifecycle_rules_show_no_more_than_a_listing_would(bucket: Bucket, s3_node: S3Node) -> None:
+    rule = {"Status": "Enabled", "Filter": {"Prefix": "a/b/"}, "NoncurrentVersionExpiration": {"NoncurrentDays": 9}}
+    bucket.s3.put_bucket_lifecycle_configuration(Bucket=bucket.name, LifecycleConfiguration={"Rules": [rule]})
+    path, query, listing = f"/{bucket.name}", "versions=&x-anvil-lifecycle=true", allow("s3:ListBucketVersions")
+    one_level = listing | {"Condition": {"StringEquals": {"s3:delimiter": "/"}}}
+    denial = allow("s3:GetLifecycleConfiguration") | {"Effect": "Deny"}
+    allowed, limited, denied = (
+        new_user(s3_node, document(*statements))[1] for statements in ([listing], [one_level], [listing, denial])
+    )
+    assert b"a/b/" in allowed.raw("GET", path, query=query).body
+    assert b"a/b/" not in allowed.raw("GET", path, query=f"prefix=c%2F&{query}").body
+    assert [each.raw("GET", path, query=query).status for each in (limited, denied, s3_node.other)] == [403] * 3
+    assert limited.raw("GET", path, query=f"delimiter=%2F&{query}").code == "InvalidArgument"
+
+
 def test_rewind_keeps_a_table_readable_and_says_so(anvil: Anvil, bucket: Bucket, s3_node: S3Node) -> None:
     catalog = Catalog(s3_node.main, bucket.name)
     table = catalog.create()
