@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import itertools
+import re
 import shutil
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
@@ -49,6 +50,13 @@ def node(tmp_path_factory: pytest.TempPathFactory, network: CutRelay) -> Iterato
     with running_node(tmp_path_factory.mktemp("console"), workers=1, options=options) as started:
         network.target_port = started.port
         yield started
+
+
+@pytest.fixture(scope="session")
+def tenant_id(admin: ConsolePerson) -> str:
+    """The ID of the tenant `default`."""
+    _, page = admin.get("control/tenant/?q=default")
+    return str(re.findall(r"/tenant/(\d+)/change/", page)[0])
 
 
 @pytest.fixture(scope="session")

@@ -26,8 +26,8 @@ def leave_and_return(console: WebDriver) -> None:
     console.execute_async_script("setTimeout(arguments[0])")  # Values are restored in a task after the load event.
 
 
-def test_forms_show_the_stored_values_after_going_back(console: WebDriver, bucket: str) -> None:
-    console.get(admin_url(console, "control/tenant/1/change/"))
+def test_forms_show_the_stored_values_after_going_back(console: WebDriver, bucket: str, tenant_id: str) -> None:
+    console.get(admin_url(console, f"control/tenant/{tenant_id}/change/"))
     console.execute_script("arguments[0].click()", console.find_element(By.NAME, "enabled"))
     leave_and_return(console)
     is_enabled = console.find_element(By.NAME, "enabled").is_selected()

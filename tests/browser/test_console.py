@@ -18,7 +18,7 @@ from tests.support.node_process import RunningNode
 PAGES = (
     "",
     "control/tenant/",
-    "control/tenant/1/change/",
+    "control/tenant/{tenant_id}/change/",
     "control/app/",
     "control/credential/",
     "control/app/access-check/",
@@ -92,9 +92,11 @@ def await_text(browser: WebDriver, text: str) -> None:
 
 
 @pytest.mark.long
-def test_every_page_fits_the_screen_and_loads_all_it_names(console: WebDriver, request: pytest.FixtureRequest) -> None:
+def test_every_page_fits_the_screen_and_loads_all_it_names(
+    console: WebDriver, tenant_id: str, request: pytest.FixtureRequest
+) -> None:
     is_wide = request.node.callspec.params["browser"] == "desktop"
-    for path in PAGES:
+    for path in (page.format(tenant_id=tenant_id) for page in PAGES):
         console.get(admin_url(console, path))
         overflow = console.execute_script(
             "return document.documentElement.scrollWidth - document.documentElement.clientWidth"

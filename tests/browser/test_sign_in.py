@@ -32,9 +32,11 @@ def submit(browser: WebDriver, **fields: str) -> None:
     field.send_keys(Keys.ENTER)
 
 
-def test_second_factor_from_setup_to_sign_in(browser: WebDriver, node: RunningNode, admin: ConsolePerson) -> None:
+def test_second_factor_from_setup_to_sign_in(
+    browser: WebDriver, node: RunningNode, admin: ConsolePerson, tenant_id: str
+) -> None:
     account = {"username": f"bea-{uuid4().hex[:6]}", "password": PASSWORD}
-    admin.post("control/adminuser/add/", **account, role="Member", tenant="1")
+    admin.post("control/adminuser/add/", **account, role="Member", tenant=tenant_id)
     browser.get(node.credentials["ANVIL_ADMIN_URL"] + "second-factor/")
     submit(browser, username=account["username"], password="wrong")
     expect_page(browser, "do not match")
@@ -54,12 +56,12 @@ def test_second_factor_from_setup_to_sign_in(browser: WebDriver, node: RunningNo
 
 
 @pytest.mark.long
-def test_an_administrator_ends_a_persons_access(console: WebDriver, node: RunningNode) -> None:
+def test_an_administrator_ends_a_persons_access(console: WebDriver, node: RunningNode, tenant_id: str) -> None:
     name = f"leaver-{uuid4().hex[:6]}"
     account = {"username": name, "password": PASSWORD, "role": "TenantAdmin", "tenant": "default"}
     user = Administrator(node).request("POST", "users/", account)
     leaver = ConsolePerson(node, name, PASSWORD)
-    leaver.post("control/app/add/", tenant="1", name=f"backup-of-{name}")
+    leaver.post("control/app/add/", tenant=tenant_id, name=f"backup-of-{name}")
     console.get(admin_url(console, f"control/adminuser/{user['id']}/change/"))
     console.find_element(By.LINK_TEXT, "Review or end access").click()
     expect_page(console, f"default/backup-of-{name}")

@@ -134,7 +134,13 @@ def test_an_invited_user_can_access_only_the_shared_folder(
     assert fetch(browser, f"{OBJECTS}/{bucket}/object/?key=reports/2026/budget.csv")[0] == 200
     for name, key in hidden:
         assert_unreachable(browser, name, key)
-    for path in (f"{OBJECTS}/{bucket}/access/", "/api/v1/buckets/", *(f"/admin/{page}" for page in PAGES)):
+    query = "print(Tenant.objects.get(name='default').pk)"
+    tenant_id = int(company.node.process.manage("shell", "--verbosity=0", "--command", query))
+    for path in (
+        f"{OBJECTS}/{bucket}/access/",
+        "/api/v1/buckets/",
+        *(f"/admin/{page.format(tenant_id=tenant_id)}" for page in PAGES),
+    ):
         status, text = fetch(browser, path)
         leads_to_own_files = status == 200 and f"{OBJECTS}/{bucket}/?prefix=reports" in text
         assert (status in (403, 404) or leads_to_own_files) and other not in text, path

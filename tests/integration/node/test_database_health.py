@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
+from types import SimpleNamespace
 
 import psycopg
 import pytest
@@ -18,7 +19,8 @@ def test_a_page_that_vacuum_cannot_read_is_reported(tmp_path: Path, monkeypatch:
 
     def problems_after(*statements: bytes) -> str:
         with psycopg.connect(server.url("postgres"), autocommit=True) as connection:
-            monkeypatch.setattr(database_health, "connections", {"default": connection, "regional": connection})
+            wrapper = SimpleNamespace(cursor=connection.cursor, settings_dict={"HOST": ""})
+            monkeypatch.setattr(database_health, "connections", {"default": wrapper, "regional": wrapper})
             for statement in statements:
                 connection.execute(statement)
             return " ".join(database_health.measure().problems)
