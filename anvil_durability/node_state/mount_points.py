@@ -9,17 +9,14 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import os
-import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 
 from anvil_durability.durable_files import make_private_directory, write_private
 from anvil_durability.storage_layout import StorageError
-from dataplane.shards.store.file_systems import mount_of, mounts, unescape
+from dataplane.shards.store.file_systems import configured_mount_points, mount_of, mounts
 from dataplane.shards.store.identity import IDENTITY_FILE
 
-FSTAB = Path("/etc/fstab")
-UNIT_DIRECTORY = Path("/etc/systemd/system")
 _MAX_NOTES = 256
 
 
@@ -29,7 +26,7 @@ def refuse_unmounted(path: Path) -> None:
         return
     real = Path(os.path.realpath(str(path)))
     mounted = {Path("/"), *(mount.point for mount in mounts())}  # A chroot may have no mount at its root.
-    configured, note = dict(_configured_mount_points()), _note_of(path)
+    configured, note = configured_mount_points(), _note_of(path)
     remembered = Path(_read(note)) if note is not None else None
     for directory in (real, *real.parents):
         if directory in mounted:
@@ -76,17 +73,6 @@ def _note_of(store: Path) -> Path | None:
     state = Path(os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state"))  # noqa: PTH111 - never raises
     name = hashlib.sha256(os.fsencode(str(store))).hexdigest()[:32]
     return state / "anvil" / "mounts" / name if state.is_absolute() else None
-
-
-def _configured_mount_points() -> Iterator[tuple[Path, Path]]:
-    """Yield each mount point of `fstab` and of systemd's mount units, with the file that lists it."""
-    for line in _read(FSTAB).splitlines():
-        fields = line.split()
-        if len(fields) > 1 and not fields[0].startswith("#") and fields[1].startswith("/"):
-            yield Path(unescape(fields[1])), FSTAB
-    for unit in UNIT_DIRECTORY.glob("*.mount"):
-        for point in re.findall(r"^\s*Where\s*=\s*(/.*?)\s*$", _read(unit), re.MULTILINE):
-            yield Path(point), unit
 
 
 def _read(file: Path) -> str:

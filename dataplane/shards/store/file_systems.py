@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import os
 import re
@@ -10,6 +11,8 @@ import zlib
 from pathlib import Path
 from typing import NamedTuple
 
+FSTAB = Path("/etc/fstab")
+UNIT_DIRECTORY = Path("/etc/systemd/system")
 _FUSE_MAGIC = 0x65735546
 _BTRFS_MAGIC = 0x9123683E
 _ZFS_MAGIC = 0x2FC12FC1
@@ -41,6 +44,20 @@ def mounts() -> list[Mount]:
         number, _, device, _, point, *rest = os.fsdecode(line).split(" ")
         source = unescape(rest[rest.index("-") + 2])
         found.append(Mount(int(number), os.makedev(*map(int, device.split(":"))), Path(unescape(point)), source))
+    return found
+
+
+def configured_mount_points() -> dict[Path, Path]:
+    """Return the mount points of `fstab` and of systemd's mount units, each with the file that lists it."""
+    found = {}
+    with contextlib.suppress(OSError):
+        for fields in map(str.split, os.fsdecode(FSTAB.read_bytes()).splitlines()):
+            if len(fields) > 1 and not fields[0].startswith("#") and fields[1].startswith("/"):
+                found[Path(unescape(fields[1]))] = FSTAB
+    for unit in UNIT_DIRECTORY.glob("*.mount"):
+        with contextlib.suppress(OSError):
+            for point in re.findall(r"^\s*Where\s*=\s*(/.*?)\s*$", os.fsdecode(unit.read_bytes()), re.MULTILINE):
+                found[Path(point)] = unit
     return found
 
 

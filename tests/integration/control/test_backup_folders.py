@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from anvil_durability.backup.folder_check import FolderCheck
-from anvil_durability.backup.targets import mount_points
 from anvil_durability.backup.targets.base import BackupFailed, FolderTarget
 from control.models import BackupSchedule, Region
+from dataplane.shards.store import file_systems
 from tests.support.backup_places import add_backup
 
 BACKUP = "20260101T000000Z"
@@ -32,7 +32,7 @@ def test_a_mount_point_in_fstab_must_be_mounted_even_if_backups_have_strayed_the
     fstab.write_text(
         f"#old {tmp_path} nfs defaults\n/dev/a none swap sw\nnas:/x {tmp_path}/my\\040nas nfs nofail 0 0\n"
     )
-    monkeypatch.setattr(mount_points, "FSTAB", fstab)
+    monkeypatch.setattr(file_systems, "FSTAB", fstab)
     link.symlink_to("my nas/anvil")
     add_backup(FolderTarget(tmp_path / "my nas/anvil"), BACKUP)
     BackupSchedule.objects.create(region=region, place=str(link), every_seconds=3600, keep=7, last_backup=BACKUP)

@@ -10,14 +10,15 @@ from anvil_durability.node_state import mount_points
 from anvil_durability.node_state.drive_replacement import replace_drive
 from anvil_durability.node_state.stores import prepare_stores
 from anvil_durability.storage_layout import StorageError, StorageLayout
+from dataplane.shards.store import file_systems
 
 
 @pytest.mark.parametrize("name", ["fstab", "drive.mount"])
 def test_no_store_is_created_below_a_configured_mount_point_without_its_drive(
     name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(mount_points, "FSTAB", tmp_path / "fstab")
-    monkeypatch.setattr(mount_points, "UNIT_DIRECTORY", tmp_path)
+    monkeypatch.setattr(file_systems, "FSTAB", tmp_path / "fstab")
+    monkeypatch.setattr(file_systems, "UNIT_DIRECTORY", tmp_path)
     first, drive, configuration = tmp_path / "first", tmp_path / "my drive", tmp_path / name
     (tmp_path / "link").symlink_to(drive)
     drive.mkdir()
@@ -56,7 +57,7 @@ def test_a_lost_store_that_is_the_home_directory_can_be_replaced(
 
 def test_the_root_directory_counts_as_mounted_in_a_chroot(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The kernel lists no mount for a root that is an ordinary directory."""
-    monkeypatch.setattr(mount_points, "FSTAB", tmp_path / "fstab")
+    monkeypatch.setattr(file_systems, "FSTAB", tmp_path / "fstab")
     monkeypatch.setattr(mount_points, "mounts", list)
     (tmp_path / "fstab").write_text("/dev/sda1 / ext4 defaults 0 1\n")
     [store] = prepare_stores([tmp_path / "store"], StorageLayout(tmp_path / "store"))
