@@ -25,6 +25,7 @@ from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_durability.options import DurabilityOptions
 from control.models import Bucket, BucketPhase, Region, Tenant
 from control.services import audit
+from control.services.buckets import unclaimed_buckets
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
 from dataplane.contracts.buckets import DocumentKind
@@ -178,6 +179,7 @@ def _recreate_bucket(
         label = f"UPDATE {BUCKET_STATE} SET name = %s, tenant_id = %s, tenant_name = %s WHERE bucket_id = %s"
         regional.execute(label, [name, tenant.pk, tenant.name, number])
         regional.commit()  # Commit this first, so that the bucket is never visible without its state.
+    unclaimed_buckets.announce(options.region)
     return Bucket.objects.select_related("tenant").get(pk=number)
 
 

@@ -11,7 +11,7 @@ from xml.etree import ElementTree
 from django.db import transaction
 from django.db.models import Q
 
-from control.models import Bucket, BucketDocument, EncryptionKey
+from control.models import Bucket, BucketDocument, EncryptionKey, Region
 from control.services.accounts import encryption_keys
 from control.services.origin import AuditOrigin
 from dataplane.contracts.buckets import DocumentKind
@@ -23,7 +23,7 @@ from dataplane.metadata.models import BucketStateRow, ClosedKeyRow
 
 def delete(key: EncryptionKey, *, region: str, origin: AuditOrigin) -> None:
     """Release a disabled key in this node's `region`, and delete it. Raises `Conflict` if it remains."""
-    key_id, buckets = str(key.pk), Bucket.objects.filter(tenant_id=key.tenant_id)
+    key_id = str(key.pk)
     with transaction.atomic():
         _require_no_default(_require_disabled(key))
         closed_at = closed_keys.close(key_id)
@@ -41,13 +41,14 @@ def delete(key: EncryptionKey, *, region: str, origin: AuditOrigin) -> None:
         if closed_keys.closed_since(key_id) != closed_at:
             raise Conflict(f"The encryption key {str(key)!r} was used while it was being deleted. Try again.")
         row.released_in = sorted({*(row.released_in or ()), region})
-        waiting = sorted(set(buckets.values_list("region__name", flat=True)).difference(row.released_in))
+        regions = Region.objects.filter(Q(buckets__tenant_id=key.tenant_id) | Q(has_unclaimed_buckets=True))
+        waiting = sorted(set(regions.values_list("name", flat=True).distinct()).difference(row.released_in))
         if not waiting:
             encryption_keys.remove(row, origin=origin)
             return
         row.save(update_fields=["released_in"])
     raise Conflict(
-        f"No object in {region} needs the encryption key {str(key)!r}, but its tenant also has buckets in "
+        f"No object in {region} needs the encryption key {str(key)!r}, but its tenant may also have buckets in "
         f"{', '.join(waiting)}. Delete the key through a node of each of those regions too. It stays until then."
     )
 

@@ -11,7 +11,7 @@ from django.db import IntegrityError, transaction
 from django.db.models import Q
 
 from control.deployment import get_deployment_or_none
-from control.models import AuditEntry, Tenant
+from control.models import AuditEntry, Region, Tenant
 from control.models.tenant import DEFAULT_BUCKET_LIMIT
 from control.naming import validate_name
 from control.services import audit
@@ -145,6 +145,8 @@ def delete(tenant: Tenant, *, origin: AuditOrigin) -> None:
         unclaimed = BucketStateRow.objects.filter(tenant_id=row.pk, deleted=False).order_by("name")
         if listed := ", ".join(state.name or str(state.pk) for state in unclaimed[:_MAX_NAMED]):
             raise InUse("tenant", row.name, f"the unclaimed buckets {listed} (see `anvil admin buckets reclaim`)")
+        if row.encryption_keys.exists() and (region := Region.objects.filter(has_unclaimed_buckets=True).first()):
+            raise InUse("tenant", row.name, f"encryption keys, which unclaimed buckets in {region.name} may need")
         if admins := ", ".join(row.admins.values_list("username", flat=True)[:_MAX_NAMED]):
             raise InUse("tenant", row.name, f"the console users {admins}")
         before = audit.snapshot(row, *_AUDITED)

@@ -8,7 +8,7 @@ from django.db import connections, router, transaction
 
 from control.models import Bucket, BucketPhase
 from control.services.accounts import key_deletion
-from control.services.buckets import bucket_phases
+from control.services.buckets import bucket_phases, unclaimed_buckets
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from dataplane.metadata.buckets.bucket_states import LABEL, REVIVE, state_parameters
 from dataplane.metadata.models import BucketStateRow
@@ -33,6 +33,7 @@ def reconcile(region: str) -> None:
             stateless = [bucket_id for (bucket_id,) in cursor.fetchall()]
         for bucket_id in stateless:
             _revive(bucket_id)
+    unclaimed_buckets.announce(region)
 
 
 def _revive(bucket_id: int) -> None:

@@ -13,7 +13,7 @@ from django.db import IntegrityError, transaction
 from django.db.models import Count, Sum
 
 from control.deployment import RegionalServices
-from control.models import Bucket, BucketDocument, BucketPhase, Tenant
+from control.models import Bucket, BucketDocument, BucketPhase, Region, Tenant
 from control.naming import validate_bucket_name
 from control.services import audit
 from control.services.buckets import public_access
@@ -89,6 +89,12 @@ def _vector_buckets() -> list[UnclaimedBucket]:
     ]
 
 
+def announce(region: str) -> None:
+    """Record whether this node's region has unclaimed buckets, so that other regions keep the keys that they need."""
+    has_any = bool(_object_buckets(region))
+    Region.objects.filter(name=region).exclude(has_unclaimed_buckets=has_any).update(has_unclaimed_buckets=has_any)
+
+
 def problem(region: str) -> str:
     """Return a message that names the unclaimed buckets, or "" if there are none."""
     if not (found := find(region)):
@@ -122,6 +128,7 @@ def reclaim(
                 _create_global_row(found, name, owner, regional.region)
     except IntegrityError as error:
         raise Conflict(f"The bucket name {name!r} is taken. Choose another with --into.") from error
+    announce(regional.region)
     return name, owner
 
 

@@ -65,7 +65,7 @@ def test_every_region_with_buckets_of_the_tenant_must_release_a_key(
     for each in (region, regions.create("far", origin=origin)):
         Bucket.objects.create(name=f"in-{each.name}", tenant=tenant, region=each)
     encryption_keys.set_enabled(key, enabled=False, origin=origin)
-    with pytest.raises(Conflict, match="also has buckets in far"):
+    with pytest.raises(Conflict, match="may also have buckets in far"):
         key_deletion.delete(key, region=region.name, origin=origin)
     with pytest.raises(InUse, match="2 buckets"):
         tenants.delete(tenant, origin=origin)
@@ -78,8 +78,25 @@ def test_every_region_with_buckets_of_the_tenant_must_release_a_key(
         key_deletion.reopen_if_enabled(found)
         assert (closed_keys.closed_since(found.id) is None) == enabled
     encryption_keys.set_enabled(key, enabled=False, origin=origin)
-    with pytest.raises(Conflict, match=f"also has buckets in {region.name}"):
+    with pytest.raises(Conflict, match=f"may also have buckets in {region.name}"):
         key_deletion.delete(key, region="far", origin=origin)
+    key_deletion.delete(key, region=region.name, origin=origin)
+    assert not tenant.encryption_keys.exists()
+
+
+def test_another_regions_unclaimed_bucket_keeps_its_key(
+    tenant: Tenant, region: Region, key_ring: KeyRing, origin: AuditOrigin
+) -> None:
+    key = encryption_keys.create(tenant, "payroll", key_ring=key_ring, origin=origin)
+    encryption_keys.set_enabled(key, enabled=False, origin=origin)
+    state = BucketStateRow.objects.create(bucket_id=7, name="lost", tenant_id=tenant.pk)
+    regional_states.reconcile(regions.create("far", origin=origin).name)
+    state.delete()  # This region's database does not have it.
+    with pytest.raises(Conflict, match="may also have buckets in far"):
+        key_deletion.delete(key, region=region.name, origin=origin)
+    with pytest.raises(InUse, match="unclaimed buckets in far"):
+        tenants.delete(tenant, origin=origin)
+    regional_states.reconcile("far")
     key_deletion.delete(key, region=region.name, origin=origin)
     assert not tenant.encryption_keys.exists()
 
