@@ -1,7 +1,8 @@
 """Identifies the deployment that makes backups: one regional database together with its global database.
 
 The id survives upgrades, dumps of the databases and `anvil recover`. It changes if either database is replaced by an
-empty one. No backup contains it, so a restored cluster is never mistaken for the original.
+empty one, and when a node starts from a copy of its files. No backup contains it, so a restored cluster is never
+mistaken for the original.
 """
 
 # ruff: noqa: S608 - the statements are built from constants
@@ -12,6 +13,8 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Final
 from uuid import UUID, uuid5
+
+from django.db import connections
 
 from anvil_durability.backup.manifest import read_deployment, read_manifest
 from anvil_durability.backup.rows.saved_tables import SavedTables
@@ -32,6 +35,11 @@ _CREATE_ID: Final = f"""
     ON CONFLICT (name) DO NOTHING
     """
 _READ_ID: Final = f"SELECT cursor ->> 'id' FROM {LEASE} WHERE name = '{DEPLOYMENT_LEASE}'"
+_MARK_COPY: Final = f"""
+    UPDATE {LEASE} SET cursor = cursor || jsonb_build_object('copy', gen_random_uuid())
+    WHERE name = '{DEPLOYMENT_LEASE}'
+    """
+_READ_COPY_MARK: Final = f"SELECT cursor ->> 'copy' FROM {LEASE} WHERE name = '{DEPLOYMENT_LEASE}' AND cursor ? 'copy'"
 _MAY_HAVE_MADE: Final = f"""
     SELECT (SELECT min(applied) FROM django_migrations) <= %s
         AND NOT EXISTS (SELECT FROM {LEASE} WHERE name = '{RESTORE_LEASE}' AND cursor ->> 'backup' IS NOT NULL)
@@ -45,6 +53,15 @@ def regional_database_id(options: DurabilityOptions) -> UUID:
         while (row := regional.execute(_READ_ID).fetchone()) is None:
             regional.execute(_CREATE_ID)
     return UUID(row[0])
+
+
+def mark_as_copy() -> None:
+    """Give the deployment a new id, so that it is refused by the original's backup targets until it adopts them.
+
+    The regional database keeps its id, by which the global database and the metadata snapshots know it.
+    """
+    with connections[REGIONAL_ALIAS].cursor() as cursor:
+        cursor.execute(_MARK_COPY)
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,12 +81,13 @@ class DeploymentIdentity:
             raise BackupFailed(f"The global database has no region {options.region!r}. Check REGION.")
         with open_connection(urls_by_alias(options)[REGIONAL_ALIAS]) as regional:
             label = regional.execute("SELECT name FROM region_label WHERE name <> %s", [options.region]).fetchone()
+            [copy_mark] = regional.execute(_READ_COPY_MARK).fetchone() or [""]
         if label is not None:
             raise BackupFailed(
                 f"The regional database belongs to the region {label[0]!r}, but REGION is {options.region!r}. Check "
                 "REGION and REGIONAL_DATABASE_URL."
             )
-        return cls(str(uuid5(regional_database_id(options), row[0].astimezone(UTC).isoformat())), options)
+        return cls(str(uuid5(regional_database_id(options), row[0].astimezone(UTC).isoformat() + copy_mark)), options)
 
     @property
     def region(self) -> str:

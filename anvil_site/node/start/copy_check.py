@@ -23,6 +23,7 @@ from django.db import connections, transaction
 from django.db.models.functions import Now
 from psycopg.conninfo import conninfo_to_dict
 
+from anvil_durability.backup.deployment import mark_as_copy
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import REGIONAL_ALIAS
 from anvil_durability.drive_calls import call_on_drives
@@ -71,6 +72,7 @@ def pause_if_copied(options: Options) -> None:
         has_other_database = not is_member(options) if options.embedded_database else record["database"] != database
         if has_other_database and _may_have_original(earlier, stores):
             copy_pause.pause(options.region)
+            mark_as_copy()
         if earlier or record["database"] is None:  # A new node cannot tell, and leaves that to the others.
             record["database"] = database
         record["stores"] |= {store_id: asdict(each) for store_id, each in stores.items()}

@@ -66,6 +66,10 @@ def test_a_copy_starts_paused_and_a_moved_store_does_not(start_node: StartNode, 
             "admin webhooks resume hook --tenant-name default",
         ]
         assert {key for _, key in receiver.told("photos")} == {"moved"}
+        backups = set(place.glob("backups/*"))
+        refused = copy.command("backup_create", str(place), "--keep", "1", check=False)
+        assert refused.returncode == 1 and "--adopt" in refused.stderr
+        assert set(place.glob("backups/*")) == backups
         for command in commands:
             group, verb, *arguments = shlex.split(command.removeprefix("admin "))
             copy.command(f"{group}_{verb}", *arguments)
@@ -74,3 +78,9 @@ def test_a_copy_starts_paused_and_a_moved_store_does_not(start_node: StartNode, 
         again = start_node("copy", {"WORKERS": "1"}, from_nothing=True)
         again.wait_ready()
         assert resume_commands(again) == []
+        reschedule = ("backup_schedule", str(place), "--keep", "3")
+        again.command(*reschedule)
+        assert again.stop() == 0
+        replaced = start_node("moved", {"WORKERS": "1"}, from_nothing=True)
+        replaced.wait_ready()
+        assert "belongs to the deployment" in replaced.command(*reschedule, check=False).stderr
