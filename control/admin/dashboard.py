@@ -19,7 +19,8 @@ from control.admin.operations.repair import repair_card
 from control.admin.tenancy import tenant_of
 from control.deployment import get_deployment
 from control.models import App, AuditEntry, Bucket, Credential, Store, Tenant
-from control.services import backup_schedules, import_records, last_backup
+from control.services import backup_schedules, copy_pause, import_records, last_backup
+from control.services.buckets import unclaimed_buckets
 from control.services.buckets.public_access import public_ids
 from control.services.cluster_status import current_impairments
 from control.services.topology.capacity import total_capacity
@@ -53,6 +54,7 @@ def fill(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
     context["stripe"] = current_policy(region).target
     context["backup"] = _backup_status(region)
     context["notices"] = [*map(str, current_impairments()), *slow_notices(region), *import_records.notices()]
+    context["notices"] += _restore_notices(region)
     context["database"] = get_deployment().database()
     context["cluster_database"] = get_deployment().cluster_database()
     context |= region_charts(request)
@@ -75,6 +77,14 @@ def _tenant_context(request: HttpRequest, tenant: Tenant) -> dict[str, Any]:
         "setup_is_open": usage is not None and usage["versions"] < SETUP_COLLAPSE_VERSIONS,
         **charts_of(request, tenant),
     }
+
+
+def _restore_notices(region: str) -> list[str]:
+    """Return what a start from a copy or from an older database has left for the operator to do."""
+    try:
+        return list(filter(None, [unclaimed_buckets.problem(region), copy_pause.problem(region)]))
+    except (DatabaseError, InterfaceError):
+        return []
 
 
 def _backup_status(region: str) -> dict[str, Any]:

@@ -80,7 +80,7 @@ class EncryptionKeyAdmin(ConsoleAdmin):
     add_form_class = KeyAddForm
     change_form_class = KeyChangeForm
     removable = True
-    deletion_warning = "This cannot be undone. It is refused while any object, upload or bucket setting needs the key."
+    deletion_warning = "It is refused while any object, upload or bucket setting needs the key."
     tenant_paths = ("tenant",)
 
     def form_class_for(self, request: HttpRequest, obj: models.Model | None) -> type[ServiceForm] | None:

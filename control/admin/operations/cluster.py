@@ -148,9 +148,18 @@ def _status_context(status: ClusterStatus) -> dict[str, Any]:
     """Return the template context derived from the cluster status."""
     healing = healing_row(status.healing)
     left = status.healing.left
+    # The pause is displayed separately.
+    troubles = [trouble for trouble in status.troubles if trouble != f"{status.healing.pause}."]
+    unrelated_to_repair = {
+        status.bucket_problem,
+        *status.start_problems,
+        *status.webhook_problems,
+        *status.tier_problems,
+        *(status.cluster_database.problems if status.cluster_database is not None else ()),
+    }
     return {
-        # The pause is displayed separately.
-        "troubles": [trouble for trouble in status.troubles if trouble != f"{status.healing.pause}."],
+        "troubles": troubles,
+        "links_to_repair": not unrelated_to_repair.issuperset(troubles),
         "healing": healing,
         "striping": striping_table(striping_row(status.striping)),
         "database": status.database,

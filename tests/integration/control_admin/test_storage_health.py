@@ -22,7 +22,7 @@ from control.services.topology import store_faults, stores
 from control.services.topology.lost_stores import find_lost, lost_stores
 from control.services.topology.nodes import register_node, register_store
 from dataplane.contracts.storage import StoreRecord
-from dataplane.metadata.models import TierRow
+from dataplane.metadata.models import BucketStateRow, TierRow
 from dataplane.shards.store.store_health import FaultReason, StoreFault
 from dataplane.transport.base import StoreSpace
 from tests.support.console import ORIGIN
@@ -161,3 +161,12 @@ def test_a_lost_store_names_its_node_as_the_cluster_does(rest: APIClient) -> Non
     ClusterMember.objects.create(name="node2", address="10.0.0.2", port=7443, role="storage", node_id="n")
     store_faults.record("n", PROBED, {3: MISSING})
     assert "on the node node2 is lost" in rest.get("/api/v1/cluster/").content.decode()
+
+
+def test_an_unclaimed_bucket_is_reported_with_its_remedy(client: Client) -> None:
+    BucketStateRow.objects.create(bucket_id=7, versioning=0, object_lock=False, name="later")
+    for name in ("index", "control_cluster"):
+        assert "<code>anvil admin buckets reclaim</code>" in page(client, name)
+    assert "What to do" not in page(client, "control_cluster")  # The repair page does not cover it.
+    store_faults.record("n", PROBED, {3: MISSING})
+    assert "What to do" in page(client, "control_cluster")
