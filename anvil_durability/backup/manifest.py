@@ -157,7 +157,7 @@ def select_manifest(target: BackupTarget, as_of: str | None) -> Manifest:
     """
     found = complete_backups(target)
     if not found:
-        raise BackupFailed(f"{target} has no backup")
+        raise BackupFailed(f"{target} has no backup. Check the path, and for a folder that its drive is mounted.")
     if as_of is None:
         return read_manifest(target, found[-1])
     latest = last_second_of(as_of)

@@ -132,7 +132,8 @@ class Command(BackupCommand):
         if report.superseded:
             self.stderr.write(
                 f"Versions of the backup that the bucket still lacks: {report.superseded:,}. Keys that exist are never "
-                "changed. To get these versions, create another bucket and restore into it with --into."
+                "changed. To get these versions, create another bucket and restore into it with --into. Those with "
+                "SSE-C or SSE-KMS need a restore of the whole backup on a separate node."
             )
         if request.repair and not report.left_out:
             self.stderr.write("All objects in the bucket are readable.")

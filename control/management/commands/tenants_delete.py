@@ -9,7 +9,7 @@ from control.management.output import ControlCommand
 
 
 class Command(ControlCommand):
-    help = "Delete a tenant; refused while it has apps or buckets."
+    help = "Delete a tenant; refused while it has apps, buckets, vector buckets or console users."
     modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
