@@ -15,7 +15,7 @@ from control.embedded_database import ClusterDatabase, EmbeddedDatabase
 from control.models import Node, NodeState, Store
 from control.services import copy_pause, import_records, skipped_settings, tiers
 from control.services.accounts import webhooks
-from control.services.buckets import unclaimed_buckets
+from control.services.buckets import regional_states, unclaimed_buckets
 from control.services.repair import lost_objects, repair_status, repair_totals
 from control.services.repair.protection import Protection, protection
 from control.services.repair.redundancy import Redundancy
@@ -250,7 +250,7 @@ def status() -> ClusterStatus:
         database_health.measure().problems,
         impairments,
         just_stopped,
-        bucket_problem=unclaimed_buckets.problem(region),
+        bucket_problem=regional_states.problem(region) or unclaimed_buckets.problem(region),
         webhook_problems=webhooks.problems(),
         start_problems=[copy_pause.problem(region), *skipped_settings.problems()],
     )

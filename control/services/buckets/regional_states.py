@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from django.db import connections, router, transaction
+from django.db.models import F
 
 from control.models import Bucket, BucketPhase
 from control.services.accounts import key_deletion
@@ -34,6 +35,19 @@ def reconcile(region: str) -> None:
         for bucket_id in stateless:
             _revive(bucket_id)
     unclaimed_buckets.announce(region)
+
+
+def problem(region: str) -> str:
+    """Return a message about the buckets whose objects were in a database that the region has left, or ""."""
+    earlier = Bucket.objects.filter(region__name=region, created_at__lt=F("region__database_since"))
+    names = dict(earlier.filter(state=BucketPhase.READY).values_list("pk", "name"))
+    present = set(BucketStateRow.objects.filter(pk__in=names).values_list("pk", flat=True))
+    if not (missing := [name for pk, name in names.items() if pk not in present]):
+        return ""
+    return (
+        f"The regional database is not the one that holds the objects of some buckets ({len(missing):,}), such as "
+        f"{missing[0]!r}. Check REGIONAL_DATABASE_URL, or run `anvil backup restore PLACE --region-only`."
+    )
 
 
 def _revive(bucket_id: int) -> None:

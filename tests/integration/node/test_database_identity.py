@@ -170,7 +170,8 @@ def test_the_restore_of_a_region_names_what_an_older_global_database_lacks(
     acme = add_tenant(node, "acme")
     with psycopg.connect(site.databases.global_url) as control:  # The node will have been gone for long.
         control.execute("UPDATE control_store SET last_seen_at = now() - interval '1 hour'")
-    copy, s3 = dump_database(site.databases.global_url), app_of(node, acme).s3()
+    (s3 := app_of(node, acme).s3()).create_bucket(Bucket="earlier")
+    copy = dump_database(site.databases.global_url)
     s3.create_bucket(Bucket="payroll")
     s3.put_bucket_tagging(Bucket="payroll", Tagging={"TagSet": [{"Key": "team", "Value": "hr"}]})
     s3.put_object(Bucket="payroll", Key="k", Body=LARGE)
@@ -180,7 +181,9 @@ def test_the_restore_of_a_region_names_what_an_older_global_database_lacks(
 
     restore_database(site.databases.global_url, copy)
     node = site.start("b", REGIONAL_DATABASE_URL=other.regional_url)
+    assert "such as 'earlier'" in node.command("cluster_status", check=False).stdout
     done = node.command("backup_restore", place, "--region-only", check=False)
+    assert "such as 'earlier'" not in node.command("cluster_status", check=False).stdout
     assert done.returncode == 1
     assert "The bucket 'payroll' is not served" in done.stderr
     assert "lacks the encryption key 'later-key'" in done.stderr
