@@ -507,8 +507,10 @@ class QuorumNotReached(Unavailable):
 
 
 class StorageFull(Unavailable):
-    def __init__(self, needed_bytes: int) -> None:
-        super().__init__(f"Too few drives have room for another {needed_bytes} bytes; delete objects or add a store.")
+    def __init__(self, needed_bytes: int, *, subject: str = "") -> None:
+        """`subject` names what does not fit, if that is not the request's own data."""
+        subject = subject or f"another {needed_bytes} bytes"
+        super().__init__(f"Too few drives have room for {subject}; delete objects or add a store.")
         self.needed_bytes = needed_bytes
 
 

@@ -248,6 +248,6 @@ def _limits(primary: str, count: int, view: AgentReport) -> tuple[str, ...]:
         return (
             f"There is no automatic failover before {awaited}. If {primary} or the drive of its database is lost, "
             "the cluster stops until you run `anvil cluster recover`.",
-            "While the standby is unavailable, writes are refused, unless MIN_PROFILE is 1+0.",
+            "While the standby is unavailable, uploads are refused, unless MIN_PROFILE is 1+0.",
         )
     return ("The cluster stops if either database node fails. Join a third node.",) if count < 3 else ()

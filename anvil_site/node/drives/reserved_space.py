@@ -119,7 +119,9 @@ class MirrorCheck:
             and (path in holders or space.free_bytes + space.kept_bytes >= status.mirror_needs_bytes)
             for path, space in working.items()
         )
-        return StorageFull(1) if with_room < min(status.wanted_mirrors, len(working)) else None
+        if with_room < min(status.wanted_mirrors, len(working)):
+            return StorageFull(1, subject="the mirrors of the database")
+        return None
 
 
 def cluster_space_check(marker: Path) -> Callable[[], Awaitable[None]]:
