@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+import time
 from argparse import ArgumentParser
 from typing import TYPE_CHECKING, Any, Final
 
@@ -152,6 +153,7 @@ class Command(BackupCommand):
         from anvil_durability.backup.paused_work import paused_work, resume_instructions
         from anvil_durability.backup.restore import BackupRestoreRequest, restore
         from anvil_site.management.local_node import require_local_node
+        from anvil_site.node.drives.store_states import POLL_INTERVAL_SECONDS
         from anvil_site.node.features.storage.backups import restore_destination
 
         progress, request = (
@@ -160,6 +162,8 @@ class Command(BackupCommand):
         )
         destination = restore_destination(options, require_local_node())
         losses = run_with_progress(restore(destination, target, manifest, progress, request=request), progress)
+        if request.region_only:  # Workers may refuse uploads until they have seen that the former nodes are drained.
+            time.sleep(POLL_INTERVAL_SECONDS + 1)
         for damage in (*losses.damaged, *describe_affected_objects(options, target, manifest, losses.blob_ids)):
             self.stderr.write(damage)
         if losses.blob_ids:
