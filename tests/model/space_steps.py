@@ -25,6 +25,8 @@ _DATABASE_LEFT_BYTES = 140 * MIB
 _STRIDE_BYTES = 4 * MIB
 _BALLASTS = ((4, 24 * MIB), (1200, 60_000))
 """The number and size of objects with shards, and of objects in the database. Either outweighs a WAL segment."""
+_BALLAST_BUCKETS = 8
+"""The small objects of a bucket leave the database as soon as they fill a pack, even if packing is not due."""
 _WAL_MARGIN_BYTES = 24 * MIB
 """More than the database may return by chance, when it removes a WAL segment."""
 _RETURN_SECONDS = 120
@@ -65,12 +67,13 @@ def run_out_of_space(world: World, chance: random.Random) -> None:
     """All drives are full. Uploads get 507 until another program frees space, or a client deletes objects."""
     node = world.deployment
     assert isinstance(node, SingleNode)
-    bucket, (count, size) = f"/ballast-{secrets.token_hex(4)}", chance.choice(_BALLASTS)
+    buckets = [f"/ballast-{secrets.token_hex(4)}" for _ in range(_BALLAST_BUCKETS)]
+    count, size = chance.choice(_BALLASTS)
     print(f"    with {count} objects of {size} bytes", flush=True)
     keys: list[str] = []
 
     def upload(size: int = min(size, 2 * MIB)) -> bool:
-        key = f"{bucket}/{len(keys)}"
+        key = f"{buckets[len(keys) % len(buckets)]}/{len(keys)}"
         reply = world.app.raw("PUT", key, body=chance.randbytes(size))
         require(reply.status in (200, NO_SPACE), f"PUT {key} got {reply.status}: {reply.body[:300]!r}")
         keys.extend([key] if reply.status == 200 else [])
@@ -96,7 +99,8 @@ def run_out_of_space(world: World, chance: random.Random) -> None:
 
     database_filler = node.primary_store.with_name("filler")
     node.disable_jobs()  # Packing would move the small objects out of the database.
-    call(world.app, "PUT", bucket)
+    for bucket in buckets:
+        call(world.app, "PUT", bucket)
     require(all(upload(size) for _ in range(count)), "An upload is refused although the drives have space.")
     if chance.random() < 0.5:  # It holds the objects after their deletion, which full drives must overrule.
         take_snapshot(world, chance)
@@ -111,8 +115,7 @@ def run_out_of_space(world: World, chance: random.Random) -> None:
                 _grow(database_filler, shutil.disk_usage(database_filler).free - _WAL_MARGIN_BYTES)
             delete(keys[:count])  # The newer rows stay, so PostgreSQL cannot simply truncate its files.
             node.wait(upload, "uploads go on after objects were deleted", 1, _RETURN_SECONDS)
-    delete(keys)
-    call(world.app, "DELETE", bucket)
+    delete([*keys, *buckets])
     world.has_snapshot = False
     world.heal()
 
