@@ -29,6 +29,7 @@ BUCKET_LIMIT_CEILING = 1_000_000
 TEMPORARY_ACTOR = "command:smoke"
 """The actor that creates and deletes temporary tenants."""
 
+_VECTORS_ADVICE = "(see `aws s3vectors delete-vector-bucket`, which needs a key of the tenant)"
 _MAX_NAMED = 5
 """The maximum number of console users listed in the error when they block a tenant's deletion."""
 _AUDITED = ("name", "enabled", "bucket_limit", "email")
@@ -141,7 +142,7 @@ def delete(tenant: Tenant, *, origin: AuditOrigin) -> None:
         if apps or buckets:
             raise InUse("tenant", row.name, f"{apps} apps and {buckets} buckets")
         if names := list(VectorBucketRow.objects.filter(tenant_id=row.pk).values_list("name", flat=True)[:_MAX_NAMED]):
-            raise InUse("tenant", row.name, f"the vector buckets {', '.join(names)}")
+            raise InUse("tenant", row.name, f"the vector buckets {', '.join(names)} {_VECTORS_ADVICE}")
         unclaimed = BucketStateRow.objects.filter(tenant_id=row.pk, deleted=False).order_by("name")
         if listed := ", ".join(state.name or str(state.pk) for state in unclaimed[:_MAX_NAMED]):
             raise InUse("tenant", row.name, f"the unclaimed buckets {listed} (see `anvil admin buckets reclaim`)")
