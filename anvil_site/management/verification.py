@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import sys
 import time
-from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple
 
@@ -17,6 +17,7 @@ from anvil_site.management.lost_stores import probe_lost_stores, without_hanging
 from anvil_site.node.inspection import StoreNotReadable, local_stores, open_inspection
 from control.management.output import EXIT_FAILURE, ControlCommand, printable
 from control.management.store_rows import lost_store_row
+from control.models import EncryptionKeyVersion
 from control.services.buckets import unclaimed_buckets
 from control.services.buckets.bucket_pages import page_after
 from control.services.topology.lost_stores import LostStore
@@ -102,9 +103,22 @@ async def _verify(options: Options, stores: Sequence[StoreRecord], scope: Verify
                 verifier = BucketVerifier(inventory, checker, opened.envelope, totals, depth=depth)
                 async for bucket in _iter_buckets(scope.buckets):
                     await _verify_bucket(verifier, bucket, scope.prefix, recorder, report)
+            await asyncio.to_thread(_report_missing_keys, verifier.named_keys, report)
         finally:
             showing.cancel()
             await repairs.close()
+
+
+def _report_missing_keys(needed: Mapping[tuple[str, str], str], report: VerifyReport) -> None:
+    """Report the SSE-KMS keys that the global database lacks. Their objects have intact shards, but cannot be read."""
+    for (arn, number), path in needed.items():
+        if not EncryptionKeyVersion.objects.filter(key_id=arn.rpartition("/")[2], number=number).exists():
+            report.lacks_keys = True
+            report.warn(
+                f"Objects such as {path!r} cannot be read, because version {number} of their key {arn} is missing. "
+                "Restore a global database that has it, or delete them."
+            )
+    close_old_connections()
 
 
 async def _verify_bucket(
@@ -141,7 +155,7 @@ def verify_and_exit(options: Options, stores: Sequence[StoreRecord], wanted: Ver
         report.end(complete=False)
         sys.exit(INTERRUPTED)
     report.end()
-    if report.lost_stores or not report.totals.all_full:
+    if report.lost_stores or report.lacks_keys or not report.totals.all_full:
         sys.exit(EXIT_FAILURE)
 
 
@@ -160,6 +174,7 @@ class VerifyReport:
     def __init__(self, command: ControlCommand, style: str, limit: int) -> None:
         self.totals = VerifyTotals()
         self.lost_stores: Sequence[LostStore] = ()
+        self.lacks_keys = False
         self._command = command
         self._style = style
         self._limit = limit

@@ -78,6 +78,8 @@ class BucketVerifier:
         depth: VerifyDepth,
     ) -> None:
         self.totals = totals
+        self.named_keys: dict[tuple[str, str], str] = {}
+        """The ARN and version of each SSE-KMS key that the verified versions need, with the path of one of them."""
         self._inventory = held
         self._blob_verifier = blob_verifier
         self._envelope = envelope
@@ -126,6 +128,8 @@ class BucketVerifier:
         return None
 
     def _count(self, bucket: VerifiedBucket, version: ObjectVersion, verdict: VerifyResult) -> VerifyFinding | None:
+        if (seal := version.seal) is not None and seal.holder_key:
+            self.named_keys.setdefault((seal.holder_key, seal.holder_key_version), f"{bucket.name}/{version.key}")
         self.totals.objects += 1
         self.totals.bytes += version.size
         self.totals.inline += version.inline is not None

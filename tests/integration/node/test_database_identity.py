@@ -87,6 +87,8 @@ def test_an_older_global_database_gives_nothing_to_a_newcomer(site: Site, tmp_pa
     s3.create_bucket(Bucket="payroll", ObjectLockEnabledForBucket=True)
     s3.put_object(Bucket="reused", Key="second-life", Body=b"x")
     locked = s3.put_object(Bucket="payroll", Key="k", Body=LARGE, ACL="public-read", ObjectLockLegalHoldStatus="ON")
+    sealed = s3.put_object(Bucket="payroll", Key="sealed", Body=b"x", ServerSideEncryption="aws:kms")
+    node.command("verify")
     app_of(node, add_tenant(node, "later")).client("s3vectors").create_vector_bucket(vectorBucketName="embeddings")
     numbers = {
         row["store_id"]: row["number"] for row in json.loads(node.command("stores_list", "--format", "json").stdout)
@@ -108,7 +110,7 @@ def test_an_older_global_database_gives_nothing_to_a_newcomer(site: Site, tmp_pa
     assert unclaimed(node) == [("reused", "acme"), ("payroll", "acme"), ("embeddings", "")]
     status = node.command("cluster_status", check=False)
     assert (status.returncode, "reused, payroll, embeddings" in status.stdout + status.stderr) == (1, True)
-    assert json.loads(node.command("verify", "--format", "json").stdout)["totals"]["objects"] == 3
+    assert json.loads(node.command("verify", "--format", "json", check=False).stdout)["totals"]["objects"] == 4
     node.command("backup_create", str(tmp_path / "backups"))
     exported = node.command("export", str(tmp_path / "backups"), str(tmp_path / "exported"), check=False)
     assert exported.returncode == 1
@@ -127,6 +129,10 @@ def test_an_older_global_database_gives_nothing_to_a_newcomer(site: Site, tmp_pa
     assert node.get("/payroll/k")[0] == 403
     assert refusal(s3.delete_object, Bucket="payroll", Key="k", VersionId=locked["VersionId"])[0] == 403
     assert len(newcomer.client("s3vectors").list_vector_buckets()["vectorBuckets"]) == 1
+    verified = node.command("verify", check=False)
+    assert (verified.returncode, "Objects such as 'payroll/sealed' cannot be read" in verified.stderr) == (1, True)
+    s3.delete_object(Bucket="payroll", Key="sealed", VersionId=sealed["VersionId"])
+    node.command("verify")
 
 
 def test_a_node_refuses_the_database_of_another_region_or_deployment(site: Site, other: Databases) -> None:
