@@ -112,6 +112,9 @@ def run_out_of_space(world: World, chance: random.Random) -> None:
         if "RECOVERY_WINDOW_SECONDS" not in node.options:
             upload_until_refused(_DATABASE_LEFT_BYTES)
             if size < MIB:
+                # These objects take space only on the database's drive, so their deletion cannot free the others.
+                for filler in set(fillers) - {database_filler}:
+                    os.truncate(filler, 0)
                 _grow(database_filler, shutil.disk_usage(database_filler).free - _WAL_MARGIN_BYTES)
             delete(keys[:count])  # The newer rows stay, so PostgreSQL cannot simply truncate its files.
             node.wait(upload, "uploads go on after objects were deleted", 1, _RETURN_SECONDS)
