@@ -8,6 +8,7 @@ import time
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple
+from uuid import UUID
 
 from django.core.management.base import CommandError
 from django.db import close_old_connections
@@ -112,7 +113,7 @@ async def _verify(options: Options, stores: Sequence[StoreRecord], scope: Verify
 def _report_missing_keys(needed: Mapping[tuple[str, str], str], report: VerifyReport) -> None:
     """Report the SSE-KMS keys that the global database lacks. Their objects have intact shards, but cannot be read."""
     for (arn, number), path in needed.items():
-        if not EncryptionKeyVersion.objects.filter(key_id=arn.rpartition("/")[2], number=number).exists():
+        if not EncryptionKeyVersion.objects.filter(key_id=UUID(arn.rpartition("/")[2]), number=int(number)).exists():
             report.lacks_keys = True
             report.warn(
                 f"Objects such as {path!r} cannot be read, because version {number} of their key {arn} is missing. "

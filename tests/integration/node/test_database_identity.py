@@ -72,6 +72,13 @@ def unclaimed(node: Node) -> list[tuple[str, str]]:
     return [(row["name"], row["tenant"]) for row in rows]
 
 
+def check_that_verify_fails_until_deletion(node: Node, s3: Any, version_id: str) -> None:
+    verified = node.command("verify", check=False)
+    assert (verified.returncode, "Objects such as 'payroll/sealed' cannot be read" in verified.stderr) == (1, True)
+    s3.delete_object(Bucket="payroll", Key="sealed", VersionId=version_id)
+    node.command("verify")
+
+
 def test_an_older_global_database_gives_nothing_to_a_newcomer(site: Site, tmp_path: Path) -> None:
     first, added, newer = (str(tmp_path / name) for name in ("a", "added", "newer"))
     node = site.start("a")
@@ -129,10 +136,7 @@ def test_an_older_global_database_gives_nothing_to_a_newcomer(site: Site, tmp_pa
     assert node.get("/payroll/k")[0] == 403
     assert refusal(s3.delete_object, Bucket="payroll", Key="k", VersionId=locked["VersionId"])[0] == 403
     assert len(newcomer.client("s3vectors").list_vector_buckets()["vectorBuckets"]) == 1
-    verified = node.command("verify", check=False)
-    assert (verified.returncode, "Objects such as 'payroll/sealed' cannot be read" in verified.stderr) == (1, True)
-    s3.delete_object(Bucket="payroll", Key="sealed", VersionId=sealed["VersionId"])
-    node.command("verify")
+    check_that_verify_fails_until_deletion(node, s3, sealed["VersionId"])
 
 
 def test_a_node_refuses_the_database_of_another_region_or_deployment(site: Site, other: Databases) -> None:
