@@ -12,7 +12,9 @@ from __future__ import annotations
 
 import asyncio
 import enum
-from collections.abc import Callable, Hashable
+from collections import Counter
+from collections.abc import Callable, Hashable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from time import monotonic
 from weakref import WeakValueDictionary
@@ -37,6 +39,10 @@ BUSY_REQUESTS = 16
 """The number of requests in flight above which an app's cheap requests start in turns, if other apps are active."""
 SMALL_SHARE = 8
 """Transfers of at most one segment have 1/`SMALL_SHARE` of the memory reserved for them."""
+UNVERIFIED_SHARE = 3
+"""Bodies that precede the check of their signature have an additional budget of 1/`UNVERIFIED_SHARE` of the memory."""
+GROWING_SHARE = 4
+"""Requests that wait to enlarge their reservations may together hold 1/`GROWING_SHARE` of a budget."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,6 +102,7 @@ class InflightRequest:
         "task",
         "traffic",
         "transfer",
+        "unverified",
         "watcher",
     )  # fmt: skip
 
@@ -105,6 +112,8 @@ class InflightRequest:
         self._limits = registry.limits
         self.held: list[tuple[ByteBudget, int]] | None = None
         """The request's memory reservations, as (budget, bytes) pairs."""
+        self.unverified: tuple[tuple[ByteBudget, int], ...] = ()
+        """The reservations for a body whose signature has not been verified yet."""
         self.has_files = False
         """Whether the request counts against the limit on transfers that keep files open."""
         self.transfer: TransferMemory | None = None
@@ -209,10 +218,58 @@ class InflightRequest:
         if self.held is None:
             self.held = []
         budget = registry.budget_for(count)
-        if not self.held:
-            share = registry.share_of(self.requester.flow[:2], budget)
-            self.held.append((share, await _reserve(share, count)))
-        self.held.append((budget, await _reserve(budget, count)))
+        share = registry.share_of(self.requester.flow[:2], budget)
+        held = self.held
+        held_bytes = sum(size for source, size in held if source is budget)
+        share_left = share.total_bytes - sum(size for source, size in held if source is share)
+        for source, size in ((share, min(count, share_left)), (budget, count)):
+            if size <= 0:
+                continue
+            if not (taken := source.try_take(size)):
+                with registry.growing(budget, held_bytes):
+                    taken = await _reserve(source, size)
+            held.append((source, taken))
+
+    @contextmanager
+    def receiving_unverified(self) -> Iterator[None]:
+        """Count the request while it receives a body that precedes authentication. Raises `Overloaded`.
+
+        The requests that name one tenant may take half of the available slots. A request that fails gives up its slot,
+        because the rest of its body may be slow to arrive.
+        """
+        registry, tenant = self._registry, self.requester.flow[0]
+        receiving = registry.receiving
+        receiving[tenant] += 1
+        try:
+            if receiving[tenant] > max(registry.free, 0) + 1:
+                metrics.S3_REFUSALS_REQUESTS.inc()
+                raise Overloaded("The number of requests that are still sending their bodies")
+            yield
+        except Exception:
+            registry.release_slot(self)
+            raise
+        finally:
+            receiving[tenant] -= 1
+            if not receiving[tenant]:
+                del receiving[tenant]
+
+    async def hold_unverified(self, count: int) -> None:
+        """Reserve memory for a body that precedes authentication. Raises `Overloaded`."""
+        budget = self._registry.unverified
+        for source in (self._registry.share_of(self.requester.flow[0], budget, quarters=2), budget):
+            count = await _reserve(source, count)
+            self.unverified += ((source, count),)
+
+    async def hold_verified(self, count: int) -> None:
+        """Replace the reservation of `hold_unverified`, if any, with `count` bytes of `hold`. Raises `Overloaded`."""
+        if self.unverified:
+            await self.hold(count)
+            self.release_unverified()
+
+    def release_unverified(self) -> None:
+        for budget, count in self.unverified:
+            budget.give(count)
+        self.unverified = ()
 
     async def reserve_transfer(self, count: int, *, is_upload: bool) -> TransferMemory:
         """Reserve memory for streaming an object from or to the client. Raises `Overloaded`."""
@@ -272,6 +329,10 @@ class InflightRequests:
         self._small = TransferBudget("transfer memory", small_bytes, **bounds)  # type: ignore[arg-type]
         self._large = TransferBudget("transfer memory", limits.memory_bytes - small_bytes, **bounds)  # type: ignore[arg-type]
         self.open_transfers = ByteBudget("open files", limits.open_transfers, **bounds)  # type: ignore[arg-type]
+        self.unverified = ByteBudget("unverified bodies", limits.memory_bytes // UNVERIFIED_SHARE, **bounds)  # type: ignore[arg-type]
+        self.receiving: Counter[Hashable] = Counter()
+        """The number of requests that are receiving an unverified body, by the tenant that they name."""
+        self._growing_bytes: Counter[ByteBudget] = Counter()
         self._shares: WeakValueDictionary[Hashable, ByteBudget] = WeakValueDictionary()
         self._requests: set[InflightRequest] = set()
         self._released_slots = 0
@@ -290,18 +351,18 @@ class InflightRequests:
 
     @property
     def reserved_bytes(self) -> int:
-        return self._small.used_bytes + self._large.used_bytes
+        return self._small.used_bytes + self._large.used_bytes + self.unverified.used_bytes
 
     @property
     def waiting(self) -> int:
-        return self._small.waiting + self._large.waiting + sum(share.waiting for share in self._shares.values())
+        return sum(budget.waiting for budget in (self._small, self._large, self.unverified, *self._shares.values()))
 
     @property
     def full(self) -> bool:
-        return self._free < 1
+        return self.free < 1
 
     @property
-    def _free(self) -> int:
+    def free(self) -> int:
         """The number of free slots. Rejected requests take none, or a flood of them would keep the worker full."""
         return self.limits.requests - len(self._requests) + self._released_slots
 
@@ -338,7 +399,7 @@ class InflightRequests:
 
     def admit(self, flight: InflightRequest, tenant_id: int, name: str, rates: RateLimits | None) -> None:
         try:
-            flight.traffic = self._tenants.admit(tenant_id, name, rates, self._free + 1, flight.requester.flow[1])
+            flight.traffic = self._tenants.admit(tenant_id, name, rates, self.free + 1, flight.requester.flow[1])
         except Overloaded:
             self.release_slot(flight)
             raise
@@ -364,6 +425,8 @@ class InflightRequests:
             for budget, count in inflight.held:
                 budget.give(count)
             inflight.held = None
+        if inflight.unverified:
+            inflight.release_unverified()
         if inflight.watcher is not None:
             inflight.watcher.cancel()
         # Break the reference cycle with the stream, which would keep both alive until garbage collection.
@@ -372,14 +435,30 @@ class InflightRequests:
     def budget_for(self, count: int) -> TransferBudget:
         return self._small if count <= self.limits.segment_bytes else self._large
 
-    def share_of(self, app: Hashable, budget: ByteBudget) -> ByteBudget:
-        """Return the part of a budget that an app may fill with reservations that last until their requests end."""
-        if (share := self._shares.get((app, budget))) is None:
-            limits, total_bytes = self.limits, budget.total_bytes - budget.total_bytes // 4
-            share = self._shares[app, budget] = ByteBudget(
+    def share_of(self, owner: Hashable, budget: ByteBudget, *, quarters: int = 3) -> ByteBudget:
+        """Return the part of a budget that an app or tenant may fill with reservations that slow clients keep."""
+        if (share := self._shares.get((owner, budget))) is None:
+            limits, total_bytes = self.limits, max(1, budget.total_bytes * quarters // 4)
+            share = self._shares[owner, budget] = ByteBudget(
                 "transfer memory", total_bytes, max_waiting=limits.waiting, wait_seconds=limits.wait_seconds
             )
         return share
+
+    @contextmanager
+    def growing(self, budget: ByteBudget, held_bytes: int) -> Iterator[None]:
+        """Let a request that holds `held_bytes` of a budget wait for more, or raise `Overloaded`.
+
+        If such requests could fill the budget, they would all wait for each other until they time out.
+        """
+        others = self._growing_bytes[budget]
+        if held_bytes and others and others + held_bytes > budget.total_bytes // GROWING_SHARE:
+            metrics.S3_REFUSALS_MEMORY.inc()
+            raise Overloaded("the line for transfer memory")
+        self._growing_bytes[budget] += held_bytes
+        try:
+            yield
+        finally:
+            self._growing_bytes[budget] -= held_bytes
 
     def _schedule(self, loop: asyncio.AbstractEventLoop) -> None:
         self._sweep_due_at = monotonic() + SWEEP_SECONDS

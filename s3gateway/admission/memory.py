@@ -20,16 +20,19 @@ DOCUMENT_COPIES: Final = 4
 """The memory needed for a document, as a multiple of its size. It is buffered whole and parsed into a tree."""
 
 
+def declared_length(request: S3Request) -> int | None:
+    """Return the request's Content-Length, or None if it has no valid one."""
+    text = request.headers.get(b"content-length")
+    return int(text) if text is not None and text.isdigit() and len(text) < 20 else None
+
+
 def body_memory(request: S3Request, kind: BodyKind, bucket: BucketRecord | None, settings: GatewaySettings) -> int:
     """Return the bytes to reserve for a request body (an object, part, form or document), or 0 if it is small."""
     if kind is BodyKind.NONE:
         return 0
-    text = request.headers.get(b"content-length")
-    length = None
-    if text is not None and text.isdigit() and len(text) < 20:
-        length = int(text)
-        if length <= settings.small_body_bytes:
-            return 0
+    length = declared_length(request)
+    if length is not None and length <= settings.small_body_bytes:
+        return 0
     if kind is BodyKind.STREAM:
         return stream_memory(length, bucket, settings)
     return DOCUMENT_COPIES * (settings.max_xml_bytes if length is None else min(length, settings.max_xml_bytes))

@@ -129,9 +129,26 @@ class Authenticator:
         self, request: S3Request, now_seconds: float, service: str, payload_hash: bytes
     ) -> Credential | None:
         """Verify a call like `authenticate_call`, and return the credential that signed it."""
-        authorization = request.headers.get(b"authorization")
-        if authorization is None and not is_presigned(request):
+        if not _is_signed(request):
             return None
+        claim, credential = await self._call_claim(request, now_seconds, service, payload_hash)
+        verify(request, claim, self._signing_key(credential, claim))
+        return credential
+
+    async def claimed_caller(self, request: S3Request, now_seconds: float, service: str) -> Principal | None:
+        """Return the principal that a call names, after all checks that need no body. This proves no identity."""
+        if not _is_signed(request):
+            return None
+        headers = request.headers
+        try:
+            return (await self._call_claim(request, now_seconds, service, EMPTY_SHA256.encode()))[1].principal
+        finally:
+            request.headers = headers
+
+    async def _call_claim(
+        self, request: S3Request, now_seconds: float, service: str, payload_hash: bytes
+    ) -> tuple[SignatureClaim, Credential]:
+        authorization = request.headers.get(b"authorization")
         request.headers = {**request.headers, b"x-amz-content-sha256": payload_hash}
         if authorization is None:
             claim = parse_presigned(request, self._settings.presign_max_seconds, DEFAULT_CALL_EXPIRES)
@@ -142,8 +159,7 @@ class Authenticator:
         self._check_scope(claim, service)
         credential = await find_credential(self._directory, claim.scope.access_key, request.security_token, now_seconds)
         self._check_time(claim, now_seconds)
-        verify(request, claim, self._signing_key(credential, claim))
-        return credential
+        return claim, credential
 
     async def _authenticate_v2(
         self, request: S3Request, now_seconds: float, virtual_bucket: str
@@ -279,6 +295,10 @@ def form_signature(fields: Mapping[str, str], now_seconds: float) -> SignatureIn
     if isinstance(claim, SignatureClaim):
         return SignatureInfo(IN_FORM, ALGORITHM, now_seconds - claim.signed_at, unsigned)
     return None if claim is None else SignatureInfo(IN_FORM, _VERSION_2, None, unsigned)
+
+
+def _is_signed(request: S3Request) -> bool:
+    return b"authorization" in request.headers or is_presigned(request)
 
 
 def _scope_error(claim: SignatureClaim, what: str, **fields: str) -> S3Error:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import logging
 from collections.abc import Mapping
+from functools import partial
 from typing import Any, Final
 
 from dataplane.contracts.identity import ExternalCaller
@@ -56,11 +57,12 @@ class AccountAdapter:
         caller = ExternalCaller()
         try:
             body = await read_full_body(
+                context.request,
                 stream,
                 flight,
+                partial(self._authenticator.claimed_caller, context.request, now_seconds, service),
                 max_bytes=MAX_BODY_BYTES,
                 free_bytes=self._settings.small_body_bytes,
-                step_bytes=MAX_BODY_BYTES,
             )
             parameters = parse_parameters(context.request.raw_query, body)
             payload_hash = hashlib.sha256(body).hexdigest().encode()
@@ -71,6 +73,7 @@ class AccountAdapter:
             call = AccountCall(service, parameters, principal, values, now_seconds, context.request_id, caller)
             if principal is not None:
                 flight.identify(principal)
+                await flight.hold_verified(len(body))
             await flight.schedule(parameters.get("Action"), is_costly=True)
             result = await in_turns(self._perform(call))
             if service == "sts" and result is not None:

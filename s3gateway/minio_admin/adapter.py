@@ -10,6 +10,7 @@ import time
 from collections.abc import AsyncGenerator
 from contextlib import aclosing, suppress
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from dataplane.contracts.minio_admin import (
@@ -18,7 +19,7 @@ from dataplane.contracts.minio_admin import (
     MinioMonitoring,
     unsupported_route,
 )
-from dataplane.contracts.principals import Credential
+from dataplane.contracts.principals import Credential, Principal
 from dataplane.errors import DomainError, Unavailable
 from dataplane.ports import Accounts, Directory
 from s3gateway.admission.body_buffer import read_full_body
@@ -100,8 +101,9 @@ class MinioAdminAdapter:
     ) -> Response:
         request, settings = context.request, self._settings
         check_header_size(request.headers, settings.max_header_bytes)
+        identify = partial(self._claimed_caller, request, now_seconds)
         body = await read_full_body(
-            stream, flight, max_bytes=MAX_BODY_BYTES, free_bytes=settings.small_body_bytes, step_bytes=MAX_BODY_BYTES
+            request, stream, flight, identify, max_bytes=MAX_BODY_BYTES, free_bytes=settings.small_body_bytes
         )
         version, route = _split_path(request)
         if not version and route in _METRICS_ROUTES and request.method == "GET" and self._monitoring is not None:
@@ -115,6 +117,7 @@ class MinioAdminAdapter:
         if credential is None:
             raise S3Error("AccessDenied")
         call = self._admit(context, credential, body, now_seconds, flight)
+        await flight.hold_verified(len(body))
         if self._monitoring is not None and self._monitoring.has_route(request.method, route):
             result = await self._monitoring.respond(call)
             if not isinstance(result, bytes):
@@ -124,6 +127,12 @@ class MinioAdminAdapter:
             return Response(200, [_JSON, (b"x-accel-buffering", b"no")], result)
         status, body = await self._accounts.administer(call)
         return Response(status, [_JSON] if body else [], body)
+
+    async def _claimed_caller(self, request: S3Request, now_seconds: float) -> Principal:
+        principal = await self._authenticator.claimed_caller(request, now_seconds, "s3")
+        if principal is None:
+            raise S3Error("AccessDenied")
+        return principal
 
     def _admit(
         self, context: RequestContext, credential: Credential, body: bytes, now_seconds: float, flight: InflightRequest

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from dataplane.contracts.buckets import BucketRecord
@@ -76,9 +78,11 @@ class CatalogAdapter:
             )
         route, path = match_route(request)
         context.operation, context.logged_as = route.operation, f"REST.{request.method}.ICEBERG"
-        body = await _read_body(call, MAX_REQUEST_BYTES)
+        identify = partial(self._authenticator.authenticate, request, None, now_seconds)
+        body = await _read_body(call, MAX_REQUEST_BYTES, identify)
         principal = context.principal = await self._authenticator.authenticate(request, body, now_seconds)
         call.flight.assign_caller(principal)
+        await call.flight.hold_verified(_REQUEST_MEMORY_FACTOR * len(body))
         context.bucket = await _find_bucket(call, path.get("prefix") or request.query.get("warehouse"))
         context.bucket_name = context.bucket.name
         is_small = len(body) <= call.settings.small_body_bytes
@@ -108,16 +112,11 @@ class CatalogAdapter:
         return Warehouse(catalog, CatalogRows(catalog.pool, bucket.id), files, access)
 
 
-async def _read_body(call: Call, max_bytes: int) -> bytes:
-    step = call.settings.small_body_bytes
+async def _read_body(call: Call, max_bytes: int, identify: Callable[[], Awaitable[Principal]] | None = None) -> bytes:
+    free_bytes = call.settings.small_body_bytes
     try:
         return await read_full_body(
-            call.stream,
-            call.flight,
-            max_bytes=max_bytes,
-            free_bytes=step,
-            step_bytes=step,
-            weight=_REQUEST_MEMORY_FACTOR,
+            call.request, call.stream, call.flight, identify, max_bytes=max_bytes, free_bytes=free_bytes
         )
     except S3Error as error:
         if error.code != "MaxMessageLengthExceeded":

@@ -37,7 +37,8 @@ class CatalogAuthenticator:
         self._callers = CallAuthenticator(directory, self._secret, SYSTEM_CLOCK)
         self._signatures = signatures
 
-    async def authenticate(self, request: S3Request, body: bytes, now_seconds: float) -> Principal:
+    async def authenticate(self, request: S3Request, body: bytes | None, now_seconds: float) -> Principal:
+        """Return the caller. If `body` is None because it has not arrived yet, a signature is not verified."""
         scheme, value = _authorization(request)
         message = "Send an access key as the OAuth 2 credential, or sign the request with SigV4 for `s3tables`."
         try:
@@ -78,8 +79,10 @@ class CatalogAuthenticator:
             }
         )
 
-    async def _signer(self, request: S3Request, body: bytes, now_seconds: float) -> Principal | None:
+    async def _signer(self, request: S3Request, body: bytes | None, now_seconds: float) -> Principal | None:
         service = "s3" if b"/s3/aws4_request" in request.headers[b"authorization"] else "s3tables"
+        if body is None:
+            return await self._signatures.claimed_caller(request, now_seconds, service)
         digest = hashlib.sha256(body).hexdigest().encode()
         try:
             return await self._signatures.authenticate_call(request.with_encoded_path(), now_seconds, service, digest)

@@ -101,12 +101,12 @@ class VectorAdapter:
     ) -> Mapping[str, Any]:
         request = context.request
         body = await read_full_body(
+            request,
             stream,
             flight,
+            partial(self._authenticator.claimed_caller, request, now_seconds, SERVICE),
             max_bytes=MAX_BODY_BYTES,
             free_bytes=self._settings.small_body_bytes,
-            step_bytes=self._settings.segment_bytes,
-            weight=MEMORY_FACTOR,
         )
         digest = hashlib.sha256(body).hexdigest().encode()
         signed = request.with_encoded_path()
@@ -115,6 +115,7 @@ class VectorAdapter:
             raise InvalidCredential("")
         context.principal = principal
         flight.assign_caller(principal)
+        await flight.hold_verified(MEMORY_FACTOR * len(body))
         values = request_values(request, principal, self._settings, now_seconds)
         parameters = VectorParameters({**await _parse(body), **_url_parameters(request)})
         region, reserve_quota = self._settings.region, partial(self._reserve_quota, principal)
