@@ -19,7 +19,7 @@ from urllib.parse import unquote
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.principals import Principal
 from dataplane.contracts.tenant_limits import Quota, Quotas
-from dataplane.errors import DomainError, InvalidArgument, InvalidCredential, Unavailable
+from dataplane.errors import DomainError, InvalidCredential, Unavailable
 from dataplane.objects.store import ObjectStore
 from dataplane.runtime.fairness.loop_turns import in_turns
 from dataplane.search.vectors.store import VectorStore
@@ -36,6 +36,7 @@ from s3gateway.http.stream import RequestStream
 from s3gateway.routing.spec import Operation, ResourceScope
 from s3gateway.settings import GatewaySettings
 from s3gateway.vectors.call import SERVICE, VectorCall
+from s3gateway.vectors.documents import parse_document
 from s3gateway.vectors.errors import to_vector_error
 from s3gateway.vectors.operations import OPERATIONS
 from s3gateway.vectors.parameters import VectorParameters
@@ -44,10 +45,6 @@ logger = logging.getLogger("s3gateway.vectors.adapter")
 
 MAX_BODY_BYTES: Final = 20 << 20
 """The maximum size of a request body, as in S3 Vectors."""
-MEMORY_FACTOR: Final = 4
-"""The bytes of memory needed per byte of a body while its numbers are parsed."""
-LARGE_BODY_BYTES: Final = 64 << 10
-"""The body size from which JSON is parsed in a thread instead of on the event loop."""
 
 _TAGS: Final = b"/tags/"
 _SIGNED: Final = re.compile(rb"/s3vectors/aws4_request\b")
@@ -115,9 +112,8 @@ class VectorAdapter:
             raise InvalidCredential("")
         context.principal = principal
         flight.assign_caller(principal)
-        await flight.hold_verified(MEMORY_FACTOR * len(body))
         values = request_values(request, principal, self._settings, now_seconds)
-        parameters = VectorParameters({**await _parse(body), **_url_parameters(request)})
+        parameters = VectorParameters({**await parse_document(body, flight.hold_verified), **_url_parameters(request)})
         region, reserve_quota = self._settings.region, partial(self._reserve_quota, principal)
         call = VectorCall(f"{SERVICE}:{name}", parameters, principal, values, region, self._store, reserve_quota)
         if name == "PutVectors":
@@ -141,18 +137,6 @@ def _url_parameters(request: S3Request) -> dict[str, Any]:
         return {}
     arn = unquote(request.raw_path.removeprefix(_TAGS).decode("latin-1"))
     return {"resourceArn": arn, "tagKeys": [value for key, value in request.query.pairs if key == "tagKeys"]}
-
-
-async def _parse(body: bytes) -> dict[str, Any]:
-    if not body:
-        return {}
-    try:
-        document = json.loads(body) if len(body) < LARGE_BODY_BYTES else await asyncio.to_thread(json.loads, body)
-    except (ValueError, RecursionError) as error:
-        raise InvalidArgument("body", body[:64].decode(errors="replace"), f"it is not JSON: {error}") from None
-    if not isinstance(document, dict):
-        raise InvalidArgument("body", body[:64].decode(errors="replace"), "it must be an object")
-    return document
 
 
 async def _serialize(result: Mapping[str, Any]) -> bytes:

@@ -11,6 +11,7 @@ from typing import Any, Final, TypeAlias
 
 from dataplane.access.policy.identity import parse_service_policy
 from dataplane.errors import InvalidArgument
+from dataplane.runtime.fairness.loop_turns import end_step
 from dataplane.search.model.filters import MATCH_ALL, parse_filter
 from dataplane.search.vectors.values import (
     DistanceMetric,
@@ -32,6 +33,7 @@ MAX_DIMENSIONS: Final = 4_096
 MAX_HIDDEN_KEYS: Final = 10
 MAX_VECTORS: Final = 500
 """The maximum number of vectors that one request can put or delete."""
+_NUMBERS_PER_STEP: Final = 16_384
 MAX_GOT: Final = 100
 MAX_NEAREST: Final = 10_000
 MAX_LISTED: Final = 1_000
@@ -231,6 +233,8 @@ async def put_vectors(call: VectorCall) -> Result:
                 f"vectors[{number}].key", abbreviate(vector.key), "another vector of the request has it too"
             )
         new[vector.key] = vector
+        if (number + 1) * index.dimension % _NUMBERS_PER_STEP < index.dimension:
+            await end_step()
     assert call.reserve_quota is not None, "requests that write have it"
     async with call.reserve_quota(sum(_stored_bytes(vector, index.dimension) for vector in new.values())):
         await call.store.items.put(index, new.values())

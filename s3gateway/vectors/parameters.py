@@ -9,6 +9,7 @@ import enum
 import json
 import math
 import re
+import reprlib
 from collections.abc import Mapping
 from typing import Any, Final, TypeVar
 
@@ -24,6 +25,8 @@ _FLOAT32_MAX: Final = 3.4028234663852886e38
 """The largest finite float32."""
 _NAME: Final = re.compile(r"[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]")
 _PREVIEW_CHARACTERS: Final = 64
+_PREVIEW: Final = reprlib.Repr()
+_PREVIEW.maxlevel, _PREVIEW.maxlist, _PREVIEW.maxdict, _PREVIEW.maxstring = 3, 24, 12, 2 * _PREVIEW_CHARACTERS
 
 Choice = TypeVar("Choice", bound=enum.StrEnum)
 
@@ -141,6 +144,8 @@ def _metadata(value: object, path: str) -> dict[str, Any]:
         return {}
     if not isinstance(value, dict) or len(value) > MAX_METADATA_KEYS:
         raise InvalidArgument(path, abbreviate(value), f"it must be an object with up to {MAX_METADATA_KEYS} keys")
+    if (count := sum(len(given) for given in value.values() if isinstance(given, list))) > MAX_METADATA_BYTES:
+        raise InvalidArgument(path, f"{count:,} values", f"it may have {MAX_METADATA_BYTES:,} bytes")
     for name, given in value.items():
         for each in given if isinstance(given, list) else [given]:
             fits = is_storable(each) if isinstance(each, str) else isinstance(each, int | float) and abs(each) < 1e300
@@ -154,5 +159,5 @@ def _metadata(value: object, path: str) -> dict[str, Any]:
 
 
 def abbreviate(value: object) -> str:
-    text = value if isinstance(value, str) else repr(value)
+    text = value if isinstance(value, str) else _PREVIEW.repr(value)
     return text if len(text) <= _PREVIEW_CHARACTERS else f"{text[: _PREVIEW_CHARACTERS - 3]}..."
