@@ -10,6 +10,7 @@ import enum
 import re
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Final
 
 from dataplane.access.policy.catalog import VARIABLES, actions_for_key, normalize_key
@@ -147,11 +148,33 @@ def _find(piece: PatternPiece, text: str, position: int) -> int:
     """Return the first position of `piece` at or after `position`, or -1 if there is none."""
     if isinstance(piece, str):
         return text.find(piece, position)
-    while (position := text.find(piece[0], position)) >= 0:
-        if _matches_at(piece, text, position):
-            return position
-        position += 1
-    return -1
+    position = text.find(piece[0], position)
+    if position < 0 or _matches_at(piece, text, position):
+        return position
+    # Try all other positions at once, with one bit for each, so that the time does not depend on how many nearly match.
+    starts = (1 << max(0, len(text) - _length(piece) + 1)) - 1 >> position << position
+    occurrences, offset = _occurrences(text), 0
+    for literal in piece:
+        for character in literal:
+            if not (starts := starts & occurrences[character] >> offset):
+                return -1
+            offset += 1
+        offset += 1
+    return (starts & -starts).bit_length() - 1
+
+
+class _Occurrences(dict[str, int]):
+    """The positions of each character in a text, as the bits of a number. They are computed on demand."""
+
+    def __init__(self, text: str) -> None:
+        self._reversed = text[::-1]
+
+    def __missing__(self, character: str) -> int:
+        bits = self[character] = int("1".join("0" * len(gap) for gap in self._reversed.split(character)) or "0", 2)
+        return bits
+
+
+_occurrences: Final = lru_cache(maxsize=4)(_Occurrences)
 
 
 def _match(pieces: tuple[PatternPiece, ...], text: str) -> bool:
