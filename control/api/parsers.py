@@ -5,10 +5,12 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from io import BytesIO
-from typing import Any
+from typing import Any, Final
 
 from rest_framework.exceptions import ParseError
 from rest_framework.parsers import JSONParser
+
+MAX_DEPTH: Final = 100
 
 
 class AnyEncodingJSONParser(JSONParser):
@@ -23,4 +25,20 @@ class AnyEncodingJSONParser(JSONParser):
             except UnicodeError as error:
                 raise ParseError(f"JSON parse error - {error}") from None
             context["encoding"] = "utf-8"
-        return super().parse(BytesIO(data), media_type, context)
+        try:
+            document = super().parse(BytesIO(data), media_type, context)
+            if not _is_too_deep(document):
+                return document
+        except RecursionError:
+            pass
+        raise ParseError(f"JSON parse error - lists and objects may be nested {MAX_DEPTH} levels deep at most.")
+
+
+def _is_too_deep(document: Any) -> bool:
+    level = [document]
+    for _ in range(MAX_DEPTH + 1):
+        containers = [each for each in level if isinstance(each, (list, dict))]
+        if not containers:
+            return False
+        level = [item for each in containers for item in (each.values() if isinstance(each, dict) else each)]
+    return True

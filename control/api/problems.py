@@ -6,7 +6,8 @@ import logging
 import re
 from typing import Any
 
-from django.core.exceptions import PermissionDenied
+from django.conf import settings
+from django.core.exceptions import PermissionDenied, RequestDataTooBig, TooManyFieldsSent
 from django.db import InterfaceError, OperationalError
 from django.http import Http404, HttpRequest, HttpResponse, JsonResponse
 from django.views import defaults
@@ -68,7 +69,12 @@ def handle(error: Exception, context: dict[str, Any]) -> Response | None:
         error = errors.Unavailable("The database does not answer. Try again; the node's log has the cause.")
     if isinstance(error, errors.DomainError):
         return _problem(context, status_of(error), type(error).__name__, str(error))
-    if isinstance(error, Http404):
+    if isinstance(error, RequestDataTooBig):
+        detail = f"The request body may have {settings.DATA_UPLOAD_MAX_MEMORY_SIZE:,} bytes at most."
+        return _problem(context, status.HTTP_413_REQUEST_ENTITY_TOO_LARGE, "RequestTooLarge", detail)
+    if isinstance(error, TooManyFieldsSent):
+        error = exceptions.ParseError(f"A form or query may have {settings.DATA_UPLOAD_MAX_NUMBER_FIELDS:,} fields.")
+    elif isinstance(error, Http404):
         error = exceptions.NotFound(str(error) or None)
     elif isinstance(error, PermissionDenied):
         error = exceptions.PermissionDenied()
