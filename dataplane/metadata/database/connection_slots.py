@@ -14,12 +14,13 @@ from typing import TypeAlias
 from psycopg_pool import PoolTimeout, TooManyRequests
 
 from dataplane.runtime.budget import SLOTS_PER_FREE_SLOT, ByteBudget
-from dataplane.runtime.fairness.fair_queue import FairQueue
+from dataplane.runtime.fairness.fair_queue import Entry, FairQueue
 from dataplane.runtime.fairness.requester import NO_REQUESTER, Requester, current_requester
 
 MAX_WAITING_TRANSACTIONS = 2048
 
-_Queue: TypeAlias = FairQueue[tuple[Requester, asyncio.Future[None]]]
+_Waiter: TypeAlias = tuple[Requester, asyncio.Future[None]]
+_Queue: TypeAlias = FairQueue[_Waiter]
 
 
 class ConnectionSlots:
@@ -74,16 +75,20 @@ class ConnectionSlots:
         if holder is not NO_REQUESTER:
             holder.connections -= 1
             self._costly_holders.remove(holder)
-        while self.waiting and self._free and (queue := self._next_queue()):
-            holder, granted = queue.pop().item
+        while self.waiting and self._free and (entry := self._pop_next()):
+            holder, granted = entry.item
             if not granted.done():
                 self._assign(holder)
                 granted.set_result(None)
 
-    def _next_queue(self) -> _Queue:
-        """Alternate between cheap and costly callers, so that neither kind starves."""
-        is_due = self._costly and (self._is_costly_next or not self._cheap)
-        return self._costly if is_due and self._admits_costly(self._costly.peek().item[0]) else self._cheap
+    def _pop_next(self) -> Entry[_Waiter] | None:
+        """Alternate between cheap and costly callers, so that neither kind starves. Skip apps that have their share."""
+        holders = self._costly_holders
+        if self._costly and (self._is_costly_next or not self._cheap) and len(holders) < self._costly_limit:
+            served_apps = () if len(holders) < self._costly_share else {holder.flow[:2] for holder in holders}
+            if entry := self._costly.peek_except(served_apps):
+                return self._costly.pop(entry)
+        return self._cheap.pop() if self._cheap else None
 
     def _admits_costly(self, requester: Requester) -> bool:
         holders, app = self._costly_holders, requester.flow[:2]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Hashable, Sequence
+from collections.abc import Container, Hashable, Sequence
 from heapq import heapify, heappop, heappush
 from typing import Generic, NamedTuple, TypeVar
 
@@ -58,12 +58,22 @@ class FairQueue(Generic[Item]):
         kinds = next(iter(apps.values()))
         return next(iter(kinds.values()))[0]
 
-    def pop(self) -> Entry[Item]:
-        """Remove the next entry, and move its tenant, app and flow behind the others."""
+    def peek_except(self, skipped_apps: Container[tuple[Hashable, Hashable]]) -> Entry[Item] | None:
+        """Return the next entry whose tenant and app are not among `skipped_apps`, or None."""
+        if self._sole:
+            return None if self._sole[0].flow[:2] in skipped_apps else self._sole[0]
+        for tenant, apps in self._tenants.items():
+            for app, kinds in apps.items():
+                if (tenant, app) not in skipped_apps:
+                    return next(iter(kinds.values()))[0]
+        return None
+
+    def pop(self, entry: Entry[Item] | None = None) -> Entry[Item]:
+        """Remove the next entry, or one that was just peeked, and move its tenant, app and flow behind the others."""
         self._size -= 1
         if self._sole:
             return heappop(self._sole)
-        entry = self.peek()
+        entry = entry or self.peek()
         entries = self._move(entry.flow, last=True)
         heappop(entries)
         if not entries:

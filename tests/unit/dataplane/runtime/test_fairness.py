@@ -8,10 +8,11 @@ from collections.abc import Sequence
 import pytest
 
 from dataplane.metadata.database.batcher import Batcher, BatchLimits
-from dataplane.metadata.database.connection_slots import TransactionSlots
+from dataplane.metadata.database.connection_slots import ConnectionSlots, TransactionSlots
 from dataplane.runtime.budget import ByteBudget
 from dataplane.runtime.fairness import loop_turns
 from dataplane.runtime.fairness.fair_queue import FairQueue
+from dataplane.runtime.fairness.requester import Requester
 from tests.support.requesters import start_as
 
 
@@ -62,6 +63,25 @@ async def test_a_cheap_transaction_does_not_wait_for_costly_ones() -> None:
     async with asyncio.timeout(60), slots.hold():
         finish.set()
     await asyncio.gather(*costly)
+
+
+@pytest.mark.parametrize("other", ["a/quiet", "b"])
+async def test_a_listing_does_not_wait_beside_a_free_connection(other: str) -> None:
+    slots = ConnectionSlots(4, max_waiting=100)
+
+    async def take() -> Requester:
+        return slots.try_take() or await slots.wait(60)
+
+    long_listings = [await start_as("a/busy", take(), is_costly=True) for _ in range(2)]
+    lookups = [await take() for _ in range(2)]
+    busy, quiet = (start_as(name, take(), is_costly=True) for name in ("a/busy", other))
+    await asyncio.sleep(0)
+    slots.give(lookups[0])
+    await asyncio.sleep(0)
+    assert quiet.done() and not busy.done()
+    slots.give(quiet.result())
+    slots.give(long_listings[0])
+    await busy
 
 
 class Steps:
