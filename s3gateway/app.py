@@ -31,6 +31,7 @@ from s3gateway.admission.inflight import (
     InflightRequest,
     InflightRequests,
 )
+from s3gateway.admission.refusal_queue import RefusalQueue
 from s3gateway.authorization.context import RequestContext
 from s3gateway.cors import ORIGIN, SIGNED_ORIGIN, sandbox_headers
 from s3gateway.http.client_address import audited_address
@@ -98,6 +99,7 @@ class S3Gateway:
                 grace_seconds=settings.floor_grace_seconds,
             )
         )
+        self._refusals = RefusalQueue()
         self._inflight.report_to(metrics.S3_INFLIGHT.set)
         self.authorizer = NativeAuthorizer(services, self._inflight)
         """The authorizer of the native API, whose calls count towards the same request limits."""
@@ -148,6 +150,8 @@ class S3Gateway:
                 response = self._error_response(S3Error("SlowDown"), context, outcome)
             else:
                 response = await self._respond(context, stream, inflight, outcome)
+            if inflight.slot_released and response.status >= 400:
+                await self._refusals.wait(inflight.requester.flow)
             headers: Headers = [
                 (b"x-amz-request-id", context.request_id.encode()),
                 (b"x-amz-id-2", self._host_id),

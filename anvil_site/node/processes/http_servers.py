@@ -18,6 +18,7 @@ from starlette.types import ASGIApp
 from uvicorn.protocols.http import httptools_impl
 from uvicorn.server import ServerState
 
+from anvil_http.limits import ListenerLimits
 from anvil_http.tls.handshakes import PendingHandshakes, TlsSettings
 from anvil_site.node.processes.acceptor import Acceptor
 from anvil_site.node.processes.load_table import LoadTable
@@ -32,6 +33,7 @@ FIRST_REQUEST_SECONDS = 60.0
 PUBLISH_SECONDS = 0.1
 """The maximum delay before other workers see a change in this worker's connection count."""
 LOOPBACK_ADDRESSES = ("127.0.0.1", "::1")
+_DEFAULT_LIMITS = ListenerLimits()
 
 
 class _Connections(set[Any]):
@@ -124,7 +126,14 @@ class _InheritedSocketServer(uvicorn.Server):
     async def startup(self, sockets: list[socket.socket] | None = None) -> None:
         await self.lifespan.startup()
         self.servers = [
-            Acceptor(one, self._protocol, backlog=self.config.backlog, held=self._connection_count, load=self._load)
+            Acceptor(
+                one,
+                self._protocol,
+                backlog=self.config.backlog,
+                held=self._connection_count,
+                room=self._room,
+                load=self._load,
+            )
             for one in sockets or ()
         ]
         for acceptor in self.servers:
@@ -162,6 +171,15 @@ class _InheritedSocketServer(uvicorn.Server):
 
     def _connection_count(self) -> int:
         return len(self.server_state.connections) + (self._handshakes.count if self._handshakes else 0)
+
+    def _room(self) -> int:
+        """Return how many connections can arrive at once and still be served, or be refused with a response."""
+        limits: ListenerLimits = getattr(self.config.http_protocol_class, "limits", _DEFAULT_LIMITS)
+        capacity = self._max_connections or limits.max_connections + limits.max_refused // 2
+        room = capacity - self._connection_count()
+        if (handshakes := self._handshakes) is not None:
+            return min(room, handshakes.settings.limits.max_handshakes // 2 - handshakes.count)
+        return room
 
     def _protocol(self) -> asyncio.Protocol:
         return self._handshakes.protocol() if self._handshakes else self._http_protocol({})

@@ -6,8 +6,9 @@ import asyncio
 import errno
 import os
 import socket
+import time
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 
 import pytest
 
@@ -22,9 +23,16 @@ DEADLINE_SECONDS = 60.0
 class Worker:
     """Stands for a worker process: an acceptor, and the connections it was given."""
 
-    def __init__(self, listening: socket.socket, load: LoadTable | None) -> None:
+    def __init__(self, listening: socket.socket, load: LoadTable | None, capacity: int = 1000) -> None:
         self.connections: set[asyncio.BaseTransport] = set()
-        self.acceptor = Acceptor(listening, self._protocol, backlog=128, held=lambda: len(self.connections), load=load)
+        self.acceptor = Acceptor(
+            listening,
+            self._protocol,
+            backlog=128,
+            held=lambda: len(self.connections),
+            room=lambda: capacity - len(self.connections),
+            load=load,
+        )
         self.acceptor.start()
 
     def _protocol(self) -> asyncio.Protocol:
@@ -88,7 +96,8 @@ def test_only_worker_has_no_others() -> None:
     os.close(descriptor)
 
 
-async def test_burst_is_shared_evenly(listening: socket.socket, table: int) -> None:
+async def test_burst_is_shared_evenly(listening: socket.socket, table: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(module, "BUSY_SECONDS_PER_CONNECTION", 60.0)  # The clients' CPU time is not the workers'.
     shares = [listening, listening.dup()]
     workers = [Worker(share, LoadTable(table, slot=slot, slots=2)) for slot, share in enumerate(shares)]
     clients = await clients_of(listening, 16)
@@ -106,6 +115,25 @@ async def test_nobody_waits_for_a_neighbour_that_takes_nothing(listening: socket
     await until(lambda: len(worker.connections) == 10)
     await close(clients)
     await worker.stop()
+
+
+@pytest.mark.parametrize(
+    ("has_neighbour", "capacity", "expected"), [(False, 1000, 60), (True, 1000, 60), (False, 20, 20)]
+)
+async def test_a_busy_worker_accepts_a_burst_in_a_few_iterations(
+    listening: socket.socket, table: int, has_neighbour: bool, capacity: int, expected: int
+) -> None:
+    worker = Worker(listening, LoadTable(table, slot=0, slots=2) if has_neighbour else None, capacity)
+    with ExitStack() as clients:
+        for _ in range(60):
+            clients.enter_context(socket.create_connection(listening.getsockname()))
+        for _ in range(12):
+            busy_until = time.thread_time() + 0.03
+            while time.thread_time() < busy_until:
+                pass
+            await asyncio.sleep(0)
+        assert expected <= len(worker.connections) <= expected + 12
+        await worker.stop()
 
 
 async def test_closed_acceptor_takes_no_more_and_keeps_what_it_took(listening: socket.socket) -> None:
