@@ -1,6 +1,6 @@
 """Implements `dataplane.relations.port` with Django.
 
-Checks for S3 requests have their own threads, so they never wait behind long lookups.
+Checks for S3 requests have their own threads, so they never wait behind long lookups. No tenant can take all threads.
 """
 
 from __future__ import annotations
@@ -8,12 +8,14 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 from datetime import UTC, datetime
 from typing import Final, TypeVar
+from weakref import WeakValueDictionary
 
 from django.db import transaction
 
-from control.directory.orm_threads import OrmThreadPool
+from control.directory.orm_threads import WAITING_LIMIT, OrmThreadPool
 from control.models import Tenant
 from control.relations import change_log, checks, relationships, schemas
+from control.relations.caveat_budget import CaveatBudget, current_budget
 from control.services.origin import AuditOrigin
 from dataplane.errors import DomainError, NoSuchResource
 from dataplane.metadata.journal.change_order import ChangePosition, ChangesDropped, TransactionSample
@@ -29,11 +31,41 @@ from dataplane.relations.changes import RETENTION, ChangeLogPosition, RelationCh
 from dataplane.relations.evaluate import PermissionResult
 from dataplane.relations.relationship import ObjectRef, Relationship, Subject
 from dataplane.relations.tree import ExpansionTree
+from dataplane.runtime.budget import ByteBudget
 
 T = TypeVar("T")
 
 READ_THREADS: Final = 4
 WRITE_THREADS: Final = 2
+
+
+class _ReadThreads(OrmThreadPool):
+    """Threads of which one tenant's checks leave one to the others."""
+
+    def __init__(self, name: str) -> None:
+        super().__init__(name, READ_THREADS, repeatable=True)
+        self._shares: WeakValueDictionary[int, ByteBudget] = WeakValueDictionary()
+
+    async def run_checks(self, tenant_id: int, function: Callable[..., T], *arguments: object) -> T:
+        """Run a function that may evaluate caveats. They share one budget, and stop if this call is cancelled."""
+        if (share := self._shares.get(tenant_id)) is None:
+            share = self._shares[tenant_id] = ByteBudget(
+                "a tenant's permission checks", READ_THREADS - 1, max_waiting=2 * WAITING_LIMIT
+            )
+        taken, budget = await share.take(1), CaveatBudget()
+
+        def run() -> T:
+            token = current_budget.set(budget)
+            try:
+                return function(*arguments)
+            finally:
+                current_budget.reset(token)
+
+        try:
+            return await self.submit(run)
+        finally:
+            budget.cancel()
+            share.give(taken)
 
 
 class DjangoRelations:
@@ -45,7 +77,7 @@ class DjangoRelations:
     def __init__(self, require_space: Callable[[], Awaitable[None]] | None = None) -> None:
         """`require_space` raises `StorageFull` if the database takes no new rows. Deletions do not call it."""
         self._require_space = require_space
-        self._readers = OrmThreadPool("relations-read", READ_THREADS, repeatable=True)
+        self._readers = _ReadThreads("relations-read")
         self._writers = OrmThreadPool("relations-write", WRITE_THREADS, repeatable=False)
 
     def close(self) -> None:
@@ -97,20 +129,20 @@ class DjangoRelations:
         return await self._readers.submit(lambda: relationships.read(tenant_id, which, limit=limit, after=after))
 
     async def check(self, tenant_id: int, questions: Sequence[CheckRequest]) -> list[PermissionResult | DomainError]:
-        return await self._readers.submit(checks.check_all, tenant_id, questions)
+        return await self._readers.run_checks(tenant_id, checks.check_all, tenant_id, questions)
 
     async def resources(
         self, tenant_id: int, type_name: str, question: CheckRequest, *, after: str
     ) -> AsyncIterator[list[tuple[str, PermissionResult]]]:
         found = checks.ResourceLookup(tenant_id, type_name, question, after=after)
-        while page := await self._readers.submit(found.page):
+        while page := await self._readers.run_checks(tenant_id, found.page):
             yield page
 
     async def subjects(self, tenant_id: int, question: CheckRequest) -> list[FoundSubject]:
-        return await self._readers.submit(checks.lookup_subjects, tenant_id, question)
+        return await self._readers.run_checks(tenant_id, checks.lookup_subjects, tenant_id, question)
 
     async def expand(self, tenant_id: int, thing: ObjectRef, name: str) -> ExpansionTree:
-        return await self._readers.submit(checks.expand_permission, tenant_id, thing, name)
+        return await self._readers.run_checks(tenant_id, checks.expand_permission, tenant_id, thing, name)
 
     async def latest(self, tenant_id: int) -> ChangeLogPosition:
         return await self._readers.submit(change_log.latest, tenant_id)
@@ -148,7 +180,7 @@ class DjangoPermissions:
     """
 
     def __init__(self) -> None:
-        self._threads = OrmThreadPool("permissions", READ_THREADS, repeatable=True)
+        self._threads = _ReadThreads("permissions")
 
     def close(self) -> None:
         self._threads.close()
@@ -156,7 +188,7 @@ class DjangoPermissions:
     async def held(
         self, tenant_id: int, subject: Subject, things: Sequence[ObjectRef], names: Collection[str]
     ) -> list[frozenset[str]]:
-        return await self._threads.submit(checks.held_permissions, tenant_id, subject, things, names)
+        return await self._threads.run_checks(tenant_id, checks.held_permissions, tenant_id, subject, things, names)
 
     async def permitted_objects(
         self, tenant_id: int, subject: Subject, name: str, *, types: Sequence[str], id_prefix: str, limit: int
@@ -164,7 +196,7 @@ class DjangoPermissions:
         def find() -> list[ObjectRef]:
             return checks.permitted_objects(tenant_id, subject, name, types=types, id_prefix=id_prefix, limit=limit)
 
-        return await self._threads.submit(find)
+        return await self._threads.run_checks(tenant_id, find)
 
 
 def _tenant(tenant_id: int) -> Tenant:

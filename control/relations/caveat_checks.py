@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from importlib.util import find_spec
 from typing import Any
 
+from control.relations.caveat_budget import CaveatBudget, current_budget
 from dataplane.errors import InvalidArgument
 from dataplane.relations.evaluate import CaveatEvaluator, PermissionResult
 from dataplane.relations.relationship import Relationship
@@ -33,11 +34,16 @@ def check_caveat_values(schema: Schema, relationship: Relationship) -> None:
 
 def caveat_evaluator(schema: Schema, context: Mapping[str, Any]) -> CaveatEvaluator:
     """Return a function that evaluates a relationship's caveat with the given context."""
+    budget = current_budget.get() or CaveatBudget()
 
     def evaluate(relationship: Relationship) -> PermissionResult:
         from dataplane.relations.caveats import evaluate_caveat  # noqa: PLC0415
 
-        return evaluate_caveat(schema.caveats[relationship.caveat], relationship.context, context)
+        budget.begin()
+        try:
+            return evaluate_caveat(schema.caveats[relationship.caveat], relationship.context, context, budget.step)
+        finally:
+            budget.charge()
 
     return evaluate
 

@@ -12,7 +12,7 @@ import ipaddress
 import operator
 import re
 from collections.abc import Callable, Mapping
-from functools import lru_cache
+from functools import cache
 from typing import Any, Final
 
 import celpy
@@ -21,9 +21,12 @@ from celpy.adapter import json_to_cel
 from celpy.celparser import CELParseError
 from celpy.evaluation import CELEvalError
 
-from dataplane.errors import InvalidArgument
+from dataplane.errors import InvalidArgument, OverLimit
+from dataplane.relations.caveat_interpreter import Allowance, BoundedEvaluator, arithmetic, matches, value_bytes
+from dataplane.relations.caveat_limits import ELEMENT_BYTES, MAX_VALUE_BYTES
 from dataplane.relations.evaluate import NO, YES, PermissionResult
 from dataplane.relations.schema import Caveat
+from dataplane.runtime.sized_cache import SizedCache
 
 MAX_LOOPS: Final = 2
 """The maximum number of `all`, `exists`, `filter` and `map` loops per expression, since nesting multiplies their
@@ -33,13 +36,15 @@ _DURATION = re.compile(r"[+-]?(?:\d+(?:\.\d+)?(?:ns|us|ms|s|m|h|d))+")
 _LOOPS: Final = frozenset(("all", "exists", "exists_one", "filter", "map"))
 _BUILT_IN: Final = frozenset((*evaluation.base_functions, "dyn", "has", "in_cidr", *_LOOPS))
 """The names of the built-in functions, macros and types."""
+_trees: Final[SizedCache[Any]] = SizedCache(32 << 20)
+"""The parsed expressions. One can take several megabytes."""
 
 
 def check_caveat(caveat: Caveat) -> None:
     """Raise `InvalidArgument` if a parameter's type or the expression is malformed, or uses an undefined name."""
     for name, type_name in caveat.parameters.items():
         _converter(type_name, name)
-    nodes = list(_program(caveat.expression).ast.iter_subtrees())
+    nodes = list(_parse(caveat.expression).iter_subtrees())
     methods = [node for node in nodes if node.data == "member_dot_arg"]
     loops = [node for node in methods if node.children[1] in _LOOPS]
     if len(loops) > MAX_LOOPS:
@@ -65,15 +70,34 @@ def to_cel_values(caveat: Caveat, given: Mapping[str, Any]) -> dict[str, Any]:
     return {name: _converter(types[name], name)(value) for name, value in given.items() if name in types}
 
 
-def evaluate_caveat(caveat: Caveat, written: Mapping[str, Any], context: Mapping[str, Any]) -> PermissionResult:
+def evaluate_caveat(
+    caveat: Caveat,
+    written: Mapping[str, Any],
+    context: Mapping[str, Any],
+    check_time: Callable[[], None] = lambda: None,
+) -> PermissionResult:
     """Evaluate a caveat with the stored values (`written`) and the caller's context (`context`).
 
-    Raises `InvalidArgument` if a value has the wrong type.
+    `check_time` is called for each operation, and may raise to stop the evaluation. Raises `InvalidArgument` if a value
+    has the wrong type, and `OverLimit` if the caveat needs too much memory.
     """
-    values = to_cel_values(caveat, {**context, **written})
-    absent = caveat.parameters.keys() - values.keys()
     try:
-        result = _program(caveat.expression).evaluate(values)
+        return _evaluate(caveat, {**context, **written}, check_time)
+    except RecursionError:
+        raise OverLimit(f"The caveat {caveat.name!r} or one of its values is nested too deeply.") from None
+
+
+def _evaluate(caveat: Caveat, given: Mapping[str, Any], check_time: Callable[[], None]) -> PermissionResult:
+    if value_bytes([given[name] for name in caveat.parameters if name in given], MAX_VALUE_BYTES) > MAX_VALUE_BYTES:
+        raise OverLimit(
+            f"The values for the caveat {caveat.name!r} exceed {MAX_VALUE_BYTES:,} bytes, of which each element of a "
+            f"list or map takes {ELEMENT_BYTES}. Pass fewer."
+        )
+    values = to_cel_values(caveat, given)
+    absent = caveat.parameters.keys() - values.keys()
+    activation = evaluation.Activation(annotations=_environment().annotations, functions=_FUNCTIONS)
+    try:
+        result = BoundedEvaluator(_parse(caveat.expression), activation, Allowance(check_time)).evaluate(values)
     except CELEvalError as error:
         if absent:
             return PermissionResult(None, frozenset(absent))
@@ -85,17 +109,22 @@ def evaluate_caveat(caveat: Caveat, written: Mapping[str, Any], context: Mapping
     return YES if result else NO
 
 
-@lru_cache(maxsize=256)
-def _program(expression: str) -> celpy.Runner:
-    environment = celpy.Environment()
+@cache
+def _environment() -> celpy.Environment:
+    return celpy.Environment()
+
+
+def _parse(expression: str) -> Any:
+    if (tree := _trees.get(expression)) is not None:
+        return tree
     try:
-        return environment.program(
-            environment.compile(expression), functions={"in_cidr": _in_cidr, "duration": _duration, **_COMPARISONS}
-        )
+        tree = _environment().compile(expression)
     except CELParseError as error:
         raise InvalidArgument(
             "caveat", expression[:100], f"it is no expression of CEL: {error.args[0]}"[:300]
         ) from error
+    _trees.put(expression, tree)
+    return tree
 
 
 def _in_cidr(address: celtypes.Value, network: celtypes.Value) -> celtypes.BoolType:
@@ -132,7 +161,12 @@ def _number(value: Any) -> int | float:
 
 
 _NUMBERS: Final = (celtypes.IntType, celtypes.UintType, celtypes.DoubleType)
-_COMPARISONS: Final = {
+_FUNCTIONS: Final[dict[str, Any]] = {
+    "in_cidr": _in_cidr,
+    "duration": _duration,
+    "matches": matches,
+    "_*_": arithmetic(operator.mul),
+    "_%_": arithmetic(operator.mod),
     "_==_": _mixed_numeric(operator.eq, evaluation.bool_eq),
     "_!=_": _mixed_numeric(operator.ne, evaluation.bool_ne),
     "_<_": _mixed_numeric(operator.lt, evaluation.bool_lt),

@@ -9,6 +9,7 @@ from anvil_site.node.processes.sockets import BACKLOG
 from anvil_site.observability.logs import QUEUE_LIMIT_LINES
 from control.directory.orm_threads import WAITING_LIMIT
 from control.models.tenant import DEFAULT_BUCKET_LIMIT
+from control.relations.caveat_budget import MAX_CAVEAT_SECONDS, SECONDS_PER_CAVEAT
 from control.relations.fact_rows import MAX_FACTS
 from control.relations.reachability import MAX_REACHABLE
 from control.services.accounts.remotes import REMOTES_PER_TENANT_LIMIT
@@ -28,6 +29,7 @@ from dataplane.native.stream_records import MAX_RECORDS
 from dataplane.notifications.job import UNSENT_LIMIT
 from dataplane.objects.settings import MAX_OBJECT_BYTES, MAX_PART_BYTES, MAX_PARTS, ObjectSettings
 from dataplane.relations.api_types import MAX_UPDATES
+from dataplane.relations.caveat_limits import ELEMENT_BYTES, MAX_COMPUTED_BYTES, MAX_VALUE_BYTES
 from dataplane.relations.evaluate import MAX_DEPTH
 from dataplane.relations.schema_parser import MAX_SCHEMA_BYTES
 from dataplane.search.extraction.extractor import MAX_FILE_BYTES, MAX_NESTING, ExtractionLimits
@@ -302,6 +304,16 @@ def _relationships() -> Rows:
         ("relationships that decide one check", f"{MAX_FACTS:,}", EXHAUSTED),
         ("relationships below an object, to list its subjects", f"{MAX_REACHABLE:,}", EXHAUSTED),
         ("nested groups or folders", str(MAX_DEPTH), EXHAUSTED),
+        (
+            "CPU time for the caveats of a call",
+            f"{MAX_CAVEAT_SECONDS:g} s, plus {SECONDS_PER_CAVEAT * 1000:g} ms for each",
+            EXHAUSTED,
+        ),
+        (
+            f"values that a caveat is given; that it builds. An element counts {ELEMENT_BYTES} bytes",
+            f"{_size(MAX_VALUE_BYTES)}; {_size(MAX_COMPUTED_BYTES)}",
+            EXHAUSTED,
+        ),
         ("watches of a tenant on one worker", str(MAX_WATCHES_PER_TENANT), EXHAUSTED),
         ("a schema", _size(MAX_SCHEMA_BYTES), "INVALID_ARGUMENT"),
     ]

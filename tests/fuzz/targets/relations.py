@@ -10,7 +10,7 @@ from typing import Any
 
 from control.relations.validation import find_failures, validated_schema
 from control.relations.validation_file import parse_validation_file
-from dataplane.errors import InvalidArgument, Overloaded
+from dataplane.errors import InvalidArgument, OverLimit, Overloaded
 from dataplane.native.services import NativeService, native_services
 from dataplane.relations.caveats import check_caveat, evaluate_caveat
 from dataplane.relations.changes import ChangeLogPosition
@@ -65,7 +65,7 @@ def run_caveat(data: bytes) -> None:
         check_caveat(caveat)
         value = json.loads(said or "null")
         evaluate_caveat(caveat, {}, {"it": value})
-    except (InvalidArgument, ValueError, RecursionError):
+    except (InvalidArgument, OverLimit, ValueError, RecursionError):
         return
 
 
