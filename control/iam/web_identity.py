@@ -20,6 +20,7 @@ from control.models import IamRole, OpenIdProvider
 from control.services.accounts import external_identities
 from dataplane.access.decide import decide_assume_role
 from dataplane.access.policy.document import PolicyRequest
+from dataplane.access.policy.web_trust import effective_trust
 from dataplane.contracts.identity import PrincipalKind, SessionSource
 from dataplane.contracts.principals import Principal
 from dataplane.errors import AccessDenied, ExpiredToken, InvalidToken
@@ -119,11 +120,7 @@ def assume(call: IamCall, asked: WebIdentityRequest, claims: Mapping[str, Any]) 
     values = sts.trust_values(call.values, role, attributes, claim_values)
     actions = attributes.actions("sts:AssumeRoleWithWebIdentity")
     arn = f"arn:aws:iam::{account}:role{role.path}{role.name}"
-    if not decide_assume_role(
-        PolicyRequest(principal, True, actions, arn, values),
-        sts.trust_policy_of(role, call.deployment.accountless_tenant),
-    ).allowed:
-        raise _access_denied()
+    _require_trust(call, asked, PolicyRequest(principal, True, actions, arn, values))
     person = external_identities.session_stamp(issuer, subject, token_issued_at=int(claims.get("iat", 0)))
     source = SessionSource(provider_id=provider.pk, person=person)
     result = sts.role_session(call, role, attributes, source, max_seconds=role.max_session_seconds)
@@ -133,6 +130,20 @@ def assume(call: IamCall, asked: WebIdentityRequest, claims: Mapping[str, Any]) 
         "Audience": next(iter(audience), ""),
         "Provider": provider_arn(account, provider.url),
     }
+
+
+def _require_trust(call: IamCall, asked: WebIdentityRequest, question: PolicyRequest) -> None:
+    """Raise `AccessDenied` unless a statement that is narrow enough for the provider admits the caller."""
+    trust = sts.trust_policy_of(asked.role, call.deployment.accountless_tenant)
+    if trust is None or not decide_assume_role(question, trust).allowed:
+        raise _access_denied()
+    address = asked.provider.url.partition("://")[2]
+    narrowed = effective_trust(trust, address, has_client_ids=bool(asked.provider.client_ids))
+    if not decide_assume_role(question, narrowed).allowed:
+        raise AccessDenied(
+            f"Not authorized to perform sts:AssumeRoleWithWebIdentity: the role would trust every customer or every "
+            f"application of {address}. `anvil policy check` tells its administrator what to add."
+        )
 
 
 def _session_attributes(claims: Mapping[str, Any]) -> SessionAttributes:

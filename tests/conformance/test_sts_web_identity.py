@@ -147,3 +147,41 @@ def test_a_trust_policy_can_test_each_of_the_groups(s3_node: S3Node) -> None:
 def test_ldap_identities_need_a_directory(s3_node: S3Node) -> None:
     reply = s3_node.nobody.raw("POST", "/", "Action=AssumeRoleWithLDAPIdentity&LDAPUsername=ann&LDAPPassword=secret")
     assert reply.status == 400 and b"LDAP_URL" in reply.body
+
+
+def test_a_provider_without_client_ids_admits_only_a_named_application(s3_node: S3Node) -> None:
+    iam: Any = s3_node.other.client("iam")
+    issuer, sts = s3_node.open_id, s3_node.nobody.client("sts")
+    address = issuer.url.removeprefix("http://")
+    provider = iam.create_open_id_connect_provider(Url=issuer.url)["OpenIDConnectProviderArn"]
+
+    def asking(claim: str, value: str) -> dict[str, str]:
+        condition = {"StringLike": {f"{address}:{claim}": value}}
+        trusted = trust({"Federated": provider}, "sts:AssumeRoleWithWebIdentity", Condition=condition)
+        arn = iam.create_role(RoleName=name("role"), AssumeRolePolicyDocument=trusted)["Role"]["Arn"]
+        return {"RoleArn": arn, "RoleSessionName": "ann", "WebIdentityToken": issuer.token(sub="ann", aud="app")}
+
+    try:
+        assert sts.assume_role_with_web_identity(**asking("aud", "app"))["Credentials"]
+        by_subject = asking("sub", "ann")
+        for asked in (by_subject, asking("aud", "*")):
+            assert refusal(sts.assume_role_with_web_identity, **asked) == (403, "AccessDenied")
+        iam.add_client_id_to_open_id_connect_provider(OpenIDConnectProviderArn=provider, ClientID="app")
+        assert sts.assume_role_with_web_identity(**by_subject)["Credentials"]
+    finally:
+        iam.delete_open_id_connect_provider(OpenIDConnectProviderArn=provider)
+
+
+def test_a_role_cannot_trust_all_of_github(s3_node: S3Node) -> None:
+    iam: Any = s3_node.main.client("iam")
+    address, role_name = "token.actions.githubusercontent.com", name("role")
+
+    def trusting(claim: str, value: str) -> str:
+        principal = {"Federated": f"arn:aws:iam::default:oidc-provider/{address}"}
+        condition = {"StringLike": {f"{address}:{claim}": value}}
+        return trust(principal, "sts:AssumeRoleWithWebIdentity", Condition=condition)
+
+    refused = (400, "MalformedPolicyDocument")
+    assert refusal(iam.create_role, RoleName=role_name, AssumeRolePolicyDocument=trusting("aud", "app")) == refused
+    iam.create_role(RoleName=role_name, AssumeRolePolicyDocument=trusting("sub", "repo:acme/*"))
+    assert refusal(iam.update_assume_role_policy, RoleName=role_name, PolicyDocument=trusting("sub", "*")) == refused

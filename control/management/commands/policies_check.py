@@ -1,4 +1,4 @@
-"""Lists the stored policies that cannot be parsed or that use a condition key that cannot be evaluated."""
+"""Lists the stored policies that do not work as written."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from control.management.output import EXIT_FAILURE, ControlCommand
 
 class Command(ControlCommand):
     help = (
-        "List stored IAM, trust, bucket and vector bucket policies that cannot be read or have a condition key that "
-        "cannot be evaluated. Exits with 1 if there are any."
+        "List stored IAM, trust, bucket and vector bucket policies that cannot be read, have a condition key that "
+        "cannot be evaluated, or trust too many users of a provider. Exits with 1 if there are any."
     )
 
     def run(self, **options: Any) -> None:

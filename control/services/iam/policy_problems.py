@@ -1,19 +1,21 @@
-"""Finds stored policies that do not work as written: this version cannot read them, or cannot evaluate a condition."""
+"""Finds stored policies that do not work as written: they cannot be read or evaluated, or trust too much."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from functools import partial
 from typing import NamedTuple
 
 from django.db.models import F, QuerySet
 
-from control.models import BucketDocument, IamInlinePolicy, IamPolicy, IamPolicyVersion, IamRole, Tenant
+from control.models import BucketDocument, IamInlinePolicy, IamPolicy, IamPolicyVersion, IamRole, OpenIdProvider, Tenant
 from dataplane.access.policy.conditions import Effect
 from dataplane.access.policy.document import Policy
 from dataplane.access.policy.identity import parse_identity_policy, parse_service_policy, parse_trust_policy
 from dataplane.access.policy.key_support import unsupported_keys
 from dataplane.access.policy.parse import parse_policy
+from dataplane.access.policy.web_trust import application_problem, shared_issuer_problems, trusted_providers
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import MalformedPolicy
 from dataplane.metadata.models import VectorBucketRow
@@ -31,7 +33,7 @@ class PolicyProblem(NamedTuple):
     policy: str
     """A label that identifies the policy within its tenant, such as `trust policy of the role reader`."""
     key: str
-    """The condition key, or "" if the whole policy cannot be read."""
+    """The condition key, or "" if the problem is not about one key."""
     problem: str
 
 
@@ -64,7 +66,21 @@ def check_inline_policies(policies: QuerySet[IamInlinePolicy]) -> Iterator[Polic
 def check_trust_policies(roles: QuerySet[IamRole]) -> Iterator[PolicyProblem]:
     parse = partial(parse_trust_policy, accountless=True, stored=True)
     for tenant, name, text in roles.values_list("tenant__name", "name", "trust_policy").iterator(_CHUNK_SIZE):
-        yield from _problems(tenant, f"trust policy of the role {name}", text, parse, trust=True)
+        label = f"trust policy of the role {name}"
+        yield from _problems(tenant, label, text, parse, trust=True)
+        with suppress(MalformedPolicy):  # It is reported above.
+            for problem in _broad_trust(tenant, parse(text)):
+                yield PolicyProblem(tenant, label, "", f"An Allow is too broad, so it admits nobody. {problem}")
+
+
+def _broad_trust(tenant: str, policy: Policy) -> Iterator[str]:
+    yield from shared_issuer_problems(policy)
+    without_client_ids = OpenIdProvider.objects.filter(tenant__name=tenant, client_ids=[])
+    for statement in policy.statements:
+        for address in trusted_providers(statement):
+            problem = application_problem(statement, address)
+            if problem and without_client_ids.filter(url__endswith=f"://{address}").exists():
+                yield problem
 
 
 def _check_bucket_policies() -> Iterator[PolicyProblem]:

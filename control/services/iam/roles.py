@@ -12,7 +12,8 @@ from control.services.iam import entities
 from control.services.iam.identity_policies import check_length
 from control.services.origin import AuditOrigin
 from dataplane.access.policy.identity import parse_trust_policy
-from dataplane.errors import InvalidArgument
+from dataplane.access.policy.web_trust import shared_issuer_problems
+from dataplane.errors import InvalidArgument, MalformedPolicy
 
 MAX_ROLES = 1_000
 MAX_NAME = 64
@@ -96,7 +97,8 @@ def delete(role: IamRole, *, origin: AuditOrigin) -> None:
 
 
 def _check_trust(text: str, *, accountless: bool) -> None:
-    parse_trust_policy(text, accountless=accountless)
+    if problem := next(shared_issuer_problems(parse_trust_policy(text, accountless=accountless)), None):
+        raise MalformedPolicy(problem)
     check_length(text, "The length of a trust policy", MAX_TRUST_CHARACTERS)
 
 

@@ -204,3 +204,18 @@ def test_a_deny_that_omits_versions_gets_a_warning(
         client.get(page("iaminlinepolicy_change", inline.pk)).text,
     ):
         assert re.findall(r"Add (\S+) to the statement", shown) == missing
+
+
+def test_stored_roles_that_trust_too_much_are_reported(app: App) -> None:
+    for name, address in (("builds", "token.actions.githubusercontent.com"), ("staff", "id.example.com")):
+        client_ids = ["app"] if name == "builds" else []
+        app.tenant.open_id_providers.create(url=f"https://{address}", client_ids=client_ids)
+        principal = {"Federated": f"arn:aws:iam::acme:oidc-provider/{address}"}
+        trust = json.dumps({"Statement": {"Effect": "Allow", "Principal": principal, "Action": "sts:*"}})
+        IamRole.objects.create(tenant=app.tenant, name=name, trust_policy=trust)
+    output = io.StringIO()
+    with pytest.raises(CommandError):
+        call_command("policies_check", "--format", "json", stdout=output)
+    found = {each["policy"]: each["problem"] for each in json.loads(output.getvalue())}
+    assert "repo:OWNER/REPOSITORY:*" in found["trust policy of the role builds"]
+    assert "has no client IDs" in found["trust policy of the role staff"]

@@ -67,7 +67,7 @@ class Holder:
         elif kind == "LDAP role":
             self._add_role_session(self._ldap_session())
         elif kind == "web identity":
-            token = site.issuer.token(sub=name)
+            token = site.issuer.token(sub=name, aud="app")
             self._add_role_session(self._sts(None, "AssumeRoleWithWebIdentity", WebIdentityToken=token, **self.role))
         else:
             self._add_key(site.administrator.new_app(name, name).id)
@@ -92,7 +92,8 @@ class Holder:
 
     def _create_role(self) -> None:
         iam = self.host.client("iam")
-        self.provider_arn = iam.create_open_id_connect_provider(Url=self.site.issuer.url)["OpenIDConnectProviderArn"]
+        provider = iam.create_open_id_connect_provider(Url=self.site.issuer.url, ClientIDList=["app"])
+        self.provider_arn = provider["OpenIDConnectProviderArn"]
         accounts = [f"arn:aws:iam::{each.tenant}:root" for each in (self.owner, self.host)]
         trusted = trust({"AWS": accounts, "Federated": self.provider_arn}, "sts:*")
         arn = iam.create_role(RoleName="work", AssumeRolePolicyDocument=trusted)["Role"]["Arn"]
