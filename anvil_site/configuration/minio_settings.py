@@ -65,7 +65,7 @@ def _duration(text: str, _: Options) -> str:
 
 def _metrics_access(text: str, _: Options) -> str:
     if text.lower() != "public":
-        raise ValueError("does not protect `/metrics`, so block that in a proxy. MinIO's paths need a token by default")
+        raise ValueError("is not needed: MinIO's paths and the names in `/metrics` need a token by default")
     return "public"
 
 

@@ -147,7 +147,7 @@ VARIABLES: Final = (
         "POLICY_PLUGIN_* POLICY_OPA_* IAM_OPA_*",
         "No external service is asked for decisions. Express its rules as IAM policies and bucket policies.",
     ),
-    _converted("PROMETHEUS_AUTH_TYPE", "PROMETHEUS_AUTH_TYPE", "`/metrics` stays public. Block it in a proxy."),
+    _converted("PROMETHEUS_AUTH_TYPE", "PROMETHEUS_AUTH_TYPE", "Also applies to the names in `/metrics`."),
     _unenforced("STS_DURATION", "Clients choose the duration. Limit it with the `MaxSessionDuration` of each role."),
     _unenforced(
         "BROWSER_SESSION_DURATION",

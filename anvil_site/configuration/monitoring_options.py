@@ -22,5 +22,6 @@ class MonitoringOptions(CompressionOptions):
         "PROMETHEUS_AUTH_TYPE",
         kinds.choice("jwt", "public"),
         "jwt",
-        "Whether MinIO's metrics paths need the token of `mc admin prometheus generate`. `/metrics` is always public.",
+        "Whether MinIO's metrics paths, and the names of tenants, buckets and tiers in `/metrics`, need the token of "
+        "`mc admin prometheus generate`.",
     )

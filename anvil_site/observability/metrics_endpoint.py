@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, NamedTuple, get_args
 
 from anvil_durability.databases.mirrors.status import DatabaseStatus, MirrorState
 from anvil_site import __version__
+from anvil_site.observability.private_labels import ALL_NAMES, NO_NAMES, VisibleNames, hide_names
 from anvil_site.observability.process_statistics import age_seconds, node_processes
 from anvil_site.observability.usage_table import MAX_BUCKETS, MAX_TENANTS, OTHERS, read_table
 from dataplane.runtime.run_counts import read_run_counts
@@ -212,15 +213,15 @@ class MetricsRenderer:
         )
         self._supervisor_pid = supervisor_pid
         self._lock = asyncio.Lock()
-        self._page = b""
-        self._rendered_at = float("-inf")
+        self._pages: dict[VisibleNames, tuple[float, bytes]] = {}
 
-    async def page(self) -> bytes:
+    async def page(self, visible: VisibleNames = NO_NAMES) -> bytes:
         async with self._lock:
-            if time.monotonic() - self._rendered_at > _CACHE_SECONDS:
-                self._page = await asyncio.to_thread(self.render)
-                self._rendered_at = time.monotonic()
-            return self._page
+            rendered_at, page = self._pages.get(visible, (-math.inf, b""))
+            if time.monotonic() - rendered_at > _CACHE_SECONDS:
+                page = await asyncio.to_thread(self.render, visible)
+                self._pages[visible] = time.monotonic(), page
+            return page
 
     def collect(self) -> Iterator[Metric]:
         for family in _with_supervisor_runs(self._registry.collect(), self._supervisor_pid):
@@ -229,10 +230,19 @@ class MetricsRenderer:
             yield family
         yield from self._node_registry.collect()
 
-    def render(self) -> bytes:
+    def render(self, visible: VisibleNames = ALL_NAMES) -> bytes:
         from prometheus_client import generate_latest  # noqa: PLC0415
 
-        return generate_latest(self)
+        return generate_latest(_Families([hide_names(family, visible) for family in self.collect()]))
+
+
+class _Families(NamedTuple):
+    """Metrics that are already collected, in the form that `generate_latest` takes."""
+
+    families: list[Metric]
+
+    def collect(self) -> list[Metric]:
+        return self.families
 
 
 def _with_supervisor_runs(families: Iterable[Metric], supervisor_pid: int) -> Iterable[Metric]:

@@ -14,6 +14,7 @@ import signal
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -37,6 +38,7 @@ from anvil_site.configuration.option_sources import is_option_set, load_options
 from anvil_site.configuration.options import Options
 from anvil_site.configuration.provisioning_options import IMPORTING_VARIABLE
 from anvil_site.configuration.resources import usable_resources
+from anvil_site.minio_monitoring.scrape_access import visible_names
 from anvil_site.node.cluster.membership import Membership, initial_wait_reason
 from anvil_site.node.cluster.membership_feed import feed_path, follow_feed
 from anvil_site.node.cluster.peers import peer_application, peer_protocol
@@ -143,13 +145,12 @@ async def serve(
         await stack.enter_async_context(_background_task(engine.stores.run(listener.changes), "watch-stores"))
         await stack.enter_async_context(_background_task(_run_worker_jobs(engine, options), "worker-jobs"))
         watches = open_watches(options, engine.metadata.pool)
-        regions = RegionEndpoints(options.region)
-        await regions.look()
-        await stack.enter_async_context(_background_task(regions.run(listener.changes), "see-regions"))
+        regions = await stack.enter_async_context(_open_regions(options, listener))
         membership = Membership(waiting=initial_wait_reason(options))
         certificate = await stack.enter_async_context(_open_certificate(options, arguments))
         readiness = _readiness(options, node, membership, listener)
-        opening = open_monitoring(options, node, engine, membership, readiness, certificate=certificate)
+        names = partial(visible_names, options, directory, _gateway_settings(options, node, regions))
+        opening = open_monitoring(options, node, engine, membership, readiness, names=names, certificate=certificate)
         health, metrics, minio, node_calls = await stack.enter_async_context(opening)
         gateway = await stack.enter_async_context(
             _open_gateway(options, node, engine, directory, watches=watches, regions=regions, monitoring=minio)
@@ -234,6 +235,14 @@ async def _open_certificate(
     reloader = CertificateReloader(SharedCertificate(arguments.tls_fd), reports=arguments.slot == 0)
     async with _background_task(reloader.run(), "reload-certificate"):
         yield reloader
+
+
+@asynccontextmanager
+async def _open_regions(options: Options, listener: InvalidationListener) -> AsyncIterator[RegionEndpoints]:
+    regions = RegionEndpoints(options.region)
+    await regions.look()
+    async with _background_task(regions.run(listener.changes), "see-regions"):
+        yield regions
 
 
 @asynccontextmanager

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from functools import partial
 from typing import NamedTuple
 
-from starlette.types import ASGIApp
+from starlette.types import ASGIApp, Scope
 
 from anvil_durability.databases.mirrors.status import read_database_status
 from anvil_durability.node_state.primary_store import find_layout
@@ -20,6 +20,7 @@ from anvil_site.node.cluster.node_calls import NodeCalls
 from anvil_site.node.engine import Engine, write_settings
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.observability.metrics_endpoint import MetricsRenderer
+from anvil_site.observability.private_labels import VisibleNames
 from anvil_site.speedtest.node_tests import serve_tests
 from anvil_site.tls.reloading import CertificateReloader
 from anvil_site.web.health import HealthApplication, Readiness
@@ -41,6 +42,7 @@ async def open_monitoring(
     membership: Membership,
     readiness: Readiness,
     *,
+    names: Callable[[Scope], Awaitable[VisibleNames]],
     certificate: CertificateReloader | None,
 ) -> AsyncIterator[WorkerMonitoring]:
     layout = find_layout(options.storage_paths)
@@ -60,7 +62,12 @@ async def open_monitoring(
     stores = RegionStores(node.region, engine.transport, write_settings(options), frozenset(engine.own_stores.numbers))
     cluster = ClusterHealth(readiness, stores)
     health = HealthApplication(
-        readiness, metrics, about=about, supervisor_pid=node.pid, cluster_routes=cluster.routes()
+        readiness,
+        metrics,
+        about=about,
+        supervisor_pid=node.pid,
+        visible_names=names,
+        cluster_routes=cluster.routes(),
     )
     calls = NodeCalls(node.node_id, engine.secrets)
     membership.subscribe(calls.set_peers)

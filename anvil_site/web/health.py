@@ -25,6 +25,7 @@ from anvil_durability.databases.migration_state import APPLIED_QUERY, Migration,
 from anvil_site import __version__
 from anvil_site.observability.logs import redact_secrets
 from anvil_site.observability.metrics_endpoint import CONTENT_TYPE, MetricsRenderer
+from anvil_site.observability.private_labels import VisibleNames
 from anvil_site.observability.process_statistics import age_seconds
 from dataplane.contracts.storage import StoreRecord
 from dataplane.errors import MetadataUnavailable
@@ -107,6 +108,7 @@ class HealthApplication:
         *,
         about: Mapping[str, Any],
         supervisor_pid: int,
+        visible_names: Callable[[Scope], Awaitable[VisibleNames]],
         cluster_routes: Sequence[Route] = (),
     ) -> None:
         """Create the application.
@@ -115,6 +117,7 @@ class HealthApplication:
         """
         self._readiness = readiness
         self._exposition = exposition
+        self._visible_names = visible_names
         self._node_info = dict(about)
         self._supervisor_pid = supervisor_pid
         self._router = Router(
@@ -152,7 +155,8 @@ class HealthApplication:
         return json_response(document)
 
     async def _metrics(self, request: Request) -> Response:
-        return Response(await self._exposition.page(), headers=_NO_STORE, media_type=CONTENT_TYPE)
+        page = await self._exposition.page(await self._visible_names(request.scope))
+        return Response(page, headers=_NO_STORE, media_type=CONTENT_TYPE)
 
 
 def readiness_response(results: Mapping[str, HealthCheckResult], *, failure_status: int = 503) -> Response:

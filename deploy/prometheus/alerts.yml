@@ -104,12 +104,12 @@ groups:
         expr: min by (tier) (anvil_tier_up) == 0
         for: 2m
         annotations:
-          summary: "The tier {{ $labels.tier }} does not answer or refuses requests. `anvil admin tiers list` says why."
+          summary: "A tier does not answer or refuses requests: {{ $labels.tier }}. `anvil admin tiers list` says which and why."
           runbook: docs/operate/tiers.md#if-a-tier-is-unavailable
       - alert: AnvilTierDataMissing
         expr: max by (tier) (anvil_tier_missing_blobs) > 0
         annotations:
-          summary: "Data is missing from the tier {{ $labels.tier }}. `anvil verify` names the objects."
+          summary: "Data is missing from a tier: {{ $labels.tier }}. `anvil verify` names the objects."
           runbook: docs/operate/tiers.md#if-a-tier-has-lost-data
   - name: anvil-cluster-database
     rules:

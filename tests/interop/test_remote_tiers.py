@@ -435,7 +435,7 @@ def test_a_deleted_tier_has_no_gauge(node: DriveNode, minio: OtherStore) -> None
     tier = Tier(node, minio).create()
 
     def is_measured() -> bool:
-        return f'anvil_tier_up{{tier="{tier.name}"}}'.encode() in node.life.get("/metrics")[1]
+        return b'anvil_tier_up{tier="(others)"}' in node.life.get("/metrics")[1]
 
     wait_until(is_measured, "the tier has been checked", pause_seconds=1)
     assert tier.request("DELETE").ok

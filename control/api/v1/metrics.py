@@ -35,7 +35,7 @@ class MetricSerializer(serializers.Serializer[Any]):
 
 
 class MetricsView(APIView):
-    """List the metrics of the responding node. These are the values that its `/metrics` page exposes to Prometheus."""
+    """List the metrics of the responding node. These are the values of its `/metrics` page, with all names."""
 
     @extend_schema(
         parameters=[MetricsQuerySerializer], responses=MetricSerializer(many=True), operation_id="metrics_list"

@@ -20,6 +20,7 @@ from benchmarks.limits.transfers import Job, Transfers
 from tests.integration.node.conftest import Node, StartNode
 from tests.integration.node.test_drain import target_of
 from tests.support.requests.raw_http1 import RawHttp1, Reply
+from tests.support.scrapes import scrape
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -173,8 +174,10 @@ def test_a_tenant_that_floods_a_worker_leaves_places_to_the_others(start_node: S
                 client.send(loud.head("GET", "nothing"))
                 assert_slow_down(client.reply())
             assert quiet.call("PUT", f"k{number}", body=b"x")[0] == 200
-        wait_for_metric(node, "anvil_s3_tenant_refusals_total", 20, tenant="default", reason="share")
-        assert metric(node, "anvil_s3_tenant_refusals_total", tenant="quiet") == 0
+        wait_for_metric(node, "anvil_s3_tenant_refusals_total", 20, reason="share")
+        key = node.credentials["AWS_ACCESS_KEY_ID"], node.credentials["AWS_SECRET_ACCESS_KEY"]
+        named = scrape(node.description["api_url"], *key)
+        assert re.findall(r'^anvil_s3_tenant_refusals_total.*tenant="(.*)"', named, re.MULTILINE) == ["default"]
 
         with uploads_begun(quiet, 2) as others:
             wait_until(lambda: metric(node, "anvil_s3_requests_inflight") >= 16, "all places to be taken")

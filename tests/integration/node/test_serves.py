@@ -18,6 +18,7 @@ from botocore.exceptions import ClientError
 from tests.integration.node.conftest import Node, StartNode
 from tests.support.node_process import ROOT, give_database
 from tests.support.postgres import Cluster, Databases
+from tests.support.scrapes import scrape
 from tests.support.waiting import wait_until
 
 
@@ -82,8 +83,11 @@ def test_metrics_add_up_over_the_processes(node: Node) -> None:
 
 
 def test_metrics_tell_what_buckets_hold_and_forget_deleted_ones(node: Node) -> None:
+    url = node.description["api_url"]
+    access_key, secret = node.credentials["AWS_ACCESS_KEY_ID"], node.credentials["AWS_SECRET_ACCESS_KEY"]
+
     def page() -> dict[str, float]:
-        lines = [line.rpartition(" ") for line in node.get("/metrics")[1].decode().splitlines() if line[0] != "#"]
+        lines = [line.rpartition(" ") for line in scrape(url, access_key, secret).splitlines() if line[0] != "#"]
         return {series: float(value) for series, _, value in lines}
 
     s3, labels = node.s3(), '{bucket="measured",tenant="default"}'
@@ -99,6 +103,9 @@ def test_metrics_tell_what_buckets_hold_and_forget_deleted_ones(node: Node) -> N
     assert measured['anvil_gossip_members{state="alive"}'] == 1
     assert measured['anvil_database_query_seconds_count{statement="put"}'] >= 2
     assert measured['anvil_database_connections{state="idle"}'] > 0
+    wait_until(lambda: b"anvil_bucket_bytes{" in node.get("/metrics")[1], "the total is shown")
+    for text in (node.get("/metrics")[1].decode(), scrape(url, access_key, "a wrong secret")):
+        assert set(re.findall(r'(?:tenant|bucket)="(.*?)"', text)) <= {"(others)"}
 
     os.kill(node.children()["anvil-steward"], signal.SIGKILL)
     for key in ("small", "large"):

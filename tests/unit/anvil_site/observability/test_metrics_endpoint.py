@@ -182,7 +182,7 @@ def test_usage_metrics_follow_the_latest_usage_table(tmp_path: Path) -> None:
     assert registry.get_sample_value("anvil_bucket_versions", photos) == 2
     assert registry.get_sample_value("anvil_tenant_bytes", {"tenant": "acme"}) == 7
     page = run(SCRAPE, tmp_path / "metrics")
-    assert 'anvil_bucket_bytes{bucket="photos",tenant="acme"} 5.0' in page
+    assert 'anvil_bucket_bytes{bucket="(others)",tenant="(others)"} 5.0' in page
     write_table(tmp_path / "metrics", UsageTable([], []))
     assert registry.get_sample_value("anvil_bucket_bytes", photos) is None
     assert registry.get_sample_value("anvil_tenant_bytes", {"tenant": "acme"}) is None

@@ -14,6 +14,7 @@ import psycopg
 import pytest
 
 from anvil_durability.databases.migration_state import expected_migrations
+from anvil_site.observability.private_labels import NO_NAMES, VisibleNames
 from anvil_site.web.health import (
     HEALTH_PATHS,
     HealthApplication,
@@ -32,7 +33,7 @@ from tests.support.postgres import Databases
 class Page:
     """In place of the exposition."""
 
-    async def page(self) -> bytes:
+    async def page(self, visible: VisibleNames) -> bytes:
         return b"anvil_x 1\n"
 
 
@@ -47,8 +48,13 @@ async def ask(application: Any, path: str, method: str = "GET") -> tuple[int, di
 
 
 def application(checks: Mapping[str, HealthCheck], **options: Any) -> HealthApplication:
-    about = {"node_id": "n"}
-    return HealthApplication(Readiness(checks, **options), Page(), about=about, supervisor_pid=1)  # type: ignore[arg-type]
+    async def no_names(scope: Any) -> VisibleNames:
+        return NO_NAMES
+
+    page: Any = Page()
+    return HealthApplication(
+        Readiness(checks, **options), page, about={"node_id": "n"}, supervisor_pid=1, visible_names=no_names
+    )
 
 
 async def fine() -> str:
