@@ -44,6 +44,7 @@ from dataplane.contracts.principals import Principal
 from dataplane.errors import InvalidArgument
 from dataplane.metadata.models import VectorBucketRow
 from dataplane.relations.bucket_schema import subject_of
+from dataplane.relations.inheritance import exclusion_of, is_inherited
 from dataplane.tables.names import DEFAULT_PREFIX
 from s3gateway.authorization.condition_values import ConditionValues, ExtraValues, request_values
 from s3gateway.authorization.relationships import PERMISSIONS, granting_objects, relationships_apply
@@ -265,8 +266,9 @@ def _relationship_matches(
         return
     refs, name = granting_objects(right, bucket.name, resource.partition("/")[2]), PERMISSIONS[right]
     subject = subject_of(principal)
-    for ref, held in zip(refs, checks.held_permissions(bucket.tenant_id, subject, refs, [name]), strict=True):
-        if held:
+    levels = checks.held_permissions(bucket.tenant_id, subject, refs, [name, exclusion_of(name)])
+    for depth, ref in enumerate(refs):
+        if name in levels[depth] and is_inherited(name, levels[depth:]):
             yield MatchedRule("relationship", f"{ref}#{name}@{subject}", "Allow")
 
 

@@ -22,12 +22,15 @@ from dataplane.relations.evaluate import (
     PermissionChecker,
     PermissionResult,
     RelationshipSet,
+    all_of,
     any_of,
+    negate,
 )
+from dataplane.relations.inheritance import EXCLUSIONS, exclusion_of, with_exclusions
 from dataplane.relations.relationship import WILDCARD_ID, ObjectRef, Relationship, Subject
 from dataplane.relations.schema import Schema
-from dataplane.relations.subject_lookup import SubjectLookup
-from dataplane.relations.tree import Branch, ExpansionTree, SetOperation, expand
+from dataplane.relations.subject_lookup import SubjectLookup, SubjectSet
+from dataplane.relations.tree import Branch, ExpansionTree, SetOperation, expand, expand_expression
 
 BATCH_SIZE: Final = 200
 """The number of objects checked in one batch."""
@@ -76,15 +79,25 @@ def check_objects(
         raise InvalidArgument("subject", str(subject), "ask about one subject, not about everyone")
     inherited = inherited_from(tenant_id, refs, name)
     containers = dict.fromkeys(container for found in inherited.values() for container in found)
+    exclusion = exclusion_of(name)
 
     def targets_of(schema: Schema) -> list[CheckTarget]:
         for type_name in {ref.type for ref in refs}:
             _require_defined(schema, type_name, name)
         _require_defined(schema, subject.type, subject.relation)
-        return [(ref, name) for ref in (*refs, *containers) if schema.names(ref.type, name) or name == ELLIPSIS]
+        own = [(ref, name) for ref in (*refs, *containers) if schema.names(ref.type, name) or name == ELLIPSIS]
+        return own + [(ref, exclusion) for ref in (*inherited, *containers) if schema.names(ref.type, exclusion)]
 
     results = _evaluate(tenant_id, subject, targets_of, lambda schema: caveat_evaluator(schema, context))
-    return [any_of(results.get((each, name), NO) for each in (ref, *inherited.get(ref, ()))) for ref in refs]
+
+    def result_for(ref: ObjectRef) -> PermissionResult:
+        result = NO
+        for level in (*inherited.get(ref, ()), ref):
+            from_above = all_of((result, negate(results.get((level, exclusion), NO))))
+            result = any_of((results.get((level, name), NO), from_above))
+        return result
+
+    return [result_for(ref) for ref in refs]
 
 
 def held_permissions(
@@ -92,7 +105,8 @@ def held_permissions(
 ) -> list[frozenset[str]]:
     """Return, for each object, those of `names` that the subject definitely has on it.
 
-    Relations and permissions that the schema does not define are omitted.
+    Relations and permissions that the schema does not define are omitted. An exclusion counts unless it definitely
+    does not apply.
     """
 
     def targets_of(schema: Schema) -> list[CheckTarget]:
@@ -101,7 +115,12 @@ def held_permissions(
         return [(ref, name) for ref in refs for name in names if schema.names(ref.type, name)]
 
     results = _evaluate(tenant_id, subject, targets_of, _conditions_without_context)
-    return [frozenset(name for name in names if results.get((ref, name), NO).holds) for ref in refs]
+
+    def is_held(ref: ObjectRef, name: str) -> bool:
+        holds = results.get((ref, name), NO).holds
+        return name in EXCLUSIONS if holds is None else holds
+
+    return [frozenset(name for name in names if is_held(ref, name)) for ref in refs]
 
 
 def _evaluate(
@@ -113,6 +132,7 @@ def _evaluate(
     """Evaluate the checks that `targets_of` derives from the schema, retrying if the cached schema is stale."""
     changed_at, schema = schemas.cached(tenant_id)
     for _ in range(MAX_ATTEMPTS):
+        schema = with_exclusions(schema)
         try:
             questions = targets_of(schema)
         except NotDefined:  # The cached schema may be stale.
@@ -197,6 +217,9 @@ def permitted_objects(
 
     Raises `OverLimit` if there are more than `limit`.
     """
+    if name in EXCLUSIONS:
+        schema = with_exclusions(schemas.reload(tenant_id)[1])
+        types = [type_name for type_name in types if schema.names(type_name, name)]
     just_before = id_prefix and id_prefix[:-1] + chr(ord(id_prefix[-1]) - 1) + "\x7f"
     found: list[ObjectRef] = []
     for type_name in types:
@@ -224,7 +247,7 @@ def lookup_subjects(tenant_id: int, question: CheckRequest) -> list[FoundSubject
     ref, name = question.thing, question.name
     type_name, relation = question.subject.type, question.subject.relation
     with read_snapshot():
-        schema = schemas.reload(tenant_id)[1]
+        schema = with_exclusions(schemas.reload(tenant_id)[1])
         _require_defined(schema, ref.type, name)
         _require_defined(schema, type_name, relation)
         refs = _with_containers(tenant_id, schema, ref, name)
@@ -236,7 +259,11 @@ def lookup_subjects(tenant_id: int, question: CheckRequest) -> list[FoundSubject
         relation,
         caveat_evaluator(schema, question.context),
     )
-    members = search.union(search.members(each, name) for each in refs)
+    members = SubjectSet()
+    for level in refs:
+        if schema.names(level.type, exclusion_of(name)):
+            members = search.difference(members, search.members(level, exclusion_of(name)))
+        members = search.union((members, search.members(level, name)))
     found = [FoundSubject(each, result) for each, result in sorted(members.known.items()) if result.holds is not False]
     if members.others.holds is not False:
         excluded = sorted(each for each, result in members.known.items() if result.holds is False)
@@ -247,17 +274,24 @@ def lookup_subjects(tenant_id: int, question: CheckRequest) -> list[FoundSubject
 def expand_permission(tenant_id: int, ref: ObjectRef, name: str) -> ExpansionTree:
     """Return the expansion tree of a permission, including the subjects of its relations."""
     with read_snapshot():
-        schema = schemas.reload(tenant_id)[1]
+        schema = with_exclusions(schemas.reload(tenant_id)[1])
         _require_defined(schema, ref.type, name)
         refs = _with_containers(tenant_id, schema, ref, name)
         facts = RelationshipSet(reachable_relationships(tenant_id, refs), complete=True)
-    trees = [expand(schema, facts, each, name) for each in refs]
-    return trees[0] if len(trees) == 1 else Branch(ref, name, SetOperation.UNION, trees)
+    trees: list[ExpansionTree] = []
+    for level in refs:
+        if trees and (exclusion := schema.definitions[level.type].permissions.get(exclusion_of(name))):
+            from_above = Branch(level, name, SetOperation.UNION, trees)
+            excluded = expand_expression(schema, facts, level, name, exclusion)
+            trees = [Branch(level, name, SetOperation.EXCLUSION, [from_above, excluded])]
+        trees.append(expand(schema, facts, level, name))
+    return trees[0] if len(trees) == 1 else Branch(ref, name, SetOperation.UNION, [trees[-1], *trees[:-1]])
 
 
 def _with_containers(tenant_id: int, schema: Schema, ref: ObjectRef, name: str) -> list[ObjectRef]:
+    """Return the levels that define the permission, from the bucket down to `ref`."""
     containers = inherited_from(tenant_id, [ref], name).get(ref, ())
-    return [ref, *(each for each in containers if schema.names(each.type, name))]
+    return [*(each for each in containers if schema.names(each.type, name)), ref]
 
 
 def _evaluate_iteratively(

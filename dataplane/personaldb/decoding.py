@@ -63,7 +63,7 @@ def _run_task(task: dict[str, Any], data: bytes) -> bytes:
 
 def _derive(data: bytes, parts: Parts, wanted: dict[str, Any], readers: dict[str, Any]) -> bytes:
     """Replay the entries in `data`, and return the projection file that `wanted` defines."""
-    shared = {name: SharedRows(frozenset(folders), frozenset(rows)) for name, (folders, rows) in readers.items()}
+    shared = {name: SharedRows(*map(frozenset, fields)) for name, fields in readers.items()}
     return build_projection(_entries(data, parts), wanted, shared)
 
 

@@ -8,13 +8,15 @@ from __future__ import annotations
 
 import json
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Final
 
 from anvil.personaldb.format.entries import READER, sha256
 from anvil.personaldb.format.row_names import MAX_ROWS
 from dataplane.contracts.buckets import BucketRecord, DocumentKind
 from dataplane.errors import OverLimit
-from dataplane.relations.bucket_schema import FOLDER, OBJECT, ancestor_refs, folders_and_keys, object_id
+from dataplane.relations.bucket_schema import ancestor_refs, object_id
+from dataplane.relations.inheritance import exclusion_of, find_paths, is_inherited
 from dataplane.relations.port import PermissionSource
 from dataplane.relations.relationship import Subject
 
@@ -23,8 +25,8 @@ _READ: Final = "read"
 
 @dataclass(frozen=True, slots=True)
 class ReaderAccess:
-    shared: dict[str, tuple[list[str], list[str]]]
-    """The folders and rows shared with each reader, in the format of `SharedRows`.
+    shared: dict[str, tuple[list[str], ...]]
+    """The folders and rows shared with each reader, as the fields of `SharedRows`.
 
     A reader affected by a fault has none.
     """
@@ -40,7 +42,7 @@ async def find_readers(
     permissions: PermissionSource, bucket: BucketRecord, group: str, definition: dict[str, Any]
 ) -> ReaderAccess:
     wheres = (spec.get("where", {}) for tables in definition.values() for spec in tables.values())
-    shared: dict[str, tuple[list[str], list[str]]] = {}
+    shared: dict[str, tuple[list[str], ...]] = {}
     fault = None
     for name in sorted({str(where[READER]) for where in wheres if READER in where}):
         shared[name] = ([], [])
@@ -58,12 +60,16 @@ async def find_readers(
 
 async def _shared(
     permissions: PermissionSource, bucket: BucketRecord, group: str, reader: Subject
-) -> tuple[list[str], list[str]]:
-    if any(await permissions.held(bucket.tenant_id, reader, ancestor_refs(bucket.name, f"{group}/"), (_READ,))):
-        return [""], []
-    start = object_id(f"{bucket.name}/{group}/")
-    refs = await permissions.permitted_objects(
-        bucket.tenant_id, reader, _READ, types=(FOLDER, OBJECT), id_prefix=start, limit=MAX_ROWS
+) -> tuple[list[str], ...]:
+    above, exclusion = ancestor_refs(bucket.name, f"{group}/"), exclusion_of(_READ)
+    inherits = is_inherited(_READ, await permissions.held(bucket.tenant_id, reader, above, (_READ, exclusion)))
+    find = partial(
+        find_paths, permissions, bucket.tenant_id, reader, base=f"{bucket.name}/{group}/", prefix="", limit=MAX_ROWS
     )
-    folders, keys = folders_and_keys(refs, start)
-    return sorted(folders), sorted(keys)
+    excluded = await find(exclusion)
+    if inherits and not any(excluded):
+        return [""], []
+    folders, keys = await find(_READ)
+    if inherits:
+        folders.add("")
+    return tuple(map(sorted, (folders, keys, *(excluded if any(excluded) else ()))))

@@ -29,7 +29,7 @@ _CHANGE_COUNTER: Final = slice(24, 28)
 _LIMITS: Final = TaskLimits(memory_bytes=1 << 30, cpu_seconds=30)
 
 ProjectionDefinition = dict[str, Any]
-ProjectionReaders = dict[str, tuple[list[str], list[str]]]
+ProjectionReaders = dict[str, tuple[list[str], ...]]
 """The folders and rows that each reader may read, as in `row_names.SharedRows`."""
 WriteProjection = Callable[[str, bytes], Awaitable[None]]
 

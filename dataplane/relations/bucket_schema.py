@@ -2,7 +2,7 @@
 
     bucket:photos   folder:photos/2026   object:photos/2026/cat=2Ejpg   user:uploader   role:reader
 
-A permission on a bucket or folder applies to everything in it.
+A permission on a bucket or folder applies to everything in it, up to an exclusion. See `inheritance.py`.
 """
 
 from __future__ import annotations

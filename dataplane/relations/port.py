@@ -105,6 +105,7 @@ class PermissionSource(Protocol):
     """The permission checks used by bucket and object requests.
 
     A permission is not held if the schema does not define it, or if it depends on caveat context that was not stored.
+    The names in `inheritance.EXCLUSIONS` are held even if they depend on such context.
     """
 
     async def held(

@@ -124,11 +124,7 @@ class SubjectLookup:
             case Intersection(parts):
                 return self._combine([self._evaluate(ref, part) for part in parts], all_of)
             case Exclusion(base, without):
-                excluded = self._evaluate(ref, without)
-                complement = SubjectSet(
-                    {each: negate(is_in) for each, is_in in excluded.known.items()}, negate(excluded.others)
-                )
-                return self._combine((self._evaluate(ref, base), complement), all_of)
+                return self.difference(self._evaluate(ref, base), self._evaluate(ref, without))
             case Arrow(relation, name, every):
                 followed = [self._follow(each, name) for each in self.facts.of(ref, relation) or ()]
                 return self._combine(followed, all_of) if every and followed else self.union(followed)
@@ -154,6 +150,12 @@ class SubjectLookup:
                 if is_in.holds is not False:
                     result.known[identity] = any_of((result.of(identity), is_in))
         return result
+
+    def difference(self, base: SubjectSet, excluded: SubjectSet) -> SubjectSet:
+        complement = SubjectSet(
+            {each: negate(is_in) for each, is_in in excluded.known.items()}, negate(excluded.others)
+        )
+        return self._combine((base, complement), all_of)
 
     def _combine(
         self, parts: Iterable[SubjectSet], rule: Callable[[Iterable[PermissionResult]], PermissionResult]

@@ -47,6 +47,13 @@ def expand(schema: Schema, facts: RelationshipSet, ref: ObjectRef, name: str, *,
     expression = schema.definitions[ref.type].permissions.get(name)
     if expression is None:
         return Leaf(ref, name, [each.subject for each in facts.of(ref, name) or ()])
+    return expand_expression(schema, facts, ref, name, expression, depth=depth)
+
+
+def expand_expression(
+    schema: Schema, facts: RelationshipSet, ref: ObjectRef, name: str, expression: Expression, *, depth: int = 0
+) -> ExpansionTree:
+    """Return the expansion tree of all or a part of the permission `name`."""
 
     def expand_part(part: Expression) -> ExpansionTree:
         match part:

@@ -7,15 +7,15 @@ Explicit denials always take precedence. `dataplane.access` makes the final deci
 from __future__ import annotations
 
 import logging
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping
 from typing import Final, TypeAlias
 
 from dataplane.access import actions
 from dataplane.contracts.buckets import BucketRecord, DocumentKind
 from dataplane.contracts.principals import Principal
 from dataplane.errors import OverLimit
-from dataplane.metadata.listings.key_ranges import ALL_KEYS, KeyRange, KeyRanges, union
-from dataplane.objects.partial_listing import VisibleKeys
+from dataplane.metadata.listings.key_ranges import KeyRanges
+from dataplane.objects.partial_listing import VisibleKeys, hidden_ranges
 from dataplane.relations.bucket_schema import (
     BUCKET,
     FOLDER,
@@ -24,11 +24,10 @@ from dataplane.relations.bucket_schema import (
     OBJECT,
     ancestor_refs,
     decode_object_id,
-    folders_and_keys,
-    object_id,
     refs_for_key,
     subject_of,
 )
+from dataplane.relations.inheritance import exclusion_of, find_paths, is_inherited
 from dataplane.relations.port import PermissionSource
 from dataplane.relations.relationship import ObjectRef
 from s3gateway.http.errors import S3Error
@@ -65,7 +64,7 @@ def relationships_apply(bucket: BucketRecord | None, principal: Principal | None
 
 
 def granting_objects(action: str, bucket: str, key: str) -> list[ObjectRef]:
-    """Return the resources (bucket, folders and object) on any one of which a permission would allow the action.
+    """Return the resources that decide the action, from the bucket down to the object.
 
     The result is empty if the action does not map to a permission of the relationship schema.
     """
@@ -90,20 +89,32 @@ class RelationshipRights:
         """Return whether an earlier query found this right. `resource` has the form used in grants."""
         return (action, resource) in self._allowed
 
-    async def learn(self, bucket: BucketRecord, wanted: Collection[Right]) -> bool:
-        """Query and cache the rights in `wanted`, and return whether any of them is allowed."""
+    async def learn(self, bucket: BucketRecord, wanted: Collection[Right], *, named_key: str | None = None) -> bool:
+        """Query and cache the rights in `wanted`, and return whether any of them is allowed.
+
+        The right to list a prefix covers everything below it, so an exclusion there withholds it. The right to list
+        `named_key` is queried too, only to tell whether the caller may learn that this key does not exist.
+        """
+        rights = [*wanted, *([] if named_key is None else [(actions.OBJECT_LIST, named_key)])]
         decisive = {
-            (action, key): granting_objects(action, bucket.name, key) for action, key in wanted if action in PERMISSIONS
+            (action, key): granting_objects(action, bucket.name, key) for action, key in rights if action in PERMISSIONS
         }
         names = frozenset(PERMISSIONS[action] for action, _ in decisive)
         held = await self._held_permissions([ref for refs in decisive.values() for ref in refs], names)
         found = [
             (action, key)
             for (action, key), refs in decisive.items()
-            if any(PERMISSIONS[action] in held.get(ref, ()) for ref in refs)
+            if is_inherited(PERMISSIONS[action], (held[ref] for ref in refs))
+            and not (PERMISSIONS[action] == LIST and (action, key) in wanted and await self._hides_keys(bucket, key))
         ]
         self._allowed |= {(action, f"{bucket.name}/{key}" if key else bucket.name) for action, key in found}
         return bool(found)
+
+    async def _hides_keys(self, bucket: BucketRecord, prefix: str) -> bool:
+        try:
+            return any(await self._permitted_paths(bucket, prefix, exclusion_of(LIST)))
+        except OverLimit:
+            return True
 
     async def load_buckets(self, buckets: Iterable[BucketRecord]) -> None:
         """Record the right to list each of the buckets in which the caller may see anything."""
@@ -114,74 +125,82 @@ class RelationshipRights:
     async def visible(self, bucket: BucketRecord, prefix: str) -> VisibleKeys | None:
         """Return the folders and keys under `prefix` that a filtered listing may show, or None if there are none."""
         try:
-            folders, keys = await self._permitted_paths(bucket, prefix, LIST)
+            visible = await self._permitted_keys(bucket, prefix, LIST)
         except OverLimit:
             raise S3Error(
                 "AccessDenied",
                 f"You may see more than {MAX_VISIBLE} folders and objects here, but not all: name one as the prefix.",
             ) from None
-        return VisibleKeys.of(folders, keys) if folders or keys else None
+        return visible if visible.places else None
 
     async def readable(self, bucket: BucketRecord, prefix: str) -> KeyRanges | None:
         """Return the key ranges under `prefix` that the caller may read, or None if there are too many."""
-        name = PERMISSIONS[actions.OBJECT_READ]
-        if any((await self._held_permissions(ancestor_refs(bucket.name, prefix), (name,))).values()):
-            return ALL_KEYS
         try:
-            folders, keys = await self._permitted_paths(bucket, prefix, name)
+            return (await self._permitted_keys(bucket, prefix, PERMISSIONS[actions.OBJECT_READ])).ranges
         except OverLimit:
             return None
-        candidates = (
-            folder for folder in folders if folder.count("/") <= MAX_FOLDERS
-        )  # Key checks ignore deeper folders.
-        return union([*map(KeyRange.below, candidates), *map(KeyRange.of_key, keys)])
+
+    async def _permitted_keys(self, bucket: BucketRecord, prefix: str, name: str) -> VisibleKeys:
+        """Return the keys under `prefix` on which the caller has the permission `name`. Raises `OverLimit`."""
+        above = ancestor_refs(bucket.name, prefix)
+        held = await self._held_permissions(above, (name,))
+        inherits = is_inherited(name, (held[ref] for ref in above))
+        excluded = await self._permitted_paths(bucket, prefix, exclusion_of(name))
+        if inherits and not any(excluded):
+            return VisibleKeys.of([prefix], [])
+        folders, keys = await self._permitted_paths(bucket, prefix, name)
+        hidden = hidden_ranges(excluded, (folders, keys))
+        return VisibleKeys.of([prefix] if inherits else folders, keys, hidden)
 
     async def _permitted_paths(self, bucket: BucketRecord, prefix: str, name: str) -> tuple[set[str], set[str]]:
         """Return the folders and keys under `prefix` on which the caller has permission `name`. Raises `OverLimit`."""
-        start = f"{object_id(bucket.name)}/"
-        refs = await self._permitted_objects((FOLDER, OBJECT), start + object_id(prefix), MAX_VISIBLE, name)
-        return folders_and_keys(refs, start)
+        principal = self._principal
+        folders, keys = await find_paths(
+            self._permissions,
+            principal.tenant_id,
+            subject_of(principal),
+            name,
+            base=f"{bucket.name}/",
+            prefix=prefix,
+            limit=MAX_VISIBLE,
+        )
+        # Checks of single keys ignore deeper folders.
+        return {folder for folder in folders if folder.count("/") <= MAX_FOLDERS}, keys
 
     async def listed(self, bucket: BucketRecord, keys: Collection[str]) -> frozenset[str]:
         """Return those of the keys that the caller may currently list. This is the per-key equivalent of `visible`."""
         deciding = {key: refs_for_key(bucket.name, key) for key in keys}
         held = await self._held_permissions([ref for refs in deciding.values() for ref in refs], (LIST,))
-        return frozenset(key for key, refs in deciding.items() if any(held.get(ref) for ref in refs))
+        return frozenset(key for key, refs in deciding.items() if is_inherited(LIST, (held[ref] for ref in refs)))
 
     async def _held_permissions(
         self, candidates: Iterable[ObjectRef], names: Collection[str]
     ) -> dict[ObjectRef, frozenset[str]]:
-        """Return which of the named permissions the caller has on each schema object."""
-        refs = list(dict.fromkeys(candidates))
+        """Return which of the named permissions, and which exclusions from them, the caller has on each object."""
+        refs, exclusions = list(dict.fromkeys(candidates)), frozenset(map(exclusion_of, names))
         held: dict[ObjectRef, frozenset[str]] = {}
         subject, tenant_id = subject_of(self._principal), self._principal.tenant_id
         for start in range(0, len(refs), _BATCH_SIZE):
             batch = refs[start : start + _BATCH_SIZE]
             try:
-                results = await self._permissions.held(tenant_id, subject, batch, names)
+                results = await self._permissions.held(tenant_id, subject, batch, [*names, *exclusions])
             except OverLimit as error:
                 logger.warning("Relationships cannot say what %s may do: %s", self._principal.actor, error)
-                continue
+                results = [exclusions] * len(batch)
             held.update(zip(batch, results, strict=True))
         return held
 
     async def _shared_buckets(self) -> frozenset[str]:
         try:
-            refs = await self._permitted_objects((BUCKET, FOLDER, OBJECT), "", MAX_SHARED)
+            refs = await self._permissions.permitted_objects(
+                self._principal.tenant_id,
+                subject_of(self._principal),
+                LIST,
+                types=(BUCKET, FOLDER, OBJECT),
+                id_prefix="",
+                limit=MAX_SHARED,
+            )
         except OverLimit as error:
             logger.warning("Relationships cannot say which buckets %s may see: %s", self._principal.actor, error)
             return frozenset()
         return frozenset(name for ref in refs if (name := decode_object_id(ref.id.partition("/")[0])))
-
-    async def _permitted_objects(
-        self, types: Sequence[str], id_prefix: str, limit: int, permission: str = LIST
-    ) -> list[ObjectRef]:
-        """Return the schema objects of the given types on which the caller has the permission."""
-        return await self._permissions.permitted_objects(
-            self._principal.tenant_id,
-            subject_of(self._principal),
-            permission,
-            types=types,
-            id_prefix=id_prefix,
-            limit=limit,
-        )

@@ -524,7 +524,7 @@ class Authorization:
         if prefix:
             rights.append((actions.OBJECT_LIST, prefix))
         # A caller that may list a key may also learn that it does not exist.
-        if await related.learn(bucket, [*rights, (actions.OBJECT_LIST, context.key)]):
+        if await related.learn(bucket, rights, named_key=context.key or None):
             for action, key in rights:
                 resource = f"{bucket.name}/{key}" if key else bucket.name
                 if self._allows(decide(self._caller(action, resource), action, resource, bucket, ruling)):

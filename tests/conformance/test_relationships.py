@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import tempfile
 import urllib.request
 from typing import Any, Final
 
@@ -82,3 +83,42 @@ def test_who_leaves_the_group_has_lost_access_on_every_worker(s3_node: S3Node, s
     finally:
         for connection in connections:
             connection.close()
+
+
+@pytest.mark.slow
+def test_who_is_banned_from_a_subfolder_neither_reads_nor_lists_it(s3_node: S3Node, bucket: str) -> None:
+    tenant = ("--tenant-name", "banning")
+    s3_node.manage("tenants_create", "--name", "banning")
+    s3, ann, bucket = s3_node.add_app("banning", ("*", "*")).s3(), s3_node.add_app("banning"), f"{bucket}-bans"
+    name = next(row["app"] for row in s3_node.manage("credentials_list") if row["client_id"] == ann.access_key)
+    s3.create_bucket(Bucket=bucket)
+    shown, hidden = ["team/hr/open/rules", "team/plan"], ["team/hr/pay", "team/legal/case"]
+    for key in (*shown, *hidden):
+        s3.put_object(Bucket=bucket, Key=key, Body=b"x")
+    with tempfile.NamedTemporaryFile("w") as schema:
+        schema.write("""
+            definition user {}
+            definition folder {
+                relation reader: user
+                relation banned: user
+                permission read = reader - banned
+                permission list = read
+            }""")
+        schema.flush()
+        s3_node.manage("relation_schema", *tenant, schema.name)
+    s3_node.manage("buckets_set_relations", "--bucket", bucket, "--allow", "true")
+    facts = ("team#reader", "team/hr#banned", "team/legal#banned", "team/hr/open#reader")
+    s3_node.manage("relation_add", *tenant, *(f"folder:{bucket}/{fact}@user:{name}" for fact in facts))
+
+    client = ann.s3()
+    for key in shown:
+        assert client.get_object(Bucket=bucket, Key=key)["Body"].read() == b"x"
+    for key in hidden:
+        assert refusal(client.get_object, Bucket=bucket, Key=key) == (403, "AccessDenied")
+    for prefix in ("", "team/"):
+        assert [row["Key"] for row in client.list_objects_v2(Bucket=bucket, Prefix=prefix)["Contents"]] == shown
+    folders = client.list_objects_v2(Bucket=bucket, Prefix="team/", Delimiter="/")["CommonPrefixes"]
+    assert folders == [{"Prefix": "team/hr/"}]
+    assert natively_listed(ann, bucket) == shown
+    assert refusal(client.list_objects_v2, Bucket=bucket, Prefix="team/legal/") == (403, "AccessDenied")
+    assert refusal(client.list_object_versions, Bucket=bucket, Prefix="team/") == (403, "AccessDenied")

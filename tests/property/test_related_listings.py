@@ -13,7 +13,16 @@ from dataplane.access.actions import OBJECT_LIST
 from dataplane.contracts.pages import ObjectPage
 from dataplane.contracts.principals import Principal
 from dataplane.objects.partial_listing import VisibleKeys, list_visible
-from dataplane.relations.bucket_schema import BUCKET, FOLDER, LIST, OBJECT, object_id, refs_for_key, subject_of
+from dataplane.relations.bucket_schema import (
+    BUCKET,
+    DEFAULT_SCHEMA,
+    FOLDER,
+    LIST,
+    OBJECT,
+    object_id,
+    refs_for_key,
+    subject_of,
+)
 from s3gateway.authorization.relationships import RelationshipRights
 from tests.property.test_partial_listing import BUCKET as PHOTOS
 from tests.property.test_partial_listing import Keys
@@ -30,11 +39,16 @@ SHARED = [
     f"{BUCKET}:other",
 ]
 SUBJECTS = ["user:ann", "user:*", "user:bob", *(f"{group}#member" for group in GROUPS)]
+WITH_BANS = DEFAULT_SCHEMA.replace(
+    "permission list = reader + writer",
+    "relation banned: user | user:* | group#member permission list = reader - banned",
+)
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_others_keys_leave_no_trace(seed: int) -> None:
+def test_others_keys_leave_no_trace(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """Pages are as full, and say as often that there is more, as in a bucket without them."""
+    monkeypatch.setattr("dataplane.objects.partial_listing._MIN_PAGE", 1)
     chance = random.Random(seed)
 
     async def compare() -> None:
@@ -43,13 +57,17 @@ def test_others_keys_leave_no_trace(seed: int) -> None:
             groups = [f"{group}#member@{chance.choice(['user:ann', 'user:bob', *SUBJECTS[3:]])}" for group in GROUPS]
             keys = {key for key in KEYS if chance.random() < 0.8}
             await _compare(MemoryPermissions(*shares, *groups), keys, chance)
+            bans = [f"{chance.choice(SHARED)}#banned@{chance.choice(SUBJECTS)}" for _ in range(chance.randint(1, 6))]
+            shares += chance.choice(([], ["bucket:photos#reader@user:ann"]))
+            await _compare(MemoryPermissions(*shares, *bans, *groups, schema=WITH_BANS), keys, chance)
 
     asyncio.run(compare())
 
 
 async def _compare(permissions: MemoryPermissions, keys: set[str], chance: random.Random) -> None:
     async def may_list(key: str) -> bool:
-        return any(await permissions.held(1, subject_of(ANN), refs_for_key(PHOTOS.name, key), (LIST,)))
+        levels = await permissions.held(1, subject_of(ANN), refs_for_key(PHOTOS.name, key), (LIST, "banned"))
+        return LIST in next(filter(None, reversed(levels)), ())
 
     related = RelationshipRights(permissions, ANN)
     allowed = {key for key in keys if await may_list(key)}

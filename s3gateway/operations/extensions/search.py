@@ -14,7 +14,7 @@ from dataplane.access.actions import OBJECT_READ
 from dataplane.access.policy.scope import ANY_KEY
 from dataplane.contracts.objects import ObjectVersion
 from dataplane.errors import InvalidArgument
-from dataplane.metadata.listings.key_ranges import KeyRange, KeyRanges, intersection, union
+from dataplane.metadata.listings.key_ranges import KeyRange, KeyRanges, intersection
 from dataplane.search.hybrid import HybridSearch
 from dataplane.search.paging import ReadCheck, SearchCaller
 from dataplane.search.query import MAX_QUERY_BYTES, SearchQuery, parse_query
@@ -116,5 +116,4 @@ def _listable_ranges(call: Call, prefix: str) -> KeyRanges:
     visible = call.authorization.visible
     if visible is None:
         return below
-    ranges = (KeyRange.below(text) if whole else KeyRange.of_key(text) for text, whole in visible.places)
-    return intersection(below, union(ranges))
+    return intersection(below, visible.ranges)

@@ -62,3 +62,9 @@ def test_an_update_that_sets_another_key_is_refused() -> None:
     assert data.endswith(unchanged_key + new_value)
     moving = data[:-4] + b"\x01" + (2).to_bytes(8, "big") + new_value
     assert _run_task(task, moving).startswith(b"Nthe changeset updates a primary key of 't'")
+
+
+def test_the_longest_name_decides_between_a_share_and_an_exclusion() -> None:
+    rows = SharedRows(*map(frozenset, (["", "notes/bob/open/"], ["notes/bob/7"], ["notes/bob/"], ["notes/ann/1"])))
+    names = ("notes/ann/1", "notes/ann/2", "notes/bob/1", "notes/bob/7", "notes/bob/open/1")
+    assert [name for name in names if name in rows] == ["notes/ann/2", "notes/bob/7", "notes/bob/open/1"]

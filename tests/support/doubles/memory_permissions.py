@@ -7,6 +7,7 @@ from collections.abc import Collection, Sequence
 from dataplane.errors import OverLimit
 from dataplane.relations.bucket_schema import DEFAULT_SCHEMA
 from dataplane.relations.evaluate import YES, PermissionChecker, RelationshipSet
+from dataplane.relations.inheritance import with_exclusions
 from dataplane.relations.relationship import ObjectRef, Relationship, Subject, parse_relationship
 from dataplane.relations.schema_parser import parse_schema
 
@@ -14,9 +15,9 @@ from dataplane.relations.schema_parser import parse_schema
 class MemoryPermissions:
     """Of one tenant. `questions` counts how often anything was asked."""
 
-    def __init__(self, *relationships: str) -> None:
+    def __init__(self, *relationships: str, schema: str = DEFAULT_SCHEMA) -> None:
         self.questions = 0
-        self._schema = parse_schema(DEFAULT_SCHEMA)
+        self._schema = with_exclusions(parse_schema(schema))
         self._relationships: list[Relationship] = []
         self.add(*relationships)
 

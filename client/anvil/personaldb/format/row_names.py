@@ -28,7 +28,13 @@ class SharedRows:
     folders: frozenset[str]
     """Prefixes of row names, each ending in a slash. The empty string matches all rows."""
     rows: frozenset[str]
+    excluded_folders: frozenset[str] = frozenset()
+    excluded_rows: frozenset[str] = frozenset()
+    """The exceptions within `folders`. The longest name decides, and for the same name, being shared does."""
 
     def __contains__(self, name: str) -> bool:
         ends = (index + 1 for index, letter in enumerate(name) if letter == "/")
-        return name in self.rows or any(name[:end] in self.folders for end in (0, *ends))
+        is_shared = False
+        for end in (0, *ends):
+            is_shared = name[:end] in self.folders or (is_shared and name[:end] not in self.excluded_folders)
+        return name in self.rows or (is_shared and name not in self.excluded_rows)

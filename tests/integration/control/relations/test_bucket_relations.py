@@ -25,7 +25,7 @@ from dataplane.errors import OverLimit
 from dataplane.relations.api_types import CheckRequest, RelationshipFilter, RelationshipUpdate, UpdateKind
 from dataplane.relations.bucket_schema import refs_for_key
 from dataplane.relations.relationship import ObjectRef, Subject, parse_relationship
-from dataplane.relations.tree import ExpansionTree, Leaf
+from dataplane.relations.tree import ExpansionTree, Leaf, SetOperation
 
 OTHERS = "definition user {} definition folder { relation reader: user permission view = reader }"
 """A schema that speaks of other folders."""
@@ -175,3 +175,35 @@ def test_the_manual_works_in_the_order_of_its_examples(
         assert run(f"{group}_{verb}".replace("-", "_"), *given)[1] == ""  # A check that fails exits with 1.
     assert sum(command.startswith("relation check") for command in commands) == 2
     assert any(checks.held_permissions(tenant.pk, ANN, refs_for_key("photos", "2026/cat.jpg"), ["read"]))
+
+
+def test_an_exclusion_stops_what_is_inherited(photos: Bucket, tenant: Tenant, origin: AuditOrigin) -> None:
+    rules = """{
+        relation reader: user relation writer: user relation banned: user relation frozen: user
+        permission write = writer - frozen permission read = reader + write - banned permission list = read
+    }"""
+    schemas.write(tenant, f"definition user {{}} definition folder {rules} definition object {rules}", origin=origin)
+    run("buckets_set_relations", "--bucket", "photos", "--allow", "true")
+    add(
+        tenant,
+        "folder:photos/a#reader@user:ann",
+        "folder:photos/a#reader@user:bob",
+        "folder:photos/a/b#banned@user:ann",
+    )
+    add(tenant, "folder:photos/a/b/c#reader@user:ann", "object:photos/a/x#banned@user:ann")
+    add(tenant, "folder:photos/a/frozen#frozen@user:ann")
+
+    for key, is_allowed in {"a/k": True, "a/x": False, "a/b/k": False, "a/b/c/k": True, "a/frozen/k": True}.items():
+        for name in ("read", "list"):
+            question = CheckRequest(ObjectRef("object", f"photos/{key}"), name, ANN)
+            assert checks.check(tenant.pk, question).holds == is_allowed, key
+            readers = [each.id for each in checks.lookup_subjects(tenant.pk, question)]
+            assert readers == (["ann", "bob"] if is_allowed else ["bob"]), key
+
+    def members(tree: ExpansionTree) -> set[str]:
+        if isinstance(tree, Leaf):
+            return {each.id for each in tree.subjects}
+        first, *others = map(members, tree.children)
+        return first.difference(*others) if tree.operation is SetOperation.EXCLUSION else first.union(*others)
+
+    assert members(checks.expand_permission(tenant.pk, ObjectRef("object", "photos/a/b/k"), "read")) == {"bob"}
