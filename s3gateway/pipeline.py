@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from dataplane.access.actions import OBJECT_ACL, OBJECT_DELETE, OBJECT_WRITE
+from dataplane.access.actions import OBJECT_ACL, OBJECT_DELETE, OBJECT_RETENTION, OBJECT_WRITE
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import DomainError
 from dataplane.runtime.fairness.loop_turns import in_turns
@@ -60,7 +60,7 @@ from s3gateway.website.site import read_website, serve_website
 _WRITE_OPERATIONS: Final = frozenset(
     row.name
     for row in OPERATIONS
-    if row.action in (OBJECT_WRITE, OBJECT_DELETE, OBJECT_ACL) and row.method not in ("GET", "HEAD")
+    if row.action in (OBJECT_WRITE, OBJECT_DELETE, OBJECT_ACL, OBJECT_RETENTION) and row.method not in ("GET", "HEAD")
 )
 _CATALOG_LENGTH: Final = len(CATALOG_PREFIX)
 _WEBSITE_OPERATIONS = {row.method: row for row in OPERATIONS if row.name in ("GetObject", "HeadObject")}

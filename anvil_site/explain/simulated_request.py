@@ -16,7 +16,7 @@ from dataplane.access import actions
 from dataplane.access.decide import Decision, DecisionReason
 from dataplane.access.policy.catalog import ACTIONS, ResourceType
 from dataplane.access.rules import NO_RULES, BucketRules
-from dataplane.contracts.buckets import BucketRecord, DocumentKind
+from dataplane.contracts.buckets import BucketRecord, BucketState, DocumentKind, Versioning
 from dataplane.contracts.objects import ObjectVersion
 from dataplane.contracts.principals import Principal
 from dataplane.errors import InvalidArgument, NoSuchKey
@@ -69,7 +69,8 @@ def s3_action(name: str) -> S3Action:
         own = operation_actions(row)[0]
         for spelled in (own, versioned_action(own)):
             if spelled.lower() == name.lower():
-                return S3Action(spelled, row.action, row, names_version=spelled != own)
+                right = actions.OBJECT_DELETE_VERSION if spelled == "s3:DeleteObjectVersion" else row.action
+                return S3Action(spelled, right, row, names_version=spelled != own)
     for spelled, right in _SECONDARY_ACTIONS.items():
         if spelled.lower() == name.lower():
             return S3Action(spelled, right)
@@ -168,6 +169,10 @@ class _UncachedSources:
 
     async def document(self, _bucket: BucketRecord, kind: DocumentKind) -> str | None:
         return self.documents.get(kind)
+
+    async def bucket_state(self, bucket: BucketRecord) -> BucketState:
+        """Describe a versioned bucket, because a question about versions is meant for one."""
+        return BucketState(bucket.id, Versioning.ENABLED, bucket.object_lock, False, 0, None)
 
     async def head(self, _bucket: BucketRecord, key: str, _version_id: str | None) -> ObjectVersion:
         if self.version is None:

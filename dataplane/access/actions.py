@@ -13,8 +13,10 @@ BUCKET_LIST = "bucket:list"
 OBJECT_READ = "object:read"
 OBJECT_WRITE = "object:write"
 OBJECT_DELETE = "object:delete"
+OBJECT_DELETE_VERSION = "object:delete-version"
 OBJECT_LIST = "object:list"
 OBJECT_ACL = "object:acl"
+OBJECT_RETENTION = "object:retention"
 OBJECT_LEGAL_HOLD = "object:legal-hold"
 OBJECT_BYPASS_GOVERNANCE = "object:bypass-governance"
 OBJECT_IMPORT = "object:import"
@@ -32,10 +34,12 @@ DESCRIPTIONS: Final[Mapping[str, str]] = {
     BUCKET_LIST: "list buckets (on `*`) and the keys of a bucket",
     OBJECT_READ: "read objects",
     OBJECT_WRITE: "write objects",
-    OBJECT_DELETE: "delete objects",
+    OBJECT_DELETE: "delete objects; a versioned bucket keeps their versions",
+    OBJECT_DELETE_VERSION: "permanently delete versions and delete markers",
     OBJECT_LIST: "list the keys below a prefix, with `bucket/prefix*` as the resource",
-    OBJECT_ACL: "change the ACL of an existing object; one sent with a write needs only `object:write`",
-    OBJECT_LEGAL_HOLD: "set and remove legal holds",
+    OBJECT_ACL: "change an object's ACL, or write an object with an ACL that gives others access",
+    OBJECT_RETENTION: "set or extend a retention, also when writing an object",
+    OBJECT_LEGAL_HOLD: "set and remove legal holds, also when writing an object",
     OBJECT_BYPASS_GOVERNANCE: "shorten or ignore a `GOVERNANCE` retention",
     OBJECT_IMPORT: "with `object:write`, write versions that keep their id and date, as `anvil import s3` does",
     RELATION_READ: "check, look up and read relationships; on `*` also read the schema",

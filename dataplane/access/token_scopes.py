@@ -38,7 +38,7 @@ _SCOPE_ACTIONS: Final[Mapping[str, str]] = {
     "s3:PutObjectTagging": actions.OBJECT_WRITE,
     "s3:AbortMultipartUpload": actions.OBJECT_WRITE,
     "s3:DeleteObject": actions.OBJECT_DELETE,
-    "s3:DeleteObjectVersion": actions.OBJECT_DELETE,
+    "s3:DeleteObjectVersion": actions.OBJECT_DELETE_VERSION,
     _LIST_BUCKET: actions.BUCKET_LIST,
     _LIST_BUCKETS: actions.BUCKET_LIST,
 }

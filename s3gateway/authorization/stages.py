@@ -31,7 +31,7 @@ from dataplane.access.minio_rules import has_minio_policy
 from dataplane.access.policy.conditions import Effect
 from dataplane.access.policy.scope import ANY_KEY, KeyScope
 from dataplane.access.rules import NO_BLOCK, NO_RULES, PublicAccessBlock
-from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.buckets import BucketRecord, Versioning
 from dataplane.contracts.identity import IdentityPolicyResult
 from dataplane.contracts.objects import ObjectVersion
 from dataplane.contracts.principals import Grant, Principal
@@ -139,6 +139,10 @@ class Authorization:
             required = required_actions(operation, context.request)
             tags = await self.existing_tags(bucket, context.key, requested_version(context.request), required)
             self._known = ExtraValues(existing_tags=tags)
+        if operation.name == "DeleteObject" and bucket is not None and "versionId" in context.request.query:
+            version_id = requested_version(context.request)
+            if version_id or (version_id is not None and await self.keeps_versions(bucket)):
+                operation = replace(operation, action=actions.OBJECT_DELETE_VERSION)
         refused = self._decide_by_url(operation)
         if refused is not None:
             await self._try_fallbacks(operation, refused)
@@ -302,6 +306,10 @@ class Authorization:
             or decide(self._caller(actions.OBJECT_LIST, below), actions.OBJECT_LIST, below, bucket, ruling).allowed
         )
 
+    async def keeps_versions(self, bucket: BucketRecord) -> bool:
+        """Return whether versioning was ever enabled. If not, deleting the `null` version is an ordinary deletion."""
+        return (await self._sources.objects.bucket_state(bucket)).versioning is not Versioning.UNVERSIONED
+
     async def existing_tags(
         self, bucket: BucketRecord, key: str, version_id: str | None, policy_actions: Sequence[str]
     ) -> Mapping[str, str]:
@@ -446,8 +454,9 @@ class Authorization:
             (name,) = operation_actions(operation)
             for policy_action in dict.fromkeys((name, versioned_action(name))):
                 ruling = self._evaluate((policy_action,), bucket.name, bucket, below=True)
-                if decide_any_key(self._context.principal, operation.action, bucket, ruling).allowed:
-                    return None
+                for action in (operation.action, *operation.other_actions):
+                    if decide_any_key(self._context.principal, action, bucket, ruling).allowed:
+                        return None
         return ruling
 
     async def _try_fallbacks(self, operation: Operation, ruling: PolicyResult) -> None:

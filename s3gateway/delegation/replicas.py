@@ -67,7 +67,7 @@ async def put_replica(
     await _require(call, actions.OBJECT_WRITE, _WRITE, ExtraValues(request_tags=source.tags))
     attributes, omitted = await _attributes(call, source, source.owner or source_bucket.tenant_name)
     attributes = replace(attributes, storage_class=storage_class or source.storage_class)
-    _require_lockable(call, _retention(attributes), hold=bool(attributes.legal_hold))
+    await _require_lockable(call, source.tags, _retention(attributes), hold=bool(attributes.legal_hold))
     # `inert_metadata` has already checked any link, so the author needs no read permission on its target.
     unlinked = {name: value for name, value in source.user_metadata.items() if name != LINK_METADATA}
     attributes = await admit_object(
@@ -102,13 +102,15 @@ def _require_no_deny(call: Call, action: str, policy_action: str, known: ExtraVa
         raise S3Error("AccessDenied", f"A policy denies {policy_action}.")
 
 
-def _require_lockable(call: Call, retention: Retention | None, *, hold: bool) -> None:
-    """Raise if a policy denies setting this lock."""
-    known = ExtraValues(lock=RequestedLock(retention, hold or None))
+async def _require_lockable(call: Call, tags: Mapping[str, str], retention: Retention | None, *, hold: bool) -> None:
+    """Raise unless the caller may set this lock. In policies, `s3:ReplicateObject` covers it unless it is denied."""
+    known = ExtraValues(request_tags=tags, lock=RequestedLock(retention, hold or None))
     if retention is not None:
-        _require_no_deny(call, actions.OBJECT_WRITE, "s3:PutObjectRetention", known)
+        await _require(call, actions.OBJECT_RETENTION, _WRITE, known)
+        _require_no_deny(call, actions.OBJECT_RETENTION, "s3:PutObjectRetention", known)
     if hold:
-        _require_no_deny(call, actions.OBJECT_WRITE, "s3:PutObjectLegalHold", known)
+        await _require(call, actions.OBJECT_LEGAL_HOLD, _WRITE, known)
+        _require_no_deny(call, actions.OBJECT_LEGAL_HOLD, "s3:PutObjectLegalHold", known)
 
 
 async def put_marker(call: Call, version_id: str) -> None:
@@ -169,6 +171,13 @@ async def _attributes(
     ):
         omitted.append(f"Grants of the ACL were left out because a policy denies {_ACL} in {bucket.name!r}.")
         acl = tuple(grant for grant in acl if grant in existing_grants)
+    elif replica is None and any(grant.grantee not in (owner, bucket.tenant_name) for grant in acl):
+        sharing = _access(call, actions.OBJECT_ACL, _WRITE, ExtraValues(request_tags=source.tags))
+        if not call.authorization.may(sharing):
+            omitted.append(
+                f"Grants of the ACL were left out because they need {actions.OBJECT_ACL} in {bucket.name!r}."
+            )
+            acl = private_acl(owner)
     tags = source.tags
     present_tags = {} if replica is None else replica.tags
     known = ExtraValues(request_tags=tags, existing_tags=present_tags)
@@ -207,7 +216,7 @@ def _updates(replica: ObjectVersion, desired: ObjectAttributes) -> list[tuple[st
 async def _update_legal_hold(call: Call, replica: ObjectVersion, desired: ObjectAttributes) -> None:
     if not desired.legal_hold:
         await _authorize_weakening(call, replica, actions.OBJECT_LEGAL_HOLD, "s3:PutObjectLegalHold")
-    _require_lockable(call, None, hold=bool(desired.legal_hold))
+    await _require_lockable(call, desired.tags, None, hold=bool(desired.legal_hold))
     await call.objects.put_legal_hold(call.bucket, call.key, replica.version_id, on=bool(desired.legal_hold))
 
 
@@ -216,7 +225,7 @@ async def _update_retention(call: Call, replica: ObjectVersion, desired: ObjectA
     if retention is not None:
         present = _retention(replica)
         stronger = strongest_retention(retention, present)
-        _require_lockable(call, stronger, hold=False)
+        await _require_lockable(call, desired.tags, stronger, hold=False)
         # The engine needs the bypass to turn GOVERNANCE into COMPLIANCE. The date is never earlier than before.
         hardens = present is not None and present.mode is not stronger.mode
         await call.objects.put_retention(call.bucket, call.key, replica.version_id, stronger, bypass_governance=hardens)

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
-from dataplane.access.actions import OBJECT_DELETE
+from dataplane.access.actions import OBJECT_DELETE, OBJECT_DELETE_VERSION
 from dataplane.contracts.buckets import DocumentKind, Versioning
 from dataplane.contracts.minio_differences import MinioDifference
 from dataplane.contracts.objects import DeleteItem, DeleteResult
@@ -94,9 +94,10 @@ async def refused_deletions(call: Call, items: Sequence[DeleteItem]) -> dict[int
     """Return the errors for the items that the caller may not delete, keyed by position."""
     refused: dict[int, S3Error] = {}
     deletions: dict[int, ResourceAccess] = {}
+    is_versioned = any(item.version_id == "" for item in items) and await call.authorization.keeps_versions(call.bucket)
     for position, item in enumerate(items):
         try:
-            deletions[position] = _delete_access(call, item)
+            deletions[position] = _delete_access(call, item, null_is_version=is_versioned)
         except S3Error as error:
             refused[position] = error
     allowed = await call.authorization.allows_each(list(deletions.values()))
@@ -125,10 +126,11 @@ def _write_outcomes(
         writer.failed(item, error.code, error.message)
 
 
-def _delete_access(call: Call, item: DeleteItem) -> ResourceAccess:
+def _delete_access(call: Call, item: DeleteItem, *, null_is_version: bool) -> ResourceAccess:
     key = check_key(item.key)
     etag = item.conditions.if_match
     if item.version_id is None:
         return ResourceAccess(OBJECT_DELETE, ("s3:DeleteObject",), call.bucket, key, ExtraValues(if_match=etag))
     known = ExtraValues(item.version_id or "null", if_match=etag)
-    return ResourceAccess(OBJECT_DELETE, ("s3:DeleteObjectVersion",), call.bucket, key, known)
+    action = OBJECT_DELETE_VERSION if item.version_id or null_is_version else OBJECT_DELETE
+    return ResourceAccess(action, ("s3:DeleteObjectVersion",), call.bucket, key, known)

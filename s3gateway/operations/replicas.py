@@ -8,7 +8,7 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
-from dataplane.access.actions import BUCKET_WRITE, OBJECT_DELETE, OBJECT_IMPORT, OBJECT_WRITE
+from dataplane.access.actions import BUCKET_WRITE, OBJECT_DELETE, OBJECT_DELETE_VERSION, OBJECT_IMPORT, OBJECT_WRITE
 from dataplane.contracts.buckets import Versioning
 from dataplane.contracts.checksums import Checksum, ChecksumType
 from dataplane.contracts.guards import WriteGuards
@@ -71,7 +71,7 @@ async def _authorize_replica(call: Call) -> None:
     await authorization.require(ResourceAccess(OBJECT_WRITE, ("s3:ReplicateObject",), bucket, key))
     may_import = await authorization.allows(ResourceAccess(OBJECT_IMPORT, ("s3:ReplicateObject",), bucket, key))
     if not may_import and not await authorization.allows(
-        ResourceAccess(OBJECT_DELETE, ("s3:DeleteObjectVersion",), bucket, key)
+        ResourceAccess(OBJECT_DELETE_VERSION, ("s3:DeleteObjectVersion",), bucket, key)
     ):
         raise S3Error("AccessDenied", f"Writing a replica needs the grant {OBJECT_IMPORT} besides {OBJECT_WRITE}.")
 
@@ -101,7 +101,7 @@ async def _import_guards(call: Call, value: str, conditions: WriteConditions) ->
     if imported.replaces and (await call.objects.bucket_state(call.bucket)).versioning is Versioning.ENABLED:
         # No ordinary write destroys a version in such a bucket.
         deletion = ResourceAccess(
-            OBJECT_DELETE, ("s3:DeleteObjectVersion",), call.bucket, call.key, ExtraValues("null")
+            OBJECT_DELETE_VERSION, ("s3:DeleteObjectVersion",), call.bucket, call.key, ExtraValues("null")
         )
         await call.authorization.require(deletion)
     return WriteGuards(imported=imported)

@@ -19,7 +19,7 @@ from dataplane.access.acl import (
     read_acl,
     write_acl,
 )
-from dataplane.access.actions import BUCKET_WRITE
+from dataplane.access.actions import BUCKET_WRITE, OBJECT_ACL, OBJECT_LEGAL_HOLD, OBJECT_RETENTION
 from dataplane.access.rules import PublicAccessBlock
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.contracts.objects import STORAGE_CLASSES, ObjectAttributes
@@ -56,9 +56,26 @@ async def new_attributes(call: Call, headers: Mapping[bytes, bytes]) -> ObjectAt
     storage_class = attributes.storage_class
     if storage_class not in STORAGE_CLASSES and storage_class not in await call.objects.tier_names():
         raise S3Error("InvalidStorageClass", fields={"StorageClassRequested": storage_class})
+    if attributes.lock_mode:
+        _require_with_write(call, OBJECT_RETENTION, "s3:PutObjectRetention", "A retention")
+    if attributes.legal_hold:
+        _require_with_write(call, OBJECT_LEGAL_HOLD, "s3:PutObjectLegalHold", "A legal hold")
     if call.tenant_id == bucket.tenant_id and _HEADERS.isdisjoint(headers):
         return attributes
     return await _apply_ownership(call, headers, attributes)
+
+
+def _require_with_write(call: Call, action: str, policy_action: str, subject: str) -> None:
+    """Raise AccessDenied unless the caller may give a new object an attribute that writing does not include."""
+    # A bucket's ACL lets another tenant set the ACL of its own object, but only as part of the write.
+    for policy_actions in (("s3:PutObject", policy_action), (policy_action,)):
+        if call.authorization.may(ResourceAccess(action, policy_actions, call.bucket, call.key)):
+            return
+    raise S3Error(
+        "AccessDenied",
+        f"{subject} needs the grant {action} or the action {policy_action} besides the right to write. "
+        "Ask for it, or write the object without that setting.",
+    )
 
 
 async def _apply_ownership(
@@ -78,6 +95,8 @@ async def _apply_ownership(
     if acl is None:
         return replace(attributes, owner=writer)
     _refuse_public(acl, call.public_access)
+    if any(grant.grantee not in (writer, bucket.tenant_name) for grant in acl):
+        _require_with_write(call, OBJECT_ACL, "s3:PutObjectAcl", "An ACL that gives others access")
     if ownership is Ownership.PREFERRED and header_text(headers.get(_CANNED, b"")) == "bucket-owner-full-control":
         return attributes
     return replace(attributes, owner=writer, acl=write_acl(acl, writer))

@@ -17,8 +17,10 @@ from dataplane.access.actions import (
     BUCKET_WRITE,
     OBJECT_ACL,
     OBJECT_DELETE,
+    OBJECT_DELETE_VERSION,
     OBJECT_LEGAL_HOLD,
     OBJECT_READ,
+    OBJECT_RETENTION,
     OBJECT_WRITE,
 )
 from dataplane.contracts.buckets import DocumentKind
@@ -111,7 +113,9 @@ _OBJECTS = (
         "PutObjectLegalHold", "PUT", OBJECT_LEGAL_HOLD, "legal-hold", module="object_lock", support=_SERVED, body=_XML
     ),
     _object("GetObjectRetention", "GET", OBJECT_READ, "retention", module="object_lock", support=_SERVED),
-    _object("PutObjectRetention", "PUT", OBJECT_WRITE, "retention", module="object_lock", support=_SERVED, body=_XML),
+    _object(
+        "PutObjectRetention", "PUT", OBJECT_RETENTION, "retention", module="object_lock", support=_SERVED, body=_XML
+    ),
     _object("GetObjectTorrent", "GET", OBJECT_READ, "torrent"),
     _object("GetObjectAnnotation", "GET", OBJECT_READ, "annotation", required=("annotationName",)),
     _object("PutObjectAnnotation", "PUT", OBJECT_WRITE, "annotation", required=("annotationName",), body=_STREAM),
@@ -212,6 +216,7 @@ _LISTINGS = (
         module="object_delete",
         support=_SERVED,
         body=_XML,
+        other_actions=(OBJECT_DELETE_VERSION,),
         per_key=True,
     ),
     # The browser form upload is part of S3, but not of botocore's model.

@@ -42,7 +42,8 @@ def test_governance_gives_way_to_the_bypass(s3_node: S3Node, s3: Any, locked: st
     for year in (2097, 2098, 2098):
         s3.put_object_retention(**put, Retention=retention("GOVERNANCE", year))
     bypass = {"BypassGovernanceRetention": True}
-    writer = s3_node.add_app("default", ("object:write", f"{locked}/*"), ("object:delete", f"{locked}/*")).s3()
+    actions = ("object:retention", "object:delete-version")
+    writer = s3_node.add_app("default", *((action, f"{locked}/*") for action in actions)).s3()
     for less in (retention("GOVERNANCE", 2097), retention("COMPLIANCE", 2098), {}):
         assert refusal(s3.put_object_retention, **put, Retention=less) == DENIED
         assert refusal(writer.put_object_retention, **put, Retention=less, **bypass) == DENIED

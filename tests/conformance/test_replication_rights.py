@@ -216,3 +216,17 @@ def test_start_does_not_wait_for_the_next_retry(s3_node: S3Node, s3: Any, versio
     s3.put_bucket_versioning(Bucket=target, VersioningConfiguration=ENABLED)
     s3_node.manage("replication_start", "--bucket", versioned)
     wait_for(s3, versioned, "COMPLETED", versioned)
+
+
+def test_a_writer_neither_publishes_nor_locks_through_a_rule(s3_node: S3Node, s3: Any, locked: str) -> None:
+    target = f"copy-{locked}"
+    s3.create_bucket(Bucket=target, ObjectLockEnabledForBucket=True)
+    author = s3_node.add_app("default", ("*", locked), ("*", f"{locked}/*"), ("object:write", f"{target}/*"))
+    replicate(author.s3(), locked, rule(target))
+    until = datetime.now(UTC) + timedelta(hours=1)
+    s3.put_object(Bucket=locked, Key="public", ACL="public-read")
+    s3.put_object(Bucket=locked, Key="retained", ObjectLockMode="GOVERNANCE", ObjectLockRetainUntilDate=until)
+    wait_for(s3, locked, "COMPLETED", "public")
+    wait_for(s3, locked, "FAILED", "retained")
+    assert keys(s3, target) == ["public"]
+    assert s3_node.nobody.raw("GET", f"/{target}/public").status == 403

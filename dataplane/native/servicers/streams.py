@@ -11,7 +11,15 @@ from typing import Any, Final
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.guards import Fence, PutBefore, WriteGuards
 from dataplane.contracts.objects import DeleteItem
-from dataplane.errors import InvalidArgument, NoSuchKey, OperationAborted, PreconditionFailed, StreamSealed
+from dataplane.contracts.pages import ListedVersion
+from dataplane.errors import (
+    AccessDenied,
+    InvalidArgument,
+    NoSuchKey,
+    OperationAborted,
+    PreconditionFailed,
+    StreamSealed,
+)
 from dataplane.native import object_messages as values
 from dataplane.native.authentication import CallAuthenticator
 from dataplane.native.authorizer import AccessRequest, AuthorizedCall, Authorizer, NativeCaller
@@ -220,10 +228,9 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
                     bucket, prefix=prefix, after_key=after, after_version_id=version, limit=limit
                 )
                 last = record_key(stream, end)
-                items = [DeleteItem(each.key, each.version_id) for each in page.versions if each.key < last]
-                if items:
-                    await admitted.delete_each(items)
-                if page.next_key is None or len(items) < len(page.versions):
+                if records := [each for each in page.versions if each.key < last]:
+                    await _delete_records(admitted, records)
+                if page.next_key is None or len(records) < len(page.versions):
                     return await change_number(admitted)
             after, version, limit = page.next_key, page.next_version_id, values.MAX_PAGE
 
@@ -259,3 +266,11 @@ class StreamServicer(streams_pb2_grpc.StreamServiceServicer):
         record = messages.Record(offset=stored.position.offset, data=data, end=not stored.size)
         record.written_at.FromDatetime(version.last_modified)
         return record
+
+
+async def _delete_records(admitted: AuthorizedCall, records: Sequence[ListedVersion]) -> None:
+    """Delete the versions. A caller who may not destroy versions deletes the objects, which keeps their history."""
+    outcomes = await admitted.delete_each([DeleteItem(each.key, each.version_id) for each in records])
+    refused = [each for each, outcome in zip(records, outcomes, strict=True) if isinstance(outcome, AccessDenied)]
+    if items := [DeleteItem(each.key) for each in refused if each.is_current and not each.delete_marker]:
+        await admitted.delete_each(items)

@@ -204,3 +204,16 @@ async def test_an_append_that_a_seal_overtakes_is_refused(api: NativeApi, monkey
     monkeypatch.setattr(api.objects, "put", stalled_put)
     assert await refused(client.AppendRecord(record(b"late"))) == SEALED
     assert await keys(client) == ["log", "log.records/0000000006-000002"]
+
+
+async def test_a_seal_keeps_the_versions_that_its_caller_may_not_destroy(api: NativeApi) -> None:
+    bucket = api.directory.buckets["photos"]
+    await api.objects.set_versioning(bucket, Versioning.ENABLED)
+    api.add_app("WRITER", grants=tuple(Grant(f"object:{verb}", "photos/*") for verb in ("read", "write", "delete")))
+    writer = api.client("WRITER")
+    for data in (b"one ", b"two"):
+        await writer.AppendRecord(record(data))
+    for _ in range(2):
+        await writer.SealStream(messages.SealStreamRequest(bucket="photos", stream="log"))
+        assert await keys(api.client()) == ["log", "log.records/0000000007-000002"]
+        assert len((await api.objects.list_versions(bucket)).versions) == 6

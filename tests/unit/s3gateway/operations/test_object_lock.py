@@ -65,7 +65,7 @@ async def test_the_bypass_needs_its_right(
     """Asking for it without the right is as good as not asking."""
     version = (await client.put("/locked/key", b"x")).headers["x-amz-version-id"]
     await client.put("/locked/key", retention(until=LATE), query="retention")
-    grants = (Grant("object:write", "locked/*"), Grant("object:delete", "locked/*"))
+    grants = (Grant("object:retention", "locked/*"), Grant("object:delete-version", "locked/*"))
     directory.add_app("AKIDPLAIN", "secret", grants=grants)
     plain = GatewayClient(gateway, "AKIDPLAIN", "secret")
     document = f"<Delete><Object><Key>key</Key><VersionId>{version}</VersionId></Object></Delete>".encode()
