@@ -82,6 +82,9 @@ class _BucketStates:
             raise NoSuchBucket(bucket.name)
         return state
 
+    async def has_public_versions(self, bucket: BucketRecord) -> bool:
+        return await bucket_rows.has_public_versions(_REGIONAL, bucket.id)
+
     async def set_versioning(self, bucket: BucketRecord, versioning: Versioning) -> None:
         await bucket_rows.set_versioning(_REGIONAL, bucket.id, versioning)
 

@@ -259,6 +259,7 @@ class BucketAdmin(ConsoleAdmin):
         listing.result_list = list(listing.result_list)
         attach_usage(listing.result_list)
         attach_object_counts(listing.result_list)
+        public_access.attach_public_objects(listing.result_list)
         return listing
 
     @label_column("Access", {"public": "warning"})

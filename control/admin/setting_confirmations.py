@@ -44,10 +44,10 @@ def confirmation_for(
 
 def _public_policy(bucket: Bucket, policy: str) -> Confirmation | None:
     """Ask whenever the result is public, because any edit can widen the access, even the removal of a Deny."""
-    sources = public_access.sources_of(bucket, policy=policy)
+    sources = public_access.public_settings(bucket, policy=policy)
     if not sources:
         return None
-    if not public_access.sources_of(bucket):
+    if not public_access.public_settings(bucket):
         consequence = (
             "Anyone who can reach this server will have the access that this policy allows, without signing in."
         )

@@ -374,6 +374,9 @@ class MetadataStore:
     async def bucket_state(self, bucket_id: int) -> BucketState | None:
         return await self._states.submit(bucket_id)
 
+    async def has_public_versions(self, bucket_id: int) -> bool:
+        return await bucket_rows.has_public_versions(self._pool, bucket_id)
+
     async def set_versioning(self, bucket_id: int, versioning: Versioning) -> None:
         """Enable or suspend versioning.
 

@@ -109,6 +109,10 @@ class ObjectReader:
         """Return the positions of the (key, version ID) pairs that are remote. The ID None means the current one."""
         return await self._metadata.remote_among(bucket, versions) if versions else []
 
+    async def has_public_versions(self, bucket: BucketRecord) -> bool:
+        """Return whether any version in the bucket has a public ACL."""
+        return await self._metadata.has_public_versions(bucket.id)
+
     async def bucket_state(self, bucket: BucketRecord) -> BucketState:
         """Return the bucket's regional state. Raises `NoSuchBucket` if it is unknown in this region or deleted."""
         state = await self._metadata.bucket_state(bucket.id)

@@ -3261,8 +3261,8 @@ paths:
   /api/v1/metrics/:
     get:
       operationId: metrics_list
-      description: List the metrics of the responding node. These are the values that
-        its `/metrics` page exposes to Prometheus.
+      description: List the metrics of the responding node. These are the values of
+        its `/metrics` page, with all names.
       summary: List the metrics of the responding node
       parameters:
       - in: query
@@ -6020,8 +6020,8 @@ components:
           items:
             type: string
           readOnly: true
-          description: 'The settings that make the bucket public: `public_read`, `policy`
-            or `acl`.'
+          description: 'What makes the bucket public: `public_read`, `policy`, `acl`,
+            or `objects` with a public ACL.'
         compression:
           allOf:
           - $ref: '#/components/schemas/CompressionEnum'
@@ -6140,8 +6140,8 @@ components:
           items:
             type: string
           readOnly: true
-          description: 'The settings that make the bucket public: `public_read`, `policy`
-            or `acl`.'
+          description: 'What makes the bucket public: `public_read`, `policy`, `acl`,
+            or `objects` with a public ACL.'
         compression:
           $ref: '#/components/schemas/CompressionEnum'
         saved_bytes:

@@ -9,7 +9,13 @@ from dataplane.access.public_status import public_sources
 from dataplane.access.rules import BucketRules
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import MalformedPolicy
-from s3gateway.authorization.policies import fetch_bucket_acl, fetch_public_access, parse_policy_async, read_policy
+from s3gateway.authorization.policies import (
+    enforced_owner,
+    fetch_bucket_acl,
+    fetch_public_access,
+    parse_policy_async,
+    read_policy,
+)
 from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response, xml_response
 from s3gateway.operations.settings_call import SettingsCall
@@ -53,13 +59,15 @@ async def delete_bucket_policy(call: SettingsCall) -> Response:
 
 
 async def get_bucket_policy_status(call: SettingsCall) -> Response:
-    """Report whether the bucket is public through its policy, its ACL or its public-read setting."""
+    """Report whether the bucket is public through its policy, its ACL, its public-read setting or an object's ACL."""
     bucket = call.bucket
     text = await call.directory.read_document(bucket, DocumentKind.POLICY)
     policy = None if text is None else await read_policy(text, bucket.name)
     block, acl = await fetch_public_access(call.directory, bucket), await fetch_bucket_acl(call.directory, bucket)
+    objects = not await enforced_owner(call.directory, bucket) and await call.objects.has_public_versions(bucket)
+    sources = public_sources(BucketRules(policy, block, acl), public_read=bucket.public_read, public_objects=objects)
     xml = XmlWriter("PolicyStatus")
-    xml.flag("IsPublic", bool(public_sources(BucketRules(policy, block, acl), public_read=bucket.public_read)))
+    xml.flag("IsPublic", bool(sources))
     return xml_response(xml.document())
 
 

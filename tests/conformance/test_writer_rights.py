@@ -79,3 +79,19 @@ def test_locking_needs_its_own_grants(s3_node: S3Node, locked: str) -> None:
     keeper = writer(s3_node, locked, "object:retention").s3()
     keeper.put_object_retention(**at, Retention=retention)
     keeper.put_object(**at, **retained)
+
+
+@pytest.mark.slow
+def test_a_bucket_with_a_public_object_says_so(s3_node: S3Node, s3: Any, bucket: str) -> None:
+    def causes() -> list[str]:
+        found: list[str] = s3_node.manage("buckets_show", "--bucket", bucket)["public_through"]
+        assert s3.get_bucket_policy_status(Bucket=bucket)["PolicyStatus"]["IsPublic"] == bool(found)
+        return found
+
+    s3.put_object(Bucket=bucket, Key="k", ACL="public-read")
+    assert causes() == ["objects"]
+    s3.put_public_access_block(Bucket=bucket, PublicAccessBlockConfiguration={"IgnorePublicAcls": True})
+    assert not causes()
+    s3.delete_public_access_block(Bucket=bucket)
+    s3.put_object_acl(Bucket=bucket, Key="k", ACL="private")
+    assert not causes()

@@ -18,6 +18,12 @@ CORRECTIONS: dict[str, str] = {
     r"^buckets/[^/]+/GetBucketDefaultStorageClass/Error: was '500', is not there any more$": (
         "the unknown subresource was answered with the bucket's listing, which the SDK could not always parse"
     ),
+    r"^buckets/[^/]+/GetBucketPolicyStatus/PolicyStatus/IsPublic: was False, is True$": (
+        "anybody could already read some of the bucket's objects"
+    ),
+    r"^control/buckets\[\d+\]/(public: was False, is True|public_through: had \d members, has \d: .*'objects'\])$": (
+        "the REST API reports such a bucket as public too"
+    ),
     r"^audit/\d+/(before|after)/url: was '(http://[^/]+)/.+', is '\2/\*\*\*'$": (
         "the path and query of a webhook's URL may contain a token; the webhook itself keeps its whole URL"
     ),

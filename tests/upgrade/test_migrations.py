@@ -95,6 +95,7 @@ HARMLESS = {
     ("metadata.0060_version_positions", "task"): "only the bodies of functions use it",
     ("metadata.0060_version_positions", "upload"): "only the bodies of functions use it",
     ("metadata.0060_version_positions", "version_part"): "only the bodies of functions use it",
+    ("metadata.0061_public_versions", "any"): "builds an index, concurrently unless the table is empty",
 }
 """Why a migration may do to a table what `dangers` objects to."""
 

@@ -1652,7 +1652,8 @@ INSERT INTO public.django_migrations VALUES
 	(132, 'metadata', '0058_region_records', now()),
 	(133, 'metadata', '0059_closed_keys', now()),
 	(134, 'metadata', '0060_version_positions', now()),
-	(135, 'sessions', '0001_initial', now());
+	(135, 'metadata', '0061_public_versions', now()),
+	(136, 'sessions', '0001_initial', now());
 SELECT pg_catalog.setval('public.auth_group_id_seq', 1, false);
 SELECT pg_catalog.setval('public.auth_group_permissions_id_seq', 1, false);
 SELECT pg_catalog.setval('public.auth_permission_id_seq', 372, true);
@@ -1697,7 +1698,7 @@ SELECT pg_catalog.setval('public.control_tenant_id_seq', 1, false);
 SELECT pg_catalog.setval('public.control_webhook_id_seq', 1, false);
 SELECT pg_catalog.setval('public.django_admin_log_id_seq', 1, false);
 SELECT pg_catalog.setval('public.django_content_type_id_seq', 97, true);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 135, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 136, true);
 ALTER TABLE ONLY public.control_app
     ADD CONSTRAINT app_tenant_name_unique UNIQUE (tenant_id, name);
 ALTER TABLE ONLY public.control_appliedfile

@@ -1576,12 +1576,13 @@ INSERT INTO public.django_migrations VALUES
 	(57, 'metadata', '0057_version_arrival', now()),
 	(58, 'metadata', '0058_region_records', now()),
 	(59, 'metadata', '0059_closed_keys', now()),
-	(60, 'metadata', '0060_version_positions', now());
+	(60, 'metadata', '0060_version_positions', now()),
+	(61, 'metadata', '0061_public_versions', now());
 INSERT INTO public.journal_cursor VALUES
 	('recount', '0', 0, now(), NULL);
 SELECT pg_catalog.setval('public.access_log_id_seq', 1, false);
 SELECT pg_catalog.setval('public.compression_change_id_seq', 1, false);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 60, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 61, true);
 SELECT pg_catalog.setval('public.iceberg_namespace_id_seq', 1, false);
 SELECT pg_catalog.setval('public.iceberg_table_id_seq', 1, false);
 SELECT pg_catalog.setval('public.journal_id_seq', 1, false);
@@ -1748,6 +1749,7 @@ CREATE UNIQUE INDEX object_version_by_id ON public.object_version USING btree (b
 CREATE INDEX object_version_by_pack ON public.object_version USING btree (pack_id) WHERE (pack_id IS NOT NULL);
 CREATE UNIQUE INDEX object_version_current ON public.object_version USING btree (bucket_id, key) WHERE is_current;
 CREATE INDEX object_version_noncurrent ON public.object_version USING btree (bucket_id, key, id DESC) WHERE (NOT is_current);
+CREATE INDEX object_version_public ON public.object_version USING btree (bucket_id) WHERE (acl ~ '@(AllUsers|AuthenticatedUsers)'::text);
 CREATE INDEX pack_small ON public.pack USING btree (bucket_id, storage_class) WHERE (size < 4194304);
 CREATE INDEX pack_small_by_age ON public.pack USING btree (idle_since) WHERE (size < 4194304);
 CREATE INDEX pack_sparse ON public.pack USING btree (idle_since) WHERE (live_bytes < ((size * 70) / 100));

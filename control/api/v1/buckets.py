@@ -55,7 +55,7 @@ class PublicFields(serializers.Serializer[Any]):
 
     public = serializers.SerializerMethodField(help_text="Whether the bucket is public, as in GetBucketPolicyStatus.")
     public_through = serializers.SerializerMethodField(
-        help_text="The settings that make the bucket public: `public_read`, `policy` or `acl`."
+        help_text="What makes the bucket public: `public_read`, `policy`, `acl`, or `objects` with a public ACL."
     )
 
     def get_public(self, bucket: Bucket) -> bool:
@@ -115,6 +115,7 @@ class BucketViewSet(viewsets.ModelViewSet[Bucket]):
         page = super().paginate_queryset(public_access.with_access_documents(queryset))
         attach_usage(page or ())
         attach_savings(page or ())
+        public_access.attach_public_objects(page or ())
         return page
 
     def get_object(self) -> Bucket:

@@ -21,7 +21,7 @@ class Command(ControlCommand):
     def run(self, **options: Any) -> None:
         from control.management.rows import BUCKET_COLUMNS, bucket_row
         from control.models import Bucket
-        from control.services.buckets.public_access import with_access_documents
+        from control.services.buckets.public_access import attach_public_objects, with_access_documents
         from control.services.lookup import get_region, get_tenant
 
         found = with_access_documents(Bucket.objects.select_related("tenant", "region").order_by("name"))
@@ -31,4 +31,6 @@ class Command(ControlCommand):
             found = found.filter(region=get_region(options["region"]))
         if options["after"]:
             found = found.filter(name__gt=options["after"])
-        self.list_page(options["limit"], found, bucket_row, columns=BUCKET_COLUMNS, following=("--after", "name"))
+        page = list(found[: options["limit"] + 1])
+        attach_public_objects(page)
+        self.list_page(options["limit"], page, bucket_row, columns=BUCKET_COLUMNS, following=("--after", "name"))

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+import logging
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from typing import Final
 
-from django.db import transaction
-from django.db.models import Exists, F, OuterRef, Prefetch, Q, QuerySet
+from django.db import DatabaseError, InterfaceError, transaction
+from django.db.models import Exists, F, OuterRef, Prefetch, Q, QuerySet, Subquery
 
 from control.models import Bucket, BucketDocument
 from dataplane.access.acl import Ownership, read_acl
@@ -16,15 +17,21 @@ from dataplane.access.public_status import PublicSource, public_sources
 from dataplane.access.rules import NO_BLOCK, BucketRules, read_public_access
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import MalformedPolicy
+from dataplane.metadata.models import BucketStateRow, ObjectVersionRow
+from dataplane.metadata.models.object_version import PUBLIC_ACL_PATTERN
+
+logger = logging.getLogger("control.services.buckets.public_access")
 
 BATCH_SIZE: Final = 200
 """The number of buckets whose documents are held in memory at a time."""
 _KINDS: Final = (DocumentKind.POLICY, DocumentKind.ACL, DocumentKind.PUBLIC_ACCESS_BLOCK, DocumentKind.OWNERSHIP)
 _PREFETCHED: Final = "access_documents"
+_HAS_PUBLIC_OBJECTS: Final = "has_public_objects"
 _SOURCE_NAMES: Final = {
     PublicSource.PUBLIC_READ: "its public read setting",
     PublicSource.POLICY: "its bucket policy",
     PublicSource.ACL: "its ACL",
+    PublicSource.OBJECTS: "the ACLs of some of its objects",
 }
 
 
@@ -34,7 +41,39 @@ def with_access_documents(buckets: QuerySet[Bucket]) -> QuerySet[Bucket]:
     return buckets.prefetch_related(Prefetch("documents", documents, to_attr=_PREFETCHED))
 
 
-def sources_of(bucket: Bucket, *, policy: str | None = None) -> tuple[PublicSource, ...]:
+def attach_public_objects(buckets: Iterable[Bucket]) -> None:
+    """Find for `sources_of` which buckets have public objects, with one regional query instead of one per bucket."""
+    rows = list(buckets)
+    found = set(_with_public_objects(BucketStateRow.objects.filter(pk__in=[row.pk for row in rows])))
+    for row in rows:
+        setattr(row, _HAS_PUBLIC_OBJECTS, row.pk in found)
+
+
+def _with_public_objects(states: QuerySet[BucketStateRow]) -> list[int]:
+    """Return the IDs of those of this region's buckets in which a version has a public ACL."""
+    versions = ObjectVersionRow.objects.filter(bucket_id=OuterRef("pk"), acl__regex=PUBLIC_ACL_PATTERN)
+    try:
+        # As a scalar subquery, it stops at the first version of each bucket.
+        return list(
+            states.alias(found=Subquery(versions.values("id")[:1]))
+            .filter(found__isnull=False)
+            .values_list("pk", flat=True)
+        )
+    except (DatabaseError, InterfaceError):
+        logger.warning("The regional database cannot say which buckets have public objects.", exc_info=True)
+        return []
+
+
+def sources_of(bucket: Bucket) -> tuple[PublicSource, ...]:
+    """Return what makes the bucket public. The objects of a bucket in another region are not examined."""
+    if not hasattr(bucket, _HAS_PUBLIC_OBJECTS):
+        attach_public_objects([bucket])
+    return public_settings(bucket, public_objects=getattr(bucket, _HAS_PUBLIC_OBJECTS))
+
+
+def public_settings(
+    bucket: Bucket, *, policy: str | None = None, public_objects: bool = False
+) -> tuple[PublicSource, ...]:
     """Return the settings that make the bucket public. Pass `policy` to preview a change."""
     rows = getattr(bucket, _PREFETCHED, None)
     if rows is None:
@@ -42,11 +81,22 @@ def sources_of(bucket: Bucket, *, policy: str | None = None) -> tuple[PublicSour
     documents = {row.kind: row.text for row in rows}
     if policy is not None:
         documents[DocumentKind.POLICY] = policy
-    return public_sources(_rules(bucket, documents), public_read=bucket.public_read)
+    counts = public_objects and documents.get(DocumentKind.OWNERSHIP) != Ownership.ENFORCED
+    return public_sources(_rules(bucket, documents), public_read=bucket.public_read, public_objects=counts)
 
 
 def public_ids(buckets: QuerySet[Bucket]) -> Iterator[int]:
-    """Yield the IDs of the public buckets among `buckets`.
+    """Yield the IDs of the public buckets among `buckets`."""
+    by_settings = set(_public_by_settings(buckets))
+    yield from by_settings
+    others = [pk for pk in _with_public_objects(BucketStateRow.objects.all()) if pk not in by_settings]
+    for start in range(0, len(others), BATCH_SIZE):
+        batch = Bucket.objects.filter(pk__in=buckets.filter(pk__in=others[start : start + BATCH_SIZE]).values("pk"))
+        yield from (row.pk for row in with_access_documents(batch) if public_settings(row, public_objects=True))
+
+
+def _public_by_settings(buckets: QuerySet[Bucket]) -> Iterator[int]:
+    """Yield the IDs of the buckets whose settings make them public.
 
     Documents are parsed only if the stored assessment is outdated, as after a change by a node of an earlier version.
     """
@@ -67,7 +117,7 @@ def public_ids(buckets: QuerySet[Bucket]) -> Iterator[int]:
 
 def assess(locked: Bucket) -> None:
     """Store whether a bucket is public, in the transaction that has changed it."""
-    locked.assessed_generation, locked.assessed_public = locked.generation, bool(sources_of(locked))
+    locked.assessed_generation, locked.assessed_public = locked.generation, bool(public_settings(locked))
     locked.save(update_fields=["assessed_generation", "assessed_public"])
 
 
@@ -75,7 +125,7 @@ def _reassess(ids: list[int]) -> list[int]:
     """Return the public buckets among `ids`, and store the result for all that nobody is changing."""
     results: dict[tuple[int, bool], list[int]] = {}
     for bucket in with_access_documents(Bucket.objects.filter(pk__in=ids)):
-        results.setdefault((bucket.generation, bool(sources_of(bucket))), []).append(bucket.pk)
+        results.setdefault((bucket.generation, bool(public_settings(bucket))), []).append(bucket.pk)
     with transaction.atomic():
         unlocked = Bucket.objects.select_for_update(no_key=True, skip_locked=True)
         for (generation, is_public), group in results.items():

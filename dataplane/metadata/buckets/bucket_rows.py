@@ -9,14 +9,21 @@ from dataplane.errors import InvalidArgument, NoSuchBucket, VersioningImmutable,
 from dataplane.metadata.database.arrays import Int8Array
 from dataplane.metadata.database.executor import StatementExecutor
 from dataplane.metadata.database.replica import DatabaseReader
-from dataplane.metadata.database.tables import BUCKET_STATE, columns, statement
+from dataplane.metadata.database.tables import BUCKET_STATE, OBJECT_VERSION, columns, statement
 from dataplane.metadata.models import BucketStateRow
+from dataplane.metadata.models.object_version import PUBLIC_ACL_PATTERN
 from dataplane.metadata.records.rows import DEFAULT_RETENTION_FIELDS, read_default_retention
 
 GET_STATES = statement(
     f"""
     SELECT bucket_id, versioning, object_lock, deleted, epoch, {columns(BucketStateRow, *DEFAULT_RETENTION_FIELDS)}
     FROM {BUCKET_STATE} WHERE bucket_id = ANY (%(bucket_ids)s::bigint[])
+    """
+)
+
+FIND_PUBLIC_VERSION = statement(
+    f"""
+    SELECT 1 FROM {OBJECT_VERSION} WHERE bucket_id = %(bucket_id)s::bigint AND acl ~ '{PUBLIC_ACL_PATTERN}' LIMIT 1
     """
 )
 
@@ -55,6 +62,10 @@ async def bucket_states(pool: DatabaseReader, bucket_ids: Sequence[int]) -> list
         for bucket_id, versioning, lock, deleted, epoch, *default in rows
     }
     return [found.get(bucket_id) for bucket_id in bucket_ids]
+
+
+async def has_public_versions(pool: DatabaseReader, bucket_id: int) -> bool:
+    return bool(await pool.read(FIND_PUBLIC_VERSION, {"bucket_id": bucket_id}))
 
 
 async def set_versioning(connection: StatementExecutor, bucket_id: int, versioning: Versioning) -> None:

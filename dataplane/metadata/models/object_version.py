@@ -8,6 +8,9 @@ from django.db.models import Q
 from dataplane.metadata.models.attributes import AttributeColumns, ChecksumColumns
 from dataplane.metadata.models.fields import ClockTimestamp, KeyField
 
+PUBLIC_ACL_PATTERN = "@(AllUsers|AuthenticatedUsers)"
+"""Matches a stored ACL that is public. Queries use the index `object_version_public` only with exactly this text."""
+
 
 class ObjectVersionRow(AttributeColumns, ChecksumColumns):
     """One version of a key. Its data is in at most one of `body`, `pack_id`, `blob_id` and rows of `version_part`.

@@ -13,6 +13,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 from uuid import UUID
 
+from dataplane.access.acl import is_public, read_acl
 from dataplane.contracts.buckets import BucketRecord, BucketState, DefaultRetention, Retention, Versioning
 from dataplane.contracts.checksums import ChecksumAlgorithm, ChecksumType
 from dataplane.contracts.guards import PutBefore, PutToken, RecordedPut, WriteGuards
@@ -359,6 +360,10 @@ class MemoryMetadata:
     async def bucket_state(self, bucket_id: int) -> BucketState | None:
         self._add_new_buckets()
         return self.states.get(bucket_id)
+
+    async def has_public_versions(self, bucket_id: int) -> bool:
+        versions = (each for (owner, _), of_key in self.versions.items() if owner == bucket_id for each in of_key)
+        return any(is_public(read_acl(each.acl, each.owner)) for each in versions)
 
     async def set_versioning(self, bucket_id: int, versioning: Versioning) -> None:
         self._add_new_buckets()
