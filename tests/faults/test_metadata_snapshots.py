@@ -8,6 +8,7 @@ import shutil
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -139,8 +140,10 @@ def test_invalid_recovery_attempts_are_refused_and_change_nothing(
 
 
 def test_a_lost_first_store_and_a_damaged_descriptor_lose_nothing(
-    site: Site, original: Site, databases: Databases
+    site: Site, original: Site, databases: Databases, request: pytest.FixtureRequest
 ) -> None:
+    for store in original.stores:  # Beside its original, the recovered node would be a copy.
+        request.addfinalizer(partial(store.rename(store.with_suffix(".away")).rename, store))
     shutil.rmtree(site.stores[0])
     snapshots.flip_byte(snapshot_files([site.stores[1]], f"{site.snapshots[1].prefix}000000")[0])
 
