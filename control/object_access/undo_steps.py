@@ -10,6 +10,7 @@ from contextvars import copy_context
 from dataclasses import dataclass, field
 from datetime import datetime
 from itertools import islice
+from os.path import commonprefix
 from typing import Final
 
 from anvil.s3.errors import S3ResponseError
@@ -103,7 +104,9 @@ class SelectionUndo:
 
     def _changes(self, step: UndoStep, after: str) -> Iterator[tuple[str, Change | None]]:
         """Yield each key with its change, and count what lifecycle rules have made unknown."""
-        past = PastTime(self.objects, self.selection.base, self.moment)
+        # A member may be allowed to list a selected folder, but not the one that contains it.
+        prefix = commonprefix([item.key for item in self.selection.items])  # noqa: RUF071 - keys are not paths
+        past = PastTime(self.objects, prefix, self.moment)
         folders = (item.key for item in self.selection.items if item.is_folder)
         if self.mode == "rewind" and any(map(past.incompleteness, folders)):
             step.counts["incomplete"] = 1
