@@ -47,7 +47,8 @@ __all__ = ["minio"]
 @pytest.fixture(scope="module")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[DriveNode]:
     """A node that does not encrypt at rest, which shows that the tier still gets only ciphertext."""
-    with drive_node(tmp_path_factory.mktemp("tiers"), 3, OPTIONS | {"ENCRYPT_AT_REST": "false"}) as started:
+    options = OPTIONS | {"ENCRYPT_AT_REST": "false", "PROMETHEUS_AUTH_TYPE": "public", "OPERATOR_TENANT": "default"}
+    with drive_node(tmp_path_factory.mktemp("tiers"), 3, options) as started:
         started.start()
         yield started
 
@@ -435,7 +436,7 @@ def test_a_deleted_tier_has_no_gauge(node: DriveNode, minio: OtherStore) -> None
     tier = Tier(node, minio).create()
 
     def is_measured() -> bool:
-        return b'anvil_tier_up{tier="(others)"}' in node.life.get("/metrics")[1]
+        return f'anvil_tier_up{{tier="{tier.name}"}}'.encode() in node.life.get("/metrics")[1]
 
     wait_until(is_measured, "the tier has been checked", pause_seconds=1)
     assert tier.request("DELETE").ok
