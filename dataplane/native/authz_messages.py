@@ -23,7 +23,15 @@ from dataplane.relations.api_types import (
 )
 from dataplane.relations.changes import SnapshotNotKept
 from dataplane.relations.evaluate import PermissionResult
-from dataplane.relations.relationship import ObjectRef, Relationship, Subject, check_id, check_type, parse_relationship
+from dataplane.relations.relationship import (
+    ObjectRef,
+    Relationship,
+    Subject,
+    check_id,
+    check_names,
+    check_type,
+    parse_relationship,
+)
 from dataplane.relations.tree import Branch, ExpansionTree, Leaf, SetOperation
 from dataplane.search.model.filters import is_storable
 
@@ -98,7 +106,7 @@ def relationship_of(message: core.Relationship) -> Relationship:
     expires = None
     if message.HasField("optional_expires_at"):
         expires = message.optional_expires_at.ToDatetime(tzinfo=UTC)
-    return Relationship(
+    relationship = Relationship(
         ObjectRef(message.resource.object_type, message.resource.object_id),
         message.relation,
         subject_of(message.subject),
@@ -106,6 +114,8 @@ def relationship_of(message: core.Relationship) -> Relationship:
         context_of(message.optional_caveat.context),
         expires,
     )
+    check_names(relationship)
+    return relationship
 
 
 def update_of(message: core.RelationshipUpdate) -> RelationshipUpdate:

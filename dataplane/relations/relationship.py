@@ -100,7 +100,7 @@ def parse_relationship(text: str) -> Relationship:
 
 
 def check_names(relationship: Relationship) -> None:
-    """Validate a relationship's names and IDs by SpiceDB's rules, and its context size. Raises `InvalidArgument`."""
+    """Validate a relationship's names and IDs by SpiceDB's rules, and its context. Raises `InvalidArgument`."""
     resource, subject = relationship.resource, relationship.subject
     check_type(resource.type)
     check_type(subject.type)
@@ -112,10 +112,22 @@ def check_names(relationship: Relationship) -> None:
     check_relation(relationship.relation)
     if subject.relation != ELLIPSIS:
         check_relation(subject.relation)
-    if len(json.dumps(relationship.context)) > MAX_CONTEXT_BYTES:
-        raise InvalidArgument(
-            "caveat context", f"{len(json.dumps(relationship.context))} bytes", f"at most {MAX_CONTEXT_BYTES} are kept"
-        )
+    if "\0" in relationship.caveat:
+        raise InvalidArgument("caveat", relationship.caveat[:64], "no name has a NUL character")
+    context = json.dumps(relationship.context)
+    if len(context) > MAX_CONTEXT_BYTES:
+        raise InvalidArgument("caveat context", f"{len(context)} bytes", f"at most {MAX_CONTEXT_BYTES} are kept")
+    if not _is_storable(relationship.context):
+        raise InvalidArgument("caveat context", context[:200], "it must be Unicode without NUL, with finite numbers")
+
+
+def _is_storable(context: Mapping[str, Any]) -> bool:
+    """Return whether PostgreSQL accepts the context as `jsonb`."""
+    try:
+        text = json.dumps(context, ensure_ascii=False, allow_nan=False).encode()
+    except ValueError:
+        return False
+    return rb"\u0000" not in text.replace(rb"\\", b"")
 
 
 def check_type(name: str) -> None:
