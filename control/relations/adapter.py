@@ -8,7 +8,6 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 from datetime import UTC, datetime
 from typing import Final, TypeVar
-from weakref import WeakValueDictionary
 
 from django.db import transaction
 
@@ -31,7 +30,7 @@ from dataplane.relations.changes import RETENTION, ChangeLogPosition, RelationCh
 from dataplane.relations.evaluate import PermissionResult
 from dataplane.relations.relationship import ObjectRef, Relationship, Subject
 from dataplane.relations.tree import ExpansionTree
-from dataplane.runtime.budget import ByteBudget
+from dataplane.runtime.tenant_slots import TenantSlots
 
 T = TypeVar("T")
 
@@ -44,15 +43,11 @@ class _ReadThreads(OrmThreadPool):
 
     def __init__(self, name: str) -> None:
         super().__init__(name, READ_THREADS, repeatable=True)
-        self._shares: WeakValueDictionary[int, ByteBudget] = WeakValueDictionary()
+        self._slots = TenantSlots("a tenant's permission checks", READ_THREADS - 1, max_waiting=2 * WAITING_LIMIT)
 
     async def run_checks(self, tenant_id: int, function: Callable[..., T], *arguments: object) -> T:
         """Run a function that may evaluate caveats. They share one budget, and stop if this call is cancelled."""
-        if (share := self._shares.get(tenant_id)) is None:
-            share = self._shares[tenant_id] = ByteBudget(
-                "a tenant's permission checks", READ_THREADS - 1, max_waiting=2 * WAITING_LIMIT
-            )
-        taken, budget = await share.take(1), CaveatBudget()
+        budget = CaveatBudget()
 
         def run() -> T:
             token = current_budget.set(budget)
@@ -62,10 +57,10 @@ class _ReadThreads(OrmThreadPool):
                 current_budget.reset(token)
 
         try:
-            return await self.submit(run)
+            async with self._slots.hold(tenant_id):
+                return await self.submit(run)
         finally:
             budget.cancel()
-            share.give(taken)
 
 
 class DjangoRelations:

@@ -25,12 +25,17 @@ from dataplane.personaldb.postgres.head_rows import HeadRows
 from dataplane.personaldb.postgres.key_rows import SigningKeyRows
 from dataplane.personaldb.signing import SigningKeys
 from dataplane.personaldb.stored_history import ReadPayload, load_history
+from dataplane.runtime.fairness.requester import current_requester
 from dataplane.runtime.sandbox.fork_server import ForkServer
 from dataplane.runtime.sandbox.task_protocol import TaskLimits, run_task
+from dataplane.runtime.tenant_slots import TenantSlots
 
 _NODE: Final = "node"
 """The author name of renewal entries."""
 _MAX_RESPONSE_BYTES: Final = 2 * MAX_ROWS * MAX_NAME_BYTES
+PARALLEL_CHECKS: Final = 3
+"""The number of processes that check one tenant's entries at a time. One more can run for another tenant."""
+MAX_WAITING_CHECKS: Final = 1024
 _LIMITS: Final = TaskLimits(memory_bytes=1 << 30, cpu_seconds=30)
 _MAX_TRIAL_BYTES: Final = 256 << 20
 """The maximum size of the newest snapshot and later entries that are replayed to check a schema or snapshot."""
@@ -106,6 +111,7 @@ class PersonalDbStore:
         self.keys = SigningKeys(SigningKeyRows(pool), ring)
         self.heads = HeadPoller(HeadRows(pool))
         self._fork_server = ForkServer("dataplane.personaldb.decoding")
+        self._slots = TenantSlots("PersonalDB checks", PARALLEL_CHECKS, max_waiting=MAX_WAITING_CHECKS)
 
     async def close(self) -> None:
         self.heads.close()
@@ -188,9 +194,7 @@ class PersonalDbStore:
         task = {"kind": TRIAL, "proposed": proposal.kind, "parts": history.parts}
         size = history.size + proposal.payload.size
         try:
-            response = await run_task(
-                self._fork_server, task, size, pieces(), limits=_TRIAL_LIMITS, most=_MAX_RESPONSE_BYTES
-            )
+            response = await self._run_sandboxed(task, size, pieces(), _TRIAL_LIMITS)
         except UnreadablePayloadError as error:
             response = b"D" + str(error).encode()
         if response[:1] == b"Y" or (response[:1] == b"D" and proposal.kind is EntryKind.SNAPSHOT):
@@ -280,13 +284,17 @@ class PersonalDbStore:
         return await self._run_task({"kind": proposal.kind, "tables": tables}, proposal.payload)
 
     async def _run_task(self, task: dict[str, Any], payload: EntryPayload) -> dict[str, Any]:
-        response = await run_task(
-            self._fork_server, task, payload.size, payload.pieces(), limits=_LIMITS, most=_MAX_RESPONSE_BYTES
-        )
+        response = await self._run_sandboxed(task, payload.size, payload.pieces(), _LIMITS)
         if response[:1] != b"Y":
             reason = response[1:].decode(errors="replace") or f"to read it takes more than {_LIMITS}"
             raise InvalidArgument("body", f"{payload.size} bytes", reason)
         return dict(json.loads(response[1:]))
+
+    async def _run_sandboxed(
+        self, task: dict[str, Any], size: int, pieces: AsyncIterator[bytes | memoryview], limits: TaskLimits
+    ) -> bytes:
+        async with self._slots.hold(current_requester.get().flow[0]):
+            return await run_task(self._fork_server, task, size, pieces, limits=limits, most=_MAX_RESPONSE_BYTES)
 
 
 def _is_retry(found: list[StoredEntry], proposal: ProposedEntry) -> bool:

@@ -18,12 +18,14 @@ from typing import IO, Any, Final
 
 from s3gateway.select.channel import QueryChannel
 from s3gateway.select.errors import SelectError
-from s3gateway.select.selection import CsvInput, SelectRequest
+from s3gateway.select.selection import CsvInput, JsonInput, SelectRequest
 
 FETCH_BYTES: Final = 2 << 20
 PIECE_BYTES: Final = 256 << 10
 MAX_HEAD_BYTES: Final = 1 << 20
 """AWS's maximum record size, which limits how much is read to find the first record."""
+_HOPELESS_RECORD_BYTES: Final = 64 << 20
+"""A length far above every limit on records. DuckDB enforces the exact limits."""
 
 
 class RemoteFile(io.RawIOBase):
@@ -145,9 +147,21 @@ class ObjectInput:
         self.failure = None
         size = self._size
         if self._selection.compression != "NONE" or self._selection.scan_range is not None:
-            size = sum(map(len, self.open()))
+            size = self._measure()
             self.forget()
         self.file, self.file_bytes = IteratorFile(pieces, self), max(0, size - skipped)
+
+    def _measure(self) -> int:
+        """Return the size of the data. A record that is far too long is refused without decompressing the rest."""
+        source, delimiter = self._selection.source, self._delimiter()[-1:]
+        has_lines = not isinstance(source, JsonInput) or source.lines
+        size = unbroken_bytes = 0
+        for piece in self.open():
+            size += len(piece)
+            unbroken_bytes = 0 if delimiter in piece else unbroken_bytes + len(piece)
+            if has_lines and unbroken_bytes > _HOPELESS_RECORD_BYTES:
+                raise SelectError("OverMaxRecordSize")
+        return size
 
     def _delimiter(self) -> bytes:
         source = self._selection.source

@@ -10,8 +10,9 @@ from dataclasses import dataclass
 from importlib.util import find_spec
 from typing import Final
 
-from dataplane.runtime.budget import ByteBudget
+from dataplane.runtime.fairness.requester import current_requester
 from dataplane.runtime.sandbox.fork_server import ForkServer
+from dataplane.runtime.tenant_slots import TenantSlots
 from s3gateway.select.channel import FRAME, LENGTH, PAIR, FrameKind, QueryTask
 from s3gateway.select.selection import SelectRequest
 
@@ -35,6 +36,7 @@ class QueryLimits:
     """The limits on one worker's queries."""
 
     parallel: int = 2
+    """The number of one tenant's queries at a time. One more can run for another tenant."""
     waiting: int = 64
     wait_seconds: float = 10.0
     memory_bytes: int = 512 << 20
@@ -48,7 +50,7 @@ class QueryRunner:
 
     def __init__(self, limits: QueryLimits | None = None) -> None:
         self._limits = limits = limits or QueryLimits()
-        self._slots = ByteBudget(
+        self._slots = TenantSlots(
             "queries", limits.parallel, max_waiting=limits.waiting, wait_seconds=limits.wait_seconds
         )
         self._fork_server = ForkServer("s3gateway.select.fork_server")
@@ -65,8 +67,7 @@ class QueryRunner:
         Raises `Overloaded`, `QueryProcessError` or any error from `read`. Close the generator if it is not consumed to
         the end.
         """
-        taken = await self._slots.take(1)
-        try:
+        async with self._slots.hold(current_requester.get().flow[0]):
             reader, writer = await self._fork_server.connect()
             try:
                 task = pickle.dumps(QueryTask(selection, size, self._limits.memory_bytes, self._limits.cpu_seconds))
@@ -81,8 +82,6 @@ class QueryRunner:
                         return
             finally:
                 writer.transport.abort()  # Discard any unsent data.
-        finally:
-            self._slots.give(taken)
 
 
 async def _frame(reader: asyncio.StreamReader) -> tuple[FrameKind, bytes]:

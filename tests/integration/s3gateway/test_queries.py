@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gzip
 import os
 import signal
 from collections.abc import AsyncGenerator, AsyncIterator
@@ -13,10 +14,11 @@ import duckdb
 import pytest
 
 from dataplane.errors import Overloaded
+from dataplane.runtime.fairness.requester import Requester, current_requester
 from s3gateway.select.channel import FrameKind, QueryTask
 from s3gateway.select.engine import open_engine
 from s3gateway.select.queries import QueryLimits, QueryProcessError, QueryRunner
-from s3gateway.select.selection import CsvInput, CsvOutput, ParquetInput, SelectRequest
+from s3gateway.select.selection import CsvInput, CsvOutput, JsonInput, ParquetInput, SelectRequest
 from tests.support.process_tree import children_of, command_line_of
 from tests.support.waiting import until
 
@@ -60,6 +62,26 @@ async def test_a_query_ends_with_its_request(queries: QueryRunner) -> None:
         with pytest.raises(Overloaded):
             await anext(queries.run(selection("SELECT 1 FROM S3Object"), 8, read))
     await until(lambda: not children_of(home), "the query has ended")
+
+
+async def test_one_tenants_queries_leave_room_for_another(queries: QueryRunner) -> None:
+    async with aclosing(queries.run(selection("SELECT * FROM S3Object"), ENDLESS, read)) as frames:
+        await anext(frames)
+        current_requester.set(Requester(("another tenant", None, None)))
+        told = [frame async for frame in queries.run(selection("SELECT COUNT(*) FROM S3Object"), 1 << 16, read)]
+    assert (FrameKind.RECORDS, b"8192\n") in told
+
+
+async def test_an_endless_compressed_line_is_refused_early(queries: QueryRunner) -> None:
+    member = gzip.compress(b"1" * (32 << 20))
+
+    async def read_members(start: int, stop: int) -> AsyncGenerator[bytes, None]:
+        offset = start % len(member)
+        yield (member * ((stop - start) // len(member) + 2))[offset : offset + stop - start]
+
+    request = SelectRequest("SELECT * FROM S3Object", JsonInput(lines=True), CsvOutput(), compression="GZIP")
+    told = [frame async for frame in queries.run(request, ENDLESS, read_members)]
+    assert told[-1][1].startswith(b"OverMaxRecordSize")
 
 
 async def test_a_lost_query_takes_nobody_along(queries: QueryRunner) -> None:
