@@ -15,6 +15,7 @@ _OVERHEAD_SHARE: Final = 16
 """A sixteenth of the room is left for framing, TLS records and the kernel's own structures."""
 
 _SIOCOUTQNSD: Final = 0x894B
+_TCP_NOTSENT_LOWAT: Final = 25  # Not every build of Python has the name.
 _SO_MEMINFO: Final = 55
 _MEMINFO: Final = struct.Struct("=12xI4xI")
 """The fields SK_MEMINFO_SNDBUF and SK_MEMINFO_WMEM_QUEUED."""
@@ -71,4 +72,4 @@ class SendBuffer:
         transport.set_write_buffer_limits(high=LIMITED_TRANSPORT_BYTES if self._limits else self._transport_bytes)
         if (connection := transport.get_extra_info("socket")) is not None:
             with contextlib.suppress(OSError):
-                connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, self._socket_bytes)
+                connection.setsockopt(socket.IPPROTO_TCP, _TCP_NOTSENT_LOWAT, self._socket_bytes)

@@ -11,6 +11,7 @@ from pathlib import Path
 from anvil_durability.child_process import UnixAccount
 from anvil_durability.databases.binaries import ProgramUnusable, find_binaries, program_environment
 from anvil_durability.supervised_process import start_process, stop_process
+from dataplane.memory_file import create_memory_file
 
 _MAX_MESSAGE_BYTES = 4096
 _LOADER_FAILED = 127
@@ -35,7 +36,7 @@ class PostgresProgram:
     ) -> None:
         """Start the program, as `account` if one is given. Raises OSError."""
         self._name = name
-        self._errors = open(os.memfd_create(name), "rb", buffering=0)  # noqa: SIM115 - closed by `close`
+        self._errors = open(create_memory_file(name), "rb", buffering=0)  # noqa: SIM115 - closed by `close`
         try:
             self._process = start_process(
                 [find_binaries() / name, *map(str, arguments)],

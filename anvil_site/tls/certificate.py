@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import ipaddress
-import os
 import socket
 import ssl
 from dataclasses import dataclass
@@ -11,6 +10,7 @@ from datetime import UTC, datetime
 from typing import Final
 
 from anvil_site.tls.directory import KeyPair, TlsFileError
+from dataplane.memory_file import create_memory_file
 
 _ALPN_PROTOCOLS: Final = ("http/1.1", "h2")
 """In order of preference. S3 clients that offer both stay on HTTP/1.1, and gRPC clients offer only HTTP/2."""
@@ -80,7 +80,7 @@ def _context(pair: KeyPair) -> ssl.SSLContext:
     context.set_ciphers(_TLS_1_2_CIPHERS)
     context.set_alpn_protocols(_ALPN_PROTOCOLS)
     # `ssl` loads only from a path, and the original files may have changed since they were read.
-    with open(os.memfd_create("anvil-key-pair"), "w", encoding="ascii") as file:
+    with open(create_memory_file("anvil-key-pair"), "w", encoding="ascii") as file:
         file.write(pair.chain + pair.key)
         file.flush()
         try:

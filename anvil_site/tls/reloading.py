@@ -19,6 +19,7 @@ from typing import Final
 
 from anvil_site.tls.certificate import ServerCertificate, load_certificate
 from anvil_site.tls.directory import KeyPair, NoCertificateError, TlsFileError, read_authorities, read_key_pair
+from dataplane.memory_file import create_memory_file
 
 logger = logging.getLogger("anvil_site.tls.reloading")
 
@@ -65,7 +66,7 @@ def open_certificate(
         return None
     if certificate.validity_problem():
         logger.warning("Clients will reject the TLS certificate", extra={"certificate": certificate.describe()})
-    shared = SharedCertificate(os.memfd_create("anvil-certificate"))
+    shared = SharedCertificate(create_memory_file("anvil-certificate"))
     shared.store(certificate)
     return shared
 

@@ -14,6 +14,8 @@ from functools import cache
 from pathlib import Path
 from typing import Final
 
+from dataplane.memory_file import create_memory_file
+
 _VARIABLES: Final = ("SSL_CERT_FILE", "REQUESTS_CA_BUNDLE", "GRPC_DEFAULT_SSL_ROOTS_FILE_PATH", "LDAPTLS_CACERT")
 _OVERRIDES: Final = ("AWS_CA_BUNDLE", "VAULT_CACERT")
 """Variables that take precedence over REQUESTS_CA_BUNDLE. They are extended only if they are set."""
@@ -66,6 +68,6 @@ def _read(source: Path) -> bytes:
 
 def _memory_file(content: bytes) -> str:
     """Return the path of a file that exists until this process exits."""
-    path = Path(f"/proc/{os.getpid()}/fd/{os.memfd_create('anvil-authorities')}")
+    path = Path(f"/proc/{os.getpid()}/fd/{create_memory_file('anvil-authorities')}")
     path.write_bytes(content)
     return str(path)

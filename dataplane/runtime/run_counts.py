@@ -13,6 +13,8 @@ import struct
 import threading
 from pathlib import Path
 
+from dataplane.memory_file import create_memory_file
+
 _FILE_NAME = "anvil-run-counts"
 _RECORD = struct.Struct("48s8sQ")
 """A job's name, an outcome and the number of such runs."""
@@ -42,7 +44,7 @@ def read_run_counts(pid: int) -> dict[tuple[str, str], int]:
 
 @functools.cache
 def _descriptor() -> int:
-    return os.memfd_create(_FILE_NAME)
+    return create_memory_file(_FILE_NAME)
 
 
 def _text(field: bytes) -> str:

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import dataclasses
 import logging
-import os
 import signal
 import socket
 import time
@@ -44,6 +43,7 @@ from anvil_durability.cluster.membership import ClusterError, ClusterFiles, Memb
 from anvil_durability.databases.binaries import selected_version
 from anvil_durability.drive_calls import free_bytes
 from anvil_durability.storage_layout import StorageError, StorageLayout
+from dataplane.memory_file import create_memory_file
 from dataplane.shards.store.inodes import lacks_inodes_for_database
 
 if TYPE_CHECKING:
@@ -114,7 +114,7 @@ class DatabaseAgent:
             read_state=self._read_state,
         )
         local.queries = queries
-        sockets, generation, shared = self._files.sockets, self._state.generation, os.memfd_create("gate")
+        sockets, generation, shared = self._files.sockets, self._state.generation, create_memory_file("gate")
         self._gate = GateState.map(shared)
         forwarders = Forwarders(
             0 if is_standalone else min(workers // 2 + 1, _MAX_FORWARDERS),  # A standalone server has no grant.

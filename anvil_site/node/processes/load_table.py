@@ -10,12 +10,14 @@ import mmap
 import os
 import struct
 
+from dataplane.memory_file import create_memory_file
+
 _SLOT = struct.Struct("=I")
 
 
 def create_load_table(slots: int) -> int:
     """Create a zero-filled table and return its inheritable descriptor."""
-    descriptor = os.memfd_create("anvil-load", 0)
+    descriptor = create_memory_file("anvil-load", inheritable=True)
     os.ftruncate(descriptor, slots * _SLOT.size)
     return descriptor
 

@@ -11,6 +11,7 @@ import mmap
 import os
 import struct
 
+from dataplane.memory_file import create_memory_file
 from dataplane.transport.peers.auth import WINDOW_SECONDS
 
 TABLE_ENTRIES = 1 << 18
@@ -28,7 +29,7 @@ _NEIGHBORS = 8
 
 def create_nonce_table() -> int:
     """Create an empty nonce table and return its inheritable file descriptor."""
-    descriptor = os.memfd_create("anvil-nonces", 0)
+    descriptor = create_memory_file("anvil-nonces", inheritable=True)
     os.ftruncate(descriptor, TABLE_ENTRIES * _ENTRY.size)
     return descriptor
 

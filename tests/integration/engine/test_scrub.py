@@ -216,11 +216,14 @@ async def test_a_request_for_what_is_under_way_is_refused(bench: PassBench) -> N
     assert not await request_pass(bench.leases, "scrub/1", "a command")
 
 
+RWF_NOWAIT = 8  # Not every build of Python has the name.
+
+
 def is_cached(file: Path) -> bool | None:
     """Whether the first byte lies in the page cache; None where the file system cannot tell."""
     with open(file, "rb") as opened:
         try:
-            return os.preadv(opened.fileno(), [bytearray(1)], 0, os.RWF_NOWAIT) == 1
+            return os.preadv(opened.fileno(), [bytearray(1)], 0, RWF_NOWAIT) == 1
         except BlockingIOError:
             return False
         except OSError:

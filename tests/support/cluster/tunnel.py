@@ -24,6 +24,7 @@ from anvil_durability.cluster.database.state import SERVER_PORT, primary_url, so
 from anvil_durability.cluster.membership import ClusterFiles, Member
 from anvil_durability.databases.postgres import EmbeddedPostgres
 from anvil_durability.storage_layout import StorageLayout
+from dataplane.memory_file import create_memory_file
 from tests.support.process_tree import command_line_of
 from tests.support.waiting import wait_until
 
@@ -64,7 +65,7 @@ def forwarded_tunnel(on_primary: int, on_other: int) -> Iterator[tuple[TunnelEnd
         stack.callback(server.stop)
 
         def start(name: str, sockets: Path, count: int, primary: Member | None = None) -> TunnelEnd:
-            listener, shared = socket.create_server(("127.0.0.1", 0)), os.memfd_create("gate")
+            listener, shared = socket.create_server(("127.0.0.1", 0)), create_memory_file("gate")
             stack.callback(os.close, shared)
             member, gate = Member(name, "127.0.0.1", listener.getsockname()[1] - 2), GateState.map(shared)
             path = socket_path(sockets, SERVER_PORT)
