@@ -80,7 +80,7 @@ def reserved_keys(context: SmokeContext) -> str:
 def native_objects(context: SmokeContext) -> str:
     body = secrets.token_bytes(_CHUNK)
     with native_client(context.url) as calls:
-        bearer = f"{context.app.access_key}:{context.app.secret_key}"
+        bearer = calls.access_token(context.app.access_key, context.app.secret_key)
         calls.put(bearer, context.bucket, "native", body)
         found = calls.get(bearer, context.bucket, "native")
     if found != body:

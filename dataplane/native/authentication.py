@@ -4,17 +4,20 @@ The accepted metadata is:
 
     authorization: Bearer TOKEN                      a token from anvil.v1.AuthService, scoped and valid for an hour
     authorization: Bearer CLIENT_ID:CLIENT_SECRET    a credential, for programs that use one static key
+    authorization: Bearer CLIENT_ID:SIGNATURE        the same without revealing the secret; see `native_signature`
     x-amz-security-token: TOKEN                      also required if STS issued the credential
 """
 
 from __future__ import annotations
 
 import hmac
+import re
 import secrets
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import Any, Final, NamedTuple
 
+from anvil.s3.signature import NATIVE_ALGORITHM, native_signature
 from dataplane.access.decide import decide_relation
 from dataplane.access.policy.patterns import ConditionLookup, UnresolvedCondition
 from dataplane.access.token_scopes import restrict_to_scopes
@@ -30,6 +33,9 @@ from dataplane.telemetry.current_client import current_client
 
 MAX_CREDENTIAL_CHARACTERS = 256
 """The maximum accepted length of a client id or secret. All issued ones are shorter."""
+MAX_SIGNATURE_SKEW_SECONDS: Final = 900
+"""The maximum difference between a signature's time and the node's, as in S3."""
+_SIGNATURE: Final = re.compile(rf"{NATIVE_ALGORITHM}\.([0-9]{{1,12}})\.[0-9a-f]{{64}}")
 _SCHEME = "bearer "
 _SESSION_TOKEN: Final = "x-amz-security-token"  # noqa: S105
 
@@ -118,7 +124,8 @@ class CallAuthenticator:
             raise InvalidToken("there is none; send the metadata `authorization: Bearer TOKEN`")
         if ":" in bearer:
             client_id, client_secret = bearer.split(":", 1)
-            return (await self.credential(client_id, client_secret, parsed.session_token)).principal
+            credential = await self.credential(client_id, client_secret, parsed.session_token, sign=native_signature)
+            return credential.principal
         token, principal = await self.token_holder(bearer)
         return restrict_to_scopes(principal, intersect_grants(token.scopes, principal.grants))
 
@@ -138,10 +145,18 @@ class CallAuthenticator:
             raise InvalidToken("the secret of its credential was reset; get a new one")
         return token, credential.principal
 
-    async def credential(self, client_id: str, client_secret: str, session_token: str = "") -> Credential:
+    async def credential(
+        self,
+        client_id: str,
+        client_secret: str,
+        session_token: str = "",
+        *,
+        sign: Callable[[str, str, int], str] | None = None,
+    ) -> Credential:
         """Verify a client id and secret and return the credential.
 
-        Raises `InvalidCredential`, and for temporary credentials also `InvalidToken` or `ExpiredToken`.
+        With `sign`, which computes the signature for this kind of call, a signature can stand in for the secret.
+        Raises `InvalidCredential`, `InvalidToken` or `ExpiredToken`.
         """
         if max(len(client_id), len(client_secret)) > MAX_CREDENTIAL_CHARACTERS:
             raise InvalidCredential(client_id[:MAX_CREDENTIAL_CHARACTERS])
@@ -151,8 +166,16 @@ class CallAuthenticator:
             credential = await self._directory.credential(client_id)
         # An unknown id is compared with a random secret, so that timing does not reveal whether it exists.
         expected = secrets.token_hex() if credential is None else credential.secret_key
+        signature = _SIGNATURE.fullmatch(client_secret) if sign else None
+        if sign and signature:
+            expected = sign(client_id, expected, int(signature[1]))
         if not hmac.compare_digest(expected.encode(), client_secret.encode()) or credential is None:
             raise InvalidCredential(client_id)
+        if signature and (skew := abs(self._clock.now().timestamp() - int(signature[1]))) > MAX_SIGNATURE_SKEW_SECONDS:
+            raise InvalidToken(
+                f"its time differs from the node's by {skew:.0f} seconds, and {MAX_SIGNATURE_SKEW_SECONDS} are "
+                "allowed; correct the client's clock"
+            )
         session = credential.principal.session
         if session is not None and self._clock.now().timestamp() >= session.expires_epoch_seconds:
             raise ExpiredToken

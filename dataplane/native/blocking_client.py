@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any, Final
@@ -9,6 +10,7 @@ from urllib.parse import urlsplit
 
 import grpc
 
+from anvil.s3.signature import native_signature
 from dataplane.native.v1 import auth_pb2, auth_pb2_grpc, objects_pb2, objects_pb2_grpc
 
 _TIMEOUT_SECONDS: Final = 20.0
@@ -24,7 +26,8 @@ class BlockingNativeClient:
         self._objects: Any = objects_pb2_grpc.ObjectServiceStub(channel)  # type: ignore[no-untyped-call]
 
     def access_token(self, client_id: str, client_secret: str) -> str:
-        request = auth_pb2.GetAccessTokenRequest(client_id=client_id, client_secret=client_secret)
+        signature = native_signature(client_id, client_secret, int(time.time()), ())
+        request = auth_pb2.GetAccessTokenRequest(client_id=client_id, client_secret=signature)
         return str(self._auth.GetAccessToken(request, timeout=_TIMEOUT_SECONDS).access_token)
 
     def put(self, bearer: str, bucket: str, key: str, data: bytes) -> None:

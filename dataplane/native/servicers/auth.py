@@ -7,6 +7,7 @@ import secrets
 from functools import partial
 from typing import Any
 
+from anvil.s3.signature import native_signature
 from dataplane.access.tokens import LIFETIME_SECONDS, granted_scopes, issue_token
 from dataplane.errors import DomainError, InvalidCredential
 from dataplane.native.authentication import CallAuthenticator
@@ -30,7 +31,8 @@ class AuthServicer(auth_pb2_grpc.AuthServiceServicer):
         self._callers.set_current_client(context)
         event = partial(AuthEvent, AuthKind.NATIVE_TOKEN, request_id=request_id.get())
         try:
-            principal = (await self._callers.credential(request.client_id, request.client_secret)).principal
+            sign = partial(native_signature, scopes=request.scopes)
+            principal = (await self._callers.credential(request.client_id, request.client_secret, sign=sign)).principal
             scopes = granted_scopes(principal.grants, request.scopes)
         except DomainError as error:
             if isinstance(error, InvalidCredential):

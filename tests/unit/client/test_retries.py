@@ -168,8 +168,19 @@ def test_what_authorizes_calls(store: FakeStore) -> None:
     with Client(store.url, "id", "key", session_token="session") as client:
         list(client.buckets())
     metadata = [call.metadata for call in store.calls if call.method == "ListBuckets"]
-    assert [one["authorization"] for one in metadata] == [f"Bearer app:{SECRET}", "Bearer token-1", "Bearer id:key"]
+    sent = [one["authorization"].partition(".")[0] for one in metadata]
+    assert sent == ["Bearer app:ANVIL1-HMAC-SHA256", "Bearer token-1", "Bearer id:ANVIL1-HMAC-SHA256"]
+    assert SECRET not in repr([call.metadata for call in store.calls]) + repr(store.requests("GetAccessToken"))
     assert metadata[2]["x-amz-security-token"] == "session"
+
+
+def test_a_signature_is_renewed_before_it_expires(store: FakeStore, monkeypatch: pytest.MonkeyPatch) -> None:
+    later = int(time.time()) + 600
+    with Client(store.url, "app", SECRET) as client:
+        list(client.buckets())
+        monkeypatch.setattr(time, "time", lambda: later)
+        list(client.buckets())
+    assert f".{later}." in store.calls[-1].metadata["authorization"]
 
 
 def test_many_threads_share_a_client(photos: Bucket) -> None:

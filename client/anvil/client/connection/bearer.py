@@ -14,6 +14,7 @@ from typing import Final
 from anvil.client import protocol as pb
 from anvil.client.connection.config import ConnectionConfig
 from anvil.client.errors import AnvilError
+from anvil.s3.signature import native_signature
 
 
 class CallMetadata(tuple[tuple[str, str], ...]):
@@ -32,8 +33,17 @@ _FRESH_SECONDS: Final = 5.0
 
 An older token may lack a new permission or have an outdated signature.
 """
+_SIGNATURE_SECONDS: Final = 60.0
+"""The time for which calls share a signature, so that their headers stay the same."""
 
 TokenIssuer = Callable[[Sequence[str]], Awaitable[pb.GetAccessTokenResponse]]
+
+
+def proof_of_secret(access: ConnectionConfig, scopes: Sequence[str] | None = None) -> str:
+    """Return the secret for a TLS connection, and otherwise a signature that does not reveal it."""
+    if access.tls:
+        return access.client_secret
+    return native_signature(access.client_id, access.client_secret, int(time.time()), scopes)
 
 
 class BearerAuth:
@@ -42,7 +52,9 @@ class BearerAuth:
     def __init__(self, access: ConnectionConfig, scopes: Sequence[str], issue: TokenIssuer) -> None:
         self._scopes = scopes
         self._issue = issue
-        self._value = access.token or f"{access.client_id}:{access.client_secret}"
+        self._access = access
+        self._value = access.token
+        self._signed_at = -math.inf
         self._extra_headers = (("x-amz-security-token", access.session_token),) if access.session_token else ()
         self._issued = -math.inf
         self._expires = -math.inf if scopes else math.inf
@@ -53,6 +65,9 @@ class BearerAuth:
             async with self._renewal_lock:
                 if time.monotonic() >= self._expires:
                     await self._renew()
+        elif not self._scopes and not self._access.token and abs(time.time() - self._signed_at) >= _SIGNATURE_SECONDS:
+            # The monotonic clock would miss a suspension of the machine, after which the signature is too old.
+            self._value, self._signed_at = f"{self._access.client_id}:{proof_of_secret(self._access)}", time.time()
         return CallMetadata([("authorization", f"Bearer {self._value}"), *self._extra_headers])
 
     def refused(self) -> bool:

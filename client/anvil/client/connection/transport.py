@@ -19,7 +19,7 @@ import grpc.aio
 from google.protobuf.message import Message
 
 from anvil.client import protocol as pb
-from anvil.client.connection.bearer import BearerAuth, CallMetadata
+from anvil.client.connection.bearer import BearerAuth, CallMetadata, proof_of_secret
 from anvil.client.connection.channels import ChannelPool
 from anvil.client.connection.config import ConnectionConfig, trusted_certificates
 from anvil.client.connection.first_status import FirstStatus
@@ -69,7 +69,7 @@ class GrpcTransport:
         if not access.client_id:
             raise ValueError("tokens are made from client_id and client_secret, and this client has neither")
         request = pb.GetAccessTokenRequest(
-            client_id=access.client_id, client_secret=access.client_secret, scopes=scopes
+            client_id=access.client_id, client_secret=proof_of_secret(access, scopes), scopes=scopes
         )
         return await self._call(GET_ACCESS_TOKEN, request, self.timeout, CallMetadata([_request_id()]))
 

@@ -13,6 +13,7 @@ import grpc.aio
 import pytest
 from prometheus_client import REGISTRY
 
+from anvil.s3.signature import native_signature
 from dataplane.access.tokens import verify_token, write_scope
 from dataplane.contracts.principals import Grant
 from dataplane.native.services import NativeService, native_services
@@ -110,6 +111,15 @@ async def test_a_token(auth: Any, directory: MemoryDirectory, scopes: list[str],
     verified = verify_token(SECRET, reply.access_token, now=NOW)
     assert [write_scope(grant) for grant in verified.scopes] == granted
     assert (verified.app_id, verified.tenant_id) == (directory.credentials["AKID"].principal.app_id, 7)
+
+
+async def test_a_signature_obtains_only_the_token_that_it_was_made_for(auth: Any) -> None:
+    scope, now = "object:read|photos/*", int(NOW.timestamp())
+    signature = native_signature("AKID", "secret", now, [scope])
+    assert (await auth.GetAccessToken(ask("AKID", signature, scope))).access_token
+    for replayed in (signature, native_signature("AKID", "secret", now)):
+        with pytest.raises(grpc.aio.AioRpcError, match="UNAUTHENTICATED"):
+            await auth.GetAccessToken(ask("AKID", replayed))
 
 
 async def test_tokens_have_ids_of_their_own(auth: Any) -> None:

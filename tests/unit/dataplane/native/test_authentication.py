@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from anvil.s3.signature import native_signature
 from dataplane.access.policy.identity import IdentityPolicies, parse_identity_policy
 from dataplane.access.tokens import issue_token
 from dataplane.contracts.identity import Session
@@ -55,6 +56,23 @@ async def test_a_credential(callers: CallAuthenticator) -> None:
     assert (await callers.require_relations(call, [("relation:read", "folder")])).grants == (READ, WRITE)
     with pytest.raises(AccessDenied, match="relation:read on 'document'"):
         await callers.require_relations(call, [("relation:read", "document")])
+
+
+async def test_a_signature_stands_in_for_the_secret_for_fifteen_minutes(callers: CallAuthenticator) -> None:
+    def signed(secret: str, seconds: int, scopes: list[str] | None = None) -> Call:
+        signature = native_signature("AKID", secret, int(NOW.timestamp()) + seconds, scopes)
+        return Call(("authorization", f"Bearer AKID:{signature}"))
+
+    for seconds in (-900, 900):
+        assert (await callers.principal(signed("s3/cr+t", seconds))).grants == (READ, WRITE)
+    for seconds in (-901, 901):
+        with pytest.raises(InvalidToken, match="901 seconds"):
+            await callers.principal(signed("s3/cr+t", seconds))
+    for call in (signed("wrong", 0), signed("s3/cr+t", 0, [])):
+        with pytest.raises(InvalidCredential):
+            await callers.principal(call)
+    with pytest.raises(InvalidCredential):  # The Iceberg catalog issues its tokens this way.
+        await callers.credential("AKID", native_signature("AKID", "s3/cr+t", int(NOW.timestamp())))
 
 
 async def test_a_token_has_the_grants_that_it_was_made_for_and_that_the_app_still_has(
