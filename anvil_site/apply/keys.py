@@ -9,9 +9,10 @@ from anvil_site.apply import revocations
 from anvil_site.apply.source import Entry
 from anvil_site.apply.transaction import Run
 from control.deployment import get_deployment
-from control.models import App, Credential
+from control.models import App, Credential, DisabledBy
 from control.services.accounts import credentials
 from control.services.accounts.revoked_secrets import key_holder
+from control.services.origin import NODE_ACTOR_PREFIX
 
 _PLACEHOLDER: Final = re.compile(r"\$[{(].*[})]|\{\{.*\}\}|^\$[A-Z_][A-Z0-9_]*$")
 
@@ -93,8 +94,8 @@ def _check_present_secret(run: Run, key: Credential, secret: str, entry: Entry) 
         run.check_present_secret(entry, key_holder(key.access_key, str(key.app)), secret)
     if len(run.mistakes) == mistakes:
         return True
-    if key.enabled and revocations.is_secret_from_file(key):
-        credentials.set_enabled(key, enabled=False, origin=run.origin)
-        revocations.record_deactivation(key, pruned=True)  # A new secret enables it again.
+    if key.enabled and key.secret_set_by.startswith(NODE_ACTOR_PREFIX):
+        # A new secret enables it again.
+        credentials.set_enabled(key, enabled=False, origin=run.origin, cause=DisabledBy.PRUNING)
         run.note("update", entry, f"the key {key} is disabled, because its secret was revoked")
     return False

@@ -8,9 +8,9 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
-from anvil_site.apply import access_entries, revocations
+from anvil_site.apply import access_entries
 from anvil_site.apply.transaction import digest, one_line, policy_statements
-from control.models import App, AuditEntry, Bucket, BucketPhase, Credential, Tenant
+from control.models import App, Bucket, BucketPhase, Credential, DeploymentState, DisabledBy, Tenant
 from control.models.iam.links import IamAppPolicy
 from control.relations import bucket_relations
 from control.services.accounts import bucket_access, credentials, grants
@@ -71,8 +71,7 @@ def _is_root(app: App) -> bool:
 
 def _keys(app: App, path: str, origin: AuditOrigin) -> Iterator[Access]:
     def disable(key: Credential) -> None:
-        credentials.set_enabled(key, enabled=False, origin=origin)
-        revocations.record_deactivation(key, pruned=True)
+        credentials.set_enabled(key, enabled=False, origin=origin, cause=DisabledBy.PRUNING)
 
     # A disabled key stays in the record, so that it can still be pruned after somebody enables it.
     for key in app.credentials.all():
@@ -84,8 +83,7 @@ def _keys(app: App, path: str, origin: AuditOrigin) -> Iterator[Access]:
 
 
 def _is_first_key(key: Credential) -> bool:
-    first = AuditEntry.objects.filter(action="credential.create").order_by("id").first()
-    return first is not None and first.target == f"{key.app}/{key}"
+    return DeploymentState.objects.filter(first_credential_id=key.pk).exists()
 
 
 def _permissions(app: App, path: str, origin: AuditOrigin) -> Iterator[Access]:

@@ -5,25 +5,21 @@ from __future__ import annotations
 from collections import defaultdict
 from contextlib import suppress
 from dataclasses import dataclass, field
-from datetime import timedelta
 from functools import cached_property
 from typing import Final
 
-from django.db.models import Exists, OuterRef, Q
+from django.db.models import Q
 
 from anvil_site.apply.source import Entry
 from control.deployment import get_deployment
-from control.models import App, AppliedDeactivation, AuditEntry, Credential, RevokedSecret, Tenant, Webhook
+from control.models import App, Credential, DisabledBy, RevokedSecret, Successor, Tenant, Webhook
+from control.services import audit
 from control.services.accounts import credentials, revoked_secrets
-from control.services.accounts.revoked_secrets import SecretHolder, key_holder, webhook_holder
+from control.services.accounts.revoked_secrets import SecretHolder
 from dataplane.crypto.keys import DecryptionError
 from dataplane.errors import EncryptionKeyMissing
 
 Identity = Tenant | App | Credential | Webhook
-_CREATIONS: Final = ("credential.create", "webhook.create")
-_RESETS: Final = ("credential.reset_secret", "webhook.reset_secret")
-_DELETIONS: Final = ("credential.delete", "webhook.delete", "app.delete")
-_SAME_RUN: Final = timedelta(seconds=1)
 _SUSPECTED: Final = 0
 """The `audit_entry_id` of a secret that was refused because it may be the one of a revocation without a fingerprint."""
 
@@ -32,13 +28,12 @@ _SUSPECTED: Final = 0
 class _UnknownRevocations:
     """The revocations of one key or webhook that left no fingerprint, as those of versions up to 0.3.0."""
 
+    successor: str
     entry_ids: list[int] = field(default_factory=list)
-    last_set: AuditEntry | None = None
-    """The entry that set the present secret, if it follows one of these revocations."""
 
     @property
     def is_set_by_file(self) -> bool:
-        return self.last_set is not None and _is_from_file(self.last_set)
+        return self.successor == Successor.FILE
 
 
 class SecretGuard:
@@ -102,7 +97,7 @@ class SecretGuard:
         if not unknown.is_set_by_file:
             own.delete()
             revoked_secrets.attribute(holder, unknown.entry_ids, None)
-            if unknown.last_set is None or holder.subject in self._recorded:
+            if unknown.successor == Successor.NOBODY or holder.subject in self._recorded:
                 return ""
         return (
             f"A secret of {_label(holder.subject)} was revoked{_occasion(unknown.entry_ids[0])}, and an earlier "
@@ -129,21 +124,10 @@ class SecretGuard:
 
     @cached_property
     def _unknown(self) -> dict[str, _UnknownRevocations]:
-        recorded = RevokedSecret.objects.filter(audit_entry_id=OuterRef("pk"))
-        entries = AuditEntry.objects.filter(action__in=(*_CREATIONS, *_RESETS, *_DELETIONS)).order_by("id")
-        found: dict[str, _UnknownRevocations] = defaultdict(_UnknownRevocations)
-        previous = None
-        for entry in entries.annotate(is_recorded=Exists(recorded)).iterator():
-            subjects = _subjects(entry)
-            for subject in (each for each in subjects if each in found):
-                found[subject].last_set = None if entry.action in _DELETIONS else entry
-            if entry.is_recorded:  # The deletion of an app may be recorded for only some of its keys.
-                rows = RevokedSecret.objects.filter(audit_entry_id=entry.pk).values_list("subject", flat=True)
-                subjects = subjects - set(rows) if len(subjects) > 1 else set()
-            for subject in subjects if _is_revocation(entry, previous) else ():
-                found[subject].entry_ids.append(entry.pk)
-            previous = entry
-        return dict(found)
+        found: dict[str, _UnknownRevocations] = {}
+        for row in revoked_secrets.unidentified():
+            found.setdefault(row.subject, _UnknownRevocations(row.successor)).entry_ids.append(row.audit_entry_id)
+        return found
 
 
 def _binding_revocations(holder: SecretHolder) -> Q:
@@ -163,57 +147,23 @@ def _keys_by_secret(condition: Q) -> defaultdict[str, list[Credential]]:
     return found
 
 
-def _subjects(entry: AuditEntry) -> set[str]:
-    if entry.action.startswith("webhook."):
-        return {webhook_holder(entry.target).subject}
-    state = entry.before or entry.after or {}
-    keys = [state["access_key"]] if "access_key" in state else state.get("access_keys", ())
-    return {key_holder(key, "").subject for key in keys}
-
-
-def _is_revocation(entry: AuditEntry, previous: AuditEntry | None) -> bool:
-    if entry.action not in _RESETS:
-        return entry.action in _DELETIONS
-    # A run creates a webhook with a random secret, and replaces that at once.
-    is_first_secret = (
-        previous is not None
-        and (previous.action, previous.target, previous.actor) == ("webhook.create", entry.target, entry.actor)
-        and entry.created_at - previous.created_at < _SAME_RUN
-    )
-    return not (is_first_secret or _is_from_file(entry))
-
-
-def _is_from_file(entry: AuditEntry) -> bool:
-    """Recognize APPLY_FILE and the Helm chart. The audit trail does not tell other runs from other commands."""
-    is_helm = entry.actor.startswith("command:") and entry.reason.startswith("Helm revision ")
-    return is_helm or entry.actor.startswith("node:")
-
-
 def _label(subject: str) -> str:
     kind, _, name = subject.partition(":")
     return f"the {kind} {name!r}"
 
 
 def _occasion(entry_id: int) -> str:
-    entry = AuditEntry.objects.filter(pk=entry_id).first()
-    return f" by {entry.actor} on {entry.created_at:%Y-%m-%d}" if entry else ""
+    return audit.occasion(pk=entry_id)
 
 
-def is_secret_from_file(key: Credential) -> bool:
-    """Return whether an unattended run, and not an administrator, has set the key's present secret."""
-    entry = AuditEntry.objects.filter(action__in=(*_CREATIONS, *_RESETS), target=f"{key.app}/{key}").first()
-    return entry is not None and _is_from_file(entry)
-
-
-def record_deactivation(row: Identity, *, pruned: bool = False) -> None:
+def record_deactivation(row: Identity) -> None:
     """Note that a file wants the row disabled, as it is now."""
-    if entry := _deactivation(row):
-        AppliedDeactivation.objects.get_or_create(audit_entry_id=entry.pk, defaults={"pruned": pruned})
+    rows = type(row).objects.filter(pk=row.pk, enabled=False, disabled_by=DisabledBy.ADMINISTRATOR)
+    rows.update(disabled_by=DisabledBy.FILE)
 
 
-def is_pruned(key: Credential) -> bool:
-    entry = None if key.enabled else _deactivation(key)
-    return entry is not None and AppliedDeactivation.objects.filter(pk=entry.pk, pruned=True).exists()
+def is_pruned(row: Identity) -> bool:
+    return not row.enabled and row.disabled_by == DisabledBy.PRUNING
 
 
 def require_disabled_by_file(setting: Entry, row: Identity) -> None:
@@ -223,23 +173,12 @@ def require_disabled_by_file(setting: Entry, row: Identity) -> None:
             f"{str(row)!r} is locked out by root_access=off, and a file does not undo that. Take `enabled` out, or "
             "start with MINIO_API_ROOT_ACCESS=on."
         )
-    entry = _deactivation(row)
     is_personal = isinstance(row, App) and row.console_users.filter(credential=None, is_active=False).exists()
-    if entry and not is_personal and (_is_from_file(entry) or AppliedDeactivation.objects.filter(pk=entry.pk).exists()):
+    if not is_personal and row.disabled_by in (DisabledBy.FILE, DisabledBy.PRUNING):
         return
+    kind, target = row._meta.model_name, f"{row.app}/{row}" if isinstance(row, Credential) else str(row)
+    occasion = audit.occasion(action=f"{kind}.update", target=target, before__enabled=True, after__enabled=False)
     raise setting.conflict(
-        f"{str(row)!r} was disabled{_occasion(entry.pk) if entry else ''}, and a file does not undo that. Write "
-        f"`enabled: false`, or run `anvil admin {row._meta.model_name}s enable`."
+        f"{str(row)!r} was disabled{occasion}, and a file does not undo that. Write `enabled: false`, or run "
+        f"`anvil admin {kind}s enable`."
     )
-
-
-def _deactivation(row: Identity) -> AuditEntry | None:
-    owner = row.app if isinstance(row, Credential) else row
-    return AuditEntry.objects.filter(
-        tenant=owner.name if isinstance(owner, Tenant) else owner.tenant.name,
-        action=f"{row._meta.model_name}.update",
-        target=f"{row.app}/{row}" if isinstance(row, Credential) else str(row),
-        created_at__gte=row.created_at,
-        before__enabled=True,
-        after__enabled=False,
-    ).first()

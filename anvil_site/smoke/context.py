@@ -18,7 +18,7 @@ from anvil.s3.request_signing import Credential
 from anvil_site.smoke.runner import SmokeCheckFailed
 from anvil_site.smoke.signed_requests import call_vectors_api
 from control.deployment import get_deployment
-from control.models import AuditEntry, Tenant
+from control.models import Tenant
 from control.services.accounts import apps, grants, tenants
 from control.services.origin import AuditOrigin
 from dataplane.metadata.models import VectorBucketRow
@@ -81,19 +81,10 @@ def remove_all(url: str, region: str, name: str) -> list[str]:
     """Delete the tenant `name`, if it exists, and any tenants left by killed runs. Return their names."""
     mine = Tenant.objects.filter(name=name)
     others = Tenant.objects.filter(name__startswith=PREFIX, created_at__lt=Now() - STALE_AFTER)
-    found = [*mine, *filter(_was_created_by_a_run, others.exclude(name=name))]
+    found = [*mine, *others.exclude(name=name).filter(is_temporary=True)]
     for tenant in found:
         _remove(url, region, tenant)
     return [tenant.name for tenant in found]
-
-
-def _was_created_by_a_run(tenant: Tenant) -> bool:
-    """Return whether the audit trail shows that a smoke run created the tenant.
-
-    The name is not enough, because a customer's tenant may have the same prefix.
-    """
-    creation = AuditEntry.objects.filter(action="tenant.create", tenant=tenant.name).order_by("-id").first()
-    return creation is not None and creation.actor == ORIGIN.actor
 
 
 def _remove(url: str, region: str, tenant: Tenant) -> None:

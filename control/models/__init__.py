@@ -27,7 +27,8 @@ from control.models.node import Node, NodeState
 from control.models.outbox import OutboxEntry, OutboxKind
 from control.models.provisioning.applied_file import AppliedDeactivation, AppliedFile
 from control.models.provisioning.import_record import ImportEntry, ImportRecord
-from control.models.provisioning.revoked_secret import RevokedSecret
+from control.models.provisioning.revoked_secret import RevokedSecret, Successor, UnidentifiedRevocation
+from control.models.provisioning.state import DefaultBucketName, DeploymentState, DisabledBy
 from control.models.region import Region
 from control.models.relation import Relation, RelationChange, RelationSchema
 from control.models.remote import Remote
@@ -55,6 +56,9 @@ __all__ = [
     "ClusterMember",
     "ClusterToken",
     "Credential",
+    "DefaultBucketName",
+    "DeploymentState",
+    "DisabledBy",
     "EncryptionKey",
     "EncryptionKeyVersion",
     "ExternalIdentity",
@@ -82,7 +86,9 @@ __all__ = [
     "Role",
     "SecretRotation",
     "Store",
+    "Successor",
     "Task",
     "Tenant",
+    "UnidentifiedRevocation",
     "Webhook",
 ]

@@ -64,6 +64,9 @@ class AdminUser(SecondFactorUser):
     """The access key with which this account signs in, or null for a person's account."""
     suspended = models.BooleanField(default=False, db_default=False, editable=False)
     """Whether the account is inactive only because the provider no longer admits the person."""
+    suspended_at = models.DateTimeField(null=True, editable=False)
+    suspension_number = models.BigIntegerField(default=0, db_default=0, editable=False)
+    """The position of the account's last suspension among those of all accounts."""
     must_change_password = models.BooleanField(default=False, db_default=False, editable=False)
     """Whether the member still has the generated password that an administrator saw and sent."""
     generation = models.BigIntegerField(default=0, db_default=0, editable=False)

@@ -1,4 +1,4 @@
-"""The audit trail. Every control plane write adds a row in the same transaction, and rows are never updated.
+"""The audit trail. Every control plane write adds a row in the same transaction, and no decision reads it.
 
 Sign-ins and issued tokens are added in the background, by `services/auth_event_writer.py`.
 """
@@ -32,6 +32,8 @@ class AuditEntry(models.Model):
     """The IP address of the request. It is empty for local commands and background work."""
     before = models.JSONField(null=True, editable=False)
     after = models.JSONField(null=True, editable=False)
+    is_converted = models.BooleanField(default=True, db_default=False, editable=False)
+    """False if the writer, such as a node of 0.4.0, relies on the trigger `convert_entry` to store the new state."""
 
     class Meta:
         ordering = ["-id"]

@@ -11,6 +11,7 @@ from django.db.models.functions import Now
 from django.utils import timezone
 
 from control.models.iam.app import App
+from control.models.provisioning.state import disabled_by_field
 
 SERVICE_ACCOUNT_MARKER = "(upgrade this node)"
 """The `key_id` of service accounts. It stops older versions, which would ignore the limits, from reading the secret."""
@@ -22,9 +23,12 @@ class Credential(models.Model):
     sealed_secret = models.BinaryField(editable=False)
     key_id = models.CharField(max_length=64, editable=False)
     enabled = models.BooleanField(default=True)
+    disabled_by = disabled_by_field()
     created_at = models.DateTimeField(db_default=Now(), editable=False)
     rotated_at = models.DateTimeField(db_default=Now(), editable=False)
     """When the secret was last set."""
+    secret_set_by = models.TextField(blank=True, default="", db_default="", editable=False)
+    """The `AuditOrigin.actor` that has set the secret, and therefore knows it."""
     service_account = models.BooleanField(default=False, db_default=False, editable=False)
     """Whether this is a service account of MinIO's admin API. Only those use the following fields."""
     service_key_id = models.TextField(blank=True, default="", db_default="", editable=False)

@@ -30,6 +30,12 @@ class Node(models.Model):
     version = models.CharField(max_length=64, blank=True)
     event_targets = models.JSONField(null=True, editable=False)
     """The `names` of the event targets in the node's environment, and the `version` that recorded them."""
+    applied_access = models.JSONField(null=True, default=list, editable=False)
+    """The identifiers of the access that the node's APPLY_FILE gives. It is null until a start has recorded them."""
+    is_scaled_down = models.BooleanField(default=False, db_default=False, editable=False)
+    """Whether the last drain began because the StatefulSet was scaled down, and not at an operator's request."""
+    stop_allowed_at = models.DateTimeField(null=True, editable=False)
+    """When the node's pod was last allowed to stop."""
     state = models.CharField(
         max_length=16,
         choices=NodeState.choices,

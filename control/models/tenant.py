@@ -5,6 +5,8 @@ from __future__ import annotations
 from django.db import models
 from django.db.models.functions import Now
 
+from control.models.provisioning.state import disabled_by_field
+
 DEFAULT_BUCKET_LIMIT = 10_000
 """The default maximum number of buckets per tenant.
 
@@ -16,6 +18,9 @@ class Tenant(models.Model):
     name = models.CharField(max_length=63, db_collation="C")
     enabled = models.BooleanField(default=True)
     """Whether the tenant's credentials are accepted. Disabling a tenant does not change its buckets."""
+    disabled_by = disabled_by_field()
+    is_temporary = models.BooleanField(default=False, db_default=False, editable=False)
+    """Whether `anvil smoke` or `anvil speedtest` has created the tenant, and may delete it."""
     bucket_limit = models.PositiveIntegerField(default=DEFAULT_BUCKET_LIMIT)
     email = models.EmailField(default="", blank=True)
     """A lowercase email address by which bucket and object ACLs can refer to the tenant."""

@@ -10,6 +10,7 @@ import re
 from django.db import models
 from django.db.models.functions import Now
 
+from control.models.provisioning.state import disabled_by_field
 from control.models.tenant import Tenant
 from dataplane.notifications.brokers.address import (
     HTTP_KIND,
@@ -29,6 +30,7 @@ class Webhook(models.Model):
     """The encrypted token or password that nodes present to the destination."""
     credential_key_id = models.CharField(max_length=64, default="", db_default="", editable=False)
     enabled = models.BooleanField(default=True)
+    disabled_by = disabled_by_field()
     paused = models.BooleanField(default=False, db_default=False)
     """Messages for a paused webhook wait until it is resumed, whereas those for a disabled one are discarded."""
     lacks_variables = models.BooleanField(default=False, db_default=False, editable=False)

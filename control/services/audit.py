@@ -33,6 +33,12 @@ def record(
     )
 
 
+def occasion(**conditions: object) -> str:
+    """Return " by ACTOR on DATE" of the latest matching entry, or "", for use in a message."""
+    entry = AuditEntry.objects.filter(**conditions).first()
+    return f" by {entry.actor} on {entry.created_at:%Y-%m-%d}" if entry else ""
+
+
 def origin_fields(origin: AuditOrigin) -> dict[str, str]:
     """Return the columns of an entry that say who made the change, and why."""
     return {

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from dataplane.errors import InvalidArgument
 
 REASON_LIMIT_CHARACTERS = 1_000
+NODE_ACTOR_PREFIX = "node:"
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,6 +20,10 @@ class AuditOrigin:
     actor: str
     reason: str = ""
     request_id: str = ""
+
+    @property
+    def is_node(self) -> bool:
+        return self.actor.startswith(NODE_ACTOR_PREFIX)
 
     def __post_init__(self) -> None:
         if not self.actor:

@@ -13,10 +13,22 @@ from dataclasses import dataclass, field
 from django.contrib.auth.hashers import PBKDF2PasswordHasher
 from django.db import connection, transaction
 
-from control.models import AdminUser, AppliedFile, AuditEntry, Bucket, Role, Tenant
-from control.services.accounts import admin_users, apps, grants, tenants
+from control.models import (
+    AdminUser,
+    App,
+    AppliedFile,
+    Bucket,
+    Credential,
+    DeploymentState,
+    DisabledBy,
+    RevokedSecret,
+    Role,
+    Tenant,
+)
+from control.models.tenant import DEFAULT_BUCKET_LIMIT
+from control.services.accounts import admin_users, apps, grants, revoked_secrets, tenants
 from control.services.accounts.credentials import new_access_key, new_secret_key
-from control.services.origin import AuditOrigin
+from control.services.origin import NODE_ACTOR_PREFIX, AuditOrigin
 from control.services.topology import regions
 from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.models import ObjectVersionRow
@@ -90,6 +102,7 @@ def provision_defaults(
                 secret_key=given.client_secret,
             )
             grants.grant(issued.credential.app, action="*", resource="*", origin=origin)
+            DeploymentState.store(first_credential_id=issued.credential.pk)
         makes_user = not AdminUser.objects.exists()
         if makes_user and given.is_generated:
             hasher = PBKDF2PasswordHasher()
@@ -114,6 +127,13 @@ def is_in_use(default_buckets: Collection[str]) -> bool:
     return (
         AppliedFile.objects.exists()
         or Bucket.objects.exclude(name__in=default_buckets, tenant__name=DEFAULT_TENANT).exists()
-        or AuditEntry.objects.exclude(actor__startswith="node:").exists()
+        or Tenant.objects.exclude(name=DEFAULT_TENANT, enabled=True, bucket_limit=DEFAULT_BUCKET_LIMIT).exists()
+        or DeploymentState.load().has_deleted_tenant
+        or App.objects.exclude(name=DEFAULT_APP, enabled=True).exists()
+        or Credential.objects.exclude(secret_set_by__startswith=NODE_ACTOR_PREFIX).exists()
+        or Credential.objects.filter(enabled=False, disabled_by=DisabledBy.ADMINISTRATOR).exists()
+        or RevokedSecret.objects.exclude(fingerprint="").exists()
+        or revoked_secrets.unidentified().exists()
+        or AdminUser.objects.filter(last_login__isnull=False).exists()
         or ObjectVersionRow.objects.exists()
     )

@@ -1,6 +1,6 @@
 """Locks out the root user and its service accounts, as MinIO's `root_access=off` does.
 
-The reason in the audit trail distinguishes this lock from an administrator's decision, which unlocking does not undo.
+Unlocking does not undo an administrator's decision.
 """
 
 from __future__ import annotations
@@ -11,14 +11,13 @@ from typing import Final
 from django.db import transaction
 from django.db.models import Q
 
-from control.models import AdminUser, App, AuditEntry, Credential
+from control.models import AdminUser, App, Credential, DeploymentState, DisabledBy
 from control.services import audit
 from control.services.accounts import admin_users, credentials
-from control.services.accounts.root_key import ROOT_USER_ACTION
 from control.services.origin import AuditOrigin
 from control.services.provisioning import DEFAULT_APP, DEFAULT_TENANT, lock_provisioning
 
-_ADOPTION: Final = "root_access.adopt"
+_LOCK_REASON: Final = "root_access=off"
 
 
 @transaction.atomic
@@ -28,11 +27,12 @@ def adopt_setting(origin: AuditOrigin, *, is_requested: bool) -> bool:
     Versions up to 0.3.0 ignored the setting, so their clients may depend on the root key in spite of `off`.
     """
     lock_provisioning()
-    if AuditEntry.objects.filter(action=_ADOPTION).exists():
+    if DeploymentState.load().obeys_root_access:
         return True
     if not is_requested and App.objects.filter(tenant__name=DEFAULT_TENANT, name=DEFAULT_APP).exists():
         return False
-    audit.record(origin, _ADOPTION, f"{DEFAULT_TENANT}/{DEFAULT_APP}")
+    DeploymentState.store(obeys_root_access=True)
+    audit.record(origin, "root_access.adopt", f"{DEFAULT_TENANT}/{DEFAULT_APP}")
     return True
 
 
@@ -40,11 +40,12 @@ def adopt_setting(origin: AuditOrigin, *, is_requested: bool) -> bool:
 def lock_root(origin: AuditOrigin) -> bool:
     """Disable the root user's accounts, and return whether there are any."""
     keys, user = _root_accounts()
-    origin = replace(origin, reason=credentials.ROOT_LOCK_REASON)
+    origin = replace(origin, reason=_LOCK_REASON)
     for key in keys:
-        credentials.set_enabled(key, enabled=False, origin=origin)
-    if user is not None:
+        credentials.set_enabled(key, enabled=False, origin=origin, cause=DisabledBy.ROOT_LOCK)
+    if user is not None and user.is_active:
         admin_users.update(user, is_active=False, origin=origin, protects_last_admin=False)
+        DeploymentState.store(root_user_is_locked=True)
     return bool(keys or user)
 
 
@@ -54,11 +55,8 @@ def unlock_root(origin: AuditOrigin) -> None:
     keys, user = _root_accounts()
     if user is None:
         return
-    names = AuditEntry.objects.filter(action=ROOT_USER_ACTION, after__user_id=user.pk).values("target")
-    entries = AuditEntry.objects.filter(target__in=names)
-    deactivations = Q(action="user.update", before__is_active=True, after__is_active=False)
     if not user.is_active:
-        if not credentials.is_root_lock(entries.filter(deactivations | Q(action="user.end_access")).first()):
+        if not DeploymentState.load().root_user_is_locked:
             return
         admin_users.update(user, is_active=True, origin=origin)
     for key in filter(credentials.is_locked, keys):
@@ -67,9 +65,9 @@ def unlock_root(origin: AuditOrigin) -> None:
 
 def _root_accounts() -> tuple[list[Credential], AdminUser | None]:
     lock_provisioning()
-    entry = AuditEntry.objects.filter(action=ROOT_USER_ACTION).first()
-    if entry is None or not entry.after:
+    state = DeploymentState.load()
+    if not state.root_name:
         return [], None
     keys = Credential.objects.filter(app__tenant__name=DEFAULT_TENANT, app__name=DEFAULT_APP)
-    keys = keys.filter(Q(access_key=entry.target) | Q(service_account=True)).select_related("app__tenant")
-    return list(keys), AdminUser.objects.filter(pk=entry.after["user_id"], username=entry.target).first()
+    keys = keys.filter(Q(access_key=state.root_name) | Q(service_account=True)).select_related("app__tenant")
+    return list(keys), AdminUser.objects.filter(pk=state.root_user_id, username=state.root_name).first()

@@ -1,22 +1,20 @@
 """Applies ROOT_USER and ROOT_PASSWORD to an access key of the app `default/root` and to a console super admin.
 
-The latest audit entry `root_user.set` identifies both rows by ID and name. An account that merely reuses the name of
+`DeploymentState` identifies both rows by ID and name. An account that merely reuses the name of
 a deleted root user is therefore never changed.
 """
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Mapping
 
 from django.contrib.auth.hashers import make_password
 from django.db import transaction
-from django.db.models import Q, QuerySet
+from django.db.models import QuerySet
 
-from control.models import AdminUser, App, AuditEntry, Credential, RevokedSecret, Role, Tenant
+from control.models import AdminUser, App, Credential, DeploymentState, RevokedSecret, Role, Tenant
 from control.services import audit
 from control.services.accounts import admin_users, apps, credentials, grants, revoked_secrets, tenants
-from control.services.accounts.root_key import ROOT_USER_ACTION
 from control.services.origin import AuditOrigin
 from control.services.provisioning import DEFAULT_APP, DEFAULT_TENANT, lock_provisioning
 from dataplane.crypto.keys import KeyRing
@@ -44,14 +42,13 @@ def set_root_user(
     """
     with transaction.atomic():
         lock_provisioning()
-        entry = AuditEntry.objects.filter(action=ROOT_USER_ACTION).order_by("-id").first()
-        before: Mapping[str, int] = (entry.after if entry else None) or {}
-        previous_name = entry.target if entry else ""
-        previous_key = Credential.objects.filter(pk=before.get("credential_id", 0), access_key=previous_name).first()
-        previous_user = AdminUser.objects.filter(pk=before.get("user_id", 0), username=previous_name).first()
+        state = DeploymentState.load()
+        previous_name = state.root_name
+        previous_key = Credential.objects.filter(pk=state.root_credential_id, access_key=previous_name).first()
+        previous_user = AdminUser.objects.filter(pk=state.root_user_id, username=previous_name).first()
         is_known = previous_user is not None and previous_user.check_password(password)
         if previous_key is not None and credentials.has_secret(previous_key, password, key_ring=key_ring):
-            is_revoked = not is_known and _has_reached_console(previous_key)
+            is_revoked = not is_known and not state.root_key_is_ahead
             is_revoked |= previous_name != name and _is_disabled(previous_key)
             if _revocations(password).filter(subject=_holder(previous_name).subject).exists():
                 logger.warning("ROOT_PASSWORD was revoked, but has been set again. Change it on every node")
@@ -75,9 +72,7 @@ def set_root_user(
             user = _set_console_user(
                 name, password, previous_user, initial_password, origin, password_hash=password_hash
             )
-        after = {"credential_id": key.pk, "user_id": user.pk}
-        if after != before:
-            audit.record(origin, ROOT_USER_ACTION, name, before=before or None, after=after)
+        _record_accounts(state, key, user, origin)
     if credentials.is_locked(key):
         logger.warning("The root user is locked out. To unlock it, start `anvil server` with MINIO_API_ROOT_ACCESS=on")
     elif not (key.enabled and key.app.enabled and key.app.tenant.enabled and user.is_active and user.is_superuser):
@@ -87,6 +82,15 @@ def set_root_user(
             "`anvil admin users create`, can activate the console account"
         )
     return True
+
+
+def _record_accounts(state: DeploymentState, key: Credential, user: AdminUser, origin: AuditOrigin) -> None:
+    before = {"credential_id": state.root_credential_id, "user_id": state.root_user_id} if state.root_name else None
+    if (after := {"credential_id": key.pk, "user_id": user.pk}) != before:
+        audit.record(origin, "root_user.set", key.access_key, before=before, after=after)
+    if user.pk != state.root_user_id:
+        DeploymentState.store(root_user_id=user.pk, root_user_is_locked=False)
+    DeploymentState.store(root_name=key.access_key, root_credential_id=key.pk, root_key_is_ahead=False)
 
 
 def _holder(name: str) -> revoked_secrets.SecretHolder:
@@ -107,28 +111,14 @@ def _is_withdrawn(key: Credential, user: AdminUser | None, successor: str, key_r
     secret = credentials.decrypt_secret(key, key_ring=key_ring)
     if secret == successor:
         return False
-    return _is_disabled(key) or (_has_reached_console(key) and not (user and user.check_password(secret)))
-
-
-def _has_reached_console(key: Credential) -> bool:
-    """Return False if the key was reset manually, and the console password has not been set since."""
-    since = AuditEntry.objects.filter(created_at__gte=key.rotated_at)
-    console = Q(action__in=(ROOT_USER_ACTION, "user.set_password", "user.delete"), target=key.access_key)
-    start = Q(action="credential.reset_secret", target=f"{key.app}/{key}", actor__startswith="node:")
-    return since.filter(console | start).exists()
+    return _is_disabled(key) or not (DeploymentState.load().root_key_is_ahead or (user and user.check_password(secret)))
 
 
 def _complete_revocations(name: str, password: str) -> None:
     """Record the password as revoked if a version up to 0.3.0, which kept no fingerprint, may have revoked it."""
     holder = _holder(name)
-    actions = ("credential.create", "credential.reset_secret", "credential.delete")
-    changes = AuditEntry.objects.filter(
-        Q(action__in=actions, target=f"{holder.owner}/{name}") | Q(action="app.delete", target=holder.owner)
-    )
-    applied = changes.filter(actor__startswith="node:").first()
-    entry = changes.filter(pk__gt=applied.pk).last() if applied else None
-    if entry is not None and not RevokedSecret.objects.filter(audit_entry_id=entry.pk, subject=holder.subject).exists():
-        revoked_secrets.attribute(holder, [entry.pk], password)
+    if revocations := revoked_secrets.unidentified().filter(subject=holder.subject, was_root_password=True):
+        revoked_secrets.attribute(holder, [each.audit_entry_id for each in revocations], password)
 
 
 def _root_app(origin: AuditOrigin) -> App:

@@ -55,15 +55,12 @@ def own_keys(user: AdminUser) -> list[Credential]:
 
 
 def created_keys(user: AdminUser) -> list[Credential]:
-    """Return the enabled keys of other apps whose current secret the person has seen, according to the audit trail.
+    """Return the enabled keys of other apps whose current secret the person has seen.
 
     They include the keys of a locked root user, which work again when it is unlocked.
     """
-    entries = _actions_of(user, "credential.create", "credential.reset_secret").order_by("id")
-    seen_at = {entry.after["access_key"]: entry.created_at for entry in entries if entry.after}
-    seen = Credential.objects.select_related("app__tenant").filter(access_key__in=seen_at)
-    keys = (key for key in seen if key.enabled or credentials.is_locked(key))
-    return [key for key in keys if key.app_id != user.app_id and key.rotated_at <= seen_at[key.access_key]]
+    seen = Credential.objects.select_related("app__tenant").filter(_done_by(user, "secret_set_by", "rotated_at"))
+    return [key for key in seen if key.app_id != user.app_id and (key.enabled or credentials.is_locked(key))]
 
 
 def created_accounts(user: AdminUser) -> list[AdminUser]:
@@ -119,10 +116,15 @@ def _revoked_at(user: AdminUser) -> datetime:
 
 
 def _actions_of(user: AdminUser, *actions: str) -> QuerySet[AuditEntry]:
-    """Return the audit entries of the person and their app, without those of an earlier owner of the name."""
-    actor = Q(actor=f"user:{user.username}", created_at__gte=user.date_joined)
+    return AuditEntry.objects.filter(_done_by(user, "actor", "created_at"), action__in=actions)
+
+
+def _done_by(user: AdminUser, actor: str, time: str) -> Q:
+    """Select by these columns what the person or their app did, but not what an earlier owner of the name did."""
+    found = Q((actor, f"user:{user.username}"), (f"{time}__gte", user.date_joined))
     if (app := user.app) is not None:
-        actor |= (Q(actor=f"app:{app}") | Q(actor__startswith=f"app:{app}/")) & Q(created_at__gte=app.created_at)
+        by_app = Q((actor, f"app:{app}")) | Q((f"{actor}__startswith", f"app:{app}/"))
+        found |= by_app & Q((f"{time}__gte", app.created_at))
     if (root_key := root_key_of(user)) is not None:
-        actor |= Q(actor=f"app:{root_key.app}")
-    return AuditEntry.objects.filter(actor, action__in=actions)
+        found |= Q((actor, f"app:{root_key.app}"))
+    return found

@@ -45,6 +45,13 @@ HARMLESS = {
         ("control.0050_lasting_ids", table): "changes the default of the ID, which reads no existing row"
         for table in import_module("control.migrations.0050_lasting_ids").TABLES
     },
+    **{
+        ("control.0055_convert_audit_trail", table): "adds columns with constant defaults; functions use it"
+        for table in import_module("control.migrations.0055_convert_audit_trail").COLUMNS
+    },
+    ("control.0055_convert_audit_trail", "control_applieddeactivation"): "only the body of a function reads it",
+    ("control.0055_convert_audit_trail", "control_revokedsecret"): "only the body of a function reads it",
+    ("control.0055_convert_audit_trail", "any"): "converts each audit entry in a transaction of its own",
     ("metadata.0015_count_usage_again", "journal_cursor"): "inserts one row",
     ("metadata.0037_blob_by_store", "any"): "builds an index, concurrently unless the table is empty",
     ("metadata.0038_vector_usage", "vector_index"): "only the bodies of functions use it",

@@ -89,7 +89,8 @@ def load_global(connection: Connection, region: str, dumps: TableDumps) -> None:
     before: Any = connection.execute(of_region, [region]).fetchone()
     connection.execute(f"CREATE TEMPORARY TABLE own_schedule (LIKE {SCHEDULE}) ON COMMIT DROP")
     connection.execute(f"INSERT INTO own_schedule SELECT * FROM {SCHEDULE} WHERE region_id = %s", [before[0]])
-    connection.execute(f"DELETE FROM {SCHEDULE}")  # Backups of older versions lack this table.
+    for table in (SCHEDULE, "control_deploymentstate", "control_defaultbucketname", "control_unidentifiedrevocation"):
+        connection.execute(f"DELETE FROM {table}")  # Backups of older versions lack these tables.
     replace_rows(connection, dumps)
     after: Any = connection.execute(of_region, [region]).fetchone()
     values = ", ".join("%s" for _ in before[1:])

@@ -1,5 +1,156 @@
 -- Generated from the migrations by `make schema`. Do not edit.
 SET LOCAL check_function_bodies = false;
+CREATE TABLE public.control_auditentry (
+    id bigint NOT NULL,
+    created_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
+    actor character varying(255) NOT NULL,
+    action character varying(64) NOT NULL,
+    target character varying(1200) NOT NULL,
+    tenant character varying(63) NOT NULL,
+    reason character varying(1000) NOT NULL,
+    request_id character varying(64) NOT NULL,
+    before jsonb,
+    after jsonb,
+    client_address character varying(64) DEFAULT ''::character varying NOT NULL,
+    is_converted boolean DEFAULT false NOT NULL
+);
+CREATE FUNCTION public.control_convert_deactivation(entry public.control_auditentry) RETURNS void
+    LANGUAGE plpgsql
+    SET search_path TO '$user', 'public'
+    AS $$
+DECLARE
+    own_name text := substr(entry.target, length(entry.tenant) + 2);
+    owner bigint := (SELECT id FROM control_tenant WHERE name = entry.tenant);
+    cause text := CASE
+        WHEN entry.after -> 'enabled' = 'true' THEN ''
+        WHEN starts_with(entry.actor, 'node:') AND entry.reason = 'root_access=off' THEN 'root_lock'
+        ELSE coalesce(
+            (SELECT CASE WHEN pruned THEN 'pruning' ELSE 'file' END
+                FROM control_applieddeactivation WHERE audit_entry_id = entry.id),
+            CASE WHEN starts_with(entry.actor, 'node:') THEN 'file' ELSE '' END)
+    END;
+BEGIN
+    -- An entry without any change says that an administrator has disabled a key during the root user's lock.
+    IF entry.before -> 'enabled' = entry.after -> 'enabled'
+        AND NOT (entry.action = 'credential.update' AND entry.before = entry.after)
+    THEN
+        RETURN;
+    ELSIF entry.action = 'tenant.update' THEN
+        UPDATE control_tenant SET disabled_by = cause WHERE id = owner AND created_at <= entry.created_at;
+    ELSIF entry.action = 'app.update' THEN
+        UPDATE control_app SET disabled_by = cause
+        WHERE tenant_id = owner AND name = own_name AND created_at <= entry.created_at;
+    ELSIF entry.action = 'webhook.update' THEN
+        UPDATE control_webhook SET disabled_by = cause
+        WHERE tenant_id = owner AND name = own_name AND created_at <= entry.created_at;
+    ELSE
+        UPDATE control_credential SET disabled_by = cause
+        WHERE access_key = entry.after ->> 'access_key' AND created_at <= entry.created_at;
+    END IF;
+END $$;
+CREATE FUNCTION public.control_convert_entry(entry public.control_auditentry) RETURNS void
+    LANGUAGE plpgsql
+    SET search_path TO '$user', 'public'
+    AS $$
+DECLARE
+    by_node boolean := starts_with(entry.actor, 'node:');
+BEGIN
+    INSERT INTO control_deploymentstate (id) SELECT 1 WHERE NOT EXISTS (SELECT FROM control_deploymentstate)
+    ON CONFLICT DO NOTHING;
+    CASE entry.action
+    WHEN 'tenant.update', 'app.update', 'credential.update', 'webhook.update' THEN
+        PERFORM control_convert_deactivation(entry);
+    WHEN 'credential.create', 'credential.reset_secret', 'credential.delete', 'app.delete', 'webhook.create',
+        'webhook.reset_secret', 'webhook.delete' THEN
+        PERFORM control_convert_secret_change(entry);
+    WHEN 'root_user.set' THEN
+        UPDATE control_deploymentstate SET root_name = entry.target, root_key_is_ahead = false,
+            root_credential_id = (entry.after -> 'credential_id')::bigint,
+            root_user_id = (entry.after -> 'user_id')::bigint,
+            root_user_is_locked = root_user_is_locked AND root_user_id = (entry.after -> 'user_id')::bigint;
+    WHEN 'root_access.adopt' THEN
+        UPDATE control_deploymentstate SET obeys_root_access = true;
+    WHEN 'user.set_password', 'user.delete' THEN
+        UPDATE control_deploymentstate SET root_key_is_ahead = false WHERE root_name = entry.target;
+    WHEN 'user.update', 'user.end_access' THEN
+        UPDATE control_deploymentstate SET root_user_is_locked = by_node AND entry.reason = 'root_access=off'
+        WHERE root_name = entry.target AND (entry.action = 'user.end_access'
+            OR (entry.before -> 'is_active' = 'true' AND entry.after -> 'is_active' = 'false'));
+    WHEN 'user.suspend' THEN
+        UPDATE control_adminuser SET suspended_at = entry.created_at, suspension_number = entry.id
+        WHERE username = entry.target;
+        UPDATE control_deploymentstate SET last_suspension = greatest(last_suspension, entry.id);
+    WHEN 'tenant.create' THEN
+        UPDATE control_tenant SET is_temporary = entry.actor = 'command:smoke' WHERE name = entry.tenant;
+    WHEN 'tenant.delete' THEN
+        UPDATE control_deploymentstate SET has_deleted_tenant = true
+        WHERE NOT has_deleted_tenant AND entry.actor <> 'command:smoke' AND 'command:smoke' IS DISTINCT FROM (
+            SELECT actor FROM control_auditentry
+            WHERE tenant = entry.tenant AND action = 'tenant.create' AND id < entry.id ORDER BY id DESC LIMIT 1);
+    WHEN 'bucket.delete' THEN
+        INSERT INTO control_defaultbucketname (name) SELECT entry.target WHERE entry.tenant = 'default'
+        ON CONFLICT DO NOTHING;
+    WHEN 'node.drain' THEN
+        UPDATE control_node SET is_scaled_down = by_node AND entry.reason = 'The StatefulSet was scaled down.'
+        WHERE node_id = entry.target;
+    WHEN 'node.allow_stop' THEN
+        UPDATE control_node SET stop_allowed_at = entry.created_at WHERE node_id = entry.target;
+    ELSE
+    END CASE;
+END $$;
+CREATE FUNCTION public.control_convert_new_entry() RETURNS trigger
+    LANGUAGE plpgsql
+    SET search_path TO '$user', 'public'
+    AS $$
+BEGIN
+    PERFORM control_convert_entry(NEW);
+    RETURN NULL;
+END $$;
+CREATE FUNCTION public.control_convert_secret_change(entry public.control_auditentry) RETURNS void
+    LANGUAGE plpgsql
+    SET search_path TO '$user', 'public'
+    AS $_$
+DECLARE
+    fields jsonb := coalesce(entry.before, entry.after);
+    verb text := split_part(entry.action, '.', 2);
+    by_node boolean := starts_with(entry.actor, 'node:');
+    -- Only an entry without a fingerprint depends on this, and only the Helm chart of 0.3.0 is known by its reason.
+    by_file boolean := by_node OR (starts_with(entry.actor, 'command:') AND entry.reason ~ '^Helm revision [0-9]+$');
+    -- A file creates a webhook with a random secret, and replaces that at once.
+    is_first_secret boolean := entry.action = 'webhook.reset_secret' AND EXISTS (
+        SELECT FROM (SELECT * FROM control_auditentry WHERE tenant = entry.tenant AND id < entry.id
+            ORDER BY id DESC LIMIT 1) previous
+        WHERE (action, target, actor) = ('webhook.create', entry.target, entry.actor)
+            AND created_at > entry.created_at - interval '1 second');
+    root_key text := (SELECT 'key:' || root_name FROM control_deploymentstate WHERE NOT root_key_is_ahead);
+    holder text;
+BEGIN
+    FOR holder IN
+        SELECT 'webhook:' || entry.target WHERE starts_with(entry.action, 'webhook.')
+        UNION ALL SELECT 'key:' || (fields ->> 'access_key') WHERE fields ? 'access_key'
+        UNION ALL SELECT 'key:' || jsonb_array_elements_text(fields -> 'access_keys')
+    LOOP
+        UPDATE control_unidentifiedrevocation SET was_root_password = was_root_password AND NOT by_node,
+            successor = CASE WHEN verb = 'delete' THEN '' WHEN by_file THEN 'file' ELSE 'unknown' END
+        WHERE subject = holder AND audit_entry_id < entry.id;
+        IF (verb = 'delete' OR (verb = 'reset_secret' AND NOT by_file AND NOT is_first_secret))
+            AND NOT EXISTS (SELECT FROM control_revokedsecret WHERE audit_entry_id = entry.id AND subject = holder)
+        THEN
+            INSERT INTO control_unidentifiedrevocation (subject, audit_entry_id, was_root_password)
+            VALUES (holder, entry.id, coalesce(holder = root_key AND NOT by_node, false)) ON CONFLICT DO NOTHING;
+        END IF;
+    END LOOP;
+    IF entry.action IN ('credential.create', 'credential.reset_secret') THEN
+        UPDATE control_credential SET secret_set_by = entry.actor WHERE access_key = fields ->> 'access_key';
+    END IF;
+    IF entry.action = 'credential.reset_secret' THEN
+        UPDATE control_deploymentstate SET root_key_is_ahead = NOT by_node WHERE root_name = fields ->> 'access_key';
+    ELSIF entry.action = 'credential.create' THEN
+        UPDATE control_deploymentstate SET first_credential_id = coalesce(
+            (SELECT id FROM control_credential WHERE access_key = fields ->> 'access_key'), 0)
+        WHERE first_credential_id IS NULL AND root_name = '';
+    END IF;
+END $_$;
 CREATE FUNCTION public.control_new_id(counter regclass) RETURNS bigint
     LANGUAGE sql
     AS $$
@@ -192,6 +343,8 @@ CREATE TABLE public.control_adminuser (
     generation bigint DEFAULT 0 NOT NULL,
     suspended boolean DEFAULT false NOT NULL,
     must_change_password boolean DEFAULT false NOT NULL,
+    suspended_at timestamp with time zone,
+    suspension_number bigint DEFAULT 0 NOT NULL,
     CONSTRAINT admin_user_member_is_not_staff CHECK ((NOT (is_staff AND ((role)::text = 'Member'::text)))),
     CONSTRAINT admin_user_role_known CHECK (((role)::text = ANY ((ARRAY['SuperAdmin'::character varying, 'ReadOnlyViewer'::character varying, 'TenantAdmin'::character varying, 'Member'::character varying])::text[]))),
     CONSTRAINT admin_user_second_factor_marks_password CHECK (((otp_key_id = ''::text) OR ((password)::text ~~ 'otp$%'::text))),
@@ -239,7 +392,8 @@ CREATE TABLE public.control_app (
     tenant_id bigint NOT NULL,
     path character varying(512) DEFAULT '/'::character varying NOT NULL,
     tags jsonb DEFAULT '{}'::jsonb NOT NULL,
-    boundary_id bigint
+    boundary_id bigint,
+    disabled_by text DEFAULT ''::text NOT NULL
 );
 CREATE SEQUENCE public.control_app_id_seq
     START WITH 1
@@ -265,19 +419,6 @@ ALTER TABLE public.control_appliedfile ALTER COLUMN id ADD GENERATED BY DEFAULT 
     NO MINVALUE
     NO MAXVALUE
     CACHE 1
-);
-CREATE TABLE public.control_auditentry (
-    id bigint NOT NULL,
-    created_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
-    actor character varying(255) NOT NULL,
-    action character varying(64) NOT NULL,
-    target character varying(1200) NOT NULL,
-    tenant character varying(63) NOT NULL,
-    reason character varying(1000) NOT NULL,
-    request_id character varying(64) NOT NULL,
-    before jsonb,
-    after jsonb,
-    client_address character varying(64) DEFAULT ''::character varying NOT NULL
 );
 ALTER TABLE public.control_auditentry ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
     SEQUENCE NAME public.control_auditentry_id_seq
@@ -460,6 +601,8 @@ CREATE TABLE public.control_credential (
     policy text DEFAULT ''::text NOT NULL,
     minio_policy text DEFAULT ''::text NOT NULL,
     expires_at timestamp with time zone,
+    disabled_by text DEFAULT ''::text NOT NULL,
+    secret_set_by text DEFAULT ''::text NOT NULL,
     CONSTRAINT credential_service_account_marks_key_id CHECK (((((key_id)::text = '(upgrade this node)'::text) AND service_account) OR ((expires_at IS NULL) AND (policy = ''::text) AND (NOT service_account))))
 );
 CREATE SEQUENCE public.control_credential_id_seq
@@ -469,6 +612,21 @@ CREATE SEQUENCE public.control_credential_id_seq
     NO MAXVALUE
     CACHE 1;
 ALTER SEQUENCE public.control_credential_id_seq OWNED BY public.control_credential.id;
+CREATE TABLE public.control_defaultbucketname (
+    name text NOT NULL
+);
+CREATE TABLE public.control_deploymentstate (
+    id smallint NOT NULL,
+    root_name text DEFAULT ''::text NOT NULL,
+    root_credential_id bigint DEFAULT 0 NOT NULL,
+    root_user_id bigint DEFAULT 0 NOT NULL,
+    root_key_is_ahead boolean DEFAULT false NOT NULL,
+    root_user_is_locked boolean DEFAULT false NOT NULL,
+    obeys_root_access boolean DEFAULT false NOT NULL,
+    first_credential_id bigint,
+    has_deleted_tenant boolean DEFAULT false NOT NULL,
+    last_suspension bigint DEFAULT 0 NOT NULL
+);
 CREATE TABLE public.control_encryptionkey (
     id uuid NOT NULL,
     name character varying(128) NOT NULL COLLATE pg_catalog."C",
@@ -724,6 +882,9 @@ CREATE TABLE public.control_node (
     state character varying(16) DEFAULT 'active'::character varying NOT NULL,
     cluster_addresses jsonb DEFAULT '[]'::jsonb NOT NULL,
     event_targets jsonb,
+    applied_access jsonb,
+    is_scaled_down boolean DEFAULT false NOT NULL,
+    stop_allowed_at timestamp with time zone,
     CONSTRAINT node_state_known CHECK (((state)::text = ANY ((ARRAY['active'::character varying, 'draining'::character varying, 'removed'::character varying])::text[])))
 );
 ALTER TABLE public.control_node ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
@@ -951,6 +1112,8 @@ CREATE TABLE public.control_tenant (
     request_burst bigint,
     requests_per_second bigint,
     upload_bytes_per_second bigint,
+    disabled_by text DEFAULT ''::text NOT NULL,
+    is_temporary boolean DEFAULT false NOT NULL,
     CONSTRAINT control_tenant_bucket_limit_check CHECK ((bucket_limit >= 0))
 );
 CREATE SEQUENCE public.control_tenant_id_seq
@@ -960,6 +1123,21 @@ CREATE SEQUENCE public.control_tenant_id_seq
     NO MAXVALUE
     CACHE 1;
 ALTER SEQUENCE public.control_tenant_id_seq OWNED BY public.control_tenant.id;
+CREATE TABLE public.control_unidentifiedrevocation (
+    id bigint NOT NULL,
+    subject text NOT NULL,
+    audit_entry_id bigint NOT NULL,
+    successor text DEFAULT ''::text NOT NULL,
+    was_root_password boolean DEFAULT false NOT NULL
+);
+ALTER TABLE public.control_unidentifiedrevocation ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.control_unidentifiedrevocation_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
 CREATE TABLE public.control_webhook (
     id bigint NOT NULL,
     name character varying(63) NOT NULL COLLATE pg_catalog."C",
@@ -972,7 +1150,8 @@ CREATE TABLE public.control_webhook (
     paused boolean DEFAULT false NOT NULL,
     sealed_credential bytea,
     credential_key_id character varying(64) DEFAULT ''::character varying NOT NULL,
-    lacks_variables boolean DEFAULT false NOT NULL
+    lacks_variables boolean DEFAULT false NOT NULL,
+    disabled_by text DEFAULT ''::text NOT NULL
 );
 CREATE SEQUENCE public.control_webhook_id_seq
     START WITH 1
@@ -1239,186 +1418,198 @@ INSERT INTO public.auth_permission VALUES
 	(190, 'Can change backup folder', 52, 'change_backupfolder'),
 	(191, 'Can delete backup folder', 52, 'delete_backupfolder'),
 	(192, 'Can view backup folder', 52, 'view_backupfolder'),
-	(193, 'Can add bucket state row', 53, 'add_bucketstaterow'),
-	(194, 'Can change bucket state row', 53, 'change_bucketstaterow'),
-	(195, 'Can delete bucket state row', 53, 'delete_bucketstaterow'),
-	(196, 'Can view bucket state row', 53, 'view_bucketstaterow'),
-	(197, 'Can add bucket usage row', 54, 'add_bucketusagerow'),
-	(198, 'Can change bucket usage row', 54, 'change_bucketusagerow'),
-	(199, 'Can delete bucket usage row', 54, 'delete_bucketusagerow'),
-	(200, 'Can view bucket usage row', 54, 'view_bucketusagerow'),
-	(201, 'Can add journal cursor row', 55, 'add_journalcursorrow'),
-	(202, 'Can change journal cursor row', 55, 'change_journalcursorrow'),
-	(203, 'Can delete journal cursor row', 55, 'delete_journalcursorrow'),
-	(204, 'Can view journal cursor row', 55, 'view_journalcursorrow'),
-	(205, 'Can add lease', 56, 'add_leaserow'),
-	(206, 'Can change lease', 56, 'change_leaserow'),
-	(207, 'Can delete lease', 56, 'delete_leaserow'),
-	(208, 'Can view lease', 56, 'view_leaserow'),
-	(209, 'Can add upload part row', 57, 'add_uploadpartrow'),
-	(210, 'Can change upload part row', 57, 'change_uploadpartrow'),
-	(211, 'Can delete upload part row', 57, 'delete_uploadpartrow'),
-	(212, 'Can view upload part row', 57, 'view_uploadpartrow'),
-	(213, 'Can add version part row', 58, 'add_versionpartrow'),
-	(214, 'Can change version part row', 58, 'change_versionpartrow'),
-	(215, 'Can delete version part row', 58, 'delete_versionpartrow'),
-	(216, 'Can view version part row', 58, 'view_versionpartrow'),
-	(217, 'Can add blob row', 59, 'add_blobrow'),
-	(218, 'Can change blob row', 59, 'change_blobrow'),
-	(219, 'Can delete blob row', 59, 'delete_blobrow'),
-	(220, 'Can view blob row', 59, 'view_blobrow'),
-	(221, 'Can add journal row', 60, 'add_journalrow'),
-	(222, 'Can change journal row', 60, 'change_journalrow'),
-	(223, 'Can delete journal row', 60, 'delete_journalrow'),
-	(224, 'Can view journal row', 60, 'view_journalrow'),
-	(225, 'Can add object version row', 61, 'add_objectversionrow'),
-	(226, 'Can change object version row', 61, 'change_objectversionrow'),
-	(227, 'Can delete object version row', 61, 'delete_objectversionrow'),
-	(228, 'Can view object version row', 61, 'view_objectversionrow'),
-	(229, 'Can add task', 62, 'add_taskrow'),
-	(230, 'Can change task', 62, 'change_taskrow'),
-	(231, 'Can delete task', 62, 'delete_taskrow'),
-	(232, 'Can view task', 62, 'view_taskrow'),
-	(233, 'Can add upload row', 63, 'add_uploadrow'),
-	(234, 'Can change upload row', 63, 'change_uploadrow'),
-	(235, 'Can delete upload row', 63, 'delete_uploadrow'),
-	(236, 'Can view upload row', 63, 'view_uploadrow'),
-	(237, 'Can add access log row', 64, 'add_accesslogrow'),
-	(238, 'Can change access log row', 64, 'change_accesslogrow'),
-	(239, 'Can delete access log row', 64, 'delete_accesslogrow'),
-	(240, 'Can view access log row', 64, 'view_accesslogrow'),
-	(241, 'Can add rename token row', 65, 'add_renametokenrow'),
-	(242, 'Can change rename token row', 65, 'change_renametokenrow'),
-	(243, 'Can delete rename token row', 65, 'delete_renametokenrow'),
-	(244, 'Can view rename token row', 65, 'view_renametokenrow'),
-	(245, 'Can add put token row', 66, 'add_puttokenrow'),
-	(246, 'Can change put token row', 66, 'change_puttokenrow'),
-	(247, 'Can delete put token row', 66, 'delete_puttokenrow'),
-	(248, 'Can view put token row', 66, 'view_puttokenrow'),
-	(249, 'Can add user lease row', 67, 'add_userleaserow'),
-	(250, 'Can change user lease row', 67, 'change_userleaserow'),
-	(251, 'Can delete user lease row', 67, 'delete_userleaserow'),
-	(252, 'Can view user lease row', 67, 'view_userleaserow'),
-	(253, 'Can add vector item row', 68, 'add_vectoritemrow'),
-	(254, 'Can change vector item row', 68, 'change_vectoritemrow'),
-	(255, 'Can delete vector item row', 68, 'delete_vectoritemrow'),
-	(256, 'Can view vector item row', 68, 'view_vectoritemrow'),
-	(257, 'Can add vector bucket row', 69, 'add_vectorbucketrow'),
-	(258, 'Can change vector bucket row', 69, 'change_vectorbucketrow'),
-	(259, 'Can delete vector bucket row', 69, 'delete_vectorbucketrow'),
-	(260, 'Can view vector bucket row', 69, 'view_vectorbucketrow'),
-	(261, 'Can add vector index row', 70, 'add_vectorindexrow'),
-	(262, 'Can change vector index row', 70, 'change_vectorindexrow'),
-	(263, 'Can delete vector index row', 70, 'delete_vectorindexrow'),
-	(264, 'Can view vector index row', 70, 'view_vectorindexrow'),
-	(265, 'Can add text index row', 71, 'add_textindexrow'),
-	(266, 'Can change text index row', 71, 'change_textindexrow'),
-	(267, 'Can delete text index row', 71, 'delete_textindexrow'),
-	(268, 'Can view text index row', 71, 'view_textindexrow'),
-	(269, 'Can add index document row', 72, 'add_indexdocumentrow'),
-	(270, 'Can change index document row', 72, 'change_indexdocumentrow'),
-	(271, 'Can delete index document row', 72, 'delete_indexdocumentrow'),
-	(272, 'Can view index document row', 72, 'view_indexdocumentrow'),
-	(273, 'Can add index entry row', 73, 'add_indexentryrow'),
-	(274, 'Can change index entry row', 73, 'change_indexentryrow'),
-	(275, 'Can delete index entry row', 73, 'delete_indexentryrow'),
-	(276, 'Can view index entry row', 73, 'view_indexentryrow'),
-	(277, 'Can add statistics row', 74, 'add_statisticsrow'),
-	(278, 'Can change statistics row', 74, 'change_statisticsrow'),
-	(279, 'Can delete statistics row', 74, 'delete_statisticsrow'),
-	(280, 'Can view statistics row', 74, 'view_statisticsrow'),
-	(281, 'Can add index retry row', 75, 'add_indexretryrow'),
-	(282, 'Can change index retry row', 75, 'change_indexretryrow'),
-	(283, 'Can delete index retry row', 75, 'delete_indexretryrow'),
-	(284, 'Can view index retry row', 75, 'view_indexretryrow'),
-	(285, 'Can add trace watcher row', 76, 'add_tracewatcherrow'),
-	(286, 'Can change trace watcher row', 76, 'change_tracewatcherrow'),
-	(287, 'Can delete trace watcher row', 76, 'delete_tracewatcherrow'),
-	(288, 'Can view trace watcher row', 76, 'view_tracewatcherrow'),
-	(289, 'Can add traced row', 77, 'add_tracedrow'),
-	(290, 'Can change traced row', 77, 'change_tracedrow'),
-	(291, 'Can delete traced row', 77, 'delete_tracedrow'),
-	(292, 'Can view traced row', 77, 'view_tracedrow'),
-	(293, 'Can add personal db key row', 78, 'add_personaldbkeyrow'),
-	(294, 'Can change personal db key row', 78, 'change_personaldbkeyrow'),
-	(295, 'Can delete personal db key row', 78, 'delete_personaldbkeyrow'),
-	(296, 'Can view personal db key row', 78, 'view_personaldbkeyrow'),
-	(297, 'Can add shared SQLite file', 79, 'add_personaldbgrouprow'),
-	(298, 'Can change shared SQLite file', 79, 'change_personaldbgrouprow'),
-	(299, 'Can delete shared SQLite file', 79, 'delete_personaldbgrouprow'),
-	(300, 'Can view shared SQLite file', 79, 'view_personaldbgrouprow'),
-	(301, 'Can add personal db entry row', 80, 'add_personaldbentryrow'),
-	(302, 'Can change personal db entry row', 80, 'change_personaldbentryrow'),
-	(303, 'Can delete personal db entry row', 80, 'delete_personaldbentryrow'),
-	(304, 'Can view personal db entry row', 80, 'view_personaldbentryrow'),
-	(305, 'Can add log line row', 81, 'add_loglinerow'),
-	(306, 'Can change log line row', 81, 'change_loglinerow'),
-	(307, 'Can delete log line row', 81, 'delete_loglinerow'),
-	(308, 'Can view log line row', 81, 'view_loglinerow'),
-	(309, 'Can add index passage row', 82, 'add_indexpassagerow'),
-	(310, 'Can change index passage row', 82, 'change_indexpassagerow'),
-	(311, 'Can delete index passage row', 82, 'delete_indexpassagerow'),
-	(312, 'Can view index passage row', 82, 'view_indexpassagerow'),
-	(313, 'Can add pack garbage row', 83, 'add_packgarbagerow'),
-	(314, 'Can change pack garbage row', 83, 'change_packgarbagerow'),
-	(315, 'Can delete pack garbage row', 83, 'delete_packgarbagerow'),
-	(316, 'Can view pack garbage row', 83, 'view_packgarbagerow'),
-	(317, 'Can add pack state row', 84, 'add_packstaterow'),
-	(318, 'Can change pack state row', 84, 'change_packstaterow'),
-	(319, 'Can delete pack state row', 84, 'delete_packstaterow'),
-	(320, 'Can view pack state row', 84, 'view_packstaterow'),
-	(321, 'Can add pack row', 85, 'add_packrow'),
-	(322, 'Can change pack row', 85, 'change_packrow'),
-	(323, 'Can delete pack row', 85, 'delete_packrow'),
-	(324, 'Can view pack row', 85, 'view_packrow'),
-	(325, 'Can add retired blobs row', 86, 'add_retiredblobsrow'),
-	(326, 'Can change retired blobs row', 86, 'change_retiredblobsrow'),
-	(327, 'Can delete retired blobs row', 86, 'delete_retiredblobsrow'),
-	(328, 'Can view retired blobs row', 86, 'view_retiredblobsrow'),
-	(329, 'Can add staged version row', 87, 'add_stagedversionrow'),
-	(330, 'Can change staged version row', 87, 'change_stagedversionrow'),
-	(331, 'Can delete staged version row', 87, 'delete_stagedversionrow'),
-	(332, 'Can view staged version row', 87, 'view_stagedversionrow'),
-	(333, 'Can add iceberg namespace row', 88, 'add_icebergnamespacerow'),
-	(334, 'Can change iceberg namespace row', 88, 'change_icebergnamespacerow'),
-	(335, 'Can delete iceberg namespace row', 88, 'delete_icebergnamespacerow'),
-	(336, 'Can view iceberg namespace row', 88, 'view_icebergnamespacerow'),
-	(337, 'Can add iceberg table row', 89, 'add_icebergtablerow'),
-	(338, 'Can change iceberg table row', 89, 'change_icebergtablerow'),
-	(339, 'Can delete iceberg table row', 89, 'delete_icebergtablerow'),
-	(340, 'Can view iceberg table row', 89, 'view_icebergtablerow'),
-	(341, 'Can add compression change row', 90, 'add_compressionchangerow'),
-	(342, 'Can change compression change row', 90, 'change_compressionchangerow'),
-	(343, 'Can delete compression change row', 90, 'delete_compressionchangerow'),
-	(344, 'Can view compression change row', 90, 'view_compressionchangerow'),
-	(345, 'Can add compression saving row', 91, 'add_compressionsavingrow'),
-	(346, 'Can change compression saving row', 91, 'change_compressionsavingrow'),
-	(347, 'Can delete compression saving row', 91, 'delete_compressionsavingrow'),
-	(348, 'Can view compression saving row', 91, 'view_compressionsavingrow'),
-	(349, 'Can add blob user row', 92, 'add_blobuserrow'),
-	(350, 'Can change blob user row', 92, 'change_blobuserrow'),
-	(351, 'Can delete blob user row', 92, 'delete_blobuserrow'),
-	(352, 'Can view blob user row', 92, 'view_blobuserrow'),
-	(353, 'Can add tier copy row', 93, 'add_tiercopyrow'),
-	(354, 'Can change tier copy row', 93, 'change_tiercopyrow'),
-	(355, 'Can delete tier copy row', 93, 'delete_tiercopyrow'),
-	(356, 'Can view tier copy row', 93, 'view_tiercopyrow'),
-	(357, 'Can add tier', 94, 'add_tierrow'),
-	(358, 'Can change tier', 94, 'change_tierrow'),
-	(359, 'Can delete tier', 94, 'delete_tierrow'),
-	(360, 'Can view tier', 94, 'view_tierrow'),
-	(361, 'Can add region label row', 95, 'add_regionlabelrow'),
-	(362, 'Can change region label row', 95, 'change_regionlabelrow'),
-	(363, 'Can delete region label row', 95, 'delete_regionlabelrow'),
-	(364, 'Can view region label row', 95, 'view_regionlabelrow'),
-	(365, 'Can add store number row', 96, 'add_storenumberrow'),
-	(366, 'Can change store number row', 96, 'change_storenumberrow'),
-	(367, 'Can delete store number row', 96, 'delete_storenumberrow'),
-	(368, 'Can view store number row', 96, 'view_storenumberrow'),
-	(369, 'Can add closed key row', 97, 'add_closedkeyrow'),
-	(370, 'Can change closed key row', 97, 'change_closedkeyrow'),
-	(371, 'Can delete closed key row', 97, 'delete_closedkeyrow'),
-	(372, 'Can view closed key row', 97, 'view_closedkeyrow');
+	(193, 'Can add default bucket name', 53, 'add_defaultbucketname'),
+	(194, 'Can change default bucket name', 53, 'change_defaultbucketname'),
+	(195, 'Can delete default bucket name', 53, 'delete_defaultbucketname'),
+	(196, 'Can view default bucket name', 53, 'view_defaultbucketname'),
+	(197, 'Can add deployment state', 54, 'add_deploymentstate'),
+	(198, 'Can change deployment state', 54, 'change_deploymentstate'),
+	(199, 'Can delete deployment state', 54, 'delete_deploymentstate'),
+	(200, 'Can view deployment state', 54, 'view_deploymentstate'),
+	(201, 'Can add unidentified revocation', 55, 'add_unidentifiedrevocation'),
+	(202, 'Can change unidentified revocation', 55, 'change_unidentifiedrevocation'),
+	(203, 'Can delete unidentified revocation', 55, 'delete_unidentifiedrevocation'),
+	(204, 'Can view unidentified revocation', 55, 'view_unidentifiedrevocation'),
+	(205, 'Can add bucket state row', 56, 'add_bucketstaterow'),
+	(206, 'Can change bucket state row', 56, 'change_bucketstaterow'),
+	(207, 'Can delete bucket state row', 56, 'delete_bucketstaterow'),
+	(208, 'Can view bucket state row', 56, 'view_bucketstaterow'),
+	(209, 'Can add bucket usage row', 57, 'add_bucketusagerow'),
+	(210, 'Can change bucket usage row', 57, 'change_bucketusagerow'),
+	(211, 'Can delete bucket usage row', 57, 'delete_bucketusagerow'),
+	(212, 'Can view bucket usage row', 57, 'view_bucketusagerow'),
+	(213, 'Can add journal cursor row', 58, 'add_journalcursorrow'),
+	(214, 'Can change journal cursor row', 58, 'change_journalcursorrow'),
+	(215, 'Can delete journal cursor row', 58, 'delete_journalcursorrow'),
+	(216, 'Can view journal cursor row', 58, 'view_journalcursorrow'),
+	(217, 'Can add lease', 59, 'add_leaserow'),
+	(218, 'Can change lease', 59, 'change_leaserow'),
+	(219, 'Can delete lease', 59, 'delete_leaserow'),
+	(220, 'Can view lease', 59, 'view_leaserow'),
+	(221, 'Can add upload part row', 60, 'add_uploadpartrow'),
+	(222, 'Can change upload part row', 60, 'change_uploadpartrow'),
+	(223, 'Can delete upload part row', 60, 'delete_uploadpartrow'),
+	(224, 'Can view upload part row', 60, 'view_uploadpartrow'),
+	(225, 'Can add version part row', 61, 'add_versionpartrow'),
+	(226, 'Can change version part row', 61, 'change_versionpartrow'),
+	(227, 'Can delete version part row', 61, 'delete_versionpartrow'),
+	(228, 'Can view version part row', 61, 'view_versionpartrow'),
+	(229, 'Can add blob row', 62, 'add_blobrow'),
+	(230, 'Can change blob row', 62, 'change_blobrow'),
+	(231, 'Can delete blob row', 62, 'delete_blobrow'),
+	(232, 'Can view blob row', 62, 'view_blobrow'),
+	(233, 'Can add journal row', 63, 'add_journalrow'),
+	(234, 'Can change journal row', 63, 'change_journalrow'),
+	(235, 'Can delete journal row', 63, 'delete_journalrow'),
+	(236, 'Can view journal row', 63, 'view_journalrow'),
+	(237, 'Can add object version row', 64, 'add_objectversionrow'),
+	(238, 'Can change object version row', 64, 'change_objectversionrow'),
+	(239, 'Can delete object version row', 64, 'delete_objectversionrow'),
+	(240, 'Can view object version row', 64, 'view_objectversionrow'),
+	(241, 'Can add task', 65, 'add_taskrow'),
+	(242, 'Can change task', 65, 'change_taskrow'),
+	(243, 'Can delete task', 65, 'delete_taskrow'),
+	(244, 'Can view task', 65, 'view_taskrow'),
+	(245, 'Can add upload row', 66, 'add_uploadrow'),
+	(246, 'Can change upload row', 66, 'change_uploadrow'),
+	(247, 'Can delete upload row', 66, 'delete_uploadrow'),
+	(248, 'Can view upload row', 66, 'view_uploadrow'),
+	(249, 'Can add access log row', 67, 'add_accesslogrow'),
+	(250, 'Can change access log row', 67, 'change_accesslogrow'),
+	(251, 'Can delete access log row', 67, 'delete_accesslogrow'),
+	(252, 'Can view access log row', 67, 'view_accesslogrow'),
+	(253, 'Can add rename token row', 68, 'add_renametokenrow'),
+	(254, 'Can change rename token row', 68, 'change_renametokenrow'),
+	(255, 'Can delete rename token row', 68, 'delete_renametokenrow'),
+	(256, 'Can view rename token row', 68, 'view_renametokenrow'),
+	(257, 'Can add put token row', 69, 'add_puttokenrow'),
+	(258, 'Can change put token row', 69, 'change_puttokenrow'),
+	(259, 'Can delete put token row', 69, 'delete_puttokenrow'),
+	(260, 'Can view put token row', 69, 'view_puttokenrow'),
+	(261, 'Can add user lease row', 70, 'add_userleaserow'),
+	(262, 'Can change user lease row', 70, 'change_userleaserow'),
+	(263, 'Can delete user lease row', 70, 'delete_userleaserow'),
+	(264, 'Can view user lease row', 70, 'view_userleaserow'),
+	(265, 'Can add vector item row', 71, 'add_vectoritemrow'),
+	(266, 'Can change vector item row', 71, 'change_vectoritemrow'),
+	(267, 'Can delete vector item row', 71, 'delete_vectoritemrow'),
+	(268, 'Can view vector item row', 71, 'view_vectoritemrow'),
+	(269, 'Can add vector bucket row', 72, 'add_vectorbucketrow'),
+	(270, 'Can change vector bucket row', 72, 'change_vectorbucketrow'),
+	(271, 'Can delete vector bucket row', 72, 'delete_vectorbucketrow'),
+	(272, 'Can view vector bucket row', 72, 'view_vectorbucketrow'),
+	(273, 'Can add vector index row', 73, 'add_vectorindexrow'),
+	(274, 'Can change vector index row', 73, 'change_vectorindexrow'),
+	(275, 'Can delete vector index row', 73, 'delete_vectorindexrow'),
+	(276, 'Can view vector index row', 73, 'view_vectorindexrow'),
+	(277, 'Can add text index row', 74, 'add_textindexrow'),
+	(278, 'Can change text index row', 74, 'change_textindexrow'),
+	(279, 'Can delete text index row', 74, 'delete_textindexrow'),
+	(280, 'Can view text index row', 74, 'view_textindexrow'),
+	(281, 'Can add index document row', 75, 'add_indexdocumentrow'),
+	(282, 'Can change index document row', 75, 'change_indexdocumentrow'),
+	(283, 'Can delete index document row', 75, 'delete_indexdocumentrow'),
+	(284, 'Can view index document row', 75, 'view_indexdocumentrow'),
+	(285, 'Can add index entry row', 76, 'add_indexentryrow'),
+	(286, 'Can change index entry row', 76, 'change_indexentryrow'),
+	(287, 'Can delete index entry row', 76, 'delete_indexentryrow'),
+	(288, 'Can view index entry row', 76, 'view_indexentryrow'),
+	(289, 'Can add statistics row', 77, 'add_statisticsrow'),
+	(290, 'Can change statistics row', 77, 'change_statisticsrow'),
+	(291, 'Can delete statistics row', 77, 'delete_statisticsrow'),
+	(292, 'Can view statistics row', 77, 'view_statisticsrow'),
+	(293, 'Can add index retry row', 78, 'add_indexretryrow'),
+	(294, 'Can change index retry row', 78, 'change_indexretryrow'),
+	(295, 'Can delete index retry row', 78, 'delete_indexretryrow'),
+	(296, 'Can view index retry row', 78, 'view_indexretryrow'),
+	(297, 'Can add trace watcher row', 79, 'add_tracewatcherrow'),
+	(298, 'Can change trace watcher row', 79, 'change_tracewatcherrow'),
+	(299, 'Can delete trace watcher row', 79, 'delete_tracewatcherrow'),
+	(300, 'Can view trace watcher row', 79, 'view_tracewatcherrow'),
+	(301, 'Can add traced row', 80, 'add_tracedrow'),
+	(302, 'Can change traced row', 80, 'change_tracedrow'),
+	(303, 'Can delete traced row', 80, 'delete_tracedrow'),
+	(304, 'Can view traced row', 80, 'view_tracedrow'),
+	(305, 'Can add personal db key row', 81, 'add_personaldbkeyrow'),
+	(306, 'Can change personal db key row', 81, 'change_personaldbkeyrow'),
+	(307, 'Can delete personal db key row', 81, 'delete_personaldbkeyrow'),
+	(308, 'Can view personal db key row', 81, 'view_personaldbkeyrow'),
+	(309, 'Can add shared SQLite file', 82, 'add_personaldbgrouprow'),
+	(310, 'Can change shared SQLite file', 82, 'change_personaldbgrouprow'),
+	(311, 'Can delete shared SQLite file', 82, 'delete_personaldbgrouprow'),
+	(312, 'Can view shared SQLite file', 82, 'view_personaldbgrouprow'),
+	(313, 'Can add personal db entry row', 83, 'add_personaldbentryrow'),
+	(314, 'Can change personal db entry row', 83, 'change_personaldbentryrow'),
+	(315, 'Can delete personal db entry row', 83, 'delete_personaldbentryrow'),
+	(316, 'Can view personal db entry row', 83, 'view_personaldbentryrow'),
+	(317, 'Can add log line row', 84, 'add_loglinerow'),
+	(318, 'Can change log line row', 84, 'change_loglinerow'),
+	(319, 'Can delete log line row', 84, 'delete_loglinerow'),
+	(320, 'Can view log line row', 84, 'view_loglinerow'),
+	(321, 'Can add index passage row', 85, 'add_indexpassagerow'),
+	(322, 'Can change index passage row', 85, 'change_indexpassagerow'),
+	(323, 'Can delete index passage row', 85, 'delete_indexpassagerow'),
+	(324, 'Can view index passage row', 85, 'view_indexpassagerow'),
+	(325, 'Can add pack garbage row', 86, 'add_packgarbagerow'),
+	(326, 'Can change pack garbage row', 86, 'change_packgarbagerow'),
+	(327, 'Can delete pack garbage row', 86, 'delete_packgarbagerow'),
+	(328, 'Can view pack garbage row', 86, 'view_packgarbagerow'),
+	(329, 'Can add pack state row', 87, 'add_packstaterow'),
+	(330, 'Can change pack state row', 87, 'change_packstaterow'),
+	(331, 'Can delete pack state row', 87, 'delete_packstaterow'),
+	(332, 'Can view pack state row', 87, 'view_packstaterow'),
+	(333, 'Can add pack row', 88, 'add_packrow'),
+	(334, 'Can change pack row', 88, 'change_packrow'),
+	(335, 'Can delete pack row', 88, 'delete_packrow'),
+	(336, 'Can view pack row', 88, 'view_packrow'),
+	(337, 'Can add retired blobs row', 89, 'add_retiredblobsrow'),
+	(338, 'Can change retired blobs row', 89, 'change_retiredblobsrow'),
+	(339, 'Can delete retired blobs row', 89, 'delete_retiredblobsrow'),
+	(340, 'Can view retired blobs row', 89, 'view_retiredblobsrow'),
+	(341, 'Can add staged version row', 90, 'add_stagedversionrow'),
+	(342, 'Can change staged version row', 90, 'change_stagedversionrow'),
+	(343, 'Can delete staged version row', 90, 'delete_stagedversionrow'),
+	(344, 'Can view staged version row', 90, 'view_stagedversionrow'),
+	(345, 'Can add iceberg namespace row', 91, 'add_icebergnamespacerow'),
+	(346, 'Can change iceberg namespace row', 91, 'change_icebergnamespacerow'),
+	(347, 'Can delete iceberg namespace row', 91, 'delete_icebergnamespacerow'),
+	(348, 'Can view iceberg namespace row', 91, 'view_icebergnamespacerow'),
+	(349, 'Can add iceberg table row', 92, 'add_icebergtablerow'),
+	(350, 'Can change iceberg table row', 92, 'change_icebergtablerow'),
+	(351, 'Can delete iceberg table row', 92, 'delete_icebergtablerow'),
+	(352, 'Can view iceberg table row', 92, 'view_icebergtablerow'),
+	(353, 'Can add compression change row', 93, 'add_compressionchangerow'),
+	(354, 'Can change compression change row', 93, 'change_compressionchangerow'),
+	(355, 'Can delete compression change row', 93, 'delete_compressionchangerow'),
+	(356, 'Can view compression change row', 93, 'view_compressionchangerow'),
+	(357, 'Can add compression saving row', 94, 'add_compressionsavingrow'),
+	(358, 'Can change compression saving row', 94, 'change_compressionsavingrow'),
+	(359, 'Can delete compression saving row', 94, 'delete_compressionsavingrow'),
+	(360, 'Can view compression saving row', 94, 'view_compressionsavingrow'),
+	(361, 'Can add blob user row', 95, 'add_blobuserrow'),
+	(362, 'Can change blob user row', 95, 'change_blobuserrow'),
+	(363, 'Can delete blob user row', 95, 'delete_blobuserrow'),
+	(364, 'Can view blob user row', 95, 'view_blobuserrow'),
+	(365, 'Can add tier copy row', 96, 'add_tiercopyrow'),
+	(366, 'Can change tier copy row', 96, 'change_tiercopyrow'),
+	(367, 'Can delete tier copy row', 96, 'delete_tiercopyrow'),
+	(368, 'Can view tier copy row', 96, 'view_tiercopyrow'),
+	(369, 'Can add tier', 97, 'add_tierrow'),
+	(370, 'Can change tier', 97, 'change_tierrow'),
+	(371, 'Can delete tier', 97, 'delete_tierrow'),
+	(372, 'Can view tier', 97, 'view_tierrow'),
+	(373, 'Can add region label row', 98, 'add_regionlabelrow'),
+	(374, 'Can change region label row', 98, 'change_regionlabelrow'),
+	(375, 'Can delete region label row', 98, 'delete_regionlabelrow'),
+	(376, 'Can view region label row', 98, 'view_regionlabelrow'),
+	(377, 'Can add store number row', 99, 'add_storenumberrow'),
+	(378, 'Can change store number row', 99, 'change_storenumberrow'),
+	(379, 'Can delete store number row', 99, 'delete_storenumberrow'),
+	(380, 'Can view store number row', 99, 'view_storenumberrow'),
+	(381, 'Can add closed key row', 100, 'add_closedkeyrow'),
+	(382, 'Can change closed key row', 100, 'change_closedkeyrow'),
+	(383, 'Can delete closed key row', 100, 'delete_closedkeyrow'),
+	(384, 'Can view closed key row', 100, 'view_closedkeyrow');
 INSERT INTO public.django_content_type VALUES
 	(1, 'admin', 'logentry'),
 	(2, 'auth', 'permission'),
@@ -1472,51 +1663,54 @@ INSERT INTO public.django_content_type VALUES
 	(50, 'control', 'importrecord'),
 	(51, 'control', 'importentry'),
 	(52, 'control', 'backupfolder'),
-	(53, 'metadata', 'bucketstaterow'),
-	(54, 'metadata', 'bucketusagerow'),
-	(55, 'metadata', 'journalcursorrow'),
-	(56, 'metadata', 'leaserow'),
-	(57, 'metadata', 'uploadpartrow'),
-	(58, 'metadata', 'versionpartrow'),
-	(59, 'metadata', 'blobrow'),
-	(60, 'metadata', 'journalrow'),
-	(61, 'metadata', 'objectversionrow'),
-	(62, 'metadata', 'taskrow'),
-	(63, 'metadata', 'uploadrow'),
-	(64, 'metadata', 'accesslogrow'),
-	(65, 'metadata', 'renametokenrow'),
-	(66, 'metadata', 'puttokenrow'),
-	(67, 'metadata', 'userleaserow'),
-	(68, 'metadata', 'vectoritemrow'),
-	(69, 'metadata', 'vectorbucketrow'),
-	(70, 'metadata', 'vectorindexrow'),
-	(71, 'metadata', 'textindexrow'),
-	(72, 'metadata', 'indexdocumentrow'),
-	(73, 'metadata', 'indexentryrow'),
-	(74, 'metadata', 'statisticsrow'),
-	(75, 'metadata', 'indexretryrow'),
-	(76, 'metadata', 'tracewatcherrow'),
-	(77, 'metadata', 'tracedrow'),
-	(78, 'metadata', 'personaldbkeyrow'),
-	(79, 'metadata', 'personaldbgrouprow'),
-	(80, 'metadata', 'personaldbentryrow'),
-	(81, 'metadata', 'loglinerow'),
-	(82, 'metadata', 'indexpassagerow'),
-	(83, 'metadata', 'packgarbagerow'),
-	(84, 'metadata', 'packstaterow'),
-	(85, 'metadata', 'packrow'),
-	(86, 'metadata', 'retiredblobsrow'),
-	(87, 'metadata', 'stagedversionrow'),
-	(88, 'metadata', 'icebergnamespacerow'),
-	(89, 'metadata', 'icebergtablerow'),
-	(90, 'metadata', 'compressionchangerow'),
-	(91, 'metadata', 'compressionsavingrow'),
-	(92, 'metadata', 'blobuserrow'),
-	(93, 'metadata', 'tiercopyrow'),
-	(94, 'metadata', 'tierrow'),
-	(95, 'metadata', 'regionlabelrow'),
-	(96, 'metadata', 'storenumberrow'),
-	(97, 'metadata', 'closedkeyrow');
+	(53, 'control', 'defaultbucketname'),
+	(54, 'control', 'deploymentstate'),
+	(55, 'control', 'unidentifiedrevocation'),
+	(56, 'metadata', 'bucketstaterow'),
+	(57, 'metadata', 'bucketusagerow'),
+	(58, 'metadata', 'journalcursorrow'),
+	(59, 'metadata', 'leaserow'),
+	(60, 'metadata', 'uploadpartrow'),
+	(61, 'metadata', 'versionpartrow'),
+	(62, 'metadata', 'blobrow'),
+	(63, 'metadata', 'journalrow'),
+	(64, 'metadata', 'objectversionrow'),
+	(65, 'metadata', 'taskrow'),
+	(66, 'metadata', 'uploadrow'),
+	(67, 'metadata', 'accesslogrow'),
+	(68, 'metadata', 'renametokenrow'),
+	(69, 'metadata', 'puttokenrow'),
+	(70, 'metadata', 'userleaserow'),
+	(71, 'metadata', 'vectoritemrow'),
+	(72, 'metadata', 'vectorbucketrow'),
+	(73, 'metadata', 'vectorindexrow'),
+	(74, 'metadata', 'textindexrow'),
+	(75, 'metadata', 'indexdocumentrow'),
+	(76, 'metadata', 'indexentryrow'),
+	(77, 'metadata', 'statisticsrow'),
+	(78, 'metadata', 'indexretryrow'),
+	(79, 'metadata', 'tracewatcherrow'),
+	(80, 'metadata', 'tracedrow'),
+	(81, 'metadata', 'personaldbkeyrow'),
+	(82, 'metadata', 'personaldbgrouprow'),
+	(83, 'metadata', 'personaldbentryrow'),
+	(84, 'metadata', 'loglinerow'),
+	(85, 'metadata', 'indexpassagerow'),
+	(86, 'metadata', 'packgarbagerow'),
+	(87, 'metadata', 'packstaterow'),
+	(88, 'metadata', 'packrow'),
+	(89, 'metadata', 'retiredblobsrow'),
+	(90, 'metadata', 'stagedversionrow'),
+	(91, 'metadata', 'icebergnamespacerow'),
+	(92, 'metadata', 'icebergtablerow'),
+	(93, 'metadata', 'compressionchangerow'),
+	(94, 'metadata', 'compressionsavingrow'),
+	(95, 'metadata', 'blobuserrow'),
+	(96, 'metadata', 'tiercopyrow'),
+	(97, 'metadata', 'tierrow'),
+	(98, 'metadata', 'regionlabelrow'),
+	(99, 'metadata', 'storenumberrow'),
+	(100, 'metadata', 'closedkeyrow');
 INSERT INTO public.django_migrations VALUES
 	(1, 'contenttypes', '0001_initial', now()),
 	(2, 'contenttypes', '0002_remove_content_type_name', now()),
@@ -1592,71 +1786,73 @@ INSERT INTO public.django_migrations VALUES
 	(72, 'control', '0051_closed_keys', now()),
 	(73, 'control', '0052_event_targets', now()),
 	(74, 'control', '0053_unclaimed_buckets', now()),
-	(75, 'metadata', '0001_initial', now()),
-	(76, 'metadata', '0002_task_priority_and_key', now()),
-	(77, 'metadata', '0003_upload_begun', now()),
-	(78, 'metadata', '0004_names', now()),
-	(79, 'metadata', '0005_object_lock', now()),
-	(80, 'metadata', '0006_access_log', now()),
-	(81, 'metadata', '0007_acl', now()),
-	(82, 'metadata', '0008_seal', now()),
-	(83, 'metadata', '0009_rename_token', now()),
-	(84, 'metadata', '0010_restored_until', now()),
-	(85, 'metadata', '0011_drop_quota_bytes', now()),
-	(86, 'metadata', '0012_coded_as', now()),
-	(87, 'metadata', '0013_wanted_profile', now()),
-	(88, 'metadata', '0014_position_created', now()),
-	(89, 'metadata', '0015_count_usage_again', now()),
-	(90, 'metadata', '0016_put_token', now()),
-	(91, 'metadata', '0017_user_lease', now()),
-	(92, 'metadata', '0018_put_token_key', now()),
-	(93, 'metadata', '0019_vectors', now()),
-	(94, 'metadata', '0020_text_index', now()),
-	(95, 'metadata', '0021_index_owner', now()),
-	(96, 'metadata', '0022_index_entry', now()),
-	(97, 'metadata', '0023_statistics', now()),
-	(98, 'metadata', '0024_index_retry', now()),
-	(99, 'metadata', '0025_trace', now()),
-	(100, 'metadata', '0026_personaldb', now()),
-	(101, 'metadata', '0027_index_pending_words', now()),
-	(102, 'metadata', '0028_log_line', now()),
-	(103, 'metadata', '0029_replication', now()),
-	(104, 'metadata', '0030_personaldb_projections', now()),
-	(105, 'metadata', '0031_text_index_whole', now()),
-	(106, 'metadata', '0032_personaldb_held_bytes', now()),
-	(107, 'metadata', '0033_personaldb_projected_readers', now()),
-	(108, 'metadata', '0034_personaldb_projection_mandate', now()),
-	(109, 'metadata', '0035_replication_state', now()),
-	(110, 'metadata', '0036_index_passages', now()),
-	(111, 'metadata', '0037_blob_by_store', now()),
-	(112, 'metadata', '0038_vector_usage', now()),
-	(113, 'metadata', '0039_count_vectors', now()),
-	(114, 'metadata', '0040_journal_details', now()),
-	(115, 'metadata', '0041_packs', now()),
-	(116, 'metadata', '0042_version_by_pack', now()),
-	(117, 'metadata', '0043_iceberg', now()),
-	(118, 'metadata', '0044_compression', now()),
-	(119, 'metadata', '0045_storage_classes', now()),
-	(120, 'metadata', '0046_snapshot_holds', now()),
-	(121, 'metadata', '0047_awaited_moves', now()),
-	(122, 'metadata', '0048_chunk_bytes', now()),
-	(123, 'metadata', '0049_part_offsets', now()),
-	(124, 'metadata', '0050_lookup_indexes', now()),
-	(125, 'metadata', '0051_deferred_bodies', now()),
-	(126, 'metadata', '0052_packing_indexes', now()),
-	(127, 'metadata', '0053_task_subqueues', now()),
-	(128, 'metadata', '0054_index_backlog', now()),
-	(129, 'metadata', '0055_index_backlog_order', now()),
-	(130, 'metadata', '0056_object_changes', now()),
-	(131, 'metadata', '0057_version_arrival', now()),
-	(132, 'metadata', '0058_region_records', now()),
-	(133, 'metadata', '0059_closed_keys', now()),
-	(134, 'metadata', '0060_version_positions', now()),
-	(135, 'metadata', '0061_public_versions', now()),
-	(136, 'sessions', '0001_initial', now());
+	(75, 'control', '0054_stored_state', now()),
+	(76, 'control', '0055_convert_audit_trail', now()),
+	(77, 'metadata', '0001_initial', now()),
+	(78, 'metadata', '0002_task_priority_and_key', now()),
+	(79, 'metadata', '0003_upload_begun', now()),
+	(80, 'metadata', '0004_names', now()),
+	(81, 'metadata', '0005_object_lock', now()),
+	(82, 'metadata', '0006_access_log', now()),
+	(83, 'metadata', '0007_acl', now()),
+	(84, 'metadata', '0008_seal', now()),
+	(85, 'metadata', '0009_rename_token', now()),
+	(86, 'metadata', '0010_restored_until', now()),
+	(87, 'metadata', '0011_drop_quota_bytes', now()),
+	(88, 'metadata', '0012_coded_as', now()),
+	(89, 'metadata', '0013_wanted_profile', now()),
+	(90, 'metadata', '0014_position_created', now()),
+	(91, 'metadata', '0015_count_usage_again', now()),
+	(92, 'metadata', '0016_put_token', now()),
+	(93, 'metadata', '0017_user_lease', now()),
+	(94, 'metadata', '0018_put_token_key', now()),
+	(95, 'metadata', '0019_vectors', now()),
+	(96, 'metadata', '0020_text_index', now()),
+	(97, 'metadata', '0021_index_owner', now()),
+	(98, 'metadata', '0022_index_entry', now()),
+	(99, 'metadata', '0023_statistics', now()),
+	(100, 'metadata', '0024_index_retry', now()),
+	(101, 'metadata', '0025_trace', now()),
+	(102, 'metadata', '0026_personaldb', now()),
+	(103, 'metadata', '0027_index_pending_words', now()),
+	(104, 'metadata', '0028_log_line', now()),
+	(105, 'metadata', '0029_replication', now()),
+	(106, 'metadata', '0030_personaldb_projections', now()),
+	(107, 'metadata', '0031_text_index_whole', now()),
+	(108, 'metadata', '0032_personaldb_held_bytes', now()),
+	(109, 'metadata', '0033_personaldb_projected_readers', now()),
+	(110, 'metadata', '0034_personaldb_projection_mandate', now()),
+	(111, 'metadata', '0035_replication_state', now()),
+	(112, 'metadata', '0036_index_passages', now()),
+	(113, 'metadata', '0037_blob_by_store', now()),
+	(114, 'metadata', '0038_vector_usage', now()),
+	(115, 'metadata', '0039_count_vectors', now()),
+	(116, 'metadata', '0040_journal_details', now()),
+	(117, 'metadata', '0041_packs', now()),
+	(118, 'metadata', '0042_version_by_pack', now()),
+	(119, 'metadata', '0043_iceberg', now()),
+	(120, 'metadata', '0044_compression', now()),
+	(121, 'metadata', '0045_storage_classes', now()),
+	(122, 'metadata', '0046_snapshot_holds', now()),
+	(123, 'metadata', '0047_awaited_moves', now()),
+	(124, 'metadata', '0048_chunk_bytes', now()),
+	(125, 'metadata', '0049_part_offsets', now()),
+	(126, 'metadata', '0050_lookup_indexes', now()),
+	(127, 'metadata', '0051_deferred_bodies', now()),
+	(128, 'metadata', '0052_packing_indexes', now()),
+	(129, 'metadata', '0053_task_subqueues', now()),
+	(130, 'metadata', '0054_index_backlog', now()),
+	(131, 'metadata', '0055_index_backlog_order', now()),
+	(132, 'metadata', '0056_object_changes', now()),
+	(133, 'metadata', '0057_version_arrival', now()),
+	(134, 'metadata', '0058_region_records', now()),
+	(135, 'metadata', '0059_closed_keys', now()),
+	(136, 'metadata', '0060_version_positions', now()),
+	(137, 'metadata', '0061_public_versions', now()),
+	(138, 'sessions', '0001_initial', now());
 SELECT pg_catalog.setval('public.auth_group_id_seq', 1, false);
 SELECT pg_catalog.setval('public.auth_group_permissions_id_seq', 1, false);
-SELECT pg_catalog.setval('public.auth_permission_id_seq', 372, true);
+SELECT pg_catalog.setval('public.auth_permission_id_seq', 384, true);
 SELECT pg_catalog.setval('public.control_adminuser_groups_id_seq', 1, false);
 SELECT pg_catalog.setval('public.control_adminuser_id_seq', 1, false);
 SELECT pg_catalog.setval('public.control_adminuser_user_permissions_id_seq', 1, false);
@@ -1695,10 +1891,11 @@ SELECT pg_catalog.setval('public.control_revokedsecret_id_seq', 1, false);
 SELECT pg_catalog.setval('public.control_store_id_seq', 1, false);
 SELECT pg_catalog.setval('public.control_task_id_seq', 1, false);
 SELECT pg_catalog.setval('public.control_tenant_id_seq', 1, false);
+SELECT pg_catalog.setval('public.control_unidentifiedrevocation_id_seq', 1, false);
 SELECT pg_catalog.setval('public.control_webhook_id_seq', 1, false);
 SELECT pg_catalog.setval('public.django_admin_log_id_seq', 1, false);
-SELECT pg_catalog.setval('public.django_content_type_id_seq', 97, true);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 136, true);
+SELECT pg_catalog.setval('public.django_content_type_id_seq', 100, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 138, true);
 ALTER TABLE ONLY public.control_app
     ADD CONSTRAINT app_tenant_name_unique UNIQUE (tenant_id, name);
 ALTER TABLE ONLY public.control_appliedfile
@@ -1773,6 +1970,10 @@ ALTER TABLE ONLY public.control_clustertoken
     ADD CONSTRAINT control_clustertoken_pkey PRIMARY KEY (digest);
 ALTER TABLE ONLY public.control_credential
     ADD CONSTRAINT control_credential_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.control_defaultbucketname
+    ADD CONSTRAINT control_defaultbucketname_pkey PRIMARY KEY (name);
+ALTER TABLE ONLY public.control_deploymentstate
+    ADD CONSTRAINT control_deploymentstate_pkey PRIMARY KEY (id);
 ALTER TABLE ONLY public.control_encryptionkey
     ADD CONSTRAINT control_encryptionkey_pkey PRIMARY KEY (id);
 ALTER TABLE ONLY public.control_encryptionkeyversion
@@ -1831,6 +2032,8 @@ ALTER TABLE ONLY public.control_task
     ADD CONSTRAINT control_task_pkey PRIMARY KEY (id);
 ALTER TABLE ONLY public.control_tenant
     ADD CONSTRAINT control_tenant_pkey PRIMARY KEY (id);
+ALTER TABLE ONLY public.control_unidentifiedrevocation
+    ADD CONSTRAINT control_unidentifiedrevocation_pkey PRIMARY KEY (id);
 ALTER TABLE ONLY public.control_webhook
     ADD CONSTRAINT control_webhook_pkey PRIMARY KEY (id);
 ALTER TABLE ONLY public.control_credential
@@ -1893,6 +2096,8 @@ ALTER TABLE ONLY public.control_store
     ADD CONSTRAINT store_store_id_unique UNIQUE (store_id);
 ALTER TABLE ONLY public.control_tenant
     ADD CONSTRAINT tenant_name_unique UNIQUE (name);
+ALTER TABLE ONLY public.control_unidentifiedrevocation
+    ADD CONSTRAINT unidentified_revocation_unique UNIQUE (audit_entry_id, subject);
 ALTER TABLE ONLY public.control_webhook
     ADD CONSTRAINT webhook_tenant_name_unique UNIQUE (tenant_id, name);
 CREATE UNIQUE INDEX admin_user_issuer_subject_unique ON public.control_adminuser USING btree (issuer, subject) WHERE (NOT ((issuer)::text = ''::text));
@@ -1930,6 +2135,7 @@ CREATE INDEX control_cell_region_id_d7936e7c ON public.control_cell USING btree 
 CREATE INDEX control_clustertoken_digest_c5aa74e4_like ON public.control_clustertoken USING btree (digest varchar_pattern_ops);
 CREATE INDEX control_clustertoken_used_by_id_5d58502b ON public.control_clustertoken USING btree (used_by_id);
 CREATE INDEX control_credential_app_id_9cc35abe ON public.control_credential USING btree (app_id);
+CREATE INDEX control_defaultbucketname_name_f9bfcb5b_like ON public.control_defaultbucketname USING btree (name text_pattern_ops);
 CREATE INDEX control_encryptionkey_tenant_id_12d04894 ON public.control_encryptionkey USING btree (tenant_id);
 CREATE INDEX control_encryptionkeyversion_key_id_67d46de7 ON public.control_encryptionkeyversion USING btree (key_id);
 CREATE INDEX control_grant_app_id_f9ee2e9a ON public.control_grant USING btree (app_id);
@@ -1958,6 +2164,8 @@ CREATE INDEX control_outboxentry_bucket_id_06d30b47 ON public.control_outboxentr
 CREATE INDEX control_remote_tenant_id_48998637 ON public.control_remote USING btree (tenant_id);
 CREATE INDEX control_store_node_id_c31f8482 ON public.control_store USING btree (node_id);
 CREATE INDEX control_store_region_id_e3ee794b ON public.control_store USING btree (region_id);
+CREATE INDEX control_unidentifiedrevocation_subject_19a79fb3 ON public.control_unidentifiedrevocation USING btree (subject);
+CREATE INDEX control_unidentifiedrevocation_subject_19a79fb3_like ON public.control_unidentifiedrevocation USING btree (subject text_pattern_ops);
 CREATE INDEX control_webhook_tenant_id_44d9d191 ON public.control_webhook USING btree (tenant_id);
 CREATE INDEX credential_key_id_index ON public.control_credential USING btree (key_id);
 CREATE INDEX django_admin_log_content_type_id_c4bce8eb ON public.django_admin_log USING btree (content_type_id);
@@ -1976,6 +2184,7 @@ CREATE INDEX task_held ON public.control_task USING btree (kind, due) WHERE ((NO
 CREATE UNIQUE INDEX task_key ON public.control_task USING btree (kind, key) WHERE ((NOT dead) AND (key IS NOT NULL));
 CREATE INDEX task_next ON public.control_task USING btree (kind, priority, due) WHERE (NOT dead);
 CREATE UNIQUE INDEX tenant_email_unique ON public.control_tenant USING btree (email) WHERE (NOT ((email)::text = ''::text));
+CREATE CONSTRAINT TRIGGER convert_entry AFTER INSERT ON public.control_auditentry DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN (((NOT new.is_converted) AND (new.created_at = statement_timestamp()) AND ((new.action)::text <> 'bucket.create'::text) AND (NOT starts_with((new.action)::text, 'auth.'::text)))) EXECUTE FUNCTION public.control_convert_new_entry();
 CREATE TRIGGER redact_webhook_entry BEFORE INSERT ON public.control_auditentry FOR EACH ROW WHEN (starts_with((new.action)::text, 'webhook.'::text)) EXECUTE FUNCTION public.control_redact_webhook_entry();
 CREATE TRIGGER refuse_node_without_chunks BEFORE INSERT OR UPDATE OF version ON public.control_node FOR EACH ROW WHEN (((starts_with((new.version)::text, '0.1.'::text) OR starts_with((new.version)::text, '0.2.'::text)) AND ((new.state)::text <> 'removed'::text))) EXECUTE FUNCTION public.control_refuse_node_without_chunks();
 CREATE TRIGGER refuse_old_node BEFORE INSERT OR UPDATE OF version ON public.control_node FOR EACH ROW WHEN ((starts_with((new.version)::text, '0.1.'::text) AND ((new.state)::text <> 'removed'::text))) EXECUTE FUNCTION public.control_refuse_old_node();

@@ -10,7 +10,7 @@ from typing import Final
 
 from anvil_site.configuration.provisioning_options import DefaultBucket
 from control.deployment import get_deployment
-from control.models import AuditEntry, Tenant
+from control.models import DefaultBucketName, Tenant
 from control.services.buckets import buckets
 from control.services.origin import AuditOrigin
 from dataplane.contracts.buckets import DocumentKind
@@ -33,8 +33,7 @@ def create_default_bucket(bucket: DefaultBucket, tenant: Tenant | None, origin: 
         reason = "there is no tenant named `default` to own it. Set ROOT_USER and ROOT_PASSWORD, or create that tenant."
         raise InvalidArgument("default bucket", bucket.name, reason)
     regional, documents = get_deployment().regional, _documents(bucket)
-    deletions = AuditEntry.objects.filter(action="bucket.delete", tenant=tenant.name, target=bucket.name)
-    withholds_policy = bool(documents) and deletions.exists()
+    withholds_policy = bool(documents) and DefaultBucketName.objects.filter(name=bucket.name).exists()
     try:
         with contextlib.suppress(BucketAlreadyOwnedByYou):
             buckets.create(
@@ -52,6 +51,7 @@ def create_default_bucket(bucket: DefaultBucket, tenant: Tenant | None, origin: 
                     "from DEFAULT_BUCKETS, or give it a policy",
                     extra={"bucket": bucket.name},
                 )
+        DefaultBucketName.objects.get_or_create(name=bucket.name)
     except BucketAlreadyExists:
         reason = "another tenant owns a bucket of this name. Remove it from DEFAULT_BUCKETS, or remove its directory."
         raise InvalidArgument("default bucket", bucket.name, reason) from None

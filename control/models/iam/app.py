@@ -7,6 +7,7 @@ from django.db.models.functions import Now
 
 from control.models.iam.links import IamAppPolicy
 from control.models.iam.policy import IamPolicy
+from control.models.provisioning.state import disabled_by_field
 from control.models.tenant import Tenant
 
 
@@ -14,6 +15,7 @@ class App(models.Model):
     tenant = models.ForeignKey(Tenant, on_delete=models.PROTECT, related_name="apps")
     name = models.CharField(max_length=64, db_collation="C")
     enabled = models.BooleanField(default=True)
+    disabled_by = disabled_by_field()
     path = models.CharField(max_length=512, default="/", db_default="/", editable=False)
     """The IAM path in the user's ARN, such as `/` or `/division/team/`."""
     tags = models.JSONField(default=dict, db_default={}, editable=False)

@@ -20,7 +20,7 @@ class AppliedFile(models.Model):
 
 
 class AppliedDeactivation(models.Model):
-    """Records that a file has disabled a tenant, app or key, and that a file may therefore enable it again."""
+    """Written only by version 0.4.0, and converted to `disabled_by` together with its audit entry."""
 
     audit_entry_id = models.BigIntegerField(primary_key=True)
     pruned = models.BooleanField(default=False)

@@ -23,3 +23,33 @@ class RevokedSecret(models.Model):
 
     def __str__(self) -> str:
         return f"a revoked secret of {self.subject}"
+
+
+class Successor(models.TextChoices):
+    """Who has set the secret that follows an unidentified revocation."""
+
+    NOBODY = ""
+    """There is none, or an administrator has certainly set it."""
+    FILE = "file"
+    UNKNOWN = "unknown"
+
+
+class UnidentifiedRevocation(models.Model):
+    """A revocation without a fingerprint: by a version up to 0.3.0, or of a secret that could not be decrypted.
+
+    It is settled once a `RevokedSecret` has the same subject and `audit_entry_id`.
+    """
+
+    subject = models.TextField(db_index=True)
+    audit_entry_id = models.BigIntegerField()
+    successor = models.TextField(blank=True, default="", db_default="")
+    """A `Successor`. The subject's oldest row is authoritative."""
+    was_root_password = models.BooleanField(default=False, db_default=False)
+
+    class Meta:
+        constraints = [
+            models.UniqueConstraint(fields=["audit_entry_id", "subject"], name="unidentified_revocation_unique")
+        ]
+
+    def __str__(self) -> str:
+        return f"an unidentified revocation of {self.subject}"

@@ -10,12 +10,13 @@ from typing import Any, NoReturn
 from django.contrib.auth.password_validation import validate_password
 from django.core.exceptions import ValidationError
 from django.db import IntegrityError, models, transaction
+from django.db.models.functions import Greatest
 
-from control.models import AdminUser, App, Role, Tenant
+from control.models import AdminUser, App, DeploymentState, Role, Tenant
 from control.models.admin_user import TENANT_ROLES
 from control.services import audit
 from control.services.accounts import apps, external_identities
-from control.services.accounts.root_key import disable_root_key
+from control.services.accounts.root_key import disable_root_key, record_password_change
 from control.services.constraints import violated_constraint
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
@@ -120,7 +121,10 @@ def suspend(user: AdminUser, *, origin: AuditOrigin) -> None:
             apps.set_enabled(app, enabled=False, origin=origin)
         row.save()
         external_identities.revoke_sessions(row.issuer, row.subject)
-        audit.record(origin, "user.suspend", row.username, tenant=row.tenant_name, before=before, after=_snapshot(row))
+        after = _snapshot(row)
+        entry = audit.record(origin, "user.suspend", row.username, tenant=row.tenant_name, before=before, after=after)
+        AdminUser.objects.filter(pk=row.pk).update(suspended_at=entry.created_at, suspension_number=entry.pk)
+        DeploymentState.store(last_suspension=Greatest("last_suspension", entry.pk))
 
 
 def lock(user: AdminUser) -> AdminUser:
@@ -137,6 +141,7 @@ def set_password(user: AdminUser, *, password: str, origin: AuditOrigin) -> Admi
         _validate_password(password, row)
         row.set_password(password)
         row.save(update_fields=["password"])
+        record_password_change(row)
         audit.record(origin, "user.set_password", row.username, tenant=row.tenant_name)
     return row
 
@@ -149,6 +154,7 @@ def delete(user: AdminUser, *, origin: AuditOrigin) -> None:
             _raise_last_admin(row)
         before = _snapshot(row)
         disable_root_key(row, origin=origin)
+        record_password_change(row)
         row.delete()
         if row.is_external:
             external_identities.revoke_sessions(row.issuer, row.subject, keep_grant=False)

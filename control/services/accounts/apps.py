@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from django.db import IntegrityError, transaction
 
-from control.models import App, AuditEntry, Role, Tenant
+from control.models import App, AuditEntry, DisabledBy, Role, Tenant
 from control.naming import validate_name
 from control.services import audit
 from control.services.accounts import credentials, external_identities
@@ -58,8 +58,8 @@ def set_enabled(app: App, *, enabled: bool, origin: AuditOrigin) -> App:
             app.console_users.filter(suspended=True).update(suspended=False)
         if row.enabled != enabled:
             before = audit.snapshot(row, *_AUDITED)
-            row.enabled = enabled
-            row.save(update_fields=["enabled"])
+            row.enabled, row.disabled_by = enabled, DisabledBy.ADMINISTRATOR
+            row.save(update_fields=["enabled", "disabled_by"])
             _record(origin, "app.update", row, before=before, after=audit.snapshot(row, *_AUDITED))
             publish_invalidation(InvalidationKind.APP, row.pk)
     return row

@@ -14,12 +14,10 @@ from typing import Any
 
 from django.contrib.auth.hashers import make_password
 from django.db import IntegrityError, transaction
-from django.db.models import F, Q
 from django.db.models.functions import Now
 from django.utils import timezone
 
-from control.deployment import get_deployment_or_none
-from control.models import AdminUser, App, AuditEntry, Credential
+from control.models import AdminUser, App, AuditEntry, Credential, DeploymentState, DisabledBy
 from control.models.credential import SERVICE_ACCOUNT_MARKER
 from control.services import audit
 from control.services.accounts import revoked_secrets
@@ -27,7 +25,6 @@ from control.services.constraints import violated_constraint
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
 from dataplane.access.key_rules import ACCESS_KEY, validate_access_key, validate_secret_key
-from dataplane.access.policy.principals import ROOT_APP
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import AlreadyExists, InvalidArgument, NoSuchResource, QuotaExceeded
 
@@ -36,8 +33,6 @@ CREDENTIALS_PER_APP_LIMIT = 10
 SERVICE_ACCOUNTS_PER_APP_LIMIT = 1_000
 
 _TEXT_LIMITS = {"name": 64, "description": 1_000}
-
-ROOT_LOCK_REASON = "root_access=off"
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,7 +73,7 @@ def issue(
     validate_secret_key(secret_key)
     credential = Credential(access_key=access_key, service_account=service_account is not None)
     _apply_settings(credential, service_account or {})
-    _set_secret(credential, secret_key, key_ring)
+    _set_secret(credential, secret_key, key_ring, origin)
     with transaction.atomic():
         owner = App.objects.select_for_update(of=("self",)).select_related("tenant").filter(pk=app.pk).first()
         if owner is None:
@@ -117,44 +112,42 @@ def reset_secret(
     with transaction.atomic():
         row = _locked(credential)
         replaced = copy.copy(row)
-        _set_secret(row, secret_key, key_ring)
+        _set_secret(row, secret_key, key_ring, origin)
         row.rotated_at = Now()
-        row.save(update_fields=["key_id", "service_key_id", "sealed_secret", "rotated_at"])
+        row.save(update_fields=["key_id", "service_key_id", "sealed_secret", "rotated_at", "secret_set_by"])
         row.refresh_from_db(fields=["rotated_at"])
         entry = _record(origin, "credential.reset_secret", row, before=_snapshot(replaced), after=_snapshot(row))
         record_revocation(replaced, entry, successor=secret_key, revokes=revokes)
+        if not origin.is_node:
+            DeploymentState.objects.filter(root_credential_id=row.pk).update(root_key_is_ahead=True)
         publish_invalidation(InvalidationKind.CREDENTIAL, row.access_key)
     return IssuedCredential(row, row.access_key, secret_key)
 
 
-def set_enabled(credential: Credential, *, enabled: bool, origin: AuditOrigin) -> Credential:
+def set_enabled(
+    credential: Credential, *, enabled: bool, origin: AuditOrigin, cause: DisabledBy = DisabledBy.ADMINISTRATOR
+) -> Credential:
     with transaction.atomic():
         row = _locked(credential)
         if row.enabled != enabled:
             before = _snapshot(row)
-            row.enabled = enabled
-            row.save(update_fields=["enabled"])
+            row.enabled, row.disabled_by = enabled, cause
+            row.save(update_fields=["enabled", "disabled_by"])
             # Console sessions are bound to this random value, so enabling the key again does not revive them.
             AdminUser.objects.filter(credential=row).update(password=make_password(None))
             _record(origin, "credential.update", row, before=before, after=_snapshot(row))
             publish_invalidation(InvalidationKind.CREDENTIAL, row.access_key)
-        elif not enabled and not origin.actor.startswith("node:") and is_locked(row):
-            # This entry keeps the key disabled when the root user is unlocked.
+        elif not enabled and not origin.is_node and row.disabled_by in (DisabledBy.ROOT_LOCK, DisabledBy.PRUNING):
+            # The key now stays disabled when the root user is unlocked, or when a file lists it again.
+            row.disabled_by = cause
+            row.save(update_fields=["disabled_by"])
             _record(origin, "credential.update", row, before=_snapshot(row), after=_snapshot(row))
     return row
 
 
 def is_locked(key: Credential) -> bool:
     """Return whether the key is disabled only because the root user is locked out."""
-    if key.enabled or key.app.name != ROOT_APP:
-        return False
-    updates = AuditEntry.objects.filter(action="credential.update", target=f"{key.app}/{key}")
-    # Only `set_enabled` writes an entry without a change. Edits of a locked service account leave the lock as it is.
-    return is_root_lock(updates.filter(Q(before__enabled=True) | Q(before=F("after"))).first())
-
-
-def is_root_lock(entry: AuditEntry | None) -> bool:
-    return entry is not None and entry.actor.startswith("node:") and entry.reason == ROOT_LOCK_REASON
+    return not key.enabled and key.disabled_by == DisabledBy.ROOT_LOCK
 
 
 def update_service_account(credential: Credential, settings: Mapping[str, Any], *, origin: AuditOrigin) -> Credential:
@@ -184,9 +177,9 @@ def record_revocation(credential: Credential, entry: AuditEntry, *, successor: s
     holder = revoked_secrets.key_holder(credential.access_key, str(credential.app))
     if not revokes:
         revoked_secrets.attribute(holder, [entry.pk], None)
-    elif (deployment := get_deployment_or_none()) is not None:
+    else:
         revoked_secrets.record(
-            holder, entry, lambda: decrypt_secret(credential, key_ring=deployment.key_ring), successor=successor
+            holder, entry, lambda key_ring: decrypt_secret(credential, key_ring=key_ring), successor=successor
         )
 
 
@@ -201,7 +194,8 @@ def has_secret(credential: Credential, secret_key: str, *, key_ring: KeyRing) ->
     return hmac.compare_digest(stored.encode(), secret_key.encode(errors="surrogatepass"))
 
 
-def _set_secret(row: Credential, secret_key: str, key_ring: KeyRing) -> None:
+def _set_secret(row: Credential, secret_key: str, key_ring: KeyRing, origin: AuditOrigin) -> None:
+    row.secret_set_by = origin.actor
     row.key_id, row.sealed_secret = key_ring.seal(secret_key.encode(), secret_context(row.access_key))
     if row.service_account:
         row.key_id, row.service_key_id = SERVICE_ACCOUNT_MARKER, row.key_id

@@ -8,7 +8,7 @@ import json
 from django.db import transaction
 from django.db.models import F
 
-from control.models import AdminUser, AuditEntry, ExternalIdentity
+from control.models import AdminUser, ExternalIdentity
 from control.services import audit
 from control.services.origin import AuditOrigin
 from control.sign_in_config import LDAP_ISSUER, RoleRule
@@ -35,10 +35,13 @@ def session_stamp(issuer: str, subject: str, *, token_issued_at: int | None = No
         user = AdminUser.objects.filter(issuer=issuer, subject=subject, is_active=False).first()
         if user is not None and not user.suspended:
             raise AccessDenied(f"The account of {user.username} is disabled. Ask an administrator.")
-        if user is not None and token_issued_at is not None:
-            suspension = AuditEntry.objects.filter(action="user.suspend", target=user.username).first()
-            if suspension is not None and token_issued_at < suspension.created_at.timestamp():
-                raise AccessDenied(f"The token was issued before {user.username} was suspended. Get a new token.")
+        if (
+            user
+            and user.suspended_at
+            and token_issued_at is not None
+            and token_issued_at < user.suspended_at.timestamp()
+        ):
+            raise AccessDenied(f"The token was issued before {user.username} was suspended. Get a new token.")
     return stamp
 
 

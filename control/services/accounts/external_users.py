@@ -17,7 +17,7 @@ from django.core.exceptions import ValidationError
 from django.core.validators import validate_email
 from django.db import connection, transaction
 
-from control.models import AdminUser, AuditEntry, Credential, Role, Tenant
+from control.models import AdminUser, Credential, DeploymentState, Role, Tenant
 from control.services.accounts import admin_users, credentials
 from control.services.origin import AuditOrigin
 from dataplane.crypto.keys import KeyRing
@@ -43,11 +43,11 @@ class ExternalPerson:
 
 
 def latest_suspension() -> int:
-    """Return the audit ID of the latest suspension of any account, or 0.
+    """Return the number of the latest suspension of any account, or 0.
 
     Read it before asking a provider, when the person may still be unknown. Unlike a time, it is free of clock skew.
     """
-    return AuditEntry.objects.filter(action="user.suspend").order_by("-id").values_list("id", flat=True).first() or 0
+    return DeploymentState.load().last_suspension
 
 
 def sync_account(
@@ -82,7 +82,7 @@ def sync_account(
             user.email, user.provider_groups = email, groups
             _insert(user, person.username, origin)
         elif (user := admin_users.lock(user)).is_active or user.suspended:
-            if user.suspended and known_suspension is not None and _was_suspended_after(user, known_suspension):
+            if user.suspended and known_suspension is not None and user.suspension_number > known_suspension:
                 raise AccessDenied(f"The account {user.username!r} was suspended in the meantime. Sign in again.")
             user = admin_users.update(
                 user, role=role, tenant=tenant, email=email, provider_groups=groups, is_active=True, origin=origin
@@ -128,10 +128,6 @@ def member_for_access_key(
             user.app, user.credential = app, credential
             _insert(user, f"{app.name}@{app.tenant.name}", origin)
     return user if user.can_sign_in else None
-
-
-def _was_suspended_after(user: AdminUser, audit_id: int) -> bool:
-    return AuditEntry.objects.filter(action="user.suspend", target=user.username, id__gt=audit_id).exists()
 
 
 def _serialize_sign_ins() -> None:

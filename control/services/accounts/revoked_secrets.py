@@ -8,12 +8,14 @@ from __future__ import annotations
 import hashlib
 import secrets
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 from typing import Final, NamedTuple
 
-from django.db.models import QuerySet
+from django.db.models import Exists, OuterRef, QuerySet
 
-from control.models import AuditEntry, RevokedSecret
-from dataplane.crypto.keys import DecryptionError
+from control.deployment import get_deployment_or_none
+from control.models import AuditEntry, DeploymentState, RevokedSecret, Successor, UnidentifiedRevocation
+from dataplane.crypto.keys import DecryptionError, KeyRing
 from dataplane.errors import EncryptionKeyMissing
 
 _FORMAT: Final = "1"
@@ -37,16 +39,28 @@ def webhook_holder(label: str) -> SecretHolder:
     return SecretHolder(f"webhook:{label}", label)
 
 
-def record(holder: SecretHolder, entry: AuditEntry, decrypt: Callable[[], str], *, successor: str = "") -> None:
+def record(holder: SecretHolder, entry: AuditEntry, decrypt: Callable[[KeyRing], str], *, successor: str = "") -> None:
     """Remember the secret that an audit entry revokes. One that cannot be decrypted must still be revocable.
 
     A secret that equals its `successor`, as after a repeated `mc admin user add`, is not revoked.
     """
-    try:
-        secret = decrypt()
-    except (EncryptionKeyMissing, DecryptionError):
+    UnidentifiedRevocation.objects.filter(subject=holder.subject).update(successor=Successor.NOBODY)
+    secret = None
+    if (deployment := get_deployment_or_none()) is not None:
+        with suppress(EncryptionKeyMissing, DecryptionError):
+            secret = decrypt(deployment.key_ring)
+    if secret is not None:
+        attribute(holder, [entry.pk], None if secret == successor else secret)
         return
-    attribute(holder, [entry.pk], None if secret == successor else secret)
+    state = DeploymentState.load()
+    is_root = holder.subject == key_holder(state.root_name, "").subject and not state.root_key_is_ahead
+    UnidentifiedRevocation.objects.create(subject=holder.subject, audit_entry_id=entry.pk, was_root_password=is_root)
+
+
+def unidentified() -> QuerySet[UnidentifiedRevocation]:
+    """Return the revocations whose secret is still unknown, oldest first."""
+    settled = RevokedSecret.objects.filter(audit_entry_id=OuterRef("audit_entry_id"), subject=OuterRef("subject"))
+    return UnidentifiedRevocation.objects.exclude(Exists(settled)).order_by("audit_entry_id")
 
 
 def attribute(holder: SecretHolder, entry_ids: Iterable[int], secret: str | None) -> None:

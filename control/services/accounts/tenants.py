@@ -11,7 +11,7 @@ from django.db import IntegrityError, transaction
 from django.db.models import Q
 
 from control.deployment import get_deployment_or_none
-from control.models import AuditEntry, Region, Tenant
+from control.models import DeploymentState, DisabledBy, Region, Tenant
 from control.models.tenant import DEFAULT_BUCKET_LIMIT
 from control.naming import validate_name
 from control.services import audit
@@ -53,15 +53,8 @@ def has_always_been_alone(name: str) -> bool:
 
     The temporary tenants of `anvil smoke` and `anvil speedtest` hold nobody's data, and do not count.
     """
-    creations = AuditEntry.objects.filter(action="tenant.create")
-    temporary = (
-        creations.filter(actor=TEMPORARY_ACTOR)
-        .exclude(tenant__in=creations.exclude(actor=TEMPORARY_ACTOR).values("tenant"))
-        .values("tenant")
-    )
-    others = Tenant.objects.exclude(name=name).exclude(name__in=temporary)
-    deletions = AuditEntry.objects.filter(action="tenant.delete").exclude(actor=TEMPORARY_ACTOR)
-    return not (others.exists() or deletions.exclude(tenant__in=temporary).exists())
+    others = Tenant.objects.exclude(name=name).filter(is_temporary=False)
+    return not (others.exists() or DeploymentState.load().has_deleted_tenant)
 
 
 def create(name: str, *, origin: AuditOrigin, bucket_limit: int = DEFAULT_BUCKET_LIMIT, email: str = "") -> Tenant:
@@ -69,7 +62,9 @@ def create(name: str, *, origin: AuditOrigin, bucket_limit: int = DEFAULT_BUCKET
     _validate_bucket_limit(bucket_limit)
     email = _checked_email(email)
     with _translate_duplicates(name, email), transaction.atomic():
-        tenant = Tenant.objects.create(name=name, bucket_limit=bucket_limit, email=email)
+        tenant = Tenant.objects.create(
+            name=name, bucket_limit=bucket_limit, email=email, is_temporary=origin.actor == TEMPORARY_ACTOR
+        )
         audit.record(origin, "tenant.create", name, tenant=name, after=audit.snapshot(tenant, *_AUDITED))
     return tenant
 
@@ -90,15 +85,15 @@ def update(
     with _translate_duplicates(tenant.name, email or ""), transaction.atomic():
         row = _locked(tenant)
         before = audit.snapshot(row, *_AUDITED)
-        if enabled is not None:
-            row.enabled = enabled
+        if enabled is not None and enabled != row.enabled:
+            row.enabled, row.disabled_by = enabled, DisabledBy.ADMINISTRATOR
         if bucket_limit is not None:
             row.bucket_limit = bucket_limit
         if email is not None:
             row.email = email
         after = audit.snapshot(row, *_AUDITED)
         if after != before:
-            row.save(update_fields=["enabled", "bucket_limit", "email"])
+            row.save(update_fields=["enabled", "disabled_by", "bucket_limit", "email"])
             audit.record(origin, "tenant.update", row.name, tenant=row.name, before=before, after=after)
             publish_invalidation(InvalidationKind.TENANT, row.pk)
     return row
@@ -155,6 +150,8 @@ def delete(tenant: Tenant, *, origin: AuditOrigin) -> None:
         for webhook in row.webhooks.all():  # A cascade would not record that their secrets are revoked.
             webhooks.delete(webhook, origin=origin)
         row.delete()
+        if not row.is_temporary:
+            DeploymentState.store(has_deleted_tenant=True)
         audit.record(origin, "tenant.delete", tenant.name, tenant=tenant.name, before=before)
         publish_invalidation(InvalidationKind.TENANT, tenant_id)
 

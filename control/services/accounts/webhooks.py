@@ -12,8 +12,7 @@ from urllib.parse import urlsplit
 
 from django.db import IntegrityError, transaction
 
-from control.deployment import get_deployment_or_none
-from control.models import AuditEntry, Tenant, Webhook
+from control.models import AuditEntry, DisabledBy, Tenant, Webhook
 from control.models.webhook import URL_LIMIT_CHARACTERS
 from control.naming import validate_name
 from control.services import audit
@@ -131,7 +130,8 @@ def update(
                 "the stored credential is for another server, or for other security settings. Supply the credential "
                 "together with the new URL (--credential-file on the command line), or remove it (--no-credential).",
             )
-        row.enabled = row.enabled if enabled is None else enabled
+        if enabled is not None and enabled != row.enabled:
+            row.enabled, row.disabled_by = enabled, DisabledBy.ADMINISTRATOR
         if (row.paused and paused is False) or (row.lacks_variables and enabled is not None):
             wake_on_commit(row)
         row.lacks_variables &= enabled is None
@@ -144,9 +144,8 @@ def update(
         if row.url != former_url:
             after["url_changed"] = True  # The redacted URLs may be equal.
         if after != before:
-            row.save(
-                update_fields=["url", "enabled", "paused", "lacks_variables", "credential_key_id", "sealed_credential"]
-            )
+            states = ["enabled", "disabled_by", "paused", "lacks_variables"]
+            row.save(update_fields=["url", "credential_key_id", "sealed_credential", *states])
             _record(origin, "webhook.update", row, before=before, after=after)
     return row
 
@@ -176,9 +175,8 @@ def delete(webhook: Webhook, *, origin: AuditOrigin) -> None:
 
 
 def _record_revocation(webhook: Webhook, entry: AuditEntry) -> None:
-    if (deployment := get_deployment_or_none()) is not None:
-        holder = revoked_secrets.webhook_holder(str(webhook))
-        revoked_secrets.record(holder, entry, lambda: decrypt_secret(webhook, key_ring=deployment.key_ring))
+    holder = revoked_secrets.webhook_holder(str(webhook))
+    revoked_secrets.record(holder, entry, lambda key_ring: decrypt_secret(webhook, key_ring=key_ring))
 
 
 def decrypt_secret(webhook: Webhook, *, key_ring: KeyRing) -> str:

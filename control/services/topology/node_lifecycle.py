@@ -38,7 +38,7 @@ def get_node(name: str, *, region: str | None = None) -> Node:
     return exact[0]
 
 
-def drain(node: Node, *, force: bool = False, origin: AuditOrigin) -> Node:
+def drain(node: Node, *, force: bool = False, is_scaled_down: bool = False, origin: AuditOrigin) -> Node:
     """Start moving a node's shards to other nodes while it continues to serve. The call is idempotent.
 
     Raises `InvalidArgument` for the last node with stores and, unless `force` is set, if too few nodes would remain for
@@ -49,6 +49,7 @@ def drain(node: Node, *, force: bool = False, origin: AuditOrigin) -> Node:
         locked = _locked(node)
         if locked.state != NodeState.ACTIVE:
             return locked
+        Node.objects.filter(pk=locked.pk).update(is_scaled_down=is_scaled_down)
         _set_state(locked, NodeState.DRAINING, "node.drain", origin)
         for store in _stores_of(locked).filter(state=StoreState.ACTIVE.value):
             stores.leave_with_node(store, origin=origin)

@@ -11,10 +11,11 @@ from datetime import timedelta
 from typing import Final
 
 from django.db import connection, transaction
+from django.db.models import F
 from django.db.models.functions import Now
 
 from control.deployment import get_deployment
-from control.models import AuditEntry, ClusterMember, MemberRole, Node, NodeState, Store
+from control.models import ClusterMember, MemberRole, Node, NodeState, Store
 from control.services import audit
 from control.services.origin import AuditOrigin
 from control.services.topology import cluster_members, database_roles, node_lifecycle, shard_counts
@@ -24,7 +25,6 @@ from dataplane.contracts.storage import StoreState
 
 _SCALED_DOWN: Final = "The StatefulSet was scaled down."
 _REPLACED: Final = "Its pod has returned with an empty volume."
-_ALLOW_STOP: Final = "node.allow_stop"
 _STOP_TIME: Final = timedelta(minutes=2)
 """The time after which the other nodes have certainly noticed that a node has stopped."""
 
@@ -73,7 +73,7 @@ def leave(node: Node, *, origin: AuditOrigin) -> str:
     Raises `InvalidArgument` if the other nodes cannot take them.
     """
     origin = dataclasses.replace(origin, reason=_SCALED_DOWN)
-    node_lifecycle.drain(node, origin=origin)
+    node_lifecycle.drain(node, is_scaled_down=True, origin=origin)
     if member := ClusterMember.objects.filter(node_id=node.node_id, role=MemberRole.DATABASE).first():
         others = [each.name for each in cluster_members.active_members()]
         database_roles.release_role(member.name, None, available=others, needs_successor=True, origin=origin)
@@ -84,8 +84,7 @@ def leave(node: Node, *, origin: AuditOrigin) -> str:
 
 def come_back(node: Node, *, origin: AuditOrigin) -> None:
     """Undo `leave`, because the pod is wanted again. A drain that an operator has begun continues."""
-    drains = AuditEntry.objects.filter(action="node.drain", target=node.node_id).order_by("-id")
-    if node.state == NodeState.DRAINING and drains.values_list("reason", flat=True).first() == _SCALED_DOWN:
+    if Node.objects.filter(pk=node.pk, state=NodeState.DRAINING, is_scaled_down=True).exists():
         node_lifecycle.cancel_drain(node, origin=origin)
 
 
@@ -95,17 +94,15 @@ def request_stop(node: Node, *, origin: AuditOrigin) -> str:
         cursor.execute("SELECT pg_advisory_xact_lock(hashtext('anvil pod stops'))")
         if reason := _stopping_node(node) or _database_need(node) or _shard_need(node):
             return reason
-        audit.record(origin, _ALLOW_STOP, node.node_id)
+        Node.objects.filter(pk=node.pk).update(stop_allowed_at=Now())
+        audit.record(origin, "node.allow_stop", node.node_id)
     return ""
 
 
 def _stopping_node(node: Node) -> str:
-    allowed = AuditEntry.objects.filter(action=_ALLOW_STOP, created_at__gt=Now() - _STOP_TIME)
     others = Node.objects.filter(region=node.region_id, state=NodeState.ACTIVE).exclude(pk=node.pk)
-    for node_id, allowed_at in allowed.values_list("target", "created_at"):
-        if other := others.filter(node_id=node_id, started_at__lt=allowed_at).first():
-            return f"The node {name_of(other)} is stopping."
-    return ""
+    other = others.filter(stop_allowed_at__gt=Now() - _STOP_TIME, started_at__lt=F("stop_allowed_at")).first()
+    return f"The node {name_of(other)} is stopping." if other else ""
 
 
 def _runs_database(node: Node) -> bool:

@@ -16,7 +16,7 @@ from anvil_site.apply.at_start import apply_at_start
 from anvil_site.configuration.option_sources import load_options
 from control import deployment
 from control.deployment import Deployment, RegionalServices
-from control.models import App, Bucket, Credential, RevokedSecret, Webhook
+from control.models import App, AuditEntry, Bucket, Credential, Webhook
 from control.services import cluster_status
 from control.services.accounts import apps, credentials, webhooks
 from control.services.buckets import buckets
@@ -26,6 +26,7 @@ from control.services.root_user import set_root_user
 from control.services.topology import regions
 from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.buckets.bucket_states import RegionalBucketStates
+from tests.upgrade.old_history import upgrade_from_audit_trail
 
 SERVER_KEY = {"ANVIL_SECRET_ENCRYPTION_KEY": "0123456789abcdef" * 4}
 KEYS = KeyRing(*load_options(SERVER_KEY).secret_keys)
@@ -165,7 +166,7 @@ def test_a_start_recreates_no_public_bucket_or_webhook(file: SettingsFile, regio
 def test_after_a_revocation_without_a_fingerprint_an_administrator_sets_the_secret(file: SettingsFile) -> None:
     file.write(key()).start()
     credentials.reset_secret(Credential.objects.get(), key_ring=KEYS, origin=ADMINISTRATOR)
-    RevokedSecret.objects.all().delete()  # Version 0.3.0 leaves only the audit entry.
+    upgrade_from_audit_trail(has_fingerprints=False)
     for secret in ("second-secret", "stolen-secret"):
         with pytest.raises(CommandError, match="without a record of which"):
             file.write(key(), secret).apply()
@@ -191,7 +192,7 @@ def test_a_secret_that_an_earlier_version_reinstated_fails_the_check(file: Setti
     credentials.reset_secret(Credential.objects.get(), key_ring=KEYS, origin=ADMINISTRATOR)
     credentials.reset_secret(Credential.objects.get(), key_ring=KEYS, origin=NODE, secret_key="stolen-secret")
     if not has_fingerprint:
-        RevokedSecret.objects.all().delete()
+        upgrade_from_audit_trail(has_fingerprints=False)
     for _ in range(2):
         with pytest.raises(CommandError, match="set again" if has_fingerprint else "1 difference"):
             file.apply("--check")
@@ -200,6 +201,32 @@ def test_a_secret_that_an_earlier_version_reinstated_fails_the_check(file: Setti
     file.write(key(), "second-secret").start()
     assert working_secrets() == ["second-secret"]
     file.apply("--check")
+
+
+@pytest.mark.parametrize("is_upgraded", [False, True])
+@pytest.mark.parametrize("reason", ["Helm revision 7 leaked it", "Helm revision 7", "root_access=off"])
+def test_no_reason_lets_a_file_undo_a_deactivation(file: SettingsFile, reason: str, is_upgraded: bool) -> None:
+    file.write(key(enabled=True)).start()
+    credentials.set_enabled(Credential.objects.get(), enabled=False, origin=AuditOrigin("command:root", reason))
+    if is_upgraded:
+        upgrade_from_audit_trail()
+    file.start()
+    with pytest.raises(CommandError, match="was disabled by command:root"):
+        file.apply()
+    assert not working_secrets()
+
+
+def test_revocations_outlast_the_audit_trail(file: SettingsFile) -> None:
+    file.write(key()).start()
+    credentials.delete(Credential.objects.get(), origin=ADMINISTRATOR)
+    upgrade_from_audit_trail(has_fingerprints=False)
+    AuditEntry.objects.all().delete()
+    file.start()
+    assert not working_secrets()
+    for enabled in (False, True):
+        file.write(key("other", enabled=enabled), "second-secret").apply()
+        AuditEntry.objects.all().delete()
+    assert working_secrets() == ["second-secret"]
 
 
 def test_a_missing_webhook_secret_is_one_mistake(file: SettingsFile) -> None:

@@ -18,7 +18,7 @@ from anvil_site.node.start.import_marker import ImportMarker, write_marker
 from anvil_site.node.start.minio_directories import import_problem
 from control import deployment
 from control.deployment import Deployment, RegionalServices
-from control.models import AdminUser, App, AuditEntry, Bucket, Credential, Region, RevokedSecret, Role, Tenant
+from control.models import AdminUser, App, AuditEntry, Bucket, Credential, Region, Role, Tenant
 from control.services import import_records, user_access
 from control.services.accounts import admin_users, apps, credentials
 from control.services.accounts.external_users import member_for_access_key
@@ -28,6 +28,7 @@ from control.services.root_user import set_root_user
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidArgument
 from tests.support.node_process import read_credentials
+from tests.upgrade.old_history import upgrade_from_audit_trail
 
 pytestmark = pytest.mark.usefixtures("control_databases")
 
@@ -150,7 +151,7 @@ def test_only_a_new_password_restores_a_revoked_key(
     else:
         apps.delete(key.app, origin=origin)
     if not has_fingerprint:  # Version 0.3.0 leaves only the audit entry.
-        RevokedSecret.objects.all().delete()
+        upgrade_from_audit_trail(has_fingerprints=False)
     for name in ("first", "renamed"):
         start(name)
         assert not working_keys()
