@@ -1,7 +1,8 @@
 """Listens for changes in the global database and invalidates the directory's caches.
 
-Each process has one LISTEN connection. While that connection is not known to be alive, the directory caches entries for
-at most one second, so a revoked permission still expires everywhere within that time.
+Each process has one LISTEN connection. PostgreSQL sends pending notifications before it completes a statement, so each
+answered ping proves that no earlier change was missed. Without a recent proof, the directory caches entries for at most
+one second.
 
 LISTEN needs a dedicated server session. PgBouncer in transaction mode accepts the statement but delivers no
 notifications, so the connection is probed before use. Behind such a pooler, permissions are reloaded every second
@@ -20,6 +21,7 @@ from typing import Any, Final, Protocol
 import psycopg
 from psycopg import sql
 
+from control.directory.lookup_cache import uptime
 from control.directory.orm_threads import replace_connections
 from control.services.invalidations import CHANNEL
 from dataplane.metadata.database.failover_connection import AsyncFailoverConnection
@@ -31,8 +33,8 @@ logger = logging.getLogger("control.directory.invalidation")
 
 PING_SECONDS = 1.0
 """The interval between pings. A dead connection is detected after this time plus `PING_TIMEOUT_SECONDS`."""
-LOCAL_PING_SECONDS = 5.0
-"""The interval between pings on a Unix socket. It is longer because the kernel reports a dead server immediately."""
+IDLE_PING_SECONDS = 5.0
+"""The interval on a Unix socket, where the kernel reports a dead server immediately, while nothing is cached."""
 PING_TIMEOUT_SECONDS = 2.0
 CONNECT_TIMEOUT_SECONDS = 5.0
 """The connection timeout for each server in the database URL."""
@@ -64,9 +66,14 @@ class _Connection(AsyncFailoverConnection):
 class InvalidatableCache(Protocol):
     """A cache that the listener can invalidate, such as `DjangoDirectory`."""
 
+    @property
+    def is_idle(self) -> bool: ...
+
     def forget(self, kind: str, key: str) -> None: ...
 
     def on_listener_connected(self) -> None: ...
+
+    def on_listener_current(self, as_of: float) -> None: ...
 
     def on_listener_disconnected(self) -> None: ...
 
@@ -146,21 +153,29 @@ class InvalidationListener:
         connection = await self._connect(self._listen_url)
         try:
             await self._probe(connection)
+            asked_at = uptime()
             async with asyncio.timeout(CONNECT_TIMEOUT_SECONDS):
                 await connection.execute(sql.SQL("LISTEN {}").format(sql.Identifier(CHANNEL)))
             self._cache.on_listener_connected()
+            self._cache.on_listener_current(asked_at)
             self.problem = ""
             self._listening.set()
             logger.info("Listening for cache invalidations")
             is_local = connection.info.host.startswith("/")
-            ping_seconds = self._ping_seconds or (LOCAL_PING_SECONDS if is_local else PING_SECONDS)
             while True:
-                async for notice in connection.notifies(timeout=seconds_to_next_multiple(ping_seconds)):
-                    self.receive_message(notice.payload)
+                default_seconds = IDLE_PING_SECONDS if is_local and self._cache.is_idle else PING_SECONDS
+                await self._receive(connection, seconds_to_next_multiple(self._ping_seconds or default_seconds))
+                asked_at = uptime()
                 await self._ping(connection)
+                await self._receive(connection, 0)  # psycopg holds back the notifications that came with the answer.
+                self._cache.on_listener_current(asked_at)
         finally:
             with contextlib.suppress(psycopg.Error, OSError):
                 await connection.close()
+
+    async def _receive(self, connection: psycopg.AsyncConnection, seconds: float) -> None:
+        async for notice in connection.notifies(timeout=seconds):
+            self.receive_message(notice.payload)
 
     async def _connect(self, url: str) -> psycopg.AsyncConnection:
         async with asyncio.timeout(ALL_SERVERS_TIMEOUT_SECONDS):

@@ -4,6 +4,9 @@ All methods must be called on the same event loop.
 
 If a key is invalidated during its lookup, the callers already waiting still receive the result, because their requests
 preceded the invalidation. The result is not cached, and later callers start a new lookup.
+
+An entry is used for more than `UNCONFIRMED_SECONDS` only while the owner vouches for the invalidations (`trust_until`).
+That trust lapses by itself, so it also ends in a process that was paused and has not yet read its notifications.
 """
 
 from __future__ import annotations
@@ -11,13 +14,18 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable
-from typing import Any, Generic, TypeVar
+from functools import partial
+from typing import Any, Final, Generic, TypeVar
 
 from dataplane.runtime.sized_cache import SizedCache
 
 V = TypeVar("V")
 
 MISSING_KEYS_BYTES = 512 << 10
+UNCONFIRMED_SECONDS: Final = 1.0
+
+uptime: Final[Callable[[], float]] = partial(time.clock_gettime, time.CLOCK_BOOTTIME)
+"""The clock of the caches. Unlike `time.monotonic`, it includes the time for which the machine was suspended."""
 
 
 class _Lookup(Generic[V]):
@@ -45,7 +53,7 @@ class LookupCache(Generic[V]):
         ttl_seconds: float,
         negative_ttl_seconds: float,
         groups_of: Callable[[V], tuple[str, ...]] = lambda _: (),
-        clock: Callable[[], float] = time.monotonic,
+        clock: Callable[[], float] = uptime,
     ) -> None:
         self._name = what
         self._start = start
@@ -53,8 +61,7 @@ class LookupCache(Generic[V]):
         self._ttl_seconds = ttl_seconds
         self._negative_ttl_seconds = negative_ttl_seconds
         self._clock = clock
-        self._age_cap_seconds = float("inf")
-        self._max_age_seconds = ttl_seconds
+        self._trusted_until = self._last_lookup_at = float("-inf")
         # Negative entries are separate, so that a flood of unknown keys cannot evict entries in use.
         self._found: SizedCache[tuple[V, float]] = memory
         self._missing: SizedCache[float] = SizedCache(MISSING_KEYS_BYTES)
@@ -63,7 +70,7 @@ class LookupCache(Generic[V]):
     def cached(self, key: str) -> V | None:
         """Return the cached value, or None if the key is uncached, expired or known not to exist."""
         entry = self._found.get((self._name, key))
-        if entry is None or self._clock() - entry[1] >= self._max_age_seconds:
+        if entry is None or not self._is_current(entry[1], self._ttl_seconds):
             return None
         return entry[0]
 
@@ -76,6 +83,10 @@ class LookupCache(Generic[V]):
         if value is not None or self._is_known_missing(key):
             return value
         lookup = self._lookups.get(key)
+        if lookup is not None and not self._is_current(lookup.started, self._ttl_seconds):
+            # Its result may be too old for this caller. Waiting for it spares a slow source a second lookup at once.
+            await asyncio.shield(lookup.future)
+            lookup = self._lookups.get(key)
         if lookup is None:
             lookup = self._begin(key)
         # Shield the shared lookup, so that one canceled caller does not cancel it for the others.
@@ -100,20 +111,27 @@ class LookupCache(Generic[V]):
         self._found.remove_group(self._name)
         self._drop_unknown()
 
-    def cap_age(self, seconds: float) -> None:
-        """Limit the age of all entries to `seconds`, even if their TTL is longer. Infinity removes the limit."""
-        self._age_cap_seconds = seconds
-        self._max_age_seconds = min(self._ttl_seconds, seconds)
+    def trust_until(self, deadline: float) -> None:
+        """Let entries live for their whole TTL until the clock reaches `deadline`."""
+        self._trusted_until = deadline
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether all entries have outlived their TTL."""
+        return self._clock() - self._last_lookup_at >= self._ttl_seconds
+
+    def _is_current(self, loaded_at: float, ttl_seconds: float) -> bool:
+        now = self._clock()
+        return now - loaded_at < ttl_seconds and (now < self._trusted_until or now - loaded_at < UNCONFIRMED_SECONDS)
 
     def _is_known_missing(self, key: str) -> bool:
         stored = self._missing.get(key)
-        limit_seconds = min(self._negative_ttl_seconds, self._age_cap_seconds)
-        return stored is not None and self._clock() - stored < limit_seconds
+        return stored is not None and self._is_current(stored, self._negative_ttl_seconds)
 
     def _begin(self, key: str) -> _Lookup[V]:
         # Measure the age from the start of the lookup, because the result may already be that old.
         lookup = _Lookup(self._start(key), self._clock())
-        self._lookups[key] = lookup
+        self._lookups[key], self._last_lookup_at = lookup, lookup.started
         lookup.future.add_done_callback(lambda future: self._finished(key, lookup, future))
         return lookup
 

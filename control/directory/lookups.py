@@ -34,7 +34,7 @@ from control.directory.identities import (
     load_external_source,
     load_roles,
 )
-from control.directory.lookup_cache import LookupCache
+from control.directory.lookup_cache import LookupCache, uptime
 from control.directory.orm_threads import OrmThreadPool
 from control.directory.sessions import SessionResolver
 from control.directory.standby_threads import StandbyThreadPool
@@ -62,7 +62,8 @@ _BYTES_PER_VAULT_KEY = 4 << 10
 """One key that Vault has unwrapped is cached for this much capacity. A key has a few versions of 32 bytes each."""
 TTL_SECONDS = 300.0
 NEGATIVE_TTL_SECONDS = 5.0
-DISCONNECTED_TTL_SECONDS = 1.0
+TRUST_SECONDS = 3.0
+"""The time for which the caches are used after the listener last proved that it had missed no change."""
 READ_THREADS = 4
 WRITE_THREADS = 4
 
@@ -85,7 +86,7 @@ class DjangoDirectory:
         prepare: bool = False,
         accountless_tenant: str = "",
         standby: dict[str, Any] | None = None,
-        clock: Callable[[], float] = time.monotonic,
+        clock: Callable[[], float] = uptime,
         threads: OrmThreadPool | None = None,
     ) -> None:
         """Create the caches and thread pools. `accountless_tenant` is the tenant whose ARNs have no account.
@@ -113,8 +114,6 @@ class DjangoDirectory:
         self._create_caches(cache)
         self._sessions = self._session_resolver(cache, session_bytes)
         self._vault_keys = VaultKeyCache(vault, capacity=capacity_bytes // _BYTES_PER_VAULT_KEY)
-        # Keep cache lifetimes short until the invalidation listener has connected.
-        self.on_listener_disconnected()
 
     def _loader(self, what: str, load: Callable[..., Mapping[str, Any]], *arguments: object) -> BatchLoader[Any]:
         prepared = partial(load, prepare=self._prepare)
@@ -146,11 +145,9 @@ class DjangoDirectory:
         )  # fmt: skip
 
     def _session_resolver(self, cache: Callable[..., LookupCache[str]], capacity_bytes: int) -> SessionResolver:
+        # Changes of people and providers are not announced, so these entries always expire within a second.
         users = cache("console users", partial(self._readers.submit, load_console_user))
         external = cache("external identities", partial(self._readers.submit, load_external_source))
-        # Changes of people and providers are not announced, so these entries always expire within a second.
-        users.cap_age(DISCONNECTED_TTL_SECONDS)
-        external.cap_age(DISCONNECTED_TTL_SECONDS)
         return SessionResolver(
             self._key_ring,
             self.credential,
@@ -364,17 +361,23 @@ class DjangoDirectory:
         for cache in self._notified_caches:
             cache.clear()
 
+    @property
+    def is_idle(self) -> bool:
+        return all(cache.is_idle for cache in self._notified_caches)
+
     def on_listener_connected(self) -> None:
-        """Restore the full cache lifetime once change notifications arrive, and clear entries that may be stale."""
+        """Clear the entries whose changes were announced before the listener connected."""
         self.invalidate_all()
+
+    def on_listener_current(self, as_of: float) -> None:
+        """Extend the trust in the caches, because all changes from before `as_of` have been passed to `forget`."""
         for cache in self._notified_caches:
-            cache.cap_age(float("inf"))
+            cache.trust_until(as_of + TRUST_SECONDS)
 
     def on_listener_disconnected(self) -> None:
         """Clear the caches and shorten their lifetime, which bounds staleness while notifications may be missed."""
         self.invalidate_all()
-        for cache in self._notified_caches:
-            cache.cap_age(DISCONNECTED_TTL_SECONDS)
+        self.on_listener_current(float("-inf"))
 
 
 def _tenant_group(value: Principal | BucketRecord | NamedKey) -> tuple[str]:

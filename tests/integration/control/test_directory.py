@@ -51,7 +51,7 @@ async def directory(
     issued: IssuedCredential, region: Region, key_ring: KeyRing, regional: RegionalServices
 ) -> AsyncIterator[DjangoDirectory]:
     directory = DjangoDirectory(key_ring=key_ring, regional=regional)
-    directory.on_listener_connected()
+    directory.on_listener_current(float("inf"))
     yield directory
     directory.close()
 
@@ -281,7 +281,13 @@ async def test_without_a_listener_nothing_is_trusted_for_longer_than_a_second(
         assert directory.cached_credential(issued.access_key) is None
         directory.on_listener_connected()
         await directory.credential(issued.access_key)
+        directory.on_listener_current(1.0)
+        now_seconds = 3.9
+        assert directory.cached_credential(issued.access_key) is not None
+        now_seconds = 4.0
+        assert directory.cached_credential(issued.access_key) is None, "the listener has been silent for too long"
         now_seconds = 300.0
+        directory.on_listener_current(299.0)
         assert directory.cached_credential(issued.access_key) is not None
         directory.on_listener_disconnected()
         assert directory.cached_credential(issued.access_key) is None

@@ -56,7 +56,7 @@ def directory(region: Region, key_ring: KeyRing, regional: RegionalServices) -> 
         for app, (key_id, sealed) in zip(apps, secrets, strict=True)
     )
     with closing(DjangoDirectory(key_ring=key_ring, regional=regional, capacity_bytes=8 << 20)) as opened:
-        opened.on_listener_connected()
+        opened.on_listener_current(float("inf"))
         yield opened
 
 
@@ -81,7 +81,7 @@ async def test_misses_take_one_statement_each_and_share_them_after_a_failover(di
     with patch.object(policies, "parse_policy", side_effect=AssertionError("A policy was parsed again.")):
         assert await statements_for(directory, NAMES) == 0
         directory.on_listener_disconnected()
-        directory.on_listener_connected()
+        directory.on_listener_current(float("inf"))
         assert 0 < await statements_for(directory, NAMES) <= 24
     directory.forget("tenant", str(directory.cached_bucket(NAMES[0]).tenant_id))
     assert await statements_for(directory, NAMES[10:]) == 0

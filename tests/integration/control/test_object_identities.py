@@ -83,7 +83,7 @@ async def test_a_link_ends_with_the_account_of_its_maker(
     }
     directory = DjangoDirectory(key_ring=key_ring, regional=regional, clock=lambda: now[0])
     try:
-        directory.on_listener_connected()
+        directory.on_listener_current(float("inf"))
         assert await directory.session(key.access_key, key.token) is not None
         await in_thread(changes[change])
         now[0] += 1.1

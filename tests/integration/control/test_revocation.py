@@ -8,6 +8,7 @@ import os
 import statistics
 import sys
 import time
+from bisect import bisect
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -20,6 +21,7 @@ from django.db import connections
 from control.deployment import RegionalServices
 from control.directory import invalidation
 from control.directory.invalidation import InvalidationListener
+from control.directory.lookup_cache import uptime
 from control.directory.lookups import DjangoDirectory
 from control.models import Region
 from control.services.accounts import apps, credentials, tenants
@@ -214,8 +216,15 @@ async def test_a_worker_that_hears_nothing_still_forgets_within_about_a_second_a
 class Recorder:
     """Notes what a directory would be told."""
 
+    is_idle = False
+
     def __init__(self) -> None:
         self.heard: list[str] = []
+        self.confirmations: list[tuple[float, int]] = []
+        """Each time as of which the listener claimed to be current, with the length of `heard` at that moment."""
+
+    def on_listener_current(self, as_of: float) -> None:
+        self.confirmations.append((as_of, len(self.heard)))
 
     def forget(self, kind: str, key: str) -> None:
         self.heard.append(f"{kind}:{key}")
@@ -289,8 +298,12 @@ async def test_notices_that_come_while_the_connection_is_busy_are_not_lost(
     async with listening_for(recorder, control_databases.global_url, 0.001) as listener:
         await asyncio.wait_for(listener.listening(), DEADLINE_SECONDS)
         expected = [f"bucket:photos-{number}" for number in range(500)]
+        committed_at: list[float] = []
         async with await psycopg.AsyncConnection.connect(control_databases.global_url, autocommit=True) as sender:
             for payload in expected:
                 await sender.execute("SELECT pg_notify('anvil_invalidate', %s)", [payload])
+                committed_at.append(uptime())
         await until(lambda: len(recorder.heard) > len(expected))
         assert recorder.heard == ["changes", *expected]
+        await until(lambda: recorder.confirmations[-1][0] > committed_at[-1])
+        assert all(heard > bisect(committed_at, as_of) for as_of, heard in recorder.confirmations)

@@ -42,7 +42,7 @@ def clock() -> Clock:
 
 @pytest.fixture
 def cache(source: Source, clock: Clock) -> LookupCache[str]:
-    return LookupCache(
+    cache: LookupCache[str] = LookupCache(
         "things",
         source.start,
         memory=SizedCache(350_000),
@@ -51,6 +51,8 @@ def cache(source: Source, clock: Clock) -> LookupCache[str]:
         groups_of=lambda value: (value[:3],),
         clock=clock,
     )
+    cache.trust_until(float("inf"))
+    return cache
 
 
 async def fill(cache: LookupCache[str], source: Source, key: str, value: str | None) -> str | None:
@@ -162,20 +164,35 @@ async def test_the_least_recently_used_value_goes_first_and_unknown_keys_evict_n
     assert [key for key in "abcd" if cache.cached(key)] == ["a", "c", "d"]
 
 
-async def test_an_age_cap_shortens_both_limits_and_is_taken_back(
-    cache: LookupCache[str], source: Source, clock: Clock
-) -> None:
+async def test_without_trust_both_limits_are_a_second(cache: LookupCache[str], source: Source, clock: Clock) -> None:
     await fill(cache, source, "a", "one")
     await fill(cache, source, "b", None)
-    cache.cap_age(1.0)
+    cache.trust_until(clock.now_seconds + 0.5)
     clock.now_seconds += 0.9
     assert cache.cached("a") == "one"
     clock.now_seconds += 0.1
     assert cache.cached("a") is None
     assert await fill(cache, source, "b", "two") == "two"
-    cache.cap_age(float("inf"))
+    cache.trust_until(float("inf"))
     clock.now_seconds += 50
     assert cache.cached("a") == "one"
+
+
+async def test_a_lookup_from_before_a_pause_does_not_answer_later_callers(
+    cache: LookupCache[str], source: Source, clock: Clock
+) -> None:
+    cache.trust_until(clock.now_seconds + 3)
+    early = asyncio.ensure_future(cache.get("a"))
+    await asyncio.sleep(0)
+    clock.now_seconds += 6
+    late, first = asyncio.ensure_future(cache.get("a")), source.futures["a"]
+    await asyncio.sleep(0)
+    first.set_result("revoked since")
+    assert await early == "revoked since"
+    while source.futures["a"] is first and not late.done():
+        await asyncio.sleep(0)
+    source.futures["a"].set_result(None)
+    assert await late is None
 
 
 async def test_an_answer_is_as_old_as_its_question(cache: LookupCache[str], source: Source, clock: Clock) -> None:
