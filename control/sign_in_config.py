@@ -81,3 +81,4 @@ class SignInConfig:
     roles: tuple[RoleRule, ...] = ()
     oidc: OidcConfig | None = None
     ldap: LdapConfig | None = None
+    unconfirmed_days: int = 30

@@ -27,6 +27,12 @@ class SignInOptions(TlsOptions):
         "Interval at which each person is checked against the LDAP directory or the OpenID Connect provider.",
         unit="seconds",
     )
+    sign_in_unconfirmed_days: int = option(
+        "SIGN_IN_UNCONFIRMED_DAYS",
+        kinds.integer(1, 3_650),
+        "30",
+        "Days for which a person keeps access without signing in, if the checks cannot tell whether they have left.",
+    )
     oidc_private_issuers: tuple[str, ...] = option(
         "OIDC_PRIVATE_ISSUERS",
         kinds.list_of(kinds.SERVER_URL),
@@ -60,8 +66,8 @@ class SignInOptions(TlsOptions):
         "OIDC_SCOPES",
         sign_in_kinds.SCOPES,
         "openid,profile,email",
-        "Scopes to request from the provider. Some providers send groups only for the scope groups. With "
-        "offline_access, people whom the provider removes lose their access without another sign-in.",
+        "Scopes to request from the provider. Some providers send groups only for the scope groups. "
+        "offline_access is added if the provider offers it.",
         aliases=("MINIO_IDENTITY_OPENID_SCOPES",),
     )
     oidc_groups_claim: str = option(

@@ -15,7 +15,9 @@ from dataplane.runtime.extras import install_advice
 
 
 def sign_in_config(options: Options) -> SignInConfig:
-    return SignInConfig(options.sign_in_roles, _oidc_config(options), _ldap_config(options))
+    return SignInConfig(
+        options.sign_in_roles, _oidc_config(options), _ldap_config(options), options.sign_in_unconfirmed_days
+    )
 
 
 def sign_in_problems(options: Options) -> list[str]:

@@ -14,7 +14,7 @@ from control.deployment import get_deployment
 from control.embedded_database import ClusterDatabase, EmbeddedDatabase
 from control.models import Node, NodeState, Store
 from control.services import copy_pause, import_records, skipped_settings, tiers
-from control.services.accounts import webhooks
+from control.services.accounts import unconfirmed_people, webhooks
 from control.services.buckets import regional_states, unclaimed_buckets
 from control.services.repair import lost_objects, repair_status, repair_totals
 from control.services.repair.protection import Protection, protection
@@ -137,6 +137,7 @@ class ClusterStatus:
     webhook_problems: Sequence[str] = ()
     start_problems: Sequence[str] = ()
     """The messages about what a starting node has paused or skipped."""
+    sign_in_problems: Sequence[str] = ()
 
     @property
     def stores(self) -> Mapping[str, Sequence[int]]:
@@ -165,6 +166,7 @@ class ClusterStatus:
             found += self.cluster_database.problems
         found += [*self.database_problems, *self.striping.problems, *self.tier_problems, self.lost_objects_problem]
         found += [self.bucket_problem, self.secret_rotation_problem, *self.webhook_problems, *self.start_problems]
+        found += self.sign_in_problems
         measured = [node for node in self.nodes if node.row.node_id in self.clock_offsets]
         found.append(clock_skew.problem({node.label: self.clock_offsets[node.row.node_id] for node in measured}))
         if shards := self.healing.short.shards:
@@ -243,6 +245,7 @@ def status() -> ClusterStatus:
         [
             *drive_performance.slow_notices(region),
             *import_records.notices(),
+            *unconfirmed_people.notices(),
             *(str(each) for each in impairments if each.is_accepted),
         ],
         tiers.problems(),
@@ -252,6 +255,7 @@ def status() -> ClusterStatus:
         just_stopped,
         bucket_problem=regional_states.problem(region) or unclaimed_buckets.problem(region),
         webhook_problems=webhooks.problems(),
+        sign_in_problems=unconfirmed_people.problems(),
         start_problems=[copy_pause.problem(region), *skipped_settings.problems()],
     )
 

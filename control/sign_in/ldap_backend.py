@@ -11,7 +11,7 @@ from django.http import HttpRequest
 from control.deployment import get_deployment
 from control.models import AdminUser, Credential, Role
 from control.request_ids import request_id_of
-from control.services.accounts import credentials, external_users
+from control.services.accounts import credentials, external_users, unconfirmed_people
 from control.sign_in.provider_accounts import admit, current_config
 
 _GENERATED_KEY = re.compile(r"app_[0-9a-f]{32}|AKIA[A-Z2-7]{16}")
@@ -34,6 +34,7 @@ class LdapBackend(BaseBackend):
         person = ldap_directory.authenticate(config.ldap, username, password)
         if person is None:
             return None
+        unconfirmed_people.clear_doubt(person.issuer, person.subject)
         rule = ldap_directory.find_rule(config.roles, person)
         return admit(person, rule, request_id_of(request) if request else "", known_suspension=known_suspension)
 

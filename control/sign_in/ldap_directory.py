@@ -20,7 +20,8 @@ import ldap.dn
 from ldap.filter import escape_filter_chars
 
 from control.services.accounts.external_users import ExternalPerson
-from control.sign_in.provider_calls import CallLimit, ProviderUnavailable
+from control.sign_in import ldap_status
+from control.sign_in.provider_calls import CallLimit, ProviderUnavailable, StatusUnknown
 from control.sign_in_config import LDAP_ISSUER, LdapConfig, RoleRule, first_match
 from dataplane.errors import AccessDenied
 from dataplane.net.trust_store import system_bundle
@@ -42,8 +43,6 @@ _BIND_REFUSALS: Final = (
     ldap.CONSTRAINT_VIOLATION,
 )
 """The results with which servers report a wrong password or a locked account."""
-_STATUS_ATTRIBUTES: Final = ("userAccountControl", "nsAccountLock", "pwdAccountLockedTime")
-"""The attributes that disable an account in Active Directory, 389 Directory Server and OpenLDAP."""
 _CALLS = CallLimit("the LDAP directory")
 _retry_at: dict[tuple[LdapConfig, str], float] = {}
 
@@ -73,28 +72,35 @@ def authenticate(config: LdapConfig, username: str, password: str) -> ExternalPe
 
 
 def look_up(config: LdapConfig, subject: str) -> ExternalPerson | None:
-    """Return the person with this permanent ID, or None if they are deleted, disabled or outside LDAP_USER_FILTER.
+    """Return the person with this permanent ID, or None if they are deleted, disabled, expired or filtered out.
 
     Raises `ProviderUnavailable` if the directory shows no users or no groups at all. That indicates an empty replica
-    or a search account without rights, which must not end everybody's access.
+    or a search account without rights, which must not end everybody's access. Raises `StatusUnknown` too.
     """
     any_user, names = _match_any(config.user_filter), _name_attributes(config)
     with _connection(config) as connection:
         search = f"(&{any_user}{_id_filter(subject)})"
-        entries = _search(connection, config.user_bases, search, [*names, "mail", *_STATUS_ATTRIBUTES], limit=1)
+        entries = _search(connection, config.user_bases, search, [*names, "mail", *ldap_status.ATTRIBUTES], limit=1)
         if not entries:
             _require_entries(connection, config.user_bases, f"(&{any_user}(|(entryUUID=*)(objectGUID=*)))")
             return None
         (entry,) = entries.values()
-        if _is_disabled(entry):
-            return None
+        doubt = ""
+        try:
+            if ldap_status.has_ended(entry.text, time.time()):
+                return None
+        except ldap_status.UnreadableStatus as error:
+            doubt = f"Cannot tell whether {entry.dn} is disabled: {error}."
         name = entry.text(*names)
         if not name and "%s" in config.group_filter:
             raise AccessDenied(f"LDAP_BIND_DN must be allowed to read the user name of {entry.dn}.")
         groups = _groups(connection, config, entry.dn, name)
         if not groups:
             _require_entries(connection, config.group_bases, _match_any(config.group_filter))
-        return ExternalPerson(LDAP_ISSUER, subject, name or subject, entry.text("mail"), groups)
+    person = ExternalPerson(LDAP_ISSUER, subject, name or subject, entry.text("mail"), groups)
+    if doubt:
+        raise StatusUnknown(doubt, person)
+    return person
 
 
 def _match_any(template: str) -> str:
@@ -109,12 +115,6 @@ def _id_filter(subject: str) -> str:
     except ValueError:
         return by_uuid
     return f"(|{by_uuid}(objectGUID={guid}))"
-
-
-def _is_disabled(entry: _Entry) -> bool:
-    """Return whether an administrator has disabled the entry. A lockout after wrong passwords does not count."""
-    flags, locked, locked_at = map(entry.text, _STATUS_ATTRIBUTES)
-    return (flags.isdecimal() and int(flags) & 2 != 0) or locked.lower() == "true" or locked_at == "000001010000Z"
 
 
 def _require_entries(connection: Any, bases: Sequence[str], search: str) -> None:
@@ -150,7 +150,7 @@ def _name_attributes(config: LdapConfig) -> tuple[str, ...]:
 
 def _authenticate(connection: Any, config: LdapConfig, username: str, password: str) -> ExternalPerson | None:
     name_attributes = _name_attributes(config)
-    attributes = [*name_attributes, "mail", "entryUUID", "objectGUID", *_STATUS_ATTRIBUTES]
+    attributes = [*name_attributes, "mail", "entryUUID", "objectGUID", *ldap_status.ATTRIBUTES]
     try:
         entries = _search(connection, config.user_bases, _fill(config.user_filter, username), attributes, limit=1)
     except ldap.SIZELIMIT_EXCEEDED:
@@ -159,8 +159,9 @@ def _authenticate(connection: Any, config: LdapConfig, username: str, password: 
     if not entries:
         return None
     (entry,) = entries.values()
-    if _is_disabled(entry):
-        return None
+    with contextlib.suppress(ldap_status.UnreadableStatus):  # The server's answer to the password decides then.
+        if ldap_status.has_ended(entry.text, time.time()):
+            return None
     try:
         connection.simple_bind_s(entry.dn, password)
     except _BIND_REFUSALS:
@@ -203,7 +204,7 @@ def _search(
     connection: Any, bases: Sequence[str], search: str, attributes: list[str], *, limit: int
 ) -> dict[str, _Entry]:
     """Return the matching entries by normalized DN. Raises `ldap.SIZELIMIT_EXCEEDED` for more than `limit`."""
-    found = {}
+    found, attributes = {}, list(dict.fromkeys(attributes))
     for base in bases:
         try:
             results = connection.search_ext_s(

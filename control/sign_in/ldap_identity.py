@@ -8,7 +8,7 @@ from control.iam import sts
 from control.iam.call import IamCall, IamResult
 from control.iam.session_tags import SessionAttributes
 from control.models import IamRole, Role
-from control.services.accounts import external_identities
+from control.services.accounts import external_identities, unconfirmed_people
 from control.services.accounts.external_users import ExternalPerson, end_access, latest_suspension
 from control.sign_in import ldap_directory
 from control.sign_in.attempts import TooManyAttempts, attempt_from
@@ -31,6 +31,7 @@ def assume(config: SignInConfig, call: IamCall) -> IamResult:
             raise InvalidArgument(name, value[:64], advice)
     known_suspension = latest_suspension()
     person = _authenticate(config.ldap, call)
+    unconfirmed_people.clear_doubt(person.issuer, person.subject)
     rule, sts_rule = (ldap_directory.find_rule(rules, person) for rules in (config.roles, config.ldap.sts_roles))
     tenant = next((each.tenant for each in (sts_rule, rule) if each is not None), "")
     call.identify_caller(f"ldap:{person.username}", tenant=tenant, issuer=person.issuer, subject=person.subject)

@@ -47,11 +47,14 @@ def template_context(request: HttpRequest) -> dict[str, Any]:
 @require_GET
 @never_cache
 def start(request: HttpRequest) -> HttpResponse:
-    config, next_url = _require_config(), _next_url(request)
+    return _to_provider(request, _require_config(), _next_url(request))
+
+
+def _to_provider(request: HttpRequest, config: OidcConfig, next_url: str, *, offline: bool = True) -> HttpResponse:
     from control.sign_in import oidc_client  # noqa: PLC0415 - Authlib is loaded only if it is used
 
     try:
-        url = oidc_client.authorization_url(request, config, next_url)
+        url = oidc_client.authorization_url(request, config, next_url, offline=offline)
     except DomainError as error:
         return _back_to_form(request, error, next_url)
     limit_pending_session(request)
@@ -72,6 +75,8 @@ def callback(request: HttpRequest) -> HttpResponse:
             return HttpResponseRedirect(oidc_client.authorization_url(request, config, next_url, consent=True))
         user = admit(person, rule, request_id_of(request), known_suspension=known_suspension)
         oidc_grants.store(person, grant)
+    except oidc_client.OfflineAccessRefused as refusal:
+        return _to_provider(request, config, refusal.next_url, offline=False)
     except DomainError as error:
         return _back_to_form(request, error, next_url)
     auth.login(request, user, backend=BACKEND)

@@ -6,6 +6,7 @@ Nothing is cached: each sign-in reads the discovery document and the signing key
 from __future__ import annotations
 
 import io
+import re
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
@@ -22,12 +23,12 @@ from joserfc.errors import JoseError
 from requests.adapters import BaseAdapter
 
 from control.iam import issuers
-from control.iam.group_claims import read_groups
+from control.iam.group_claims import groups_problem, read_groups
 from control.models import ExternalIdentity
 from control.services.accounts.external_users import ExternalPerson
 from control.sign_in import oidc_grants
 from control.sign_in.oidc_grants import RefreshGrant
-from control.sign_in.provider_calls import CallLimit, ProviderUnavailable
+from control.sign_in.provider_calls import CallLimit, ProviderUnavailable, RefreshRefused
 from control.sign_in_config import OidcConfig
 from dataplane.errors import AccessDenied
 
@@ -36,6 +37,12 @@ _STATES = DjangoIntegration("oidc")
 """Keeps pending sign-ins in the session, because the callback may reach another node."""
 _MAX_SUBJECT_CHARACTERS = 255
 _OFFLINE_SCOPE = "offline_access"
+_SCOPE_ERRORS = ("invalid_scope", "invalid_request", "unauthorized_client", "consent_required", "not_allowed")
+"""The errors with which providers refuse offline access. Keycloak sends the last one when the code is redeemed."""
+_PROVIDER_ERRORS = ("invalid_client", "unauthorized_client", "temporarily_unavailable", "server_error")
+"""The errors that say nothing about the person."""
+_DEX_REVOCATION = re.compile(r"Refresh token (is invalid or has already been claimed|expired)")
+"""The descriptions with which older releases of Dex send `invalid_request` in place of `invalid_grant`."""
 _NAME_CLAIMS = ("preferred_username", "email", "upn", "unique_name")
 """The claims that can name a person. AD FS sends only the last two by default."""
 
@@ -48,16 +55,44 @@ class VerifiedSignIn(NamedTuple):
     """Whether the provider withheld offline access, and has not been asked to prompt for consent."""
 
 
-def authorization_url(request: HttpRequest, config: OidcConfig, next_url: str, *, consent: bool = False) -> str:
-    """Start a sign-in, and return the provider's URL for the browser. Raises `DomainError`."""
+class OfflineAccessRefused(Exception):
+    """The provider offers offline access, but not to this client or person. Repeat the sign-in without it."""
+
+    def __init__(self, next_url: str) -> None:
+        super().__init__(next_url)
+        self.next_url = next_url
+
+
+def authorization_url(
+    request: HttpRequest, config: OidcConfig, next_url: str, *, consent: bool = False, offline: bool = True
+) -> str:
+    """Start a sign-in, and return the provider's URL for the browser. Raises `DomainError`.
+
+    `offline` adds offline access to the configured scopes if the provider offers it.
+    """
     with _provider(config) as client:
-        pending = client.create_authorization_url(config.redirect_uri, **({"prompt": "consent"} if consent else {}))
-    client.save_authorize_data(request, redirect_uri=config.redirect_uri, next_url=next_url, consent=consent, **pending)
+        offered = client.server_metadata.get("scopes_supported") or ()
+        added = (
+            [_OFFLINE_SCOPE] if offline and _OFFLINE_SCOPE in offered and _OFFLINE_SCOPE not in config.scopes else []
+        )
+        query = {"scope": " ".join((*config.scopes, *added)), **({"prompt": "consent"} if consent else {})}
+        pending = client.create_authorization_url(config.redirect_uri, **query)
+    client.save_authorize_data(
+        request,
+        redirect_uri=config.redirect_uri,
+        next_url=next_url,
+        consent=consent,
+        added_offline=bool(added),
+        **pending,
+    )
     return str(pending["url"])
 
 
 def verify_callback(request: HttpRequest, config: OidcConfig) -> VerifiedSignIn:
-    """Redeem the callback's code, and return the person and the page that they asked for. Raises `DomainError`."""
+    """Redeem the callback's code, and return the person and the page that they asked for.
+
+    Raises `DomainError` or `OfflineAccessRefused`.
+    """
     # Authlib reports the callback's error text before it checks the state, which would let any link display a message.
     pending = _STATES.get_state_data(request.session, request.GET.get("state"))
     if pending is None:
@@ -67,15 +102,21 @@ def verify_callback(request: HttpRequest, config: OidcConfig) -> VerifiedSignIn:
         if request.GET.get("iss", issuer) != issuer:
             raise AccessDenied(f"The response is not from the issuer {issuer}. Start the sign-in again.")
         expected = {"iss": {"values": [issuer]}, "aud": {"values": [config.client_id]}}
-        token = client.authorize_access_token(request, claims_options=expected)
+        try:
+            token = client.authorize_access_token(request, claims_options=expected)
+        except AuthlibBaseError as error:
+            if pending.get("added_offline") and (error.error in _SCOPE_ERRORS or pending.get("consent")):
+                raise OfflineAccessRefused(pending["next_url"]) from error
+            raise
         if "id_token" not in token:
             raise AccessDenied("The identity provider sent no ID token. It must allow this client the scope openid.")
         claims, groups = _claims(client, config, token)
     subject = _text(claims, "sub")
     if not 0 < len(subject) <= _MAX_SUBJECT_CHARACTERS:
         raise AccessDenied(f"The ID token's claim 'sub' must have 1 to {_MAX_SUBJECT_CHARACTERS} characters.")
-    grant = _grant(config, token)
-    needs_consent = grant is None and _OFFLINE_SCOPE in config.scopes and not pending.get("consent")
+    is_required, is_added = _OFFLINE_SCOPE in config.scopes, bool(pending.get("added_offline"))
+    grant = _grant(config, token, is_offline=is_required or (is_added and _grants_offline_access(token)))
+    needs_consent = grant is None and (is_required or is_added) and not pending.get("consent")
     return VerifiedSignIn(_person(claims, groups), pending["next_url"], grant, needs_consent)
 
 
@@ -91,8 +132,7 @@ def look_up(config: OidcConfig, identity: ExternalIdentity) -> ExternalPerson | 
         try:
             token = client.fetch_access_token(grant_type="refresh_token", refresh_token=grant.token, scope=None)
         except AuthlibBaseError as error:
-            if error.error != "invalid_grant":
-                raise
+            _require_revocation(error)
             # A revoked token is kept, so that the next check repeats a suspension that was interrupted.
             if oidc_grants.swap(identity, grant if grant.is_offline else None) and grant.is_offline:
                 return None
@@ -107,6 +147,20 @@ def look_up(config: OidcConfig, identity: ExternalIdentity) -> ExternalPerson | 
     return _person(claims, groups)
 
 
+def _require_revocation(error: AuthlibBaseError) -> None:
+    """Raise a `DomainError` unless the response to a refresh says that the token is no longer valid."""
+    if error.error == "invalid_grant" or (
+        error.error == "invalid_request" and _DEX_REVOCATION.match(str(error.description))
+    ):
+        return
+    reason = str(error)[:300].rstrip(": ")
+    if error.error in _PROVIDER_ERRORS:
+        raise ProviderUnavailable(
+            f"The provider refuses the client ({reason}). Check OIDC_CLIENT_SECRET and its log."
+        ) from error
+    raise RefreshRefused(f"The provider refuses the refresh token ({reason}). Its log has the reason.") from error
+
+
 def _claims(
     client: DjangoOAuth2App, config: OidcConfig, token: Any, *, expects_groups: bool = False
 ) -> tuple[dict[str, Any], tuple[str, ...] | None]:
@@ -114,18 +168,19 @@ def _claims(
 
     AD FS can refuse that request, which is harmless if the ID token has the groups or is expected to have them.
     """
-    claims = dict(token["userinfo"])
-    groups = read_groups(claims, config.groups_claim)
-    if (groups is not None and _username(claims)) or not client.server_metadata.get("userinfo_endpoint"):
-        return claims, groups
-    try:
-        userinfo = client.userinfo(token=token)
-    except requests.HTTPError:
-        if groups is None and not expects_groups:
-            raise
-        return claims, groups
-    groups = read_groups(userinfo, config.groups_claim) if groups is None else groups
-    return {**userinfo, **claims}, groups
+    claims, path = dict(token["userinfo"]), config.groups_claim
+    groups = read_groups(claims, path)
+    if (groups is None or not _username(claims)) and client.server_metadata.get("userinfo_endpoint"):
+        try:
+            userinfo = client.userinfo(token=token)
+        except requests.HTTPError:
+            if groups is None and not expects_groups and not groups_problem(claims, path):
+                raise
+        else:
+            claims, groups = {**userinfo, **claims}, read_groups(userinfo, path) if groups is None else groups
+    if not groups and (problem := groups_problem(claims, path)):
+        raise AccessDenied(problem)
+    return claims, groups
 
 
 def _person(claims: Mapping[str, Any], groups: tuple[str, ...] | None) -> ExternalPerson:
@@ -133,7 +188,12 @@ def _person(claims: Mapping[str, Any], groups: tuple[str, ...] | None) -> Extern
     return ExternalPerson(claims["iss"], subject, _username(claims) or subject, _text(claims, "email"), groups or ())
 
 
-def _grant(config: OidcConfig, token: Mapping[str, Any]) -> RefreshGrant | None:
+def _grants_offline_access(token: Mapping[str, Any]) -> bool:
+    """Return whether the provider granted the requested scope. Entra ID, known by `ext_expires_in`, omits it."""
+    return _OFFLINE_SCOPE in (_text(token, "scope") or _OFFLINE_SCOPE).split() or "ext_expires_in" in token
+
+
+def _grant(config: OidcConfig, token: Mapping[str, Any], *, is_offline: bool) -> RefreshGrant | None:
     if not _text(token, "refresh_token"):
         return None
     claims = token["userinfo"]
@@ -141,7 +201,7 @@ def _grant(config: OidcConfig, token: Mapping[str, Any]) -> RefreshGrant | None:
         token=token["refresh_token"],
         client_id=config.client_id,
         claims={name: claims[name] for name in ("iss", "sub", "aud", "azp", "nonce") if name in claims},
-        is_offline=_OFFLINE_SCOPE in config.scopes,
+        is_offline=is_offline,
         has_groups_in_id_token=read_groups(claims, config.groups_claim) is not None,
     )
 
@@ -223,6 +283,9 @@ class _IssuerTransport(BaseAdapter):
             headers=request.headers,
             body=request.body,
         )
+        # Dex sends this when the source of its users no longer accepts a person. Authlib reads no error from a 500.
+        if reply.status == 500 and re.search(rb'"error":\s*"invalid_request"', reply.body):
+            reply = reply._replace(status=400)
         if reply.status not in (200, 400, 401, 403):  # These statuses can have an OAuth error in the body.
             raise ValueError(f"{request.url[:200]} returned the status {reply.status}")
         response = requests.Response()

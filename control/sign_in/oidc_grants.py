@@ -32,7 +32,7 @@ def store(person: ExternalPerson, grant: RefreshGrant | None) -> None:
     """Replace the person's grant with that of a new sign-in."""
     identity, now = external_identities.ensure(person.issuer, person.subject), timezone.now()
     rows = ExternalIdentity.objects.filter(pk=identity.pk)
-    rows.update(attempted_at=now, checked_at=now, problem="", **_columns(identity, grant))
+    rows.update(attempted_at=now, checked_at=now, problem="", unconfirmed_since=None, **_columns(identity, grant))
 
 
 def swap(identity: ExternalIdentity, grant: RefreshGrant | None) -> bool:

@@ -1,4 +1,4 @@
-"""Keeps an unresponsive identity provider from blocking the node."""
+"""Keeps an unresponsive identity provider from blocking the node, and names the ways in which calls fail."""
 
 from __future__ import annotations
 
@@ -9,13 +9,26 @@ from typing import Final
 
 from django.db import connections
 
-from dataplane.errors import Unavailable
+from control.services.accounts.external_users import ExternalPerson
+from dataplane.errors import AccessDenied, Unavailable
 
 MAX_CONCURRENT_CALLS: Final = 8
 
 
 class ProviderUnavailable(Unavailable):
     """The provider is unreachable or misconfigured. This does not count as a failed attempt to sign in."""
+
+
+class RefreshRefused(AccessDenied):
+    """The provider refuses a person's refresh token, but does not say that it is revoked."""
+
+
+class StatusUnknown(AccessDenied):
+    """The directory shows a person and their groups, but not whether their account has ended."""
+
+    def __init__(self, reason: str, person: ExternalPerson) -> None:
+        super().__init__(reason)
+        self.person = person
 
 
 class CallLimit:

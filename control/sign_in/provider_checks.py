@@ -1,6 +1,7 @@
 """Checks people against their identity provider in the background, and applies the result as a sign-in would.
 
-Only a definite response changes anything. Each check is claimed in the global database, so the nodes of all regions
+Only a definite response changes anything at once. A person about whom there is none keeps their access for a limited
+time, unless the provider is unavailable. Each check is claimed in the global database, so the nodes of all regions
 share the work.
 """
 
@@ -17,11 +18,11 @@ from django.db.models import Exists, F, OuterRef, Q
 from django.utils import timezone
 
 from control.models import AdminUser, ExternalIdentity
-from control.services.accounts import external_identities, external_users
+from control.services.accounts import external_identities, external_users, unconfirmed_people
 from control.services.accounts.external_users import ExternalPerson
 from control.services.origin import AuditOrigin
 from control.sign_in.provider_accounts import admit
-from control.sign_in.provider_calls import ProviderUnavailable
+from control.sign_in.provider_calls import ProviderUnavailable, RefreshRefused, StatusUnknown
 from control.sign_in_config import LDAP_ISSUER, RoleRule, SignInConfig, first_match
 from dataplane.crypto.keys import DecryptionError
 from dataplane.errors import AccessDenied, DomainError
@@ -30,6 +31,8 @@ logger = logging.getLogger("control.sign_in.provider_checks")
 
 CLAIM_LIFETIME: Final = timedelta(minutes=2)
 """The time for which no other node repeats an unfinished check. A refresh token may be valid only once."""
+REFUSAL_LIMIT: Final = timedelta(days=1)
+"""The time for which a provider that confirms others may refuse a person's token. Dex gives no other sign."""
 _SAME_PERSON: Final = Q(issuer=OuterRef("issuer"), subject=OuterRef("subject"))
 
 
@@ -42,6 +45,9 @@ class ProviderCheck(ABC):
 
     def due(self) -> list[int]:
         """Return the IDs of the identities to check, starting with the one that has waited longest."""
+        accounts = AdminUser.objects.filter(self._accounts(), ~Exists(ExternalIdentity.objects.filter(_SAME_PERSON)))
+        for issuer, subject in accounts.values_list("issuer", "subject"):
+            external_identities.ensure(issuer, subject)
         rows = ExternalIdentity.objects.filter(self._select(), self._is_due())
         return list(rows.order_by(F("attempted_at").asc(nulls_first=True)).values_list("pk", flat=True))
 
@@ -54,14 +60,34 @@ class ProviderCheck(ABC):
         try:
             self._check(identity)
         except (DomainError, DecryptionError) as error:
-            rows.update(attempted_at=timezone.now(), problem=str(error).replace("\0", ""))
-            logger.warning("Cannot check %s, whose access is unchanged: %r", identity, str(error))
-            return not isinstance(error, ProviderUnavailable)
-        rows.update(attempted_at=timezone.now(), checked_at=timezone.now(), problem="")
+            problem = str(error).replace("\0", "")
+            rows.update(attempted_at=timezone.now(), problem=problem)
+            if problem != identity.problem:
+                logger.warning("Cannot check %s: %r", identity, problem)
+            if isinstance(error, ProviderUnavailable):
+                return False
+            if not isinstance(error, DecryptionError):
+                self._limit_doubt(identity, error)
+            return True
+        rows.update(attempted_at=timezone.now(), checked_at=timezone.now(), problem="", unconfirmed_since=None)
         return True
+
+    def _limit_doubt(self, identity: ExternalIdentity, error: DomainError) -> None:
+        since, now = unconfirmed_people.record_doubt(identity), timezone.now()
+        is_overdue = now >= unconfirmed_people.deadline(since)
+        if not is_overdue and isinstance(error, RefreshRefused) and now - since >= REFUSAL_LIMIT:
+            confirmed = ExternalIdentity.objects.filter(issuer=identity.issuer, problem="")
+            is_overdue = confirmed.filter(checked_at__gt=since + REFUSAL_LIMIT).exists()
+        if is_overdue:
+            _suspend(identity, f"The provider has not confirmed the person since {since:%Y-%m-%d}.")
+            unconfirmed_people.clear_doubt(identity.issuer, identity.subject)
 
     def _is_due(self) -> Q:
         return Q(attempted_at=None) | Q(attempted_at__lte=timezone.now() - self._interval)
+
+    @abstractmethod
+    def _accounts(self) -> Q:
+        """Return the condition for the accounts that belong to this kind of provider."""
 
     @abstractmethod
     def _select(self) -> Q:
@@ -74,11 +100,8 @@ class ProviderCheck(ABC):
 class LdapCheck(ProviderCheck):
     name = "ldap-check"
 
-    def due(self) -> list[int]:
-        accounts = AdminUser.objects.filter(~Exists(ExternalIdentity.objects.filter(_SAME_PERSON)), issuer=LDAP_ISSUER)
-        for subject in accounts.values_list("subject", flat=True):
-            external_identities.ensure(LDAP_ISSUER, subject)
-        return super().due()
+    def _accounts(self) -> Q:
+        return Q(issuer=LDAP_ISSUER)
 
     def _select(self) -> Q:
         accounts = AdminUser.objects.filter(Q(is_active=True) | Q(suspended=True), issuer=LDAP_ISSUER)
@@ -89,26 +112,39 @@ class LdapCheck(ProviderCheck):
 
         assert self._config.ldap is not None
         known_suspension = external_users.latest_suspension()
-        person = ldap_directory.look_up(self._config.ldap, identity.subject)
+        doubt, person = None, None
+        try:
+            person = ldap_directory.look_up(self._config.ldap, identity.subject)
+        except StatusUnknown as error:
+            doubt, person = error, error.person
         if identity.ldap_role:
             rule = ldap_directory.find_rule(self._config.ldap.sts_roles, person) if person else None
             external_identities.set_ldap_role(identity.subject, rule, origin=_origin(identity, "LDAP_STS_ROLES"))
         if person is None:
-            _suspend(identity, "The directory entry is deleted, disabled or outside LDAP_USER_FILTER.")
-        else:
+            _suspend(identity, "The directory entry is deleted, disabled, expired or outside LDAP_USER_FILTER.")
+        elif (
+            doubt is None or AdminUser.objects.filter(self._accounts(), subject=person.subject, is_active=True).exists()
+        ):
             _update(person, ldap_directory.find_rule(self._config.roles, person), known_suspension)
+        if doubt is not None:
+            raise doubt
 
 
 class OidcCheck(ProviderCheck):
     name = "oidc-check"
 
+    def _accounts(self) -> Q:
+        return ~Q(issuer__in=("", LDAP_ISSUER, external_users.ACCESS_KEY_ISSUER))
+
     def _select(self) -> Q:
-        return Q(Exists(AdminUser.objects.filter(_SAME_PERSON, is_active=True)), sealed_grant__isnull=False)
+        return Q(Exists(AdminUser.objects.filter(self._accounts(), _SAME_PERSON, is_active=True)))
 
     def _check(self, identity: ExternalIdentity) -> None:
         from control.sign_in import oidc_client  # noqa: PLC0415 - Authlib is loaded only if it is used
 
         assert self._config.oidc is not None
+        if identity.sealed_grant is None:
+            raise AccessDenied("There is no refresh token for the person.")
         known_suspension = external_users.latest_suspension()
         person = oidc_client.look_up(self._config.oidc, identity)
         if person is None:

@@ -7,10 +7,12 @@ from contextlib import contextmanager
 from datetime import timedelta
 from functools import partial
 
+from django.db.models import F
+
 from anvil_site.explain.explanation import explain
 from control import deployment
 from control.deployment import Deployment, RegionalServices
-from control.models import AdminUser, Role, Tenant
+from control.models import AdminUser, ExternalIdentity, Role, Tenant
 from control.services.accounts import admin_users
 from control.services.origin import AuditOrigin
 from control.services.topology import regions
@@ -46,6 +48,11 @@ def tenant_admin(tenant: Tenant) -> AdminUser:
 
 def viewer() -> AdminUser:
     return admin_users.create("vic", password=PASSWORD, role=Role.READ_ONLY_VIEWER, origin=ORIGIN)
+
+
+def age_provider_checks(age: timedelta) -> None:
+    """Move the results of all background checks into the past."""
+    ExternalIdentity.objects.update(**{name: F(name) - age for name in ("checked_at", "unconfirmed_since")})
 
 
 def check_providers(interval: timedelta = timedelta(0)) -> None:

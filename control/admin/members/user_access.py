@@ -19,7 +19,7 @@ from control.admin.base import origin_of
 from control.admin.confirmation import Confirmation, confirmation_page, is_confirmed
 from control.models import AdminUser, Credential
 from control.services import user_access
-from control.services.accounts import external_identities
+from control.services.accounts import external_identities, unconfirmed_people
 from control.sign_in.provider_accounts import current_config
 from control.sign_in_config import LDAP_ISSUER
 from dataplane.errors import DomainError
@@ -126,14 +126,15 @@ def _provider_status(person: AdminUser) -> str:
     identity, is_ldap = external_identities.find(person.issuer, person.subject), person.issuer == LDAP_ISSUER
     if (current_config().ldap if is_ldap else current_config().oidc) is None:
         return "This person's provider is no longer configured, so nothing checks whether they have left."
+    since = identity.unconfirmed_since if identity and person.is_active else None
+    ending = (
+        f" Unless they sign in, they are suspended by {_time(unconfirmed_people.deadline(since))}." if since else ""
+    )
     if not is_ldap and (identity is None or identity.sealed_grant is None):
-        return (
-            "Anvil has no refresh token for this person, so it does not notice if the provider removes them. "
-            "It gets one when they sign in while OIDC_SCOPES includes offline_access."
-        )
+        return f"Anvil has no refresh token for this person, so it cannot ask the provider about them.{ending}"
     checked = _time(identity.checked_at) if identity and identity.checked_at else "never"
     problem = f" The latest attempt failed: {identity.problem}" if identity and identity.problem else ""
-    return f"Last checked with the provider: {checked}.{problem}"
+    return f"Last checked with the provider: {checked}.{problem}{ending}"
 
 
 def _time(value: datetime) -> str:

@@ -23,6 +23,8 @@ class ExternalIdentity(models.Model):
     checked_at = models.DateTimeField(null=True, editable=False)
     problem = models.TextField(default="", editable=False)
     """The reason why the last check failed, or an empty string."""
+    unconfirmed_since = models.DateTimeField(null=True, editable=False)
+    """The time of the first inconclusive check since the person's last sign-in. Outages do not set it."""
 
     class Meta:
         verbose_name_plural = "external identities"

@@ -132,7 +132,6 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
             **provider.options,
             **role_options(),
             **dict.fromkeys(("SSL_CERT_FILE", "LDAPTLS_CACERT"), str(authority.file)),
-            "OIDC_SCOPES": "profile,groups,offline_access",
             "OIDC_PLAIN_HTTP_ISSUERS": issuer.url,
             "ADMIN_LISTEN_ADDR": address,
             "ADMIN_TRUSTED_ORIGINS": f"http://{address}",

@@ -17,7 +17,7 @@ from rest_framework.authtoken.models import Token
 
 from control.deployment import get_deployment
 from control.models import AdminUser, AuditEntry, ExternalIdentity, Role, Tenant
-from control.services.accounts import admin_users, apps
+from control.services.accounts import admin_users, apps, unconfirmed_people
 from control.services.origin import AuditOrigin
 from control.sign_in.attempts import PER_ADDRESS
 from control.sign_in.provider_accounts import current_config
@@ -276,3 +276,44 @@ def test_a_failed_check_changes_nothing(slapd: Slapd, set_options: SetOptions, f
         page = browser.get(f"/admin/control/adminuser/{auth.get_user(browser).pk}/access/").text
         assert ("The latest attempt failed" in page) == (options is fault)
     assert ExternalIdentity.objects.get().checked_at and AuditEntry.objects.count() == entries
+
+
+@pytest.mark.parametrize(("attribute", "past"), [("accountExpires", b"132000000000000000"), ("shadowExpire", b"19000")])
+def test_an_expired_account_is_suspended(slapd: Slapd, set_options: SetOptions, attribute: str, past: bytes) -> None:
+    set_options(SIGN_IN_ROLES=f"{attribute}=Member:acme")
+    slapd.add_group(attribute, dn := slapd.add_person(attribute))
+    browser = submit(attribute).client
+    slapd.set_attribute(dn, attribute, past + b"0")
+    console.check_providers()
+    assert auth.get_user(browser).is_authenticated
+    slapd.set_attribute(dn, attribute, past)
+    console.check_providers()
+    assert not auth.get_user(browser).is_authenticated
+    assert "do not match" in submit(attribute).text
+
+
+def test_hidden_flags_suspend_and_restore_nobody(slapd: Slapd, set_options: SetOptions) -> None:
+    set_options(SIGN_IN_ROLES="hidden=SuperAdmin")
+    people = {name: slapd.add_person(name) for name in ("stays", "disabled", "ungrouped", "absent")}
+    group = slapd.add_group("hidden", *people.values())
+    for name, dn in people.items():
+        slapd.set_attribute(dn, "objectGUID", name.encode().ljust(16))
+        slapd.set_attribute(dn, "sAMAccountName", name.encode())
+        sign_in(name)
+
+    def active_after_check() -> set[str]:
+        console.check_providers()
+        return set(AdminUser.objects.filter(is_active=True).values_list("username", flat=True)) & set(people)
+
+    slapd.set_attribute(people["disabled"], "userAccountControl", b"514")
+    assert active_after_check() == {"stays", "ungrouped", "absent"}
+    slapd.set_attribute(people["disabled"], "userAccountControl", None)
+    with slapd.connection() as connection:
+        connection.modify_s(group, [(1, "member", [people["ungrouped"].encode()])])  # 1: delete
+    assert active_after_check() == {"stays", "absent"}
+    [problem] = unconfirmed_people.problems()
+    assert "stays" in problem and "userAccountControl" in problem and "LDAP_BIND_DN" in problem
+
+    console.age_provider_checks(timedelta(days=31))
+    sign_in("stays")
+    assert active_after_check() == active_after_check() == {"stays"}

@@ -17,6 +17,7 @@ from django.test import Client
 from django.utils import timezone
 
 from control.models import AdminUser, AuditEntry, ExternalIdentity
+from control.services.accounts import unconfirmed_people
 from control.services.auth_event_writer import AuthEventWriter
 from control.sign_in_config import CALLBACK_PATH, DISCOVERY_PATH, START_PATH
 from dataplane.telemetry.auth_events import AUTH_EVENTS
@@ -40,6 +41,7 @@ def issuer(running_issuer: OpenIdIssuer, set_options: SetOptions) -> OpenIdIssue
         OIDC_ISSUER=url, OIDC_PLAIN_HTTP_ISSUERS=url, OIDC_CLIENT_ID="anvil", ADMIN_TRUSTED_ORIGINS="http://testserver"
     )
     running_issuer.metadata, running_issuer.documents = {}, {"/userinfo": {"sub": "1"}}
+    running_issuer.error_status = 400
     return running_issuer
 
 
@@ -261,6 +263,8 @@ def test_groups_and_name_can_be_only_in_the_id_token(issuer: OpenIdIssuer, useri
     ("scopes", "response", "keeps_access"),
     [
         ("offline_access", {"error": "invalid_grant"}, False),
+        ("offline_access", {"error": "invalid_request", "error_description": "Refresh token expired."}, False),
+        ("offline_access", {"error": "invalid_request", "error_description": "No refresh token is found."}, True),
         ("profile", {"error": "invalid_grant"}, True),
         ("offline_access", {"error": "invalid_client"}, True),
         ("offline_access", {"access_token": "access", "token_type": "Bearer"}, True),
@@ -293,3 +297,92 @@ def test_consent_for_offline_access_is_requested_once(issuer: OpenIdIssuer, set_
     assert attempt.query["prompt"] == "consent"
     attempt.tokens["id_token"] = issuer.token(sub="1", aud="anvil", groups="ops", nonce=attempt.query["nonce"])
     assert "no refresh token" in attempt.client.get(f"/admin/control/adminuser/{attempt.accepted().pk}/access/").text
+
+
+@pytest.mark.parametrize(
+    ("response", "is_offline"),
+    [({}, True), ({"scope": "openid"}, False), ({"scope": "openid", "ext_expires_in": 3600}, True)],
+)
+def test_offline_access_is_requested_if_offered(
+    issuer: OpenIdIssuer, response: dict[str, Any], is_offline: bool
+) -> None:
+    assert "offline_access" not in SignIn(issuer).query["scope"]
+    issuer.metadata["scopes_supported"] = ["openid", "offline_access"]
+    attempt = SignIn(issuer)
+    assert attempt.query["scope"] == "openid profile email offline_access"
+    attempt.tokens.update(response, refresh_token="refresh-secret")
+    attempt.accepted()
+    issuer.documents["/token"] = {"error": "invalid_grant"}
+    console.check_providers()
+    assert attempt.user.is_authenticated != is_offline
+
+
+@pytest.mark.parametrize("query", [{"error": "invalid_scope"}, {}], ids=["authorization", "token"])
+def test_a_client_without_offline_access_still_signs_in(issuer: OpenIdIssuer, query: dict[str, str]) -> None:
+    issuer.metadata["scopes_supported"] = ["openid", "offline_access"]
+    attempt = SignIn(issuer)
+    issuer.documents["/token"] = {"error": "not_allowed"}
+    attempt.query = dict(parse_qsl(urlsplit(attempt.finish(**query)).query))
+    assert "offline_access" not in attempt.query["scope"]
+    id_token = issuer.token(sub="1", aud="anvil", groups="ops", nonce=attempt.query["nonce"])
+    issuer.documents["/token"] = {**attempt.tokens, "id_token": id_token}
+    attempt.accepted()
+
+
+def is_active_after(user: AdminUser, **age: int) -> bool:
+    """Run a check, let the time pass, and run another."""
+    console.check_providers()
+    console.age_provider_checks(timedelta(**age))
+    console.check_providers()
+    user.refresh_from_db()
+    return user.is_active
+
+
+def test_a_person_without_a_refresh_token_must_sign_in_monthly(issuer: OpenIdIssuer) -> None:
+    user = SignIn(issuer, groups=["staff"]).accepted()
+    ExternalIdentity.objects.all().delete()  # Accounts from before the background check have no such row.
+    assert is_active_after(user, days=29)
+    assert "bea" in unconfirmed_people.notices()[0] and not unconfirmed_people.problems()
+    SignIn(issuer, groups=["staff"]).accepted()
+    assert is_active_after(user, days=29)
+    assert not is_active_after(user, days=2)
+    assert not user.app.enabled
+    assert SignIn(issuer, groups=["staff"]).accepted().app.enabled
+
+
+@pytest.mark.parametrize("response", [None, {"error": "invalid_client"}])
+def test_no_outage_is_long_enough_to_suspend(issuer: OpenIdIssuer, response: Any) -> None:
+    user = with_refresh_token(issuer).user
+    issuer.documents["/token"] = response
+    assert is_active_after(user, days=400)
+    assert "bea" in unconfirmed_people.problems()[0]
+
+
+def test_a_day_of_refusals_suspends_if_others_are_confirmed(issuer: OpenIdIssuer) -> None:
+    """Dex gives the same response for a person who has left and for an outage of its own source."""
+    user = with_refresh_token(issuer).user
+    issuer.documents["/token"], issuer.error_status = {"error": "invalid_request"}, 500
+    assert is_active_after(user, hours=23)
+    assert "refuses the refresh token" in unconfirmed_people.problems()[0]
+    assert is_active_after(user, hours=2)
+    with_refresh_token(issuer, sub="2")
+    issuer.documents["/token"] = {"error": "invalid_request"}
+    assert not is_active_after(user, hours=0)
+    assert AdminUser.objects.get(subject="2").is_active
+
+
+@pytest.mark.parametrize(
+    ("claims", "reason"),
+    [
+        ({"_claim_names": {"groups": "src1"}}, "more than 200 groups"),
+        ({"hasgroups": True}, "more than 200 groups"),
+        ({"groups": [{"name": "ops"}]}, "nor a list of names"),
+    ],
+)
+def test_unknown_groups_are_not_taken_for_none(issuer: OpenIdIssuer, claims: dict[str, Any], reason: str) -> None:
+    attempt = with_refresh_token(issuer)
+    attempt.tokens["id_token"] = issuer.token(sub="1", aud="anvil", **claims)
+    assert is_active_after(attempt.user, days=2)
+    assert reason in unconfirmed_people.problems()[0]
+    assert reason in SignIn(issuer, **{"groups": None, **claims}).refused()
+    assert attempt.user.role == "SuperAdmin"

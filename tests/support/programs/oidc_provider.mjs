@@ -27,10 +27,10 @@ const FORM = `<!doctype html><title>Example ID</title><form method="post">
   <input name="login"><input name="password" type="password"><button type="submit">Continue</button></form>`;
 
 async function signIn(request, response) {
-  const { params } = await provider.interactionDetails(request, response);
+  const { params, session } = await provider.interactionDetails(request, response);
   const form = new URLSearchParams(await text(request));
-  const accountId = form.get('login');
-  if (!people()[accountId] || form.get('password') !== settings.password) {
+  const accountId = session?.accountId ?? form.get('login');  // A session means that this is the request for consent.
+  if (!people()[accountId] || (!session && form.get('password') !== settings.password)) {
     response.writeHead(200, { 'Content-Type': 'text/html' }).end(FORM);
     return;
   }

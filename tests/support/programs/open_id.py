@@ -28,6 +28,7 @@ class OpenIdIssuer:
         """Fields that replace those of the discovery document."""
         self.documents: dict[str, Any] = {}
         """Responses by path below the issuer's URL, such as `/token` and `/userinfo`."""
+        self.error_status = 400
         self._server = ThreadingHTTPServer(("127.0.0.1", port), self._handler())
         if tls is not None:
             self._server.socket = tls.wrap_socket(self._server.socket, server_side=True)
@@ -78,7 +79,7 @@ class OpenIdIssuer:
                 documents |= {issuer._path + path: document for path, document in issuer.documents.items()}
                 document = documents.get(self.path)
                 is_error = isinstance(document, dict) and "error" in document
-                self.send_response(404 if document is None else 400 if is_error else 200)
+                self.send_response(404 if document is None else issuer.error_status if is_error else 200)
                 self.end_headers()
                 self.wfile.write(json.dumps(document or {}).encode())
 

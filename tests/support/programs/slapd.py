@@ -30,6 +30,8 @@ include /etc/ldap/schema/inetorgperson.schema
 include /etc/ldap/schema/nis.schema
 attributetype ( 1.2.840.113556.1.4.2 NAME 'objectGUID' EQUALITY octetStringMatch SYNTAX 1.3.6.1.4.1.1466.115.121.1.40 )
 attributetype ( 1.2.840.113556.1.4.8 NAME 'userAccountControl' SYNTAX 1.3.6.1.4.1.1466.115.121.1.27 )
+attributetype ( 1.2.840.113556.1.4.159 NAME 'accountExpires' SYNTAX 1.3.6.1.4.1.1466.115.121.1.27 )
+attributetype ( 1.2.840.113556.1.4.221 NAME 'sAMAccountName' SYNTAX 1.3.6.1.4.1.1466.115.121.1.15 )
 modulepath /usr/lib/ldap
 moduleload back_mdb
 allow bind_anon_dn
@@ -96,11 +98,11 @@ class Slapd:
     def add_group(self, name: str, *members: str, parent: str = GROUPS) -> str:
         return self.add(f"cn={name},{parent}", objectClass="groupOfNames", member=list(members))
 
-    def set_attribute(self, dn: str, name: str, value: bytes) -> None:
+    def set_attribute(self, dn: str, name: str, value: bytes | None) -> None:
         import ldap
 
         with self.connection() as connection:
-            connection.modify_s(dn, [(ldap.MOD_REPLACE, name, [value])])
+            connection.modify_s(dn, [(ldap.MOD_REPLACE, name, value and [value])])
 
     def delete(self, dn: str) -> None:
         with self.connection() as connection:

@@ -123,8 +123,7 @@ class Holder:
         if self.origin == "OIDC":
             self.site.provider.set_person(username, self.name)
             page = browser.get(f"{self.console}/admin/login/oidc/")
-            for _ in ("sign-in", "consent"):
-                page = browser.post(page.url, {"login": username, "password": oidc_provider.PASSWORD})
+            browser.post(page.url, {"login": username, "password": oidc_provider.PASSWORD})
         else:
             submit("login/", username=username, password=password)
         if role == "Member":

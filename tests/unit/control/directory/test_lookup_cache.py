@@ -189,8 +189,7 @@ async def test_a_lookup_from_before_a_pause_does_not_answer_later_callers(
     await asyncio.sleep(0)
     first.set_result("revoked since")
     assert await early == "revoked since"
-    while source.futures["a"] is first and not late.done():
-        await asyncio.sleep(0)
+    await asyncio.sleep(0)
     source.futures["a"].set_result(None)
     assert await late is None
 
