@@ -198,17 +198,30 @@ def _connect(url: SplitResult, thumbprints: Collection[str], *, private: bool) -
     try:
         connection.connect()
     except ssl.SSLCertVerificationError:
-        # No trusted CA signed the certificate, so it must match one of the provider's thumbprints.
+        # No trusted CA signed the certificate, so it or one of its authorities must have one of the thumbprints.
         unchecked = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         unchecked.check_hostname, unchecked.verify_mode = False, ssl.CERT_NONE
         connection = create(url, unchecked, TIMEOUT_SECONDS)
         connection.connect()
-        assert isinstance(connection.sock, ssl.SSLSocket)
-        certificate = connection.sock.getpeercert(binary_form=True) or b""
-        if _thumbprint(certificate) not in {thumbprint.lower() for thumbprint in thumbprints}:
-            connection.close()
+        chain, wanted = _presented_chain(connection.sock), {thumbprint.lower() for thumbprint in thumbprints}
+        pinned = [certificate for certificate in chain if _thumbprint(certificate) in wanted]
+        if pinned and pinned[0] == chain[0]:
+            return connection
+        connection.close()
+        if not pinned:
             raise
+        # Any server can present an authority's certificate, so verify the chain and the host name against it.
+        anchored = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        anchored.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+        anchored.load_verify_locations(cadata=b"".join(pinned))
+        connection = create(url, anchored, TIMEOUT_SECONDS)
+        connection.connect()
     return connection
+
+
+def _presented_chain(tls_socket: Any) -> list[bytes]:
+    """Return the server's certificates in DER, its own first. The method is public only from Python 3.13 on."""
+    return [ssl.PEM_cert_to_DER_cert(each.public_bytes()) for each in tls_socket._sslobj.get_unverified_chain() or ()]
 
 
 def _thumbprint(certificate: bytes) -> str:

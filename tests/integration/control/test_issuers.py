@@ -7,9 +7,11 @@ import socket
 import ssl
 import threading
 from collections.abc import Iterator
+from contextlib import closing, nullcontext
 from pathlib import Path
 
 import pytest
+import trustme
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes
 
@@ -89,6 +91,26 @@ async def test_a_certificate_of_nobody_needs_its_thumbprint(tmp_path: Path) -> N
         assert issuer.asked == 0
         assert await keys.find(issuer.url, KEY_ID, [thumbprint.upper()]) is not None
         keys.close()
+
+
+@pytest.mark.parametrize(
+    ("host", "is_signed", "is_trusted"),
+    [("localhost", True, True), ("other.test", True, False), ("localhost", False, False)],
+)
+async def test_an_authoritys_thumbprint_covers_only_what_it_signed(
+    tmp_path: Path, host: str, is_signed: bool, is_trusted: bool
+) -> None:
+    authority = trustme.CA().create_child_ca()
+    leaf = (authority if is_signed else trustme.CA()).issue_cert(host)
+    chain = (leaf.private_key_pem, leaf.cert_chain_pems[0], authority.cert_pem)
+    (tmp_path / "chain.pem").write_bytes(b"".join(each.bytes() for each in chain))
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(tmp_path / "chain.pem")
+    thumbprint = x509.load_pem_x509_certificate(authority.cert_pem.bytes()).fingerprint(hashes.SHA1()).hex()
+    with OpenIdIssuer(tls=context) as issuer, closing(IssuerKeys(private=[issuer.url])) as keys:
+        with nullcontext() if is_trusted else pytest.raises(IssuerUnreachable, match="certificate verify failed"):
+            assert await keys.find(issuer.url, KEY_ID, [thumbprint]) is not None
+        assert bool(issuer.asked) == is_trusted
 
 
 async def test_an_issuer_that_drips_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
