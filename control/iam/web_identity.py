@@ -13,14 +13,14 @@ import jwt
 
 from control.iam import sts
 from control.iam.call import IamCall, IamResult
-from control.iam.group_claims import read_groups
+from control.iam.group_claims import groups_problem, read_groups
 from control.iam.providers import provider_arn
 from control.iam.session_tags import SessionAttributes, check_source_identity, check_transitive
 from control.models import IamRole, OpenIdProvider
 from control.services.accounts import external_identities
 from dataplane.access.decide import decide_assume_role
 from dataplane.access.policy.document import PolicyRequest
-from dataplane.access.policy.web_trust import effective_trust
+from dataplane.access.policy.web_trust import depends_on_claim, effective_trust
 from dataplane.contracts.identity import PrincipalKind, SessionSource
 from dataplane.contracts.principals import Principal
 from dataplane.errors import AccessDenied, ExpiredToken, InvalidToken
@@ -120,7 +120,9 @@ def assume(call: IamCall, asked: WebIdentityRequest, claims: Mapping[str, Any]) 
     values = sts.trust_values(call.values, role, attributes, claim_values)
     actions = attributes.actions("sts:AssumeRoleWithWebIdentity")
     arn = f"arn:aws:iam::{account}:role{role.path}{role.name}"
-    _require_trust(call, asked, PolicyRequest(principal, True, actions, arn, values))
+    _require_trust(
+        call, asked, PolicyRequest(principal, True, actions, arn, values), groups_problem(claims, groups_claim)
+    )
     person = external_identities.session_stamp(issuer, subject, token_issued_at=int(claims.get("iat", 0)))
     source = SessionSource(provider_id=provider.pk, person=person)
     result = sts.role_session(call, role, attributes, source, max_seconds=role.max_session_seconds)
@@ -132,12 +134,14 @@ def assume(call: IamCall, asked: WebIdentityRequest, claims: Mapping[str, Any]) 
     }
 
 
-def _require_trust(call: IamCall, asked: WebIdentityRequest, question: PolicyRequest) -> None:
+def _require_trust(call: IamCall, asked: WebIdentityRequest, question: PolicyRequest, groups_doubt: str | None) -> None:
     """Raise `AccessDenied` unless a statement that is narrow enough for the provider admits the caller."""
     trust = sts.trust_policy_of(asked.role, call.deployment.accountless_tenant)
     if trust is None or not decide_assume_role(question, trust).allowed:
         raise _access_denied()
     address = asked.provider.url.partition("://")[2]
+    if groups_doubt and depends_on_claim(trust, address, "groups"):  # Unknown groups would evade a Deny.
+        raise AccessDenied(f"Not authorized to perform sts:AssumeRoleWithWebIdentity. {groups_doubt}")
     narrowed = effective_trust(trust, address, has_client_ids=bool(asked.provider.client_ids))
     if not decide_assume_role(question, narrowed).allowed:
         raise AccessDenied(

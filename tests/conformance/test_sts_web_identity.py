@@ -132,8 +132,8 @@ def test_a_trust_policy_can_test_each_of_the_groups(s3_node: S3Node) -> None:
     )
     sts = s3_node.nobody.client("sts")
 
-    def assume(groups: Any) -> Any:
-        token = s3_node.open_id.token(sub="ann", aud="app", groups=groups)
+    def assume(groups: Any, **claims: Any) -> Any:
+        token = s3_node.open_id.token(sub="ann", aud="app", groups=groups, **claims)
         return sts.assume_role_with_web_identity(
             RoleArn=created["Role"]["Arn"], RoleSessionName="ann", WebIdentityToken=token
         )
@@ -142,6 +142,13 @@ def test_a_trust_policy_can_test_each_of_the_groups(s3_node: S3Node) -> None:
         assert assume(groups)["Credentials"]
     for groups in (None, [], ["sales"], "sales,staff", ["staff", "suspended"]):
         assert refusal(assume, groups=groups) == (403, "AccessDenied")
+
+    everyone_else = document({key: value for key, value in statements[0].items() if key != "Condition"}, statements[1])
+    s3_node.main.client("iam").update_assume_role_policy(
+        RoleName=created["Role"]["RoleName"], PolicyDocument=everyone_else
+    )
+    assert assume(None)["Credentials"]
+    assert refusal(assume, groups=None, _claim_names={"groups": "src1"}) == (403, "AccessDenied")
 
 
 def test_ldap_identities_need_a_directory(s3_node: S3Node) -> None:

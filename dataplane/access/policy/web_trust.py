@@ -2,7 +2,8 @@
 
 A shared issuer signs tokens for all of its customers, who can often choose the audience, so a statement must name the
 customer. A provider without client IDs accepts any audience, so a statement must name the application. See
-https://docs.aws.amazon.com/IAM/latest/UserGuide/id_roles_providers_oidc_secure-by-default.html.
+https://docs.aws.amazon.com/IAM/latest/UserGuide/id_roles_providers_oidc_secure-by-default.html, and for the forms
+of subjects, Shared-Issuers.json in https://github.com/aws-samples/resource-control-policy-examples.
 """
 
 from __future__ import annotations
@@ -26,7 +27,10 @@ class _Requirement(NamedTuple):
     """A condition that a statement must have, on any one of `claims`."""
 
     claims: Mapping[str, str]
-    """For each claim, a regular expression for the part of a pattern's outline that must be literal."""
+    """For each claim, a regular expression for the part of a pattern's outline that must be literal.
+
+    A name with a colon is a condition key of its own.
+    """
     example: str
 
 
@@ -34,8 +38,18 @@ def _subject(literal_part: str, example: str) -> _Requirement:
     return _Requirement({"sub": literal_part}, example)
 
 
-_GITHUB: Final = _subject(r"^[^*]*\b(repo:[^*/:]+/|repository(_owner)?(_id)?:[^*:]+[:/])", "repo:OWNER/REPOSITORY:*")
+_GITHUB: Final = _subject(
+    r"^[^*]*\b(repo:[^*/:@]+[/@]|repository(_owner)?(_id)?:[^*:]+[:/])", "repo:OWNER/REPOSITORY:*"
+)
 _ORGANIZATION: Final = _subject(r"^organization:[^*:]+:", "organization:NAME:*")
+_TURBONOMIC_ISSUERS: Final = (
+    "oidc.op1.openshiftapps.com/2c51blsaqa9gkjt0o9rt11mle8mmropu",
+    "oidc.op1.openshiftapps.com/2f785sojlpb85i7402pk3qogugim5nfb",
+    "rh-oidc.s3.us-east-1.amazonaws.com/22ejnvnnturfmt6km08idd0nt4hekbn7",
+    "rh-oidc.s3.us-east-1.amazonaws.com/23e3sd27sju1hoou6ohfs68vbno607tr",
+    "rh-oidc.s3.us-east-1.amazonaws.com/23ne21h005qjl3n33d8dui5dlrmv2tmg",
+    "rh-oidc.s3.us-east-1.amazonaws.com/24jrf12m5dj7ljlfb4ta2frhrcoadm26",
+)
 _SHARED_ISSUERS: Final[Mapping[str, _Requirement]] = {
     "token.actions.githubusercontent.com": _GITHUB,
     "vstoken.actions.githubusercontent.com": _GITHUB,
@@ -50,12 +64,16 @@ _SHARED_ISSUERS: Final[Mapping[str, _Requirement]] = {
     "tokens.cloud.shisho.dev": _subject(r"^job:[^*:]+:", "job:ORGANIZATION:*"),
     "proidc.upbound.io": _subject(r"^mcp:[^*/]+/", "mcp:ORGANIZATION/*"),
     "api.pulumi.com/oidc": _Requirement(
-        {"sub": r"^pulumi:[^*:]+:org:[^*:]+:", "aud": _NO_WILDCARDS}, "pulumi:deploy:org:NAME:*"
+        {"sub": r"^pulumi:[^:]+:org:[^*:]+:", "aud": _NO_WILDCARDS}, "pulumi:deploy:org:NAME:*"
     ),
     "oidc.vercel.com": _Requirement({"sub": r"^owner:[^*:]+:", "aud": _NO_WILDCARDS}, "owner:TEAM:*"),
     "sandboxes.cloud": _Requirement({"aud": _NO_WILDCARDS}, "ORGANIZATION"),
     "cognito-identity.amazonaws.com": _Requirement({"aud": _NO_WILDCARDS}, "REGION:IDENTITY-POOL"),
     "accounts.google.com": _Requirement({"email": r"@[^*@]+$", "sub": _NO_WILDCARDS}, "*@example.com"),
+    "sts.windows.net/33e01921-4d64-4f8c-a055-5bdaffd5e33d": _Requirement(
+        {"sts:RoleSessionName": _NO_WILDCARDS}, "MicrosoftSentinel_WORKSPACE-ID"
+    ),
+    **dict.fromkeys(_TURBONOMIC_ISSUERS, _subject(r"^system:serviceaccount:[^*:]+:", "system:serviceaccount:TENANT:*")),
 }
 _APPLICATION: Final = _Requirement(dict.fromkeys(("aud", "oaud", "azp", "app_id"), _NO_WILDCARDS), "CLIENT-ID")
 
@@ -92,6 +110,11 @@ def effective_trust(policy: Policy, address: str, *, has_client_ids: bool) -> Po
     return replace(policy, statements=tuple(kept))
 
 
+def depends_on_claim(policy: Policy, address: str, claim: str) -> bool:
+    key = normalize_key(_key(address, claim))
+    return any(condition.key == key for statement in policy.statements for condition in statement.conditions)
+
+
 def trusted_providers(statement: PolicyStatement) -> list[str]:
     """Return the addresses of the providers whose users the statement allows to assume the role."""
     if statement.effect is not Effect.ALLOW or not statement.matches_action(_ACTION):
@@ -106,10 +129,14 @@ def _shared_issuer(address: str) -> _Requirement | None:
 
 def _meets(statement: PolicyStatement, address: str, requirement: _Requirement) -> bool:
     return any(
-        condition.key == normalize_key(f"{address}:{claim}") and _restricts(condition, literal_part)
+        condition.key == normalize_key(_key(address, claim)) and _restricts(condition, literal_part)
         for claim, literal_part in requirement.claims.items()
         for condition in statement.conditions
     )
+
+
+def _key(address: str, claim: str) -> str:
+    return claim if ":" in claim else f"{address}:{claim}"
 
 
 def _restricts(condition: PolicyCondition, literal_part: str) -> bool:
@@ -127,4 +154,4 @@ def _outline(pattern: PolicyPattern) -> str:
 
 
 def _example(address: str, requirement: _Requirement) -> str:
-    return f'{{"StringLike": {{"{address}:{next(iter(requirement.claims))}": "{requirement.example}"}}}}'
+    return f'{{"StringLike": {{"{_key(address, next(iter(requirement.claims)))}": "{requirement.example}"}}}}'

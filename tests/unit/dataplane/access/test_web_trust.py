@@ -10,6 +10,8 @@ from dataplane.access.policy.identity import parse_trust_policy
 from dataplane.access.policy.web_trust import effective_trust, shared_issuer_problems
 
 GITHUB = "token.actions.githubusercontent.com"
+SENTINEL = "sts.windows.net/33e01921-4d64-4f8c-a055-5bdaffd5e33d/"
+TURBONOMIC = "oidc.op1.openshiftapps.com/2f785sojlpb85i7402pk3qogugim5nfb"
 
 
 @pytest.mark.parametrize(
@@ -19,6 +21,8 @@ GITHUB = "token.actions.githubusercontent.com"
         (GITHUB, "StringLike", "sub", "repo:acme/*", True),
         (GITHUB, "ForAllValues:StringLike", "sub", "repo:acme/site:*", True),
         (GITHUB, "StringLike", "sub", "repository_owner_id:42:*", True),
+        (GITHUB, "StringLike", "sub", "repo:acme@42/*", True),
+        (GITHUB, "StringLike", "sub", "repo:acme@*/site@*:*", True),
         (GITHUB, "StringEquals", "aud", "sts.amazonaws.com", False),
         (GITHUB, "StringLike", "sub", "repo:*", False),
         (GITHUB, "StringLike", "sub", "repo:acme*", False),
@@ -29,6 +33,12 @@ GITHUB = "token.actions.githubusercontent.com"
         (GITHUB, "StringNotEquals", "sub", "repo:rival/site", False),
         (GITHUB, "Null", "sub", "false", False),
         (f"{GITHUB}/enterprise", "StringEquals", "aud", "app", True),
+        ("api.pulumi.com/oidc", "StringLike", "sub", "pulumi:*:org:acme:*", True),
+        ("api.pulumi.com/oidc", "StringLike", "sub", "pulumi:deploy:org:*", False),
+        (TURBONOMIC, "StringLike", "sub", "system:serviceaccount:acme:*", True),
+        (TURBONOMIC, "StringLike", "sub", "system:serviceaccount:*", False),
+        (SENTINEL, "StringEquals", "sts:RoleSessionName", "MicrosoftSentinel_42", True),
+        (SENTINEL, "StringEquals", "aud", "api://sentinel", False),
         ("gitlab.com", "StringLike", "sub", "project_path:acme/*", True),
         ("gitlab.com", "StringLike", "sub", "project_path:*", False),
         ("app.terraform.io", "StringLike", "sub", "organization:*:project:site:*", False),
@@ -44,7 +54,7 @@ def test_a_statement_must_name_the_customer(
         "Effect": "Allow",
         "Principal": {"Federated": f"arn:aws:iam::acme:oidc-provider/{address}"},
         "Action": "sts:*",
-        "Condition": {operator: {f"{address}:{claim}": value}},
+        "Condition": {operator: {claim if ":" in claim else f"{address}:{claim}": value}},
     }
     policy = parse_trust_policy(
         json.dumps({"Version": "2012-10-17", "Statement": [{**allow, "Effect": "Deny"}, allow]})
