@@ -112,16 +112,24 @@ def _parts(key: str, token: Token) -> list[Token]:
     written = key[token.start : token.end]
     if written.isdecimal() or (written.isalpha() and written[1:].islower()):
         return [token]
+    parts, joined = _split(key, token.start, token.end)
+    # A character that folds into several words, such as ½, gives each of them the same offsets. It is not split again.
+    return parts if joined == token.text else [token]
+
+
+@lru_cache(maxsize=1)  # The tokens of one span follow each other, and there can be thousands.
+def _split(key: str, first: int, last: int) -> tuple[list[Token], str]:
+    """Return the parts of `key[first:last]`, without positions, and their text as one word."""
+    written = key[first:last]
     letters = [index for index, character in enumerate(written) if character.isalnum()]
     shape = "".join("0" if written[at].isdecimal() else "A" if written[at].isupper() else "a" for at in letters)
-    starts = [token.start + letters[found.start()] for found in _KEY_PART.finditer(shape)]
+    starts = [first + letters[found.start()] for found in _KEY_PART.finditer(shape)]
     parts = [
-        Token(word, token.position, start, end, unfolded)
-        for start, end in pairwise([*starts, token.end])
+        Token(word, 0, start, end, unfolded)
+        for start, end in pairwise([*starts, last])
         for word, unfolded in _spellings(key[start:end])
     ]
-    # A character that folds into several words, such as ½, gives each of them the same offsets. It is not split again.
-    return parts if "".join(part.text for part in parts)[:MAX_WORD] == token.text else [token]
+    return parts, "".join(part.text for part in parts)[:MAX_WORD]
 
 
 @lru_cache(maxsize=16_384)
