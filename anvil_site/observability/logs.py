@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Any, TextIO
 
 from anvil_site.observability.log_files import LogFile
+from anvil_site.observability.repeated_lines import RepeatFilter
 from dataplane.contracts.log_lines import DENIAL_LOGGER
 
 if "rich" not in sys.modules:
@@ -130,11 +131,13 @@ def configure(
             old.close()
     denials.propagate = False  # These lines only go to the database, whatever the log level.
     denials.setLevel(logging.INFO)
+    handler.addFilter(RepeatFilter())
     root.addHandler(handler)
     if folder is not None:
         copy = BoundedQueueHandler(LogFile(folder / f"{process}.jsonl"))
         copy.setFormatter(_formatter(process, _JSON))
         copy.addFilter(lambda record: record.name != ACCESS_LOGGER)
+        copy.addFilter(RepeatFilter())
         root.addHandler(copy)
         spool = BoundedQueueHandler(LogFile(folder / f"{process}-denials.jsonl"))
         spool.setFormatter(copy.formatter)

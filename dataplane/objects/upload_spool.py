@@ -11,9 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import math
 import tempfile
-import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import IO, Final, TypeAlias
 
@@ -32,7 +30,6 @@ SPOOL_BYTES: Final = 32 << 10
 """The amount of data from which a suspended upload writes a buffer to its file."""
 SPARE_BYTES: Final = 64 << 20
 """The space that spool files leave for the shards of uploads that are complete."""
-WARNING_INTERVAL_SECONDS: Final = 60.0
 _NONCE_BYTES: Final = 12
 
 ChooseDrive: TypeAlias = Callable[[int], Awaitable[tuple[DriveExecutor, StoreFiles]]]
@@ -110,8 +107,6 @@ class UploadReceiver:
 
 class _Spool:
     """Receives one segment, and suspends the upload if that takes long."""
-
-    _warned_at = -math.inf
 
     def __init__(self, receiver: UploadReceiver, memory: TransferMemory, drives: ChooseDrive) -> None:
         self._receiver = receiver
@@ -195,9 +190,7 @@ class _Spool:
                 self._files[buffer] = _SpoolFile(*await self._drives(SPARE_BYTES + len(data)))
             await self._files[buffer].append(data)
         except (OSError, ShardFailure) as error:
-            if time.monotonic() - _Spool._warned_at >= WARNING_INTERVAL_SECONDS:
-                _Spool._warned_at = time.monotonic()
-                logger.warning("Slow uploads could not be spooled, and may be refused", extra={"reason": str(error)})
+            logger.warning("Slow uploads could not be spooled, and may be refused", extra={"reason": str(error)})
             buffer.add(data)
             return False
         return True
