@@ -16,6 +16,7 @@ from anvil_durability.databases.postgres import PostgresStartFailed, create_data
 from anvil_durability.drive_calls import START_TIMEOUT_SECONDS, call_on_drives, describe_os_error
 from anvil_durability.maintenance import version_checks
 from anvil_durability.node_state import startup_checks
+from anvil_durability.node_state.file_system_checks import check_file_systems
 from anvil_durability.node_state.mirrored_server import MirroredServer
 from anvil_durability.node_state.monitor import NodeStateMonitor
 from anvil_durability.node_state.mount_points import refuse_unmounted
@@ -114,6 +115,11 @@ class NodeStorage:
         startup_checks.refuse_outer_directories(survey)
         if survey.record is None:
             call_on_drives(survey.paths, refuse_unmounted, timeout_seconds)
+        if failure is None:
+            known = () if survey.record is None else survey.record.stores.values()
+            check_file_systems(
+                survey.paths, known, has_database=self._options.embedded_database, seconds=timeout_seconds
+            )
         working = survey.records.keys() - survey.faults.keys()
         call_on_drives(working, lambda path: protect_private_files(survey.pin(path).as_path()), timeout_seconds)
         try:

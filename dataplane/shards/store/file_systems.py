@@ -35,6 +35,7 @@ class Mount(NamedTuple):
     """The device number of the whole file system."""
     point: Path
     source: str
+    type: str
 
 
 def mounts() -> list[Mount]:
@@ -42,8 +43,8 @@ def mounts() -> list[Mount]:
     found = []
     for line in _MOUNT_TABLE.read_bytes().splitlines():
         number, _, device, _, point, *rest = os.fsdecode(line).split(" ")
-        source = unescape(rest[rest.index("-") + 2])
-        found.append(Mount(int(number), os.makedev(*map(int, device.split(":"))), Path(unescape(point)), source))
+        kind, source = map(unescape, rest[rest.index("-") + 1 :][:2])
+        found.append(Mount(int(number), os.makedev(*map(int, device.split(":"))), Path(unescape(point)), source, kind))
     return found
 
 
