@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import csv
-import io
 import json
 import math
-from collections.abc import Iterable, Sequence
+import re
+from collections.abc import Callable, Iterable, Sequence
 from datetime import date, datetime
 from decimal import Decimal
 from typing import Any, Final
@@ -91,36 +90,44 @@ class JsonRowEncoder:
 
 
 class CsvRowEncoder:
+    """Encodes rows as CSV. The module `csv` is not used, because its quoting and checks depend on Python's version."""
+
     def __init__(self, output: CsvOutput, names: Sequence[str], types: Sequence[str]) -> None:
         self._raw = [kind == JSON_TYPE for kind in types]
         self._whole = list(names) == [""]
-        self._buffer = io.StringIO()
-        doubled = output.escape == output.quote
-        self._writer = csv.writer(
-            self._buffer,
-            delimiter=output.field_delimiter,
-            lineterminator=output.record_delimiter,
-            quotechar=output.quote,
-            quoting=csv.QUOTE_ALL if output.quote_always else csv.QUOTE_MINIMAL,
-            doublequote=doubled,
-            escapechar=None if doubled else output.escape,
-        )
+        self._output = output
+        self._escapes = str.maketrans({each: output.escape + each for each in (output.quote, output.escape)})
+        separators = output.field_delimiter + output.record_delimiter + "\r\n"
+        self._needs_quotes = _any_of(separators + (output.quote if output.escape == output.quote else ""))
+        self._is_special = _any_of(separators + output.quote + output.escape)
 
     def encode(self, rows: Iterable[Sequence[Any]]) -> bytes:
+        output, lines = self._output, []
         for row in rows:
             values = [_decode(value) if raw and value else value for raw, value in zip(self._raw, row, strict=True)]
             if self._whole:
                 values = list(values[0].values()) if isinstance(values[0], dict) else values
-            self._writer.writerow([_csv(value) for value in values])
-        text = self._buffer.getvalue()
-        self._buffer.seek(0)
-        self._buffer.truncate()
-        return text.encode()
+            fields = [value if isinstance(value, str) else _csv(value) for value in values]
+            if fields == [""]:  # Readers skip an empty line.
+                fields = [output.quote * 2]
+            elif output.quote_always or self._is_special("".join(fields)):
+                fields = list(map(self._escape, fields))
+            lines.append(output.field_delimiter.join(fields) + output.record_delimiter)
+        return "".join(lines).encode()
+
+    def _escape(self, field: str) -> str:
+        output = self._output
+        text = field.translate(self._escapes) if output.quote in field or output.escape in field else field
+        return output.quote + text + output.quote if output.quote_always or self._needs_quotes(field) else text
 
 
-def _csv(value: Any) -> Any:
-    if value is None or isinstance(value, str):
-        return value
+def _any_of(characters: str) -> Callable[[str], object]:
+    return re.compile(f"[{re.escape(characters)}]").search
+
+
+def _csv(value: Any) -> str:
+    if value is None:
+        return ""
     if isinstance(value, float):
         return _encode(value)
     return _json(value) if isinstance(value, int | Decimal | dict | list | tuple) else _to_text(value)

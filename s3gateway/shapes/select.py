@@ -86,13 +86,19 @@ def _input(element: Element) -> CsvInput | JsonInput | ParquetInput:
     if field_delimiter == record_delimiter:
         raise _invalid("FieldDelimiter", field_delimiter, "another character than RecordDelimiter")
     quote = _characters(form, "QuoteCharacter", '"', may_be_empty=True)
+    escape = _characters(form, "QuoteEscapeCharacter", '"', may_be_empty=True)
+    if field_delimiter in ("\r", "\n"):
+        raise _invalid("FieldDelimiter", field_delimiter, "a character that is not a line break")
+    for name, value in (("QuoteCharacter", quote), ("QuoteEscapeCharacter", escape)):
+        if value in (field_delimiter, "\r", "\n"):
+            raise _invalid(name, value, "a character that is neither FieldDelimiter nor a line break")
     default_comment = "" if "#" in (field_delimiter, record_delimiter, quote) else "#"
     return CsvInput(
         header,
         field_delimiter,
         record_delimiter,
         quote,
-        _characters(form, "QuoteEscapeCharacter", '"', may_be_empty=True),
+        escape,
         _characters(form, "Comments", default_comment, may_be_empty=True),
     )
 

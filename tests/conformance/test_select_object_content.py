@@ -70,6 +70,21 @@ def test_headers_of_a_csv(s3: Any, people: str) -> None:
     ]
 
 
+@pytest.mark.parametrize(
+    ("output", "expected"),
+    [
+        ({}, '"a\rb","c\nd","e""f",g|h,\n'),
+        ({"RecordDelimiter": "|"}, '"a\rb","c\nd","e""f","g|h",|'),
+        ({"QuoteEscapeCharacter": "\\"}, '"a\rb","c\nd",e\\"f,g|h,\n'),
+        ({"QuoteFields": "ALWAYS"}, '"a\rb","c\nd","e""f","g|h",""\n'),
+        ({"FieldDelimiter": "\n"}, '"a\rb"\n"c\nd"\n"e""f"\ng|h\n\n'),
+    ],
+)
+def test_line_breaks_in_csv_output_are_quoted(s3: Any, bucket: str, output: dict[str, str], expected: str) -> None:
+    s3.put_object(Bucket=bucket, Key="k", Body=rb'{"a": "a\rb", "b": "c\nd", "c": "e\"f", "d": "g|h", "e": null}')
+    assert rows(s3, bucket, "SELECT * FROM S3Object", {"JSON": {"Type": "LINES"}}, {"CSV": output}) == expected
+
+
 def test_every_separator_of_a_csv_can_be_another(s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"#no record|a;'b\\';\n'|c;d|")
     source = {
@@ -93,7 +108,7 @@ def test_every_separator_of_a_csv_can_be_another(s3: Any, bucket: str) -> None:
     ("data", "options", "expected"),
     [
         ("a,b\n#no\n1,#ff0000\n2,Flat #4\n#last", {"Comments": "#"}, "#ff0000|Flat #4|"),
-        ('\ufeff# it"s first\na,b\n#no,"9\n1,"x\n#y"\n"#2",z', {}, "x\n#y|z|"),
+        ('\ufeff# it"s first\na,b\n#no,"9\n1,"x\n#y"\n"#2",z', {}, '"x\n#y"|z|'),
         ("a,b\n#1,2\n\ufdd0no,3\n", {"Comments": "\ufdd0"}, "2|"),
         ("a,b\n#1,2\n", {"Comments": ""}, "2|"),
         ("a#b\n#2\n", {"FieldDelimiter": "#"}, "2|"),
@@ -259,6 +274,8 @@ def test_requests_that_are_refused(s3_node: S3Node, s3: Any, people: str) -> Non
     assert refused(InputSerialization={"CSV": {}, "Parquet": {}}) == (400, "ObjectSerializationConflict")
     assert refused(InputSerialization={"CSV": {"FileHeaderInfo": "X"}}) == (400, "InvalidFileHeaderInfo")
     assert refused(InputSerialization={"CSV": {"FieldDelimiter": "::"}}) == (400, "InvalidRequestParameter")
+    for dialect in ({"QuoteCharacter": ","}, {"QuoteEscapeCharacter": ","}, {"QuoteCharacter": "\n"}):
+        assert refused(InputSerialization={"CSV": dialect}) == (400, "InvalidRequestParameter")
     assert refused(InputSerialization={"CSV": {}, "CompressionType": "ZIP"}) == (400, "InvalidCompressionFormat")
     assert refused(InputSerialization={"JSON": {"Type": "X"}}) == (400, "InvalidJsonType")
     assert refused(InputSerialization={"JSON": {"Type": "LINES"}}) == (400, "JSONParsingError")
