@@ -10,10 +10,11 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
 
-# For a new .venv: an optimized build of 3.11 where there is one, which serves small requests a fifth faster.
-PYTHON ?= $(or $(shell for python in python3.11 /usr/bin/python3.11; do \
-	$$python -m anvil_site.python_build 2>/dev/null && command -v $$python && break; done),$(shell \
-	command -v python3.11 2>/dev/null),python3)
+# For a new .venv: the first of these that is optimized, and so serves small requests a fifth faster, or else the first
+# that is new enough.
+PYTHONS := python3 /usr/bin/python3 python3.15 python3.14 python3.13 python3.12 python3.11
+first_python = $(shell for python in $(PYTHONS); do $$python $(1) 2>/dev/null && command -v $$python && break; done)
+PYTHON ?= $(or $(call first_python,-m anvil_site.python_build),$(call first_python,-c 'import tomllib'),python3)
 VENV := .venv
 INTEROP_VENV := .venv-interop
 BIN := $(VENV)/bin
@@ -24,15 +25,9 @@ checksum = $(firstword $(shell cat $(1) | cksum))
 # The files name every package, so nothing is left to resolve: a release of today cannot come between (pip takes
 # `name[extra]` for another package than the pinned `name`).
 PIP_INSTALL := -m pip install --quiet --disable-pip-version-check --require-hashes --no-deps
-# One line for every tenth package, so that nobody looks at a still terminal for the minute that it can take.
-PIP_PROGRESS = awk -v all="$$(cat $(SERVE_FILES) | grep -c ==)" '/^Collecting / && ++n % 10 == 0 \
-	{print "  " n " of about " all " packages"; fflush()} /^Installing / {print "  unpacking them"; fflush()}'
 SERVE_FILES := requirements/build.txt requirements/base.txt requirements/embedded.txt \
 	requirements/relations.txt requirements/select.txt requirements/extract.txt requirements/personaldb.txt \
 	requirements/iceberg.txt
-# Two distributions with a command `anvil` would take it from each other.
-PIP_INSTALL_SELF = $(BIN)/python -m pip uninstall --yes -qqq anvil; \
-	$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation --editable .
 C_SOURCES := $(wildcard anvil_cli/*/*.c dataplane/*/*.c)
 MADE := $(VENV)/.made
 SERVE_STAMP := $(VENV)/.serve-$(call checksum,$(SERVE_FILES) pyproject.toml setup.py $(C_SOURCES))
@@ -52,21 +47,33 @@ help: ## Print this list
 
 # --- Environments -------------------------------------------------------------------------------------------------
 
+# An existing .venv is kept, so it must still work and have the interpreter that the command line names.
+ifneq ($(wildcard $(MADE)),)
+python_of = $(shell $(1) -c 'import sys; print("Python %d.%d in" % sys.version_info[:2], sys.base_prefix)' 2>/dev/null)
+ifeq ($(shell $(BIN)/python -c 'import pip; print("works")' 2>/dev/null),)
+$(error The Python of $(VENV) has been removed or upgraded. Remove $(VENV), which holds no data, and run make again)
+else ifeq ($(origin PYTHON),command line)
+ifneq ($(call python_of,$(PYTHON)),$(call python_of,$(BIN)/python))
+$(error $(VENV) has $(call python_of,$(BIN)/python). To use $(PYTHON), remove $(VENV), which holds no data)
+endif
+endif
+endif
+
 $(MADE):
-	@$(PYTHON) -c 'import sys; sys.exit(None if sys.version_info >= (3, 11) else "Anvil needs Python 3.11 or newer and found %s at $(PYTHON); name another with make PYTHON=/path/to/python3.11" % sys.version.split()[0])'
-	@$(PYTHON) -m venv $(VENV) || { echo "$(PYTHON) -m venv failed; on Debian and Ubuntu: apt-get install python3-venv" >&2; exit 1; }
+	@command -v $(PYTHON) >/dev/null || { echo "$(PYTHON) was not found. Install Python 3.11 or newer (on Debian and Ubuntu: apt-get install python3-venv), or name it with make PYTHON=/path/to/python3" >&2; exit 1; }
+	@$(PYTHON) -c 'import sys; sys.exit(None if sys.version_info >= (3, 11) else "Anvil needs Python 3.11 or newer and found %s at $(PYTHON); name another with make PYTHON=/path/to/python3" % sys.version.split()[0])'
+	@$(PYTHON) -c 'import ensurepip, venv' 2>/dev/null || { echo "$(PYTHON) cannot make a virtual environment. On Debian and Ubuntu: apt-get install python3-venv" >&2; exit 1; }
+	@$(PYTHON) -m venv $(VENV)
 	@touch $@
 
 $(SERVE_STAMP): | $(MADE)
 	@echo "Installing what a node needs into $(VENV) (once) ..."
-	@$(BIN)/python $(subst --quiet,,$(PIP_INSTALL)) --progress-bar off $(addprefix -r ,$(SERVE_FILES)) | $(PIP_PROGRESS)
-	@$(PIP_INSTALL_SELF)
+	@$(BIN)/python requirements/install.py $(SERVE_FILES)
 	@rm -f $(VENV)/.serve-* && touch $@
 
 $(DEV_STAMP): | $(MADE)
 	@echo "Installing what checks and tests need into $(VENV) (once) ..."
-	@$(BIN)/python $(PIP_INSTALL) -r requirements/build.txt -r requirements/dev.txt
-	@$(PIP_INSTALL_SELF)
+	@$(BIN)/python requirements/install.py requirements/dev.txt
 	@rm -f $(VENV)/.dev-* $(VENV)/.serve-* && touch $@ $(SERVE_STAMP)
 
 # python-ldap is compiled against system headers, so only the slow tests need it. The prerequisites keep a parallel make
