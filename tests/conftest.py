@@ -13,6 +13,7 @@ from django.test import override_settings
 from hypothesis import HealthCheck, settings
 from pytest_django import DjangoDbBlocker
 
+from anvil_site.python_versions import align_standard_library
 from tests.support.node_process import compile_once
 from tests.support.postgres import Cluster, Databases, django_connected_to, test_cluster
 
@@ -23,6 +24,7 @@ pytest_plugins = [
     "tests.support.tiers",
 ]
 
+align_standard_library()
 compile_once(os.environ)
 # After a fork, gRPC would restart its thread pool from the forking thread, which may be in a test's network namespace.
 # All later gRPC connections of this process would then start there.

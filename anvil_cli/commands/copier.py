@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import errno
-import mimetypes
 import os
 import stat
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from functools import lru_cache, partial
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -18,6 +17,7 @@ from anvil.s3.connection import BufferedResponse
 from anvil.s3.errors import CommandFailed, FatalError, NotFoundError, S3ResponseError, UsageError
 from anvil.s3.protocol import LINK_HEADER
 from anvil_cli.commands.batch_delete import remove_object
+from anvil_cli.content_types import content_type_of
 from anvil_cli.mounts import refuse_mounted_folder, refuse_mounted_object, wait_for_later_date
 from anvil_cli.names import escape_unprintable, validate_key
 from anvil_cli.overlap import refuse_overlap, refuse_same_object, version_headers
@@ -261,18 +261,6 @@ def join_location(folder: Location, name: str, version: str = "") -> Location:
     if isinstance(folder, LocalLocation):
         return LocalLocation(os.path.join(folder.path, name))  # noqa: PTH118 - pathlib would normalize the name
     return folder.at(folder.folder().place.key + name, version)
-
-
-def content_type_of(name: str) -> str:
-    return _type_of_extension(os.path.splitext(name)[1])  # noqa: PTH122 - pathlib takes ten times as long
-
-
-@lru_cache(maxsize=1000)
-def _type_of_extension(extension: str) -> str:
-    kind, encoding = mimetypes.guess_type(f"file{extension}", strict=False)
-    if encoding:
-        return "application/gzip" if encoding == "gzip" else "application/octet-stream"
-    return kind or "application/octet-stream"
 
 
 def _is_special(path: str) -> bool:

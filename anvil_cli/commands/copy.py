@@ -9,7 +9,8 @@ from itertools import chain, pairwise
 from pathlib import Path
 
 from anvil.s3.errors import CommandFailed, UsageError
-from anvil_cli.commands.copier import Copier, TransferTask, content_type_of, join_location
+from anvil_cli.commands.copier import Copier, TransferTask, join_location
+from anvil_cli.content_types import content_type_of
 from anvil_cli.names import escape_unprintable
 from anvil_cli.patterns import NameFilter
 from anvil_cli.s3.locations import STREAM, LocalLocation, Location, RemoteLocation

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import mimetypes
 import os
 import stat
 from collections.abc import Iterator, Sequence
@@ -10,6 +9,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
+from anvil_cli.content_types import content_type_of
 from anvil_cli.minio_volume.activity import SYSTEM_DIRECTORY
 from anvil_cli.minio_volume.errors import UnreadableData, describe_failure
 from anvil_cli.minio_volume.files import is_absence, open_file, read_document
@@ -48,7 +48,7 @@ class PlainLayout:
             raise UnreadableData(describe_failure(error)) from error
         version = parse_fs_json(metadata, size, max(0, status.st_mtime_ns))
         if "content-type" not in version.headers:
-            guessed = mimetypes.types_map.get(f".{key.rpartition('.')[2].lower()}", "application/octet-stream")
+            guessed = content_type_of(f"file.{key.rpartition('.')[2].lower()}")
             version = replace(version, headers={**version.headers, "content-type": guessed})
         return [ReadableVersion(version, partial(_read, path, version))]
 

@@ -131,7 +131,8 @@ def _read_inventory(data: Path, control: _Control) -> dict[str, int] | None:
 
 def _has_linear_history(data: Path, control: _Control) -> bool:
     """Return whether this is a primary that was never rewound or restored, which can leave files of a later state."""
-    return control.state in (_SHUT_DOWN, *_CRASHED) and not any(data.glob("backup_label*"))
+    has_label = any(path.name.startswith("backup_label") for path in data.iterdir())  # `glob` would hide an I/O error.
+    return control.state in (_SHUT_DOWN, *_CRASHED) and not has_label
 
 
 def _require_checkpoint(directory: Path, control: _Control) -> None:

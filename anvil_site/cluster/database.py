@@ -22,9 +22,11 @@ from anvil_durability.node_state.primary_store import inherited_primary
 from anvil_durability.storage_layout import StorageLayout
 from anvil_site.cluster.latest_view import LatestView
 from anvil_site.observability import logs
+from anvil_site.python_versions import align_standard_library
 
 
 def main() -> None:
+    align_standard_library()
     given = json.loads(sys.argv[1])
     primary = inherited_primary()
     layout = StorageLayout(primary.as_path() if primary else Path(given["store"]))

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import socket
-from ipaddress import IPv4Address, IPv6Address, IPv6Network, ip_address
+from ipaddress import IPv4Address, IPv6Address, IPv6Network, ip_address, ip_network
 from typing import Final
 
 _NAT64: Final = IPv6Network("64:ff9b::/96")
+_SPECIAL: Final = tuple(map(ip_network, ("192.0.0.0/24", "2001::/23", "3fff::/20")))
+"""Networks for protocols and documentation, on which `is_global` differs between versions of Python."""
 
 
 class PrivateAddressError(OSError):
@@ -22,6 +24,8 @@ def is_public(text: str) -> bool:
             return False
         translated = IPv4Address(address.packed[-4:]) if address in _NAT64 else None
         address = translated or address.ipv4_mapped or address.sixtofour or address
+    if any(address in network for network in _SPECIAL):
+        return False
     return address.is_global and not address.is_multicast and not address.is_reserved
 
 

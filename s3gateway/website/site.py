@@ -67,8 +67,12 @@ async def serve_website(site: Website, request: S3Request, key: str, read: KeyRe
     raise failure
 
 
+_PHRASES = {413: "Request Entity Too Large", 414: "Request-URI Too Long", 416: "Requested Range Not Satisfiable"}
+"""The phrases that Python 3.13 has changed."""
+
+
 def error_page(error: S3Error, headers: Headers, request_id: str) -> Response:
-    phrase = f"{error.status} {HTTPStatus(error.status).phrase}"
+    phrase = f"{error.status} {_PHRASES.get(error.status) or HTTPStatus(error.status).phrase}"
     lines = {"Code": error.code, "Message": error.message, **error.fields, "RequestId": request_id}
     items = "".join(f"<li>{escape(name)}: {escape(value)}</li>\n" for name, value in lines.items())
     body = (

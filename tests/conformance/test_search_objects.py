@@ -252,7 +252,8 @@ def test_the_rest_api_searches_as_an_identity_of_the_tenant(s3_node: S3Node, s3:
             with urllib.request.urlopen(request, timeout=60) as reply:
                 return reply.status, json.load(reply)
         except urllib.error.HTTPError as error:
-            return error.code, json.load(error)
+            with error:
+                return error.code, json.load(error)
 
     token = {"Authorization": f"Token {post('token', user)[1]['token']}"}
     wanted = {"bucket": bucket, "prefix": "in/", "filter": {"team": "blue"}}

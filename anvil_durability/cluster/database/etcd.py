@@ -98,7 +98,10 @@ class EtcdServer:
     @property
     def is_member(self) -> bool:
         identity = self._identity()
-        return bool(identity) and (bool(identity["initial_cluster"]) or any(self._files.etcd.glob("member/wal/*.wal")))
+        if not identity or identity["initial_cluster"]:
+            return bool(identity)
+        log = self._files.etcd / "member" / "wal"
+        return log.is_dir() and any(path.suffix == ".wal" for path in log.iterdir())  # `glob` would hide an I/O error.
 
     def keep_running(self, hosts: Sequence[Member]) -> None:
         if self.program.has_exited():

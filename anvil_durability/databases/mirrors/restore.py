@@ -76,8 +76,9 @@ def _unpack(point: RestorePoint, data: Path) -> None:
     for number, segment in wal.segments_in(point.mirror.wal).items():
         if number >= point.base.start // wal.SEGMENT_BYTES:
             shutil.copy(segment, data / "pg_wal" / segment.name.removesuffix(wal.PARTIAL_SUFFIX))
-    for history in point.mirror.wal.glob("*.history"):  # A database that was once replicated has one.
-        shutil.copy(history, data / "pg_wal")
+    for path in point.mirror.wal.iterdir():  # `glob` would hide an I/O error.
+        if path.suffix == ".history":  # A database that was once replicated has one.
+            shutil.copy(path, data / "pg_wal")
     make_tree_private(data, unprivileged_account())
 
 

@@ -24,6 +24,7 @@ from anvil_site.configuration.wrapped_keys import import_server_keys, pinned_ser
 from anvil_site.node.processes.prefork import fork_children
 from anvil_site.node.processes.preloader import PREFORK_FLAG
 from anvil_site.node.processes.process_setup import lower_priority, name_process, parse_arguments, prepare_process
+from anvil_site.python_versions import align_standard_library
 
 if TYPE_CHECKING:
     from anvil_site.configuration.options import Options
@@ -32,6 +33,7 @@ ROLES = ("worker", "steward", "combined")
 
 
 def main() -> None:
+    align_standard_library()
     prepare_process()
     gc.disable()  # Imports create no garbage.
     if sys.argv[1:] == [PREFORK_FLAG]:  # A supervisor of version 0.3.0 then starts its children as separate programs.

@@ -80,6 +80,12 @@ class BucketRouter:
 
     @cached_property
     def _tls(self) -> ssl.SSLContext:
+        context = self._load_authorities()
+        # The default until Python 3.12. Later versions reject private authorities that have no key usage.
+        context.verify_flags = ssl.VERIFY_X509_TRUSTED_FIRST
+        return context
+
+    def _load_authorities(self) -> ssl.SSLContext:
         bundle = self._endpoint.ca_bundle or self.settings.ca_bundle()
         try:
             if os.path.isdir(bundle):  # noqa: PTH112 - Path("") would be the current directory

@@ -19,6 +19,7 @@ from dataplane.access.policy.catalog import actions_for_key, normalize_key
 from dataplane.access.policy.patterns import ConditionLookup, PolicyPattern, UnresolvedCondition
 from dataplane.errors import MalformedPolicy
 
+_UNPORTABLE_TIME: Final = re.compile(r"[Tt ]24|[.,]")
 _NUMBER: Final = re.compile(r"[+-]?[0-9]{1,15}(\.[0-9]{1,9})?")
 _ARN_PIECE: Final = re.compile(r"(?:\$\{[^{}]*\}|[^:])*")
 _ARN_PIECES: Final = 6
@@ -154,11 +155,19 @@ def _number(text: str) -> float:
     return float(text)
 
 
+def _portable_time(text: str) -> str:
+    """Make every node read a time as Python 3.11 does. Later versions accept the hour 24 and refuse some fractions."""
+    if re.search(r"[Tt ]24", text):
+        raise ValueError(text)
+    text = re.sub(r"([Tt ]\d\d)(:\d\d)?(?=[.,])", lambda found: f"{found[1]}{found[2] or ':00'}:00", text)
+    return re.sub(r"[.,](?=[Z+-])", "", text)
+
+
 def _timestamp(text: str) -> float:
     """Parse an ISO 8601 time or a Unix timestamp into Unix seconds. The time zone defaults to UTC."""
     if _NUMBER.fullmatch(text):
         return float(text)
-    moment = datetime.fromisoformat(text)
+    moment = datetime.fromisoformat(_portable_time(text) if _UNPORTABLE_TIME.search(text) else text)
     return (moment if moment.tzinfo else moment.replace(tzinfo=UTC)).timestamp()
 
 

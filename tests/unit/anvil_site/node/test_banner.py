@@ -10,6 +10,7 @@ from anvil_durability.storage_layout import StorageLayout
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.start.banner import format_banner
+from tests.support.extensions import needs_extension
 
 SHARED = {
     "GLOBAL_DATABASE_URL": "postgresql://anvil:pw@db/global",
@@ -36,6 +37,7 @@ def test_the_banner_omits_an_unused_embedded_database(tmp_path: Path) -> None:
     assert "embedded" not in format_banner(running_node(), StorageLayout(tmp_path), load_options(SHARED))
 
 
+@needs_extension("dataplane.shards._spans")
 def test_a_node_without_native_reads_says_so(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert "Large reads" not in format_banner(running_node(), StorageLayout(tmp_path), load_options({}))
     shown = format_banner(running_node(), StorageLayout(tmp_path), load_options({"NATIVE_READS": "false"}))

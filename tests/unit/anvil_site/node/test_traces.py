@@ -31,6 +31,7 @@ from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response
 from s3gateway.operations.call import Call
 from tests.support.engine import make_stores
+from tests.support.extensions import is_built
 from tests.support.gateway import Fixture
 from tests.support.programs.otlp_spans import Span, collector, endpoint, spans
 from tests.support.requests.asgi_client import exchange
@@ -142,6 +143,8 @@ async def test_a_request_and_all_that_it_needs_are_one_trace(monkeypatch: pytest
         ("metadata puts", "PutObject"),
         ("peer /shards/read", "ask to read shards"),
         ("peer /shards/write", "ask to write shards"),
+        # Native code reads a cached shard without waiting for its drive.
+        *([] if is_built("dataplane.shards._spans") else [("read shards", "peer /shards/read")]),
         ("write shards", "PutObject"),
         ("write shards", "peer /shards/write"),
     ]

@@ -49,7 +49,6 @@ def judge(
         ('{\n"Id" 1}', "This policy contains invalid Json at line 2, column 6: expecting ':' delimiter"),
         ('{"Statement": NaN}', "This policy contains invalid Json"),
         ('{"Id": "\\ud800", "Statement": []}', "This policy contains invalid Json"),
-        ('{"a":' * 10_000, "This policy contains invalid Json"),
         ("{}", "Missing required field Statement"),
         ('{"Statement": []}', "Could not parse the policy: Statement is empty!"),
         ('{"Statement": ["a"]}', "Invalid policy syntax."),
@@ -64,6 +63,13 @@ def test_texts_that_are_no_policy(text: str, message: str) -> None:
     with pytest.raises(MalformedPolicy) as caught:
         parse_policy(text, "photos")
     assert str(caught.value) == message
+
+
+@pytest.mark.parametrize("text", ['{"a":' * 10_000, '{"Statement":' + "[" * 5_000 + "]" * 5_000 + "}"], ids=len)
+def test_deep_nesting_is_no_policy(text: str) -> None:
+    """The depth at which the JSON parser gives up, and so the message, depends on the version of Python."""
+    with pytest.raises(MalformedPolicy):
+        parse_policy(text, "photos")
 
 
 WRONG_CONDITION = "Conditions do not apply to combination of actions and resources in statement"
@@ -107,6 +113,7 @@ WRONG_CONDITION = "Conditions do not apply to combination of actions and resourc
         ({"Condition": {"StringLike": {"aws:Referer": []}}}, "Condition StringLike of aws:referer has no values"),
         ({"Condition": {"IpAddress": {"aws:SourceIp": "10.0.0.0/33"}}}, "Invalid IP address in Conditions"),
         ({"Condition": {"Bool": {"aws:SecureTransport": "no"}}}, "Invalid value in Conditions for operator Bool"),
+        ({"Condition": {"DateEquals": {"aws:CurrentTime": "2026-01-01T24:00:00Z"}}}, "Invalid value in Conditions"),
         (
             {"Condition": {"DateLessThan": {"aws:CurrentTime": "tomorrow"}}},
             "Invalid value in Conditions for operator DateLessThan",
@@ -184,6 +191,9 @@ def test_dates_and_numbers() -> None:
         ("DateLessThan", "2026-01-02T00:00:00Z", True),
         ("DateLessThan", "2026-01-01T00:00:00+02:00", False),
         ("DateGreaterThanEquals", "2026-01-01", True),
+        ("DateEquals", "2026-01-01T00:00:00.Z", True),
+        ("DateLessThan", "2026-01-01T00:00.5Z", True),
+        ("DateLessThan", "2026-01-01T00:00:00.5+00:00", True),
         ("DateEquals", 1767225600, True),
         ("DateNotEquals", "1767225600", False),
         ("DateGreaterThan", "2026-01-01", False),

@@ -20,8 +20,12 @@ from dataplane.hashing.scheduler import MAX_BACKLOG_BYTES, LaneScheduler
 from dataplane.runtime.libcrypto import candidate_libraries
 from tests.support.doubles.memory_metadata import MemoryMetadata
 from tests.support.engine import MemoryBody, running_engine
+from tests.support.extensions import needs_extension
 
-pytestmark = pytest.mark.skipif("avx2" not in Path("/proc/cpuinfo").read_text(), reason="the processor has no AVX2")
+pytestmark = [
+    needs_extension("dataplane.hashing._lanes"),
+    pytest.mark.skipif("avx2" not in Path("/proc/cpuinfo").read_text(), reason="the processor has no AVX2"),
+]
 
 MIB = 1 << 20
 

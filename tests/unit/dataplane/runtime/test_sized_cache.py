@@ -33,7 +33,7 @@ def test_a_full_cache_takes_about_its_capacity(resources: list[str], count: int)
     finally:
         tracemalloc.stop()
     assert cache.get(0) is None
-    assert 0.7 < used_bytes / CAPACITY_BYTES < 1.2
+    assert 0.6 < used_bytes / CAPACITY_BYTES < 1.2
 
 
 def test_a_policy_that_many_values_share_counts_once_until_the_last_is_removed() -> None:

@@ -20,6 +20,7 @@ from dataplane.shards.store import layout
 from dataplane.shards.store.files import StoreDirectory
 from dataplane.shards.store.identity import NotAStore, prepare_store, read_identity
 from dataplane.transport.base import ShardMissing, ShardUnreadable, StoreFailed, StoreFull
+from tests.support.extensions import needs_extension
 
 BLOB = UUID("01890a5d-ac96-774b-bcce-b302099a8057")
 HEADER = b"h" * SHARD_HEADER_BYTES
@@ -106,6 +107,7 @@ def test_a_discarded_shard_leaves_nothing(store: StoreDirectory, publish: bool) 
     assert published(store) == temporary(store) == []
 
 
+@needs_extension("dataplane.shards._spans")
 def test_a_shard_opens_without_blocking_only_for_cached_extents(store: StoreDirectory) -> None:
     store.create(BLOB, 0, 100).publish(HEADER, [b"content"])
     assert store.open_cached(BLOB, 1, [(0, 1)]) is None
