@@ -10,7 +10,7 @@ from typing import Final
 from django.db import connections
 
 from control.services.accounts.external_users import ExternalPerson
-from dataplane.errors import AccessDenied, Unavailable
+from dataplane.errors import Refused, Unavailable
 
 MAX_CONCURRENT_CALLS: Final = 8
 
@@ -19,11 +19,11 @@ class ProviderUnavailable(Unavailable):
     """The provider is unreachable or misconfigured. This does not count as a failed attempt to sign in."""
 
 
-class RefreshRefused(AccessDenied):
+class RefreshRefused(Refused):
     """The provider refuses a person's refresh token, but does not say that it is revoked."""
 
 
-class StatusUnknown(AccessDenied):
+class StatusUnknown(Refused):
     """The directory shows a person and their groups, but not whether their account has ended."""
 
     def __init__(self, reason: str, person: ExternalPerson) -> None:
