@@ -10,6 +10,7 @@ import sys
 import time
 from bisect import bisect
 from collections.abc import AsyncIterator, Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
@@ -44,7 +45,10 @@ class LocalWorker:
     """A directory and its listener in the test's own process."""
 
     def __init__(self, url: str, key_ring: KeyRing, regional: RegionalServices) -> None:
-        self.directory = DjangoDirectory(key_ring=key_ring, regional=regional)
+        self.paused_seconds = 0.0
+        self.directory = DjangoDirectory(
+            key_ring=key_ring, regional=regional, clock=lambda: uptime() + self.paused_seconds
+        )
         self.listener = InvalidationListener(url, self.directory)
         self.task = asyncio.create_task(self.listener.run())
 
@@ -211,6 +215,20 @@ async def test_a_worker_that_hears_nothing_still_forgets_within_about_a_second_a
     await asyncio.wait_for(local.listener.listening(), DEADLINE_SECONDS)
     await change(lambda: accounts_grants.revoke(app, action="bucket:list", resource="*", origin=origin))
     assert await seconds_until(local, key, {"grants": []}) < FORGETS_SECONDS
+
+
+async def test_a_paused_worker_does_not_serve_before_it_has_caught_up(
+    workers: Workers, issued: IssuedCredential, origin: AuditOrigin
+) -> None:
+    local, _ = workers
+    await local.request(issued.access_key)
+    grant = change(
+        lambda: accounts_grants.grant(issued.credential.app, action="bucket:list", resource="*", origin=origin)
+    )
+    with ThreadPoolExecutor(1) as thread:
+        thread.submit(asyncio.run, grant).result()  # This blocks the event loop, so the notification stays unread.
+    local.paused_seconds = 3.0
+    assert (await local.request(issued.access_key))["grants"] == ["bucket:list"]
 
 
 class Recorder:
