@@ -33,6 +33,10 @@ CLAIM_LIFETIME: Final = timedelta(minutes=2)
 """The time for which no other node repeats an unfinished check. A refresh token may be valid only once."""
 REFUSAL_LIMIT: Final = timedelta(days=1)
 """The time for which a provider that confirms others may refuse a person's token. Dex gives no other sign."""
+REMOVED_PROVIDER_INTERVAL: Final = timedelta(hours=25)
+"""This exceeds the longest interval between checks, so it never takes a turn from a node that has the provider."""
+_LDAP_ACCOUNTS: Final = Q(issuer=LDAP_ISSUER)
+_OIDC_ACCOUNTS: Final = ~Q(issuer__in=("", LDAP_ISSUER, external_users.ACCESS_KEY_ISSUER))
 _SAME_PERSON: Final = Q(issuer=OuterRef("issuer"), subject=OuterRef("subject"))
 
 
@@ -42,6 +46,11 @@ class ProviderCheck(ABC):
     def __init__(self, config: SignInConfig, interval: timedelta) -> None:
         self._config = config
         self._interval = interval
+
+    @property
+    def poll_seconds(self) -> float:
+        """The interval at which to look for people who are due."""
+        return min(10.0, self._interval.total_seconds())
 
     def due(self) -> list[int]:
         """Return the IDs of the identities to check, starting with the one that has waited longest."""
@@ -89,9 +98,9 @@ class ProviderCheck(ABC):
     def _accounts(self) -> Q:
         """Return the condition for the accounts that belong to this kind of provider."""
 
-    @abstractmethod
     def _select(self) -> Q:
-        """Return the condition for the identities that this provider can check."""
+        """Return the condition for the identities to check."""
+        return Q(Exists(AdminUser.objects.filter(self._accounts(), _SAME_PERSON, is_active=True)))
 
     @abstractmethod
     def _check(self, identity: ExternalIdentity) -> None: ...
@@ -101,7 +110,7 @@ class LdapCheck(ProviderCheck):
     name = "ldap-check"
 
     def _accounts(self) -> Q:
-        return Q(issuer=LDAP_ISSUER)
+        return _LDAP_ACCOUNTS
 
     def _select(self) -> Q:
         accounts = AdminUser.objects.filter(Q(is_active=True) | Q(suspended=True), issuer=LDAP_ISSUER)
@@ -134,10 +143,7 @@ class OidcCheck(ProviderCheck):
     name = "oidc-check"
 
     def _accounts(self) -> Q:
-        return ~Q(issuer__in=("", LDAP_ISSUER, external_users.ACCESS_KEY_ISSUER))
-
-    def _select(self) -> Q:
-        return Q(Exists(AdminUser.objects.filter(self._accounts(), _SAME_PERSON, is_active=True)))
+        return _OIDC_ACCOUNTS
 
     def _check(self, identity: ExternalIdentity) -> None:
         from control.sign_in import oidc_client  # noqa: PLC0415 - Authlib is loaded only if it is used
@@ -156,9 +162,31 @@ class OidcCheck(ProviderCheck):
         _update(replace(person, email=person.email or emails.first() or ""), rule, known_suspension)
 
 
+class RemovedProviderCheck(ProviderCheck):
+    """Limits the access of the people whose kind of provider is no longer configured."""
+
+    name = "removed-provider-check"
+
+    @property
+    def poll_seconds(self) -> float:
+        return 3_600.0
+
+    def _accounts(self) -> Q:
+        return (Q() if self._config.ldap else _LDAP_ACCOUNTS) | (Q() if self._config.oidc else _OIDC_ACCOUNTS)
+
+    def _check(self, identity: ExternalIdentity) -> None:
+        raise AccessDenied(
+            "It is no longer configured. Configure it again, or run `anvil admin users end-access NAME`."
+        )
+
+
 def configured_checks(config: SignInConfig, interval: timedelta) -> list[ProviderCheck]:
-    checks = ((config.ldap, LdapCheck(config, interval)), (config.oidc, OidcCheck(config, interval)))
-    return [check for provider, check in checks if provider is not None]
+    checks = (
+        (config.ldap, LdapCheck(config, interval)),
+        (config.oidc, OidcCheck(config, interval)),
+        (not (config.ldap and config.oidc), RemovedProviderCheck(config, REMOVED_PROVIDER_INTERVAL)),
+    )
+    return [check for is_needed, check in checks if is_needed]
 
 
 def _update(person: ExternalPerson, rule: RoleRule | None, known_suspension: int) -> None:

@@ -52,7 +52,9 @@ def viewer() -> AdminUser:
 
 def age_provider_checks(age: timedelta) -> None:
     """Move the results of all background checks into the past."""
-    ExternalIdentity.objects.update(**{name: F(name) - age for name in ("checked_at", "unconfirmed_since")})
+    ExternalIdentity.objects.update(
+        **{name: F(name) - age for name in ("attempted_at", "checked_at", "unconfirmed_since")}
+    )
 
 
 def check_providers(interval: timedelta = timedelta(0)) -> None:

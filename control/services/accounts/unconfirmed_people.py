@@ -14,8 +14,6 @@ from control.services.accounts import external_identities
 from control.sign_in_config import LDAP_ISSUER
 
 _WITHOUT_TOKEN: Final = Q(sealed_grant=None) & ~Q(issuer=LDAP_ISSUER)
-_REPORTED_FOR: Final = timedelta(days=2)
-"""This exceeds the longest interval between checks, so an older attempt belongs to a provider that was removed."""
 _NAMES_SHOWN: Final = 5
 
 
@@ -59,10 +57,9 @@ def notices() -> list[str]:
 
 def _with_problem() -> QuerySet[ExternalIdentity]:
     active = AdminUser.objects.filter(issuer=OuterRef("issuer"), subject=OuterRef("subject"), is_active=True)
-    rows = ExternalIdentity.objects.filter(Exists(active) | ~Q(ldap_role=""))
-    return (
-        rows.filter(attempted_at__gt=timezone.now() - _REPORTED_FOR).exclude(problem="").order_by("unconfirmed_since")
-    )
+    role_holders = Q() if get_deployment().sign_in.ldap is None else ~Q(ldap_role="")
+    rows = ExternalIdentity.objects.filter(Q(Exists(active)) | role_holders)
+    return rows.exclude(problem="").order_by("unconfirmed_since")
 
 
 def _names(rows: QuerySet[ExternalIdentity]) -> str:

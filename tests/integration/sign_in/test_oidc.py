@@ -386,3 +386,14 @@ def test_unknown_groups_are_not_taken_for_none(issuer: OpenIdIssuer, claims: dic
     assert reason in unconfirmed_people.problems()[0]
     assert reason in SignIn(issuer, **{"groups": None, **claims}).refused()
     assert attempt.user.role == "SuperAdmin"
+
+
+def test_the_people_of_a_removed_provider_are_suspended(issuer: OpenIdIssuer, set_options: SetOptions) -> None:
+    user = with_refresh_token(issuer).user
+    set_options(OIDC_ISSUER="", OIDC_CLIENT_ID="")
+    assert is_active_after(user, hours=24) and not unconfirmed_people.problems(), "another node may still have it"
+    assert is_active_after(user, hours=2)
+    assert "no longer configured" in unconfirmed_people.problems()[0]
+    assert not is_active_after(user, days=30)
+    assert not unconfirmed_people.problems()
+    assert AdminUser.objects.get(username="ada").is_active

@@ -17,8 +17,6 @@ from control.services.provisioning import DEFAULT_TENANT
 from control.sign_in.provider_checks import ProviderCheck, configured_checks
 from dataplane.tasks.registry import PeriodicJob
 
-_POLL_SECONDS = 10.0
-
 
 def build_accounts(options: Options, invalidate: Callable[[str, str], None]) -> DjangoAccounts:
     deployment = get_deployment()
@@ -38,15 +36,14 @@ def build_accounts(options: Options, invalidate: Callable[[str, str], None]) -> 
 
 @contextmanager
 def provider_check_jobs(options: Options) -> Iterator[list[PeriodicJob]]:
-    """Yield a job for each configured identity provider. Each has its own thread, so an outage delays only one."""
+    """Yield a job for each check of people. Each has its own thread, so an outage delays only one."""
     interval = timedelta(seconds=options.sign_in_check_seconds)
     checks = configured_checks(get_deployment().sign_in, interval)
-    with closing(OrmThreadPool("provider-checks", 2, repeatable=False)) as threads:
+    with closing(OrmThreadPool("provider-checks", len(checks), repeatable=False)) as threads:
 
         async def run(check: ProviderCheck) -> None:
             for identity in await threads.submit(check.due):
                 if not await threads.submit(check.run, identity):
                     return
 
-        poll_seconds = min(_POLL_SECONDS, options.sign_in_check_seconds)
-        yield [PeriodicJob(check.name, partial(run, check), poll_seconds) for check in checks]
+        yield [PeriodicJob(check.name, partial(run, check), check.poll_seconds) for check in checks]
