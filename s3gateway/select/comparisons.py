@@ -10,6 +10,7 @@ from typing import Final
 from s3gateway.select import numerals, timestamps
 from s3gateway.select.conversions import as_boolean, as_fixed_point, as_float, as_numeral, as_text, as_time
 from s3gateway.select.errors import SelectError
+from s3gateway.select.json_text import json_elements
 from s3gateway.select.terms import (
     FIXED_POINT,
     FLOATING_POINT,
@@ -64,6 +65,19 @@ def is_among(term: SqlTerm, choices: Sequence[SqlTerm]) -> str:
         if kinds <= FIXED_POINT and term.kind not in FLOATING_POINT | TIMES | {ValueKind.BOOLEAN}:
             return _number_among(term, choices)
     return bind_term(lambda value: " OR ".join(compare("=", value, choice) for choice in choices), term)
+
+
+def is_element(term: SqlTerm, listed: SqlTerm) -> str:
+    """Return the SQL for IN with a JSON array from the record. It is NULL if the record has no such value."""
+    if listed.kind is not ValueKind.JSON:
+        raise SelectError("UnsupportedSyntax", "IN takes values in parentheses, or an array of a JSON record.")
+
+    def body(value: str, array: str) -> str:
+        is_equal = compare("=", replace(term, sql=value), SqlTerm("element", ValueKind.JSON))
+        found = f"len(list_filter({json_elements(array)}, lambda element: {is_equal})) > 0"
+        return f"CASE WHEN {array} <> 'null' AND {value} IS NOT NULL THEN {found} END"
+
+    return bind(body, term.sql, listed.sql)
 
 
 def is_json_number(json: str) -> str:

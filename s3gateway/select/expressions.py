@@ -14,10 +14,10 @@ from sqlglot import exp
 
 from s3gateway.select import timestamps
 from s3gateway.select.arithmetic import AGGREGATES, Aggregator, calculate, negate
-from s3gateway.select.comparisons import compare, is_among
+from s3gateway.select.comparisons import compare, is_among, is_element
 from s3gateway.select.conversions import as_boolean, as_count, as_nullable, as_text, as_time, cast, finite, unify
 from s3gateway.select.errors import SelectError
-from s3gateway.select.statement import ExactName, PathStep
+from s3gateway.select.statement import WILDCARD, ExactName, PathStep
 from s3gateway.select.terms import (
     DECIMAL_DIGITS,
     NULL,
@@ -104,15 +104,21 @@ class SqlTranslator:
         """Return the path of a reference to a column or nested value, or None for any other expression."""
         if isinstance(node, exp.Column):
             parts = [node.args.get(name) for name in ("catalog", "db", "table", "this")]
+            if parts[1] is not None and isinstance(parts[-1], exp.Star):
+                parts.pop()  # As in MinIO, `s.a.*` is the object `s.a`.
             if any(isinstance(part, exp.Star) for part in parts):
                 raise SelectError("UnsupportedSyntax", "* stands only for the whole record, as in SELECT s.*.")
             return tuple(_name(part) for part in parts if part is not None)
         if isinstance(node, exp.Dot) and isinstance(node.expression, exp.Identifier):
             before = self.path_of(node.this)
             return None if before is None else (*before, _name(node.expression))
+        if isinstance(node, exp.Dot) and isinstance(node.expression, exp.Star):
+            return self.path_of(node.this)
         if isinstance(node, exp.Bracket) and len(node.expressions) == 1:
             index = node.expressions[0]
             before = self.path_of(node.this)
+            if before is not None and isinstance(index, exp.Star):
+                return (*before, WILDCARD)
             if before is not None and isinstance(index, exp.Literal):
                 return (*before, ExactName(index.name) if index.is_string else _index(index))
         return None
@@ -217,6 +223,9 @@ class SqlTranslator:
         return self._like(node.this, f" ESCAPE {escape.sql}")
 
     def _in(self, node: Node) -> SqlTerm:
+        if (listed := node.args.get("field")) is not None:
+            _allow_only_args(node, "this", "field")
+            return SqlTerm(is_element(self.term(node.this), self.term(listed)), ValueKind.BOOLEAN)
         _allow_only_args(node, "this", "expressions")
         choices = [self.term(each) for each in node.expressions]
         return SqlTerm(is_among(self.term(node.this), choices), ValueKind.BOOLEAN)

@@ -5,26 +5,19 @@ Paths and types are resolved in each record, so the records need not resemble ea
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from functools import cache
 from typing import Final
 
 from duckdb import DuckDBPyConnection
 
+from s3gateway.select.json_text import protect, protected_key, restore, spread
 from s3gateway.select.object_input import ObjectInput
 from s3gateway.select.selection import JsonInput
 from s3gateway.select.statement import WILDCARD, ExactName, PathStep, SelectStatement
 from s3gateway.select.tables import MAX_DOCUMENT_BYTES, MAX_LINE_BYTES, REMOTE_FILE, strip_table_name
 from s3gateway.select.terms import SqlTerm, ValueKind, bind, failure, text_literal
 
-_LONG_FRACTION: Final = r"(\.[0-9]{8,}|[0-9]{9}\.[0-9]+)([\s,}\]]|$)"
-_VERBATIM: Final = "E+0918273645"
-"""An exponent that is appended to long fractions, and removed again from each extracted value.
-
-DuckDB's JSON functions round fractions to a DOUBLE, but copy a number that is too large for one.
-"""
-_PROTECTED: Final = rf"\1{_VERBATIM}\2"
 _WHOLE_RECORD: Final = "_1"
 
 
@@ -36,7 +29,7 @@ class JsonTable:
         self._any_record = cache(self._search)
         form = "newline_delimited" if source.lines else "unstructured"
         sql = (
-            f"SELECT regexp_replace(json, '{_LONG_FRACTION}', '{_PROTECTED}', 'g') AS r "
+            f"SELECT {protect('json')} AS r "
             f"FROM read_json_objects('{REMOTE_FILE}', format='{form}', compression='none', "
             f"maximum_object_size={MAX_LINE_BYTES if source.lines else MAX_DOCUMENT_BYTES})"
         )
@@ -44,7 +37,7 @@ class JsonTable:
         self._record_names = [step.lower() for step in path if isinstance(step, str)][-1:]
         for step in (*path, WILDCARD) if path and path[-1] is not WILDCARD else path:
             if step is WILDCARD:
-                value = "unnest(CASE WHEN json_type(r) = 'ARRAY' THEN json_extract(r, '$[*]')::VARCHAR[] ELSE [r] END)"
+                value = f"unnest({spread('r')})"
             elif step == _WHOLE_RECORD:
                 value = f"CASE WHEN json_type(r) = 'OBJECT' THEN {_extract('r', [step])} ELSE r END"
             else:
@@ -61,8 +54,10 @@ class JsonTable:
             if is_alias:
                 return None
             inner = inner[1:]
+        if WILDCARD in inner:
+            return SqlTerm(restore(_collect("r", inner)), ValueKind.JSON)
         # A record is as it was written, with white space, whereas extracted values are compact.
-        value = _restore(_extract("r", inner) if inner else "CAST(json_extract(r, '$') AS VARCHAR)")
+        value = restore(_extract("r", inner) if inner else "CAST(json_extract(r, '$') AS VARCHAR)")
         other = f"NOT regexp_full_match({value}, '-?[0-9]+|null')"
         return SqlTerm(value, ValueKind.JSON, integer_test=lambda: not self._any_record(other))
 
@@ -76,7 +71,7 @@ class JsonTable:
         """Return the record as it was written, but on one line."""
         compact = r"""regexp_replace(r, '("(?:[^"\\]|\\.)*")|\s+', '\1', 'g')"""
         one_line = f"CASE WHEN contains(r, chr(10)) OR contains(r, chr(13)) THEN {compact} ELSE r END"
-        return [("", SqlTerm(_restore(one_line), ValueKind.JSON))]
+        return [("", SqlTerm(restore(one_line), ValueKind.JSON))]
 
     def source(self) -> str:
         return f"({self._rows})"
@@ -94,8 +89,19 @@ class JsonTable:
         return bool(found)
 
 
-def _restore(json: str) -> str:
-    return f"replace({json}, '{_VERBATIM}', '')"
+def _collect(json: str, path: Sequence[PathStep]) -> str:
+    """Return a JSON array of the values at a path with `[*]`, or NULL if the first array is missing."""
+    first = path.index(WILDCARD)
+
+    def body(start: str) -> str:
+        values = f"[{start}]"
+        for step in path[first:]:
+            each = spread("part") if step is WILDCARD else f"[{_extract('part', [step])}]"
+            values = f"flatten(list_transform({values}, lambda part: {each}))"
+        texts = f"list_transform({values}, lambda part: coalesce(part, 'null'))"
+        return f"CASE WHEN {start} <> 'null' THEN '[' || array_to_string({texts}, ',') || ']' END"
+
+    return bind(body, _extract(json, path[:first]))
 
 
 def _extract(json: str, path: Sequence[PathStep]) -> str:
@@ -137,6 +143,5 @@ def _member(json: str, name: PathStep) -> str:
 
 def _pointer(path: Sequence[PathStep]) -> str:
     """Return the path as an RFC 6901 JSON Pointer in an SQL string literal."""
-    # The pattern that protects fractions also alters keys that contain one.
-    keys = (re.sub(_LONG_FRACTION, _PROTECTED, f'{step}"')[:-1] for step in path)
+    keys = (protected_key(str(step)) for step in path)
     return text_literal("".join("/" + key.replace("~", "~0").replace("/", "~1") for key in keys))

@@ -199,6 +199,8 @@ class ParquetTable:
         self._types = self._describe("*")
 
     def column(self, path: tuple[PathStep, ...], *, is_alias: bool) -> SqlTerm | None:
+        if WILDCARD in path:
+            raise SelectError("UnsupportedSyntax", "[*] works only in JSON. Select the whole list, or one index.")
         found = self._find(path)
         if found is None:
             return None
