@@ -44,6 +44,8 @@ class GatewaySettings:
     """The length of a day in lifecycle rules (LIFECYCLE_DAY_SECONDS)."""
     accountless_tenant: str = ""
     """The tenant whose ARNs have no account, as in Ceph (ACCOUNTLESS_TENANT), or "" if all ARNs have one."""
+    accepts_minio_policies: bool = False
+    """Whether a bucket policy that only MinIO accepts is rewritten instead of refused, as by `anvil server`."""
     lists_usable_buckets: bool = True
     """Whether an app that may not list all buckets is shown those that it may use (LIST_USABLE_BUCKETS)."""
     trusted_proxies: tuple[IPv4Network | IPv6Network, ...] = ()

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
+from functools import partial
 
+from dataplane.access.policy.minio_syntax import rewrite_bucket_policy
 from dataplane.access.policy.parse import MAX_TEXT_BYTES
 from dataplane.access.public_status import public_sources
 from dataplane.access.rules import BucketRules
@@ -28,7 +31,8 @@ async def put_bucket_policy(call: SettingsCall) -> Response:
     """Validate and store the bucket's policy, and respond with 204.
 
     The text is stored verbatim, because clients compare what they read with what they wrote. The only changes are that
-    a byte order mark, which Windows adds, is removed and UTF-16 is converted to UTF-8.
+    a byte order mark, which Windows adds, is removed and UTF-16 is converted to UTF-8. A policy that only MinIO accepts
+    is stored in its rewritten form, which every node can read.
     """
     _require_own_tenant(call)
     document = await call.body.read_all(MAX_TEXT_BYTES)
@@ -36,7 +40,15 @@ async def put_bucket_policy(call: SettingsCall) -> Response:
         text = document.decode(json.detect_encoding(document))
     except UnicodeDecodeError:
         raise MalformedPolicy("This policy contains invalid Json") from None
-    policy = await parse_policy_async(text, call.bucket.name, accountless=bool(call.settings.accountless_tenant))
+    parse = partial(parse_policy_async, bucket=call.bucket.name, accountless=bool(call.settings.accountless_tenant))
+    try:
+        policy = await parse(text)
+    except MalformedPolicy:
+        if not call.settings.accepts_minio_policies:
+            raise
+        if (rewritten := await asyncio.to_thread(rewrite_bucket_policy, text, call.bucket.name)) is None:
+            return await delete_bucket_policy(call)
+        text, policy = rewritten, await parse(rewritten)
     if policy.is_public and (await fetch_public_access(call.directory, call.bucket)).block_public_policy:
         raise S3Error("AccessDenied", "The bucket's public access block (BlockPublicPolicy) forbids this policy.")
     await call.store_document(DocumentKind.POLICY, text.encode())

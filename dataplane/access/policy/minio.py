@@ -40,7 +40,7 @@ def _s3(names: str) -> frozenset[str]:
 _OBJECT_ACTIONS: Final = frozenset(name for name, kind in ACTIONS.items() if kind is ResourceType.OBJECT)
 _ALL_ACTIONS: Final = frozenset((*ACTIONS, "s3:ListAllMyBuckets"))
 _OBJECT_ACLS: Final = _s3("GetObjectAcl GetObjectVersionAcl PutObjectAcl PutObjectVersionAcl")
-_MINIO_ONLY: Final = _s3(
+MINIO_ONLY_ACTIONS: Final = _s3(
     "HeadBucket ForceDeleteBucket ListenNotification ListenBucketNotification DeleteBucketCors PutObjectFanOut "
     "ResetBucketReplicationState"
 )
@@ -329,7 +329,7 @@ class _StatementTranslator:
 
     def _abbreviate(self, actions: set[str], resources: tuple[str, ...]) -> list[str]:
         """Save space by replacing actions with patterns that match nothing else on these resources."""
-        harmless = actions | _MINIO_ONLY
+        harmless = actions | MINIO_ONLY_ACTIONS
         if not self._negated and all("/" in name for name in resources):
             harmless |= _ALL_ACTIONS - _OBJECT_ACTIONS
         elif not self._negated and not any(re.search("[/*?]", name) for name in resources):
@@ -374,7 +374,7 @@ def _normalize(item: Any) -> RawStatement:
 def _matching(name: str) -> frozenset[str]:
     """Return the S3 actions of either server that an action pattern matches."""
     pattern = PolicyPattern(name.lower(), wildcards=True, variables=False)
-    return frozenset(action for action in _ALL_ACTIONS | _MINIO_ONLY if pattern.could_match(action.lower()))
+    return frozenset(action for action in _ALL_ACTIONS | MINIO_ONLY_ACTIONS if pattern.could_match(action.lower()))
 
 
 def _covered_actions(item: RawStatement, *, version_implies_read: bool = False) -> frozenset[str]:

@@ -32,7 +32,7 @@ MAX_SINGLE_WILDCARDS: Final = 256
 _VERSIONS: Final = ("2012-10-17", "2008-10-17")
 _WITH_VARIABLES: Final = "2012-10-17"
 _POLICY_FIELDS: Final = frozenset(("Version", "Id", "Statement"))
-_STATEMENT_FIELDS: Final = frozenset(
+STATEMENT_FIELDS: Final = frozenset(
     (
         "Sid",
         "Effect",
@@ -127,7 +127,7 @@ def _check_fields(document: Any, known: frozenset[str]) -> None:
 
 def _statement(item: Any, bucket: str) -> tuple[PolicyStatement, list[frozenset[str]]]:
     """Return the statement and, for each name under `Action`, the actions that it stands for."""
-    _check_fields(item, _STATEMENT_FIELDS)
+    _check_fields(item, STATEMENT_FIELDS)
     if not isinstance(item.get("Sid", ""), str):
         raise MalformedPolicy("Invalid policy syntax.")
     if "Effect" not in item:
