@@ -140,7 +140,7 @@ system-packages:
 	@.ci/system-packages
 
 # MinIO, its client mc, SeaweedFS and Garage: tests/support/programs/other_stores.py starts them.
-OTHER_STORES := minio-server=2025.01.20.14.49.07 minio-client=2025.08.13.08.35.41 seaweedfs=4.18 garage=2.2.0 vault=2.0.1
+OTHER_STORES := minio-server=2025.01.20.14.49.07 minio-client=2025.08.13.08.35.41 seaweedfs=4.18 garage=2.2.0 vault=2.0.1 traefik=3.7.1
 OTHER_STORES_STAMP := .cache/other-stores/.made-$(firstword $(shell echo $(OTHER_STORES) | cksum))
 
 $(OTHER_STORES_STAMP):

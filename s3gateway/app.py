@@ -32,6 +32,7 @@ from s3gateway.admission.inflight import (
     InflightRequests,
 )
 from s3gateway.admission.refusal_queue import RefusalQueue
+from s3gateway.auth.sigv4 import SignedForHead
 from s3gateway.authorization.context import RequestContext
 from s3gateway.cors import ORIGIN, SIGNED_ORIGIN, sandbox_headers
 from s3gateway.http.client_address import audited_address
@@ -39,6 +40,7 @@ from s3gateway.http.errors import S3Error
 from s3gateway.http.minio_clients import minio_error_headers
 from s3gateway.http.request import S3Request, header_text
 from s3gateway.http.response import Headers, Response
+from s3gateway.http.shared_caches import add_cache_headers, is_proxied, without_body
 from s3gateway.http.stream import ClientDisconnected, RequestStream
 from s3gateway.http.unread_body import may_have_body
 from s3gateway.native.authorizer import NativeAuthorizer
@@ -139,8 +141,7 @@ class S3Gateway:
         context = RequestContext(request_id, request)
         inflight = self._inflight.enter()
         inflight.flow_control = scope.get("state", {}).get(FLOW_CONTROL)
-        outcome = RequestOutcome()
-        stream = RequestStream(receive, inflight.touch)
+        outcome, stream = RequestOutcome(), RequestStream(receive, inflight.touch)
         stream.finished = not may_have_body(request)
         inflight.carry(stream)
         try:
@@ -160,6 +161,8 @@ class S3Gateway:
                 *response.headers,
             ]
             outcome.reply_headers = headers
+            add_cache_headers(request, headers)
+            send = send if request.method == scope["method"] else without_body(send)
             if SIGNED_ORIGIN in request.raw_query:
                 headers += sandbox_headers(response.headers)
             if ORIGIN in request.headers:
@@ -194,6 +197,9 @@ class S3Gateway:
                 await self._access_logs.write_change(context, response, stream.received_bytes)
             return response
         except S3Error as error:
+            if isinstance(error, SignedForHead) and is_proxied(context.request):
+                context.request.method = "HEAD"
+                return await self._respond(context, stream, inflight, outcome)
             failure = drop_tracebacks(error)
         except ClientDisconnected:
             raise

@@ -24,7 +24,6 @@ _REQUEST_METHOD: Final = b"access-control-request-method"
 _REQUEST_HEADERS: Final = b"access-control-request-headers"
 _METHODS: Final = frozenset(("GET", "PUT", "HEAD", "POST", "DELETE"))
 MAX_RULES: Final = 100
-_VARY: Final = (b"vary", b"Origin, Access-Control-Request-Headers, Access-Control-Request-Method")
 
 SIGNED_ORIGIN: Final = b"x-anvil-origin="
 """The query parameter with which a presigned URL allows an origin, such as the console's, regardless of CORS rules."""
@@ -190,7 +189,7 @@ def _origin_headers(request: S3Request, exposed: bytes) -> list[Header]:
             (b"access-control-allow-headers", request.headers.get(_REQUEST_HEADERS, b"").strip()),
             (b"access-control-max-age", _PREFLIGHT_SECONDS),
         ]
-    return [*headers, (b"access-control-expose-headers", exposed), _VARY]
+    return [*headers, (b"access-control-expose-headers", exposed)]
 
 
 def sandbox_headers(headers: Sequence[Header]) -> list[Header]:
@@ -215,7 +214,6 @@ def _rule_headers(rule: CorsRule, origin: bytes, requested: Sequence[str]) -> It
         yield b"access-control-expose-headers", ", ".join(rule.exposed).encode()
     if rule.max_age_seconds is not None:
         yield b"access-control-max-age", b"%d" % rule.max_age_seconds
-    yield _VARY
 
 
 def _matches(pattern: str, text: str) -> bool:

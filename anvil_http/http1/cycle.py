@@ -17,6 +17,7 @@ from uvicorn.protocols.http.httptools_impl import STATUS_LINE, RequestResponseCy
 
 from anvil_http.abort import abort_connection
 from anvil_http.errors import ClientGone
+from dataplane.contracts.connection import ResponseAbandoned
 
 logger = logging.getLogger("anvil_http.http1.cycle")
 
@@ -111,6 +112,8 @@ class Http1Cycle(RequestResponseCycle):
         except asyncio.CancelledError:
             abort_connection(self.transport)
             raise
+        except ResponseAbandoned:
+            pass
         except Exception as error:
             if self._client_gone:
                 logger.debug("request ended after the client disconnected", exc_info=error)

@@ -13,6 +13,7 @@ from starlette.types import ASGIApp, Message, Scope
 
 from anvil_http.errors import ClientGone
 from anvil_http.http2.streams import Http2Stream
+from dataplane.contracts.connection import ResponseAbandoned
 
 logger = logging.getLogger("anvil_http.http2.asgi_exchange")
 
@@ -52,6 +53,8 @@ class AsgiExchange:
         stream = self._stream
         try:
             await app(self._scope, self.receive, self.send)
+        except ResponseAbandoned:
+            pass
         except Exception as error:
             if stream.gone:
                 logger.debug("request ended after the client disconnected", exc_info=error)

@@ -26,3 +26,7 @@ class FlowControl(Protocol):
     def allow_read_ahead(self, is_allowed: bool) -> None:
         """Set whether more of the request's body is read ahead than for a request that has not been admitted."""
         ...
+
+
+class ResponseAbandoned(Exception):
+    """Raised by an application that leaves its response incomplete on purpose. The server logs no error."""

@@ -11,6 +11,7 @@ import hmac
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from functools import lru_cache
+from itertools import product
 from operator import itemgetter
 from typing import NamedTuple
 
@@ -19,10 +20,21 @@ from s3gateway.http.errors import S3Error
 from s3gateway.http.memo import MEMO_LIMIT
 from s3gateway.http.percent import canonical_component, canonical_path
 from s3gateway.http.request import S3Request
+from s3gateway.http.unread_body import may_have_body
 
 _SPACE, _TAB = b" \t"
 _BLOCK_BYTES = 64
 _INNER, _OUTER = (bytes(byte ^ mask for byte in range(256)) for mask in (0x36, 0x5C))
+_REMOVED_BY_PROXIES = {b"expect": b"100-continue", b"transfer-encoding": b"chunked"}
+"""Headers that end at the next hop, with the only value that clients send."""
+_ACCEPT_ENCODING, _CONTENT_LENGTH = b"accept-encoding", b"content-length"
+_USUAL_ENCODINGS = (b"identity", b"gzip", b"gzip, deflate")
+_MAX_RESTORED_BYTES = 8192
+"""The largest canonical request whose headers and method are restored. It bounds the cost of a wrong signature."""
+
+
+class SignedForHead(S3Error):
+    """A GET has the signature of a HEAD request, probably because a cache has changed its method."""
 
 
 class CredentialScope(NamedTuple):
@@ -88,8 +100,7 @@ def canonical_headers(headers: Mapping[bytes, bytes], names: tuple[bytes, ...]) 
     for name in names:
         value = headers.get(name)
         if value is None:
-            # Proxies handle `Expect` and remove it. Clients that sign it always send this value.
-            value = b"100-continue" if name == b"expect" else b""
+            value = _REMOVED_BY_PROXIES.get(name, b"")
         lines += (name, b":", b" ".join(value.split()) if _SPACE in value or _TAB in value else value, b"\n")
     return b"".join(lines)
 
@@ -102,19 +113,30 @@ def canonical_request(claim: SignatureClaim, method: str, path: bytes, query: by
 def verify(request: S3Request, claim: SignatureClaim, key: bytes) -> None:
     """Verify that `claim` is a signature of `request` with `key`.
 
-    The path and query are first tried exactly as sent. Equivalent encodings are tried next, because some clients sign
-    S3's encoding but send another, and some proxies re-encode URLs. Raises SignatureDoesNotMatch with the computed
-    values.
+    The request is first tried exactly as sent. Equivalent ones are tried next, because some clients sign S3's encoding
+    but send another, and proxies re-encode URLs and change headers. Raises SignatureDoesNotMatch with the computed
+    values, as a `SignedForHead` if only the method differs.
     """
     headers = canonical_headers(request.headers, claim.signed_headers.names)
     query = canonical_query(claim.query)
     first = canonical_request(claim, request.method, request.raw_path, query, headers)
     if _signature_matches(claim, key, first):
         return
-    for canonical in _equivalent_requests(request, claim, query, headers):
-        if _signature_matches(claim, key, canonical):
+    may_restore = len(first) <= _MAX_RESTORED_BYTES
+    originals = _original_headers(request, claim.signed_headers) if may_restore else [{}]
+    methods = ("GET", "HEAD") if request.method == "GET" and may_restore else (request.method,)
+    for method, (path, query), original in product(methods, _equivalent_urls(request, claim), originals):
+        for headers in _header_encodings({**request.headers, **original}, claim.signed_headers.names):
+            canonical = canonical_request(claim, method, path, query, headers)
+            if canonical == first or not _signature_matches(claim, key, canonical):
+                continue
+            if method != request.method:
+                message = "This GET is signed as HEAD. If a cache has changed the method, let it forward HEAD."
+                raise SignedForHead("SignatureDoesNotMatch", message, fields=_computed_values(claim, first))
+            if _CONTENT_LENGTH in original:
+                request.headers = {**request.headers, _CONTENT_LENGTH: original[_CONTENT_LENGTH]}
             return
-    raise _mismatch(claim, first)
+    raise S3Error("SignatureDoesNotMatch", _proxy_advice(request, claim), fields=_computed_values(claim, first))
 
 
 def _signature_matches(claim: SignatureClaim, key: bytes, canonical: bytes) -> bool:
@@ -138,24 +160,31 @@ def _hmac_states(key: bytes) -> tuple[hashlib._Hash, hashlib._Hash]:
     return hashlib.sha256(block.translate(_INNER)), hashlib.sha256(block.translate(_OUTER))
 
 
-def _equivalent_requests(request: S3Request, claim: SignatureClaim, query: bytes, headers: bytes) -> Iterator[bytes]:
-    """Yield the canonical requests for equivalent encodings of the path, query and headers."""
-    method, path = request.method, request.raw_path
-    seen = {(path, query, headers)}
-    # Botocore and others sign header values as UTF-8 but send Latin-1.
-    recoded = headers if _is_utf8(headers) else headers.decode("latin-1").encode()
-    queries = [
+def _equivalent_urls(request: S3Request, claim: SignatureClaim) -> Iterator[tuple[bytes, bytes]]:
+    """Yield the path and the canonical query in each equivalent encoding, beginning with the one that was sent."""
+    paths = dict.fromkeys((request.raw_path, canonical_path(request.raw_path)))
+    queries = dict.fromkeys(
         canonical_query(claim.query, reencode=reencode, by_name=by_name)
         for by_name in (False, True)
         for reencode in (False, True)
-    ]
-    for other_path in (path, canonical_path(path)):
-        for other_query in queries:
-            for other_headers in (headers, recoded):
-                variant = (other_path, other_query, other_headers)
-                if variant not in seen:
-                    seen.add(variant)
-                    yield canonical_request(claim, method, *variant)
+    )
+    return product(paths, queries)
+
+
+def _original_headers(request: S3Request, signed: SignedHeaders) -> list[dict[bytes, bytes]]:
+    """Return the sets of values that a proxy may have removed or replaced. None of them changes what a request does."""
+    originals: list[dict[bytes, bytes]] = [{}]
+    if _CONTENT_LENGTH in signed.known and _CONTENT_LENGTH not in request.headers and not may_have_body(request):
+        originals.append({_CONTENT_LENGTH: b"0"})
+    if _ACCEPT_ENCODING in signed.known:
+        originals += [each | {_ACCEPT_ENCODING: value} for each in originals for value in _USUAL_ENCODINGS]
+    return originals
+
+
+def _header_encodings(headers: Mapping[bytes, bytes], names: tuple[bytes, ...]) -> Iterator[bytes]:
+    yield (canonical := canonical_headers(headers, names))
+    if not _is_utf8(canonical):  # Botocore and others sign header values as UTF-8 but send Latin-1.
+        yield canonical.decode("latin-1").encode()
 
 
 def _is_utf8(data: bytes) -> bool:
@@ -166,16 +195,24 @@ def _is_utf8(data: bytes) -> bool:
     return True
 
 
-def _mismatch(claim: SignatureClaim, canonical: bytes) -> S3Error:
-    text = string_to_sign(claim.amz_date, claim.scope.text, canonical)
-    return S3Error(
-        "SignatureDoesNotMatch",
-        fields={
-            "AWSAccessKeyId": claim.scope.access_key,
-            "StringToSign": text.decode(),
-            "SignatureProvided": claim.signature,
-            "StringToSignBytes": text.hex(" "),
-            "CanonicalRequest": canonical.decode("utf-8", "replace"),
-            "CanonicalRequestBytes": canonical.hex(" "),
-        },
+def _proxy_advice(request: S3Request, claim: SignatureClaim) -> str:
+    """Return a message that names the signed headers which have not arrived, or "" for S3's usual one."""
+    missing = [name for name in claim.signed_headers.names if name not in request.headers]
+    if not (names := b", ".join(name for name in missing if name not in _REMOVED_BY_PROXIES)):
+        return ""
+    return (
+        f"The signature does not match, and the request lacks the signed headers {names[:200].decode('latin-1')}. "
+        "Send them, and check that no proxy or cache removes them."
     )
+
+
+def _computed_values(claim: SignatureClaim, canonical: bytes) -> dict[str, str]:
+    text = string_to_sign(claim.amz_date, claim.scope.text, canonical)
+    return {
+        "AWSAccessKeyId": claim.scope.access_key,
+        "StringToSign": text.decode(),
+        "SignatureProvided": claim.signature,
+        "StringToSignBytes": text.hex(" "),
+        "CanonicalRequest": canonical.decode("utf-8", "replace"),
+        "CanonicalRequestBytes": canonical.hex(" "),
+    }

@@ -39,6 +39,7 @@ _COPY_SOURCE: Final = "s3:x-amz-copy-source"
 _PER_REQUEST_KEYS: Final = frozenset((_COPY_SOURCE, "s3:x-amz-metadata-directive"))
 """The header keys that are evaluated for each part of a multipart upload. The others apply when it is created."""
 _SIGNATURE_KEYS: Final = frozenset(("s3:authtype", "s3:signatureage", "s3:signatureversion", "s3:x-amz-content-sha256"))
+_CLIENT_KEYS: Final = frozenset(("aws:currenttime", "aws:epochtime", "aws:referer", "aws:sourceip", "aws:useragent"))
 _LOCK_PREFIX: Final = "s3:object-lock-"
 
 _COPIES: Final = frozenset(("CopyObject", "UploadPartCopy"))
@@ -103,6 +104,8 @@ class ConditionValues:
 
     def _request_value(self, key: str) -> str | ConditionValue:
         request = self.request
+        if key in _CLIENT_KEYS:
+            request.depends_on_client = True
         match key:
             case "anvil:s3operation":
                 return self.operation or None

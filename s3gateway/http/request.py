@@ -92,6 +92,7 @@ class S3Request:
     __slots__ = (
         "_query",
         "client_host",
+        "depends_on_client",
         "headers",
         "http_version",
         "method",
@@ -130,6 +131,8 @@ class S3Request:
         """Whether a node in another region forwarded the request."""
         self.signature: SignatureInfo | None = None
         """The details of the S3 signature, set once it has been verified."""
+        self.depends_on_client = False
+        """Whether a policy has asked for the time, or for the client's address, referrer or user agent."""
         self.client_host = client_host
         self.scheme = scheme
         self.tls_version = tls_version

@@ -51,6 +51,7 @@ _DROPPED_RESPONSE_HEADERS: Final = _HOP_BY_HOP | {
     b"date",
     b"server",
     b"transfer-encoding",
+    b"vary",
     b"x-amz-id-2",
     REQUEST_ID,
 }

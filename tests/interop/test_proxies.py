@@ -1,9 +1,10 @@
-"""S3 and gRPC, apart and mixed, through the real Caddy and the real nginx with the files of deploy/, over TLS."""
+"""S3 and gRPC, apart and mixed, over TLS through Traefik, and through Caddy and nginx with the files of deploy/."""
 
 from __future__ import annotations
 
 import gzip
 import http.client
+import json
 import os
 import ssl
 import sys
@@ -32,7 +33,8 @@ from tests.support.ports import free_ports
 from tests.support.programs.caddy import caddy as plain_caddy
 from tests.support.programs.certificates import make_certificate
 from tests.support.programs.foreign_programs import Program, accepts, installed, running
-from tests.support.s3_node import S3Node, refusal
+from tests.support.programs.other_stores import program as other_program
+from tests.support.s3_node import App, S3Node, refusal, signed_headers
 from tests.support.waiting import wait_until
 
 AWKWARD_KEYS = ("a//b", "x y+z/ü%2F", "dots/../up", "tail/")
@@ -137,7 +139,34 @@ def nginx(node: RunningNode, folder: Path) -> Iterator[Proxy]:
         yield Proxy(port, crt, program)
 
 
-@pytest.fixture(scope="module", params=[caddy, nginx], ids=["caddy", "nginx"])
+@contextmanager
+def traefik(node: RunningNode, folder: Path) -> Iterator[Proxy]:
+    """With the settings that the manual names."""
+    (port,) = free_ports(1)
+    crt, key = make_certificate(folder)
+    routes = {
+        "routers": {"s3": {"rule": "Host(`localhost`)", "service": "s3", "tls": {}, "middlewares": ["plain"]}},
+        "middlewares": {"plain": {"headers": {"customRequestHeaders": {"Accept-Encoding": "identity"}}}},
+        "services": {"s3": {"loadBalancer": {"servers": [{"url": f"h2c://127.0.0.1:{node.port}"}]}}},
+    }
+    certificates = [{"certFile": str(crt), "keyFile": str(key)}]
+    (folder / "routes.yml").write_text(json.dumps({"http": routes, "tls": {"certificates": certificates}}))
+    command = [
+        other_program("traefik"),
+        "--global.checkNewVersion=false",
+        f"--providers.file.filename={folder}/routes.yml",
+        f"--entryPoints.s3.address=127.0.0.1:{port}",
+        "--entryPoints.s3.http.sanitizePath=false",
+        "--entryPoints.s3.transport.respondingTimeouts.readTimeout=0",
+        "--entryPoints.s3.transport.lifeCycle.graceTimeOut=1s",
+    ]
+    with running(command, {}, folder / "log", lambda: accepts(port)) as program:
+        proxy = Proxy(port, crt, program)
+        wait_until(lambda: has_certificate(proxy), "Traefik has read its routes")
+        yield proxy
+
+
+@pytest.fixture(scope="module", params=[caddy, nginx, traefik], ids=["caddy", "nginx", "traefik"])
 def proxy(
     request: pytest.FixtureRequest, node: RunningNode, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Proxy]:
@@ -178,6 +207,14 @@ def test_the_proxy_does_not_normalize_keys(proxy: Proxy, node: RunningNode, buck
     s3.put_object(Bucket=bucket, Key=key, Body=key.encode())
     assert [item["Key"] for item in s3.list_objects_v2(Bucket=bucket)["Contents"]] == [key]
     assert s3.get_object(Bucket=bucket, Key=key)["Body"].read() == key.encode()
+
+
+def test_the_proxy_may_drop_a_signed_empty_length(proxy: Proxy, node: RunningNode, bucket: str) -> None:
+    app = App(proxy.url, node.region, node.access_key, node.secret_key, tls=proxy.tls())
+    proxy.s3(node).put_object(Bucket=bucket, Key="k", Body=b"x")
+    for method, status in (("HEAD", 200), ("GET", 200), ("DELETE", 204)):
+        lines = signed_headers(app, method, f"/{bucket}/k", {}, headers={"Content-Length": "0"})
+        assert app.raw_signed(method, f"/{bucket}/k", lines, b"").status == status
 
 
 def test_the_proxy_does_not_decompress_gzip_objects(proxy: Proxy, node: RunningNode, bucket: str) -> None:
