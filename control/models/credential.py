@@ -11,7 +11,7 @@ from django.db.models.functions import Now
 from django.utils import timezone
 
 from control.models.iam.app import App
-from control.models.provisioning.state import disabled_by_field
+from control.models.tenant import disabled_by_field
 
 SERVICE_ACCOUNT_MARKER = "(upgrade this node)"
 """The `key_id` of service accounts. It stops older versions, which would ignore the limits, from reading the secret."""

@@ -5,13 +5,16 @@ from __future__ import annotations
 from django.db import models
 from django.db.models.functions import Now
 
-from control.models.provisioning.state import disabled_by_field
-
 DEFAULT_BUCKET_LIMIT = 10_000
 """The default maximum number of buckets per tenant.
 
 It matches the AWS account quota and bounds the cost of listing and creating buckets.
 """
+
+
+def disabled_by_field() -> models.TextField[str, str]:
+    """Return the column for a `DisabledBy`. Every change of `enabled` must write it."""
+    return models.TextField(blank=True, default="", db_default="", editable=False)
 
 
 class Tenant(models.Model):

@@ -10,8 +10,7 @@ import re
 from django.db import models
 from django.db.models.functions import Now
 
-from control.models.provisioning.state import disabled_by_field
-from control.models.tenant import Tenant
+from control.models.tenant import Tenant, disabled_by_field
 from dataplane.notifications.brokers.address import (
     HTTP_KIND,
     destination_kind,

@@ -7,8 +7,7 @@ from django.db.models.functions import Now
 
 from control.models.iam.links import IamAppPolicy
 from control.models.iam.policy import IamPolicy
-from control.models.provisioning.state import disabled_by_field
-from control.models.tenant import Tenant
+from control.models.tenant import Tenant, disabled_by_field
 
 
 class App(models.Model):

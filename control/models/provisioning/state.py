@@ -14,11 +14,6 @@ class DisabledBy(models.TextChoices):
     ROOT_LOCK = "root_lock"
 
 
-def disabled_by_field() -> models.TextField[str, str]:
-    """Return the column for a `DisabledBy`. Every change of `enabled` must write it."""
-    return models.TextField(blank=True, default="", db_default="", editable=False)
-
-
 class DeploymentState(models.Model):
     """The only row of its table, which is created by the first write. Its IDs may name rows that were deleted."""
 
