@@ -179,7 +179,7 @@ def webhook_row(webhook: Webhook) -> dict[str, Any]:
     return {
         "tenant": webhook.tenant.name,
         "name": webhook.name,
-        "url": webhook.url,
+        "url": webhook.redacted_url,
         "enabled": webhook.enabled,
         "created_at": webhook.created_at,
         "paused": webhook.paused,

@@ -27,6 +27,9 @@ CORRECTIONS: dict[str, str] = {
     r"^audit/\d+/(before|after)/url: was '(http://[^/]+)/.+', is '\2/\*\*\*'$": (
         "the path and query of a webhook's URL may contain a token; the webhook itself keeps its whole URL"
     ),
+    r"^text_output/webhooks_list/.*: was '(http://[^/]+)/.+', is '\1/\*\*\*'$": (
+        "the path and query of a webhook's URL may contain a token; `webhooks show` prints them"
+    ),
     r"^option ANVIL_SECRET_ENCRYPTION_\w+: kind was (.+), is \1 or (ID:)?Vault ciphertext$": (
         "every value that was accepted still is"
     ),

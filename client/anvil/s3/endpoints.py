@@ -83,6 +83,13 @@ def validate_alias(name: str) -> str:
     return name
 
 
+def redact_url(text: str) -> str:
+    """Hide the login, query and fragment of a URL, even of a malformed one, because they may contain secrets."""
+    if re.search(r"(?s)[?#].*@", text):  # This may be a password or a query.
+        return re.sub(r"(?s)^([\w+]+://)?.+", r"\1***", text)
+    return re.sub(r"(?s)([?#]).+", r"\1***", re.sub(r"(?s)^([\w+]+://)?.*@", r"\1***@", text))
+
+
 def validate_url(url: str) -> str:
     try:
         address = urlsplit(url)
@@ -90,7 +97,7 @@ def validate_url(url: str) -> str:
     except ValueError:  # The port is not a number, or a bracket is unmatched.
         is_valid = False
     if not is_valid or address.query or address.username or not url.isascii() or not url.isprintable() or " " in url:
-        raise UsageError(f"{url!r} is no endpoint: write http://HOST:PORT or https://HOST")
+        raise UsageError(f"{redact_url(url)!r} is no endpoint: write http://HOST:PORT or https://HOST")
     return url.rstrip("/")
 
 

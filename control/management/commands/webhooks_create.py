@@ -36,7 +36,7 @@ class Command(ControlCommand):
         self.show(
             {
                 "name": issued.webhook.name,
-                "url": issued.webhook.url,
+                "url": issued.webhook.redacted_url,
                 "secret": issued.secret,
                 "minio_arn": issued.webhook.minio_arn,
             }

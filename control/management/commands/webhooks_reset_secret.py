@@ -23,4 +23,4 @@ class Command(ControlCommand):
         issued = webhooks.reset_secret(
             webhook_of(options), key_ring=get_deployment().key_ring, origin=self.origin(options)
         )
-        self.show({"name": issued.webhook.name, "url": issued.webhook.url, "secret": issued.secret})
+        self.show({"name": issued.webhook.name, "url": issued.webhook.redacted_url, "secret": issued.secret})

@@ -10,7 +10,7 @@ from control.management.output import ControlCommand
 
 
 class Command(ControlCommand):
-    help = "Show a webhook."
+    help = "Show a webhook with its complete URL, which may contain a token."
 
     def arguments(self, parser: ArgumentParser) -> None:
         add_webhook(parser)
@@ -18,4 +18,5 @@ class Command(ControlCommand):
     def run(self, **options: Any) -> None:
         from control.management.rows import webhook_row
 
-        self.show(webhook_row(webhook_of(options)))
+        webhook = webhook_of(options)
+        self.show(webhook_row(webhook) | {"url": webhook.url})

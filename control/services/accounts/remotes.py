@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 from django.db import IntegrityError, transaction
 
+from anvil.s3.endpoints import redact_url
 from control.models import Remote, Tenant
 from control.naming import validate_name
 from control.services import audit
@@ -100,7 +101,9 @@ def validate_endpoint(values: Mapping[str, str]) -> None:
     if "url" in values:
         validate_url(values["url"])
         if "?" in values["url"]:
-            raise InvalidArgument("url", values["url"][:200], "an S3 endpoint has no query; write http://HOST:PORT.")
+            raise InvalidArgument(
+                "url", redact_url(values["url"])[:200], "an S3 endpoint has no query; write http://HOST:PORT."
+            )
 
 
 def _apply_fields(remote: Remote, values: Mapping[str, str], key_ring: KeyRing) -> None:

@@ -12,6 +12,7 @@ from urllib.parse import urlsplit
 
 from django.db import IntegrityError, transaction
 
+from anvil.s3.endpoints import redact_url
 from control.models import AuditEntry, DisabledBy, Tenant, Webhook
 from control.models.webhook import URL_LIMIT_CHARACTERS
 from control.naming import validate_name
@@ -237,10 +238,11 @@ def secret_context(webhook: Webhook) -> str:
 
 
 def _invalid_url(url: str, reason: str) -> InvalidArgument:
-    """Return an error that quotes the URL without its login and query, which may contain secrets."""
-    scheme = re.match(r"[\w+]+://", url)
-    shown = f"{scheme[0] if scheme else ''}***@{url.rpartition('@')[2]}" if "@" in url else url
-    return InvalidArgument("url", shown.partition("?")[0][:200], reason)
+    """Return an error that quotes the URL without the parts that may contain secrets. A broker's path is its topic."""
+    shown = redact_url(url).partition("?")[0]
+    if destination_kind(url) == HTTP_KIND:
+        shown = re.sub(r"(?s)^((?:[\w+]+://)?+[^/]*/).+", r"\1***", shown)
+    return InvalidArgument("url", shown[:200], reason)
 
 
 def _validate_characters(url: str) -> None:

@@ -68,6 +68,13 @@ def test_wrong_endpoints(url: str) -> None:
         validate_url(url)
 
 
+@pytest.mark.parametrize("url", ["https://key:SECRET@host", "key:SECRET/x@host", "http://host?token=SECRET"])
+def test_a_wrong_endpoint_is_quoted_without_its_secret(url: str) -> None:
+    with pytest.raises(UsageError, match="host") as refusal:
+        validate_url(url)
+    assert "SECRET" not in str(refusal.value)
+
+
 @pytest.mark.parametrize("name", ["c", "s3", "a/b", "a:b", ""])
 def test_wrong_aliases(name: str) -> None:
     with pytest.raises(UsageError, match="cannot be an alias"):
