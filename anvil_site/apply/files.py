@@ -12,9 +12,9 @@ from pathlib import Path
 from typing import Final
 
 from anvil.s3.text_files import read_text_file
-from anvil_site.apply import cautions
+from anvil_site.apply import cautions, node_claims
 from anvil_site.apply.gateway import SettingsGateway
-from anvil_site.apply.pruning import AccessReview
+from anvil_site.apply.pruning import AccessReview, is_unrelated
 from anvil_site.apply.revocations import SecretGuard
 from anvil_site.apply.source import Entry, Mistake, StateConflict, parse
 from anvil_site.apply.tenants import apply_tenants
@@ -44,26 +44,28 @@ def apply_file(
     origin: AuditOrigin,
     *,
     dry_run: bool = False,
-    prune: bool = False,
+    prune: bool | None = None,
+    name: str = "",
     is_unattended: bool = False,
 ) -> Run:
     """Apply the file, or standard input for `-`, and return the run. Raises `InvalidFile` or `UnreadableText`.
 
+    By default, the run prunes unless that would rest on a guess. `name` identifies the file in place of its path.
     A run that `is_unattended` leaves out the settings that the live state refuses, and those that would restore
     ended access. They remain in its `mistakes`, and in the cluster's status until a run has none.
     """
     label = "standard input" if str(path) == "-" else str(path)
     try:
-        tenants, names = _read(path, needs_name=prune)
+        tenants, names, is_certain = _read(path, name, prune=prune, is_start=origin.is_node)
     except Mistake as mistake:
         raise InvalidFile(label, [mistake]) from None
     gateway, secrets = SettingsGateway(options, origin.actor), SecretGuard()
 
     def attempt(withheld: frozenset[str]) -> Run:
-        run = Run(origin, gateway, path.parent, secrets, prunes=prune, withheld=withheld)
+        run = Run(origin, gateway, path.parent, secrets, prunes=bool(names) and prune is not False, withheld=withheld)
         with both_databases():
             lock_provisioning()
-            review = AccessReview(run, tenants, names)
+            review = AccessReview(run, tenants, names, is_certain=is_certain)
             if is_unattended:
                 run.applied_earlier = review.earlier_settings
             apply_tenants(run, tenants)
@@ -87,24 +89,36 @@ def apply_file(
         secrets.save_suspected()
     if mistakes := fatal(run):
         raise InvalidFile(label, mistakes)
+    if not names and any(each.action == "unlisted" for each in run.findings):
+        run.warn(tenants, "Access that leaves this input keeps working. To end it in future, add `name: NAME`.")
     if not dry_run:
         skipped_settings.record(origin.actor, names, [f"Line {each.line}, {each}" for each in run.mistakes])
     return run
 
 
-def _read(path: Path, *, needs_name: bool) -> tuple[Entry, list[str]]:
-    """Return the file's tenants, and the names under which its earlier runs may be recorded."""
+def _read(path: Path, alias: str, *, prune: bool | None, is_start: bool) -> tuple[Entry, list[str], bool]:
+    """Return the file's tenants, the names under which its earlier runs may be recorded, and whether they are its."""
     root = parse(read_text_file(path))
     fields = root.fields(("version", "name", "tenants"), ("tenants",))
     if (version := fields.get("version")) and version.integer() != FORMAT:
         raise version.mistake(f"This version of Anvil reads the format {FORMAT}.")
-    # The file's own link is not followed, because that of a Kubernetes ConfigMap changes with every update.
-    names = [] if _DESCRIPTOR.fullmatch(str(path)) else [str(path.parent.resolve() / path.name)]
+    names, tenants = [alias] if alias else [], fields["tenants"]
     if name := fields.get("name"):
-        if not 0 < len(name.text()) <= _MAX_NAME_CHARACTERS:
-            raise name.mistake(f"Use 1 to {_MAX_NAME_CHARACTERS} characters.")
         names.insert(0, name.text())
-    if needs_name and not names:
+    if not all(0 < len(each) <= _MAX_NAME_CHARACTERS and each != node_claims.BUCKETS for each in names):
+        raise (name or root).mistake(f"Use 1 to {_MAX_NAME_CHARACTERS} characters, other than {node_claims.BUCKETS}.")
+    tenants.mapping()
+    is_certain = bool(names or prune)
+    if not (alias or _DESCRIPTOR.fullmatch(str(path))):
+        # The file's own link is not followed, because that of a Kubernetes ConfigMap changes with every update.
+        location = str(path.parent.resolve() / path.name)
+        if prune is not None or is_start or not is_unrelated(location, tenants):
+            names.append(location)
+        elif not names:
+            raise tenants.conflict(
+                "The file that was last applied from this path had only other tenants. If this is another file, add "
+                "`name: NAME` beside `tenants`. If it replaces that file, add --prune to end the access of that one."
+            )
+    if prune and not names:
         raise root.mistake("--prune must recognize earlier runs of this input. Add `name: NAME` beside `tenants`.")
-    fields["tenants"].mapping()
-    return fields["tenants"], names
+    return tenants, names, is_certain

@@ -8,12 +8,12 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
-from anvil_site.apply import access_entries
+from anvil_site.apply import access_entries, revocations
 from anvil_site.apply.transaction import digest, one_line, policy_statements
-from control.models import App, Bucket, BucketPhase, Credential, DeploymentState, DisabledBy, Tenant
+from control.models import App, Bucket, BucketPhase, Credential, DeploymentState, DisabledBy, Tenant, Webhook
 from control.models.iam.links import IamAppPolicy
 from control.relations import bucket_relations
-from control.services.accounts import bucket_access, credentials, grants
+from control.services.accounts import bucket_access, credentials, grants, webhooks
 from control.services.accounts.root_key import is_root_key
 from control.services.buckets import bucket_documents, buckets
 from control.services.iam import entities, identity_policies, managed_policies, minio_policies
@@ -58,11 +58,18 @@ def access_of(tenant: Tenant, region: str, origin: AuditOrigin) -> Iterator[Acce
             for each in find(app, f"{path}.apps.{app.name}", origin):
                 yield each if app.enabled and tenant.enabled else replace(each, is_active=False)
     for bucket in tenant.buckets.filter(region__name=region, state=BucketPhase.READY):
-        yield from _of_bucket(bucket, f"{path}.buckets.{bucket.name}", origin)
+        yield from access_of_bucket(bucket, origin)
     for role in tenant.iam_roles.all():
         yield Access(path, f"the IAM role {role.name}", is_active=tenant.enabled)
-    for webhook in tenant.webhooks.filter(enabled=True).exclude(name__contains=":"):
-        yield Access(f"{path}.webhooks.{webhook.name}", f"events to {webhook.redacted_url}", ("webhook", webhook.pk))
+    for webhook in tenant.webhooks.exclude(name__contains=":"):
+        end = partial(_disable_webhook, webhook, origin) if webhook.enabled else None
+        detail, setting = f"events to {webhook.redacted_url}", ("webhook", webhook.pk)
+        yield Access(f"{path}.webhooks.{webhook.name}", detail, setting, end=end, is_active=webhook.enabled)
+
+
+def _disable_webhook(webhook: Webhook, origin: AuditOrigin) -> None:
+    webhooks.update(webhook, enabled=False, origin=origin)
+    revocations.record_deactivation(webhook, DisabledBy.PRUNING)
 
 
 def _is_root(app: App) -> bool:
@@ -128,7 +135,9 @@ def _remove_inline_statement(app: App, name: str, statement: object, origin: Aud
         identity_policies.delete_inline(app, name, origin=origin)
 
 
-def _of_bucket(bucket: Bucket, path: str, origin: AuditOrigin) -> Iterator[Access]:
+def access_of_bucket(bucket: Bucket, origin: AuditOrigin) -> Iterator[Access]:
+    path = f"tenants.{bucket.tenant.name}.buckets.{bucket.name}"
+
     def access(setting: str, detail: str, identity: object, end: Callable[[], object] | None) -> Access:
         return Access(f"{path}.{setting}", detail, (setting, bucket.pk), identity, end)
 
@@ -150,7 +159,8 @@ def _of_bucket(bucket: Bucket, path: str, origin: AuditOrigin) -> Iterator[Acces
         end = partial(bucket_relations.set_enabled, bucket, on=False, origin=origin)
         yield access("relations", "access through relationships", None, end)
     if DocumentKind.REPLICATION in documents:
-        yield access("replication", "replication to other buckets", None, None)
+        end = partial(change, DocumentKind.REPLICATION, lambda _: None)
+        yield access("replication", "replication to other buckets", documents[DocumentKind.REPLICATION], end)
     for row in bucket.access_entries.filter(app=None):
         yield Access(path, f"{access_entries.summary(row)} for {access_entries.recipient(row)}")
 

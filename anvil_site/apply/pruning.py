@@ -1,4 +1,4 @@
-"""Compares the live access with what a file gives now and gave earlier, and ends the difference on request."""
+"""Compares the live access with what a file gives now and gave earlier, and ends the difference."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from typing import Final
 
 from django.db.models import Q
 
+from anvil_site.apply import node_claims
 from anvil_site.apply.live_access import Access, access_of
 from anvil_site.apply.source import Entry
 from anvil_site.apply.transaction import Change, Run
@@ -20,14 +21,26 @@ _SETTINGS: Final = "settings"
 """The key of `Run.applied` in a record, whose other keys are tenant IDs."""
 
 
+def is_unrelated(path: str, tenants: Entry) -> bool:
+    """Return whether the file that was last applied from this path had only other tenants, and may be another file."""
+    record = AppliedFile.objects.filter(region=get_deployment().regional.region, name=path).first()
+    earlier = Tenant.objects.filter(pk__in=record.access.keys() - {_SETTINGS} if record else ())
+    return bool(tenants.mapping()) and earlier.exists() and not earlier.filter(name__in=list(tenants.mapping()))
+
+
 class AccessReview:
     """Reviews the tenants that a file has or had. Create it before the file is applied, and call `finish` afterwards.
 
     The record is stored under the first name, and takes over those of the others. Without a name, none is kept.
+    `is_certain` says that the runs under these names were of the same file, even if nodes have applied different ones.
     """
 
-    def __init__(self, run: Run, tenants: Entry, file_names: Sequence[str]) -> None:
+    def __init__(self, run: Run, tenants: Entry, file_names: Sequence[str], *, is_certain: bool) -> None:
         self._run, self._tenants, self._names = run, tenants, file_names
+        self._nodes, self._is_certain = node_claims.OtherNodes(run.origin, node_claims.FILE), is_certain
+        self._has_left_to_nodes = False
+        self._listed: set[str] = set()
+        self._failed: set[str] = set()
         self._region = get_deployment().regional.region
         self._files = AppliedFile.objects.filter(region=self._region)
         self._records = list(self._files.filter(name__in=file_names))
@@ -44,12 +57,16 @@ class AccessReview:
 
     def finish(self) -> None:
         """Report or end the access that the file does not give, and record what it has given."""
-        # A skipped setting is still in the file, and must not look new to the next run.
-        given = {_SETTINGS: sorted({*self._run.applied, *(self.earlier_settings if self._run.mistakes else ())})}
+        given, self._failed = {}, set(self._run.failed)
         for tenant in Tenant.objects.filter(Q(name__in=list(self._tenants.mapping())) | self._earlier_tenants):
             live = access_of(tenant, self._region, self._run.origin)
             if kept := sorted(name for access in live for name in self._review(access)):
                 given[str(tenant.pk)] = kept
+        if self._run.origin.is_node:
+            node_claims.record(self._run.origin, node_claims.FILE, self._listed)
+        # A setting that was skipped, or is in another node's file, must not look new to the next run.
+        keeps_earlier = self._run.mistakes or self._has_left_to_nodes
+        given[_SETTINGS] = sorted({*self._run.applied, *(self.earlier_settings if keeps_earlier else ())})
         if self._names and [(file.name, file.access) for file in self._records] != [(self._names[0], given)]:
             self._files.filter(name__in=self._names).delete()
             AppliedFile.objects.create(region=self._region, name=self._names[0], access=given)
@@ -63,8 +80,10 @@ class AccessReview:
                 run.warn(
                     entry, f"The file restores access that was ended since its last run: {access.detail}. {advice}"
                 )
+            self._listed.add(access.identifier)
             return access.identifier, access.wording
-        if access.path in run.overridden and access.identifier in self._earlier:
+        if self._was_skipped(access) and access.identifier in self._earlier:
+            self._listed.add(access.identifier)
             return access.identifier, access.wording
         # A file that has dropped the access without pruning it keeps only the identifier.
         givers = self._other_files[access.identifier] & self._other_files[access.wording]
@@ -72,14 +91,29 @@ class AccessReview:
         if access.identifier not in self._earlier or (run.prunes and other_file):
             action, source = ("elsewhere", f" (given by {other_file})") if other_file else ("unlisted", "")
             self._report(action, access, source)
-        elif run.prunes and access.end is not None:
+            return ()
+        if access.end is None or not run.prunes:
+            self._report("unlisted" if access.end is None else "prunable", access)
+        elif nodes := self._giving_nodes(access):
+            self._report("prunable", access, f" (APPLY_FILE may still give it on {', '.join(nodes)})")
+            self._has_left_to_nodes = True
+            return access.identifier, access.wording
+        else:
             with run.step(entry):
                 access.end()
                 run.note("remove", entry, access.detail)
-        else:
-            self._report("unlisted" if access.end is None else "prunable", access)
-            return (access.identifier,)
-        return ()
+                return ()
+        return (access.identifier,)
+
+    def _was_skipped(self, access: Access) -> bool:
+        """Return whether the file may still list the access, in a setting that this run has not applied."""
+        own = f"{access.path}."
+        return access.path in self._run.overridden or any(own.startswith(f"{path}.") for path in self._failed)
+
+    def _giving_nodes(self, access: Access) -> list[str]:
+        if self._run.origin.is_node:
+            return self._nodes.may_give(access.identifier)
+        return [] if self._is_certain else self._nodes.give_alone(access.identifier)
 
     def _report(self, action: str, access: Access, remark: str = "") -> None:
         if access.is_active:

@@ -156,10 +156,11 @@ def _occasion(entry_id: int) -> str:
     return audit.occasion(pk=entry_id)
 
 
-def record_deactivation(row: Identity) -> None:
+def record_deactivation(row: Identity, cause: DisabledBy = DisabledBy.FILE) -> None:
     """Note that a file wants the row disabled, as it is now."""
-    rows = type(row).objects.filter(pk=row.pk, enabled=False, disabled_by=DisabledBy.ADMINISTRATOR)
-    rows.update(disabled_by=DisabledBy.FILE)
+    type(row).objects.filter(pk=row.pk, enabled=False).exclude(disabled_by=DisabledBy.ROOT_LOCK).update(
+        disabled_by=cause
+    )
 
 
 def is_pruned(row: Identity) -> bool:

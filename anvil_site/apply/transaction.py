@@ -86,7 +86,7 @@ class Run:
     directory: Path
     """The directory to which the paths of secrets are relative."""
     secrets: revocations.SecretGuard
-    prunes: bool = False
+    prunes: bool = True
     withheld: frozenset[str] = frozenset()
     """The `unrestricted` paths of the previous attempt, below which this one gives no new access."""
     unrestricted: set[str] = field(default_factory=set)
@@ -99,6 +99,8 @@ class Run:
     """The `applied` settings of the file's earlier runs. It is empty if somebody has asked for this run."""
     overridden: set[str] = field(default_factory=set)
     """The paths of the settings that `guard_access` or `require_restrictions` has refused."""
+    failed: set[str] = field(default_factory=set)
+    """The paths of the steps that have failed."""
     changes: list[Change] = field(default_factory=list)
     findings: list[Change] = field(default_factory=list)
     """The differences in access between the file and the deployment that the run leaves as they are."""
@@ -128,6 +130,7 @@ class Run:
             self.mistakes.append((entry.mistake if error.code in _MALFORMED else entry.conflict)(error.message))
         else:
             return
+        self.failed.add(entry.path)
         del self.changes[changes:], self.applied[applied:]
         while len(self.declared) > declared:
             self.declared.popitem()

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import os
+import re
 from typing import Any
 
+from anvil_site.apply import revocations
 from anvil_site.apply.source import Entry
-from anvil_site.apply.transaction import Run
+from anvil_site.apply.transaction import Run, digest
 from control.deployment import get_deployment
 from control.models import Tenant, Webhook
 from control.services.accounts import webhooks
@@ -15,13 +18,13 @@ from control.services.accounts.revoked_secrets import webhook_holder
 def apply_webhook(run: Run, tenant: Tenant, name: str, entry: Entry) -> None:
     fields = entry.fields(("url", "secret", "credential", "enabled"), has_secrets=True)
     origin, key_ring = run.origin, get_deployment().key_ring
+    webhook = tenant.webhooks.filter(name=name).first()
     url = credential = None
-    if field := fields.get("url"):
+    if (field := fields.get("url")) and not (webhook and _is_left_out(field, webhook)):
         url = field.text() if field.is_scalar else field.secret(run.directory)
     if field := fields.get("credential"):
         credential = "" if field.is_null else field.secret(run.directory)
     secret = fields["secret"].secret(run.directory) if "secret" in fields else ""
-    webhook = tenant.webhooks.filter(name=name).first()
     # For a webhook with a secret, the record of revoked secrets decides.
     run.guard_access(entry, "the webhook", widens=webhook is None and not secret)
     if webhook is None:
@@ -41,6 +44,10 @@ def apply_webhook(run: Run, tenant: Tenant, name: str, entry: Entry) -> None:
     if field := fields.get("enabled"):
         with run.step(field):
             run.switch(field, webhook, webhooks.update)
+    elif revocations.is_pruned(webhook):
+        run.require_restrictions(entry)
+        webhooks.update(webhook, enabled=True, origin=origin)
+        run.note("update", entry, "the pruned webhook is enabled")
     run.declare("webhook", webhook)
 
 
@@ -67,4 +74,17 @@ def _apply_secret(run: Run, webhook: Webhook, entry: Entry, secret: str, action:
 
 
 def describe_webhook(webhook: Webhook) -> dict[str, Any]:
-    return {"url": webhook.url} | ({} if webhook.enabled else {"enabled": False})
+    url = webhook.url if webhook.url == webhook.redacted_url else {"env": _url_variable(webhook)}
+    return {"url": url} | ({} if webhook.enabled else {"enabled": False})
+
+
+def _url_variable(webhook: Webhook) -> str:
+    """Return the variable that stands for a URL which may contain a secret. No two webhooks get the same one."""
+    suffix = "" if re.fullmatch(r"[a-z0-9]+/[a-z0-9]+", str(webhook)) else f"_{digest(str(webhook))[:8]}"
+    return re.sub(r"[^A-Z0-9]", "_", f"WEBHOOK_URL_{webhook}{suffix}".upper())
+
+
+def _is_left_out(url: Entry, webhook: Webhook) -> bool:
+    """Return whether the URL is still as described. It then stays as it is, like any secret that a file leaves out."""
+    variable = _url_variable(webhook)
+    return variable not in os.environ and url.json_value() == {"env": variable}

@@ -71,7 +71,7 @@ class ProvisioningOptions(MonitoringOptions):
         _DEFAULT_BUCKETS,
         "",
         "Buckets to create before the node is ready, such as media,static:download. The policies download, upload and "
-        "public allow anonymous access. Existing buckets are not changed.",
+        "public allow anonymous access. An existing bucket changes only if its policy leaves this option.",
     )
     import_minio: str = option(
         "IMPORT_MINIO",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import json
 import os
 import re
@@ -124,6 +125,8 @@ def test_the_embedded_database_needs_no_values() -> None:
     assert load_options(environment_of(container) | {"POD_JOIN_SECRET_FILE": ""}).embedded_database
     ports = {each["port"] for each in found["NetworkPolicy", "anvil"]["spec"]["ingress"][0]["ports"]}
     assert ports >= set(range(7443, 7449))
+    script = base64.b64decode(found["Secret", "anvil-apply-script"]["data"]["script"]).decode()
+    assert re.match(r"anvil apply - --name 'helm:\w+/anvil'", script), "it could not prune"
     may_exec = {name for (kind, name), role in found.items() if kind == "Role" and "pods/exec" in str(role["rules"])}
     assert may_exec == {"anvil-apply", "anvil-bootstrap"}, "a node must not be able to enter the other pods"
 

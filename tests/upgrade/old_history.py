@@ -39,5 +39,4 @@ def write_again_as_old_node() -> None:
     entries = list(AuditEntry.objects.order_by("pk").values())
     AuditEntry.objects.all().delete()
     for entry in entries:
-        del entry["created_at"]
-        AuditEntry.objects.create(**entry)
+        AuditEntry.objects.create(**{name: value for name, value in entry.items() if name != "created_at"})

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from argparse import ArgumentParser
+from argparse import ArgumentParser, BooleanOptionalAction
 from pathlib import Path
 from typing import Any
 
@@ -13,8 +13,8 @@ from control.management.output import ControlCommand, printable
 
 _FINDINGS = {
     "prunable": "The file no longer gives this access, which still works. To end it, add --prune:",
-    "unlisted": "The file does not give this access, and --prune does not end it:",
-    "elsewhere": "Other files give this access. To end it, take it out of them and apply them with --prune:",
+    "unlisted": "The file does not give this access, and pruning does not end it:",
+    "elsewhere": "Other files give this access. To end it, take it out of them and apply them:",
     "revoked": "These secrets are in use, although they may have been revoked:",
     "disabled": "These are disabled, although the file does not say so:",
 }
@@ -22,9 +22,9 @@ _FINDINGS = {
 
 class Command(ControlCommand):
     help = (
-        "Create and update the tenants, buckets, apps, keys, policies, grants and webhooks of a YAML file, and print "
-        "the changes and all access that the file does not give. Without --prune, what the file does not mention stays "
-        "as it is. If the file has a mistake or a revoked secret, nothing changes and the exit status is 1."
+        "Create and update the tenants, buckets, apps, keys, policies, grants and webhooks of a YAML file, end the "
+        "access that has left it, and print the changes and all access that it does not give. No data is deleted. "
+        "If the file has a mistake or a revoked secret, nothing changes and the exit status is 1."
     )
     modifies_state = True
 
@@ -33,9 +33,11 @@ class Command(ControlCommand):
         parser.add_argument("--dry-run", action="store_true", help="check the file and print the plan; change nothing")
         parser.add_argument(
             "--prune",
-            action="store_true",
-            help="also end the access that earlier runs of this file gave and that it no longer gives; deletes no data",
+            action=BooleanOptionalAction,
+            help="end the access that has left the file even if its earlier runs may have been of another file, or "
+            "keep that access for now",
         )
+        parser.add_argument("--name", default="", help="recognize the file's runs by this name instead of its path")
         parser.add_argument(
             "--check", action="store_true", help="like --dry-run, but exit with 1 if anything differs from the file"
         )
@@ -46,7 +48,9 @@ class Command(ControlCommand):
 
         is_plan = given["dry_run"] or given["check"]
         options = load_options(os.environ)
-        run = apply_file(given["file"], options, self.origin(given), dry_run=is_plan, prune=given["prune"])
+        run = apply_file(
+            given["file"], options, self.origin(given), dry_run=is_plan, prune=given["prune"], name=given["name"]
+        )
         changes = run.changes
         rows = changes + run.findings if is_plan else changes  # Scripts take a row of a real run for a change.
         if rows or given["format"] != "table":

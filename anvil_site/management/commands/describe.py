@@ -15,7 +15,8 @@ from control.management.output import printable
 from dataplane.errors import DomainError
 
 _HEADER = """\
-# Secrets are left out. For another deployment, add `secret_key` to each key, and `secret` and `credential` to webhooks.
+# Secrets are left out. For another deployment, add `secret_key` to each key, and `secret` and `credential` to webhooks,
+# and set the variables that stand for their URLs.
 version: {version}
 tenants:"""
 
@@ -23,7 +24,7 @@ tenants:"""
 class Command(AnvilCommand):
     help = (
         "Print the tenants with their buckets, apps, policies and webhooks as a file for `anvil apply`. Secrets are "
-        "left out, but the URLs of webhooks are complete. Comments name what the file cannot describe, and "
+        "left out, and so are URLs that may contain one. Comments name what the file cannot describe, and "
         "standard error names everybody whose rights would differ in a deployment that is set up from it."
     )
 

@@ -32,7 +32,8 @@ def create_default_bucket(bucket: DefaultBucket, tenant: Tenant | None, origin: 
     if tenant is None:
         reason = "there is no tenant named `default` to own it. Set ROOT_USER and ROOT_PASSWORD, or create that tenant."
         raise InvalidArgument("default bucket", bucket.name, reason)
-    regional, documents = get_deployment().regional, _documents(bucket)
+    regional, policy = get_deployment().regional, policy_of(bucket)
+    documents = {DocumentKind.POLICY: policy} if policy else {}
     withholds_policy = bool(documents) and DefaultBucketName.objects.filter(name=bucket.name).exists()
     try:
         with contextlib.suppress(BucketAlreadyOwnedByYou):
@@ -60,9 +61,10 @@ def create_default_bucket(bucket: DefaultBucket, tenant: Tenant | None, origin: 
         logger.warning("Skipping a default bucket that is being created or deleted", extra={"bucket": bucket.name})
 
 
-def _documents(bucket: DefaultBucket) -> dict[DocumentKind, str]:
+def policy_of(bucket: DefaultBucket) -> str:
+    """Return the text of the bucket's anonymous policy, or "" if it is private."""
     if bucket.anonymous_access not in _ANONYMOUS_ACTIONS:
-        return {}
+        return ""
     statements = [
         {
             "Effect": "Allow",
@@ -72,4 +74,4 @@ def _documents(bucket: DefaultBucket) -> dict[DocumentKind, str]:
         }
         for actions, suffix in zip(_ANONYMOUS_ACTIONS[bucket.anonymous_access], ("", "/*"), strict=True)
     ]
-    return {DocumentKind.POLICY: json.dumps({"Version": "2012-10-17", "Statement": statements})}
+    return json.dumps({"Version": "2012-10-17", "Statement": statements})

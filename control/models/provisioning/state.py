@@ -44,7 +44,7 @@ class DeploymentState(models.Model):
     @classmethod
     def store(cls, **values: object) -> None:
         """Set these columns, and leave the others as they are. Values may be expressions."""
-        cls.objects.bulk_create([cls()], ignore_conflicts=True)
+        DeploymentState.objects.bulk_create([DeploymentState()], ignore_conflicts=True)
         cls.objects.update(**values)
 
 

@@ -242,9 +242,9 @@ def test_a_retired_file_leaves_shared_access_to_the_other_file(file: SettingsFil
     file.write(key() | bucket(public_read=True)).apply()
     (other := SettingsFile(file.path.with_name("other.yaml"))).write(key()).apply()
     file.path.write_text("tenants: {}")
-    file.apply(*["--prune"] * prunes)
+    file.apply(*[] if prunes else ["--no-prune"])
     assert (Bucket.objects.get().public_read, working_secrets()) == (not prunes, ["stolen-secret"])
-    other.write({}).apply("--prune")
+    other.write({}).apply()
     assert not working_secrets()
 
 
@@ -264,7 +264,7 @@ def test_renaming_an_app_does_not_reinstate_its_secret(file: SettingsFile, revoc
     assert not Credential.objects.filter(access_key="renamed").exists()
 
     file.path.write_text(json.dumps({"tenants": {"other": key("elsewhere")}}))
-    call_command("apply", str(file.path), stderr=(warnings := StringIO()))
+    call_command("apply", str(file.path), "--name", "other", stderr=(warnings := StringIO()))
     assert ("was revoked" if revocation == "delete key" else "secret of the disabled") in warnings.getvalue()
     file.write(renamed, "second-secret").apply()
     assert "second-secret" in working_secrets()

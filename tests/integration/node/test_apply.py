@@ -145,7 +145,8 @@ def test_the_description_sets_up_an_equal_deployment(operator: Operator, tmp_pat
         text = yaml.safe_dump({"tenants": {"acme": acme}})
         assert "needs `secret_key" in other.run("apply", "-", text=text).stderr
         other.apply(
-            text.replace("- access_key: acme-web", "- {access_key: acme-web, secret_key: {env: UPLOADS_SECRET}}")
+            text.replace("- access_key: acme-web", "- {access_key: acme-web, secret_key: {env: UPLOADS_SECRET}}"),
+            **dict.fromkeys(re.findall(r"WEBHOOK_URL_\w+", text), operator.receiver.url),
         )
         assert yaml.safe_load(other.describe())["tenants"]["acme"] == acme
     (tmp_path / "wrong.yaml").write_text("tenants:\n  acme:\n    bukets: {}\n")
@@ -358,13 +359,13 @@ def test_pruning_ends_only_what_the_file_gave_and_lifts_no_deny(operator: Operat
         }
 
     second = file_of("lab", "lab", buckets={"lab-site": {}}, apps=kept | bare)
-    done = operator.run("apply", "-", text=second)
+    done = operator.run("apply", "-", "--no-prune", text=second)
     assert done.returncode == 0 and all(name in done.stderr for name in (*readers, "gone", "lab-site", "by-hand"))
     checked = operator.run("apply", "-", "--check", "--format", "json", text=second)
     assert checked.returncode == 1
-    assert sorted(row["action"] for row in json.loads(checked.stdout)) == ["prunable"] * 10 + ["unlisted"]
+    assert sorted(row["action"] for row in json.loads(checked.stdout)) == ["remove"] * 10 + ["unlisted"]
     assert statuses() == {200}
-    assert [action for action, _, _ in operator.apply(second, "--prune")] == ["remove"] * 10
+    assert [action for action, _, _ in operator.apply(second)] == ["remove"] * 10
     wait_until(lambda: statuses() == {403}, "the access has ended")
     assert status_of(operator.s3("lab-denied").head_object, Bucket="lab-data", Key="a") == 403
     assert json.loads(boss.get_bucket_policy(Bucket="lab-open")["Policy"])["Statement"] == [bucket_deny, by_hand]
@@ -390,7 +391,7 @@ def test_pruning_spares_other_files_reused_names_and_the_root_key(operator: Oper
     s3.delete_bucket(Bucket="duo")
     assert {action for action, _, _ in operator.apply(text, "--check")} == {"elsewhere"}
     root = {"keys": [{"access_key": operator.node.access_key}], "grants": EVERYTHING}
-    operator.apply(file_of("default", "two", apps={"root": root}))
+    operator.apply(file_of("default", "two", apps={"root": root}), "--no-prune")
     assert operator.apply("{name: two, tenants: {}}", "--prune") == [
         ("remove", "duo.apps.boss.keys", "the key duo-boss"),
         ("remove", "duo.apps.boss.grants", "* on *"),
@@ -530,7 +531,7 @@ def test_pruning_activates_no_statement_that_a_public_access_block_suspends(oper
 def test_pruning_spares_only_what_a_file_of_any_region_still_gives(operator: Operator) -> None:
     kept, dropped = ({name: {"grants": EVERYTHING}} for name in ("kept", "dropped"))
     for name, apps in (("near", kept | dropped), ("far", kept), ("former", dropped), ("former", {})):
-        operator.apply(file_of("trio", name, apps=apps))
+        operator.apply(file_of("trio", name, apps=apps), "--no-prune")
     move = "from control.models import AppliedFile as F; F.objects.filter(name='far').update(region='far')"
     operator.node.manage("shell", "-c", move)
     assert operator.apply(file_of("trio", "near"), "--prune") == [("remove", "trio.apps.dropped.grants", "* on *")]
