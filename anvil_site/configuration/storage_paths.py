@@ -6,7 +6,7 @@ import os
 import re
 from typing import Final
 
-from anvil.s3.path_ranges import expand_path_ranges
+from anvil.s3.path_ranges import MAX_PATHS, expand_path_ranges
 
 _SEVERAL: Final = "looks like several paths; separate them with commas, as in /mnt/d1,/mnt/d2"
 _MISTAKES: Final = (
@@ -21,7 +21,11 @@ _MISTAKES: Final = (
 
 def split_storage_paths(text: str) -> list[str]:
     """Return the paths of a comma-separated list with ranges. Raise ValueError with advice for a likely mistake."""
-    paths = [path for entry in text.split(",") if entry.strip() for path in expand_path_ranges(entry.strip())]
+    paths: list[str] = []
+    for entry in filter(None, map(str.strip, text.split(","))):
+        paths += expand_path_ranges(entry)
+        if len(paths) > MAX_PATHS:
+            raise ValueError(f"expands to more than {MAX_PATHS} paths")
     for path in paths:
         if (mistake := _mistake(path)) and not _has_existing_sibling(path, paths):
             raise ValueError(f"{mistake}. If the directory really has this name, create it first")
