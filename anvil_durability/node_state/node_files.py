@@ -15,6 +15,7 @@ from anvil_durability.durable_files import make_private_directory, write_private
 from anvil_durability.node_state.secret_shares import NodeFiles
 from anvil_durability.options import DurabilityOptions
 from anvil_durability.storage_layout import StorageError, StorageLayout
+from dataplane.errors import VaultUnavailable
 from dataplane.shards.store.durable_directory import sync_directory
 
 logger = logging.getLogger("anvil_durability.node_state.node_files")
@@ -66,8 +67,8 @@ def repair_files(layout: StorageLayout, copies: NodeFiles, options: DurabilityOp
     if identity_name in copies and copies[identity_name] != present.get(identity_name):
         lost.add(identity_name)
     if uses_key_file and key_name in present and key_name in copies:
-        copy = copies[key_name].strip().lower()
-        if present[key_name].strip().lower() != copy and copy not in _configured_key_texts(options):
+        is_same = _is_same_key(present[key_name], copies[key_name], options)
+        if not is_same and copies[key_name].strip().lower() not in _configured_key_texts(options):
             raise StorageError(
                 f"The server key in {layout.secret_encryption_key} differs from its copy on the other stores, with "
                 "which the data is encrypted. Move the file away: the node then restores it. To change the key, "
@@ -76,6 +77,15 @@ def repair_files(layout: StorageLayout, copies: NodeFiles, options: DurabilityOp
     if lost:
         install_files(layout, {name: copies[name] for name in lost})
         logger.warning("Restored files from the other stores", extra={"path": str(layout.root), "files": sorted(lost)})
+
+
+def _is_same_key(first: bytes, second: bytes, options: DurabilityOptions) -> bool:
+    """Compare the contents of key files. A start that is interrupted can leave a key wrapped in only one of them."""
+    texts = {content.strip().decode(errors="replace") for content in (first, second)}
+    try:
+        return len(texts) == 1 or len({options.open_key(t).hex() if ":" in t else t.lower() for t in texts}) == 1
+    except (VaultUnavailable, ValueError):
+        return False
 
 
 def _configured_key_texts(options: DurabilityOptions) -> list[bytes]:

@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import Final
 
 from anvil.s3.path_ranges import PATH_RANGE
-from anvil_site.configuration.minio_variables import SERVER_MODE_VARIABLE, Handling, find_variable
+from anvil_site.configuration.minio_variables import OFF, SERVER_MODE_VARIABLE, Handling, find_variable
 from anvil_site.configuration.option_sources import option_file_warnings, option_text
 from anvil_site.configuration.option_suggestions import suggest_option
 from anvil_site.configuration.options import OPTIONS, Options
@@ -71,6 +71,21 @@ def minio_warnings(environ: Mapping[str, str], options: Options, *, only_protect
             found.append(f"{name} is ignored{', so its protection does not apply' if row.protects else ''}. {row.note}")
         elif SERVER_MODE_VARIABLE not in environ:
             found.append(f"{name} is ignored: only `anvil server` reads it. {suggest_option(name, ())}".rstrip())
+    return found
+
+
+def unenforced_protections(environ: Mapping[str, str]) -> list[str]:
+    """Return an error with advice for each protection that MinIO's variables turn on and that Anvil cannot enforce."""
+    given = {name: value.strip().lower() for name, value in environ.items() if value.strip()}
+    disabled = [name.partition("_ENABLE")[::2] for name, value in given.items() if "_ENABLE" in name and value in OFF]
+    found = []
+    for name, value in sorted(given.items()):
+        row = find_variable(name)
+        if row is None or row.handling is not Handling.IGNORED or not row.protects or value in row.accepted:
+            continue
+        is_disabled = any(name.startswith(f"{kind}_") and name.endswith(target) for kind, target in disabled)
+        if not (name.endswith("_COMMENT") or (value in OFF if "_ENABLE" in name else is_disabled)):
+            found.append(f"{name}: Anvil cannot enforce this protection. {row.note} Then remove the variable")
     return found
 
 

@@ -28,6 +28,8 @@ class Handling(Enum):
     """`dataplane.notifications.minio_variables` reads it, or reports why it has no effect."""
     PROVISIONING = auto()
     """A starting node applies it together with the root user."""
+    KEY = auto()
+    """`minio_key.py` reads it."""
     IGNORED = auto()
 
 
@@ -160,15 +162,16 @@ VARIABLES: Final = (
     _unenforced(
         "INTERFACE", "Ports are not bound to a device. Put its address in `API_LISTEN_ADDR` and `ADMIN_LISTEN_ADDR`."
     ),
-    _unenforced(
+    MinioVariable(
         "KMS_SECRET_KEY KMS_SECRET_KEY_FILE",
-        "Objects are encrypted with the server key, which is generated and stored with the data unless you set "
-        "`ANVIL_SECRET_ENCRYPTION_KEY` before the first start. This key only decrypts what is imported from MinIO.",
+        Handling.KEY,
+        note="It wraps the generated server key. Every later start needs it, as do exports, backups and recoveries.",
+        protects=True,
     ),
     _unenforced(
         "KMS_KES_* KMS_SERVER KMS_ENCLAVE KMS_API_KEY KMS_SSE_KEY KMS_REPLICATE_KEYID",
-        "Objects are encrypted with the server key, not with KES or MinIO's KMS. Set `ANVIL_VAULT_AUTH` and "
-        "`VAULT_ADDR` to protect keys with Vault.",
+        "Objects are encrypted with the server key, not with KES or MinIO's KMS. To keep that key off the drives, "
+        "set `MINIO_KMS_SECRET_KEY` or `ANVIL_SECRET_ENCRYPTION_KEY`, or use Vault (`ANVIL_VAULT_AUTH`).",
     ),
     _unenforced("WORM", "Objects can be overwritten and deleted. Use Object Lock with a default retention.", OFF),
     _unenforced(
@@ -208,9 +211,9 @@ VARIABLES: Final = (
         "IDENTITY_LDAP_USER_DN_ATTRIBUTES IDENTITY_LDAP_USERNAME_FORMAT",
         "Users are found with `LDAP_USER_FILTER`, and their groups determine their access.",
     ),
+    _unenforced("IDENTITY_PLUGIN_*", "No plugin identifies users. Use AssumeRoleWithWebIdentity or `LDAP_STS_ROLES`."),
     _ignored(
-        "IDENTITY_TLS_* IDENTITY_PLUGIN_*",
-        "Client certificates and plugins give no credentials. Use AssumeRoleWithWebIdentity or `LDAP_STS_ROLES`.",
+        "IDENTITY_TLS_*", "Client certificates give no credentials. Use AssumeRoleWithWebIdentity or `LDAP_STS_ROLES`."
     ),
     _ignored(
         "NOTIFY_REDIS_* NOTIFY_NSQ_* NOTIFY_ELASTICSEARCH_* NOTIFY_MYSQL_* NOTIFY_POSTGRES_*",

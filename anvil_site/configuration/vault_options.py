@@ -14,7 +14,7 @@ from anvil_site.configuration import option_kinds as kinds
 from anvil_site.configuration.option_definition import option as _option
 from anvil_site.configuration.provisioning_options import ProvisioningOptions
 from anvil_site.configuration.wrapped_keys import ServerKey, unwrap_server_key
-from dataplane.crypto.vault import KEY_NAME, KEY_NAME_RULE, VaultSettings, VaultTransit
+from dataplane.crypto.vault import CIPHERTEXT, KEY_NAME, KEY_NAME_RULE, VaultSettings, VaultTransit
 from dataplane.errors import InvalidArgument, VaultUnavailable
 
 _CLI_VARIABLES = ("VAULT_ADDR", "VAULT_NAMESPACE", "VAULT_CACERT")
@@ -134,7 +134,7 @@ class VaultOptions(ProvisioningOptions):
         required: dict[str, tuple[str | None, str]] = {}
         for variable, value in {"VAULT_ADDR": self.vault_address, **self._sign_in_values()}.items():
             required[variable] = value, f"ANVIL_VAULT_AUTH is {self.vault_auth}"
-        if any(isinstance(key, str) for _, key in self.configured_keys):
+        if any(isinstance(key, str) and CIPHERTEXT.fullmatch(key) for _, key in self.configured_keys):
             required["VAULT_TRANSIT_KEY"] = self.vault_transit_key, "a server key is a Vault ciphertext"
         problems = [f"{variable} is missing: {why}" for variable, (value, why) in required.items() if not value]
         if self.vault_address:

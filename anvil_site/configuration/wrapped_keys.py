@@ -1,4 +1,4 @@
-"""Parses server keys that Vault has wrapped, and keeps them in memory once they are unwrapped.
+"""Parses server keys that Vault or MinIO's key has wrapped, and keeps them in memory once they are unwrapped.
 
 The supervisor passes its keys to its children through a pipe, so that they restart without Vault, and with the same
 keys even if ENV_FILE or a key file has changed since the node started.
@@ -10,11 +10,12 @@ import json
 from collections.abc import Sequence
 
 from anvil_site.configuration import option_kinds as kinds
+from anvil_site.configuration.minio_key import MINIO_CIPHERTEXT, unwrap_with_minio_key
 from dataplane.crypto.vault import CIPHERTEXT, VaultTransit, require_vault
 from dataplane.errors import VaultUnavailable
 
 ServerKey = bytes | str
-"""A server key as it is configured: the key itself, or Vault's ciphertext of it."""
+"""A server key as it is configured: the key itself, or a ciphertext of it."""
 
 _KEY_BYTES = 32
 _unwrapped: dict[str, bytes] = {}
@@ -26,6 +27,8 @@ _PINNED_ENTRY = "pinned"
 
 def parse_server_key(text: str) -> ServerKey:
     text = text.strip()
+    if MINIO_CIPHERTEXT.fullmatch(text):
+        return text
     if not text.startswith("vault:"):
         return bytes(kinds.HEX_KEY.parse(text))
     if not CIPHERTEXT.fullmatch(text):
@@ -35,7 +38,7 @@ def parse_server_key(text: str) -> ServerKey:
 
 def _parse_previous_key(text: str) -> tuple[str, ServerKey]:
     key_id, colon, key = text.partition(":")
-    if not colon or CIPHERTEXT.fullmatch(text):
+    if not colon or CIPHERTEXT.fullmatch(text) or MINIO_CIPHERTEXT.fullmatch(text):
         raise ValueError("is not ID:64 hexadecimal digits or ID:vault:v1:BASE64")
     return kinds.KEY_ID.parse(key_id.strip()), parse_server_key(key)
 
@@ -46,7 +49,9 @@ PREVIOUS_KEY = kinds.OptionKind("ID:64 hexadecimal digits or ID:Vault ciphertext
 
 def unwrap_server_key(ciphertext: str, vault: VaultTransit | None, transit_key: str | None) -> bytes:
     """Return the key, asking Vault only the first time. Raises `VaultUnavailable`."""
-    if ciphertext not in _unwrapped:
+    if ciphertext not in _unwrapped and MINIO_CIPHERTEXT.fullmatch(ciphertext):
+        _unwrapped[ciphertext] = unwrap_with_minio_key(ciphertext)
+    elif ciphertext not in _unwrapped:
         vault = require_vault(vault)
         if transit_key is None:
             raise VaultUnavailable("Set VAULT_TRANSIT_KEY to the name of the transit key that wrapped it.")

@@ -29,8 +29,8 @@ def variables_section() -> str:
         "[event targets](../use/minio-events.md#keep-minios-variables) have their own table.",
         table(("MinIO", "Anvil's option", "Notes"), applied),
         "### Protections that do not apply",
-        "**These variables restrict access or protect data in MinIO, but not in Anvil.** `anvil server` starts, and "
-        "prints a warning for each at every log level.",
+        "**These variables restrict access or protect data in MinIO, but not in Anvil.** The first start of "
+        "`anvil server` refuses them. Later starts print a warning for each at every log level.",
         _ignored_table(protects=True),
         "### Other ignored variables",
         "The node logs a warning for each, unless the value describes what Anvil does anyway.",

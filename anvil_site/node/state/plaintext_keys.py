@@ -1,11 +1,12 @@
-"""Removes the plaintext copies of a generated server key from a node's stores after Vault has wrapped that key.
+"""Removes the plaintext copies of a generated server key from a node's stores, and leaves its ciphertext.
 
-A copy is touched only if it equals a key that Vault has unwrapped in this process. Every start repeats the work, which
-covers crashes and stores that were absent.
+A copy is touched only if MinIO's key can wrap it, or if it equals a key that has been unwrapped in this process. Every
+start repeats the work, which covers crashes and stores that were absent.
 """
 
 from __future__ import annotations
 
+import dataclasses
 import logging
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -15,6 +16,7 @@ from anvil_durability.durable_files import write_private
 from anvil_durability.node_state.secret_shares import combine_shares, delete_shares, read_shares
 from anvil_durability.node_state.stores import LocalStore
 from anvil_durability.storage_layout import StorageLayout
+from anvil_site.configuration.minio_key import MINIO_CIPHERTEXT, has_minio_key, wrap_with_minio_key
 from anvil_site.configuration.options import Options
 from anvil_site.configuration.wrapped_keys import ServerKey, parse_server_key
 from dataplane.errors import VaultUnavailable
@@ -35,13 +37,15 @@ class PlaintextKeyRemoval:
 
     def replace_files(self, primary: StorageLayout) -> None:
         """Replace the key with its ciphertext in every key file, including those that were set aside."""
-        if self._ciphertexts:
+        if self._options.secret_encryption_key is None:
+            self._add_generated_key(primary.secret_encryption_key)
+        if self._has_work:
             self._update_ciphertext(primary.secret_encryption_key)
             self._note_faults(call_on_drives(self._paths, self._replace_in_store, START_TIMEOUT_SECONDS))
 
     def delete_old_shares(self, node_id: str) -> None:
         """Delete the secret shares that contain the key. They would otherwise be kept while any store is absent."""
-        if not self._ciphertexts:
+        if not self._has_work:
             return
         outcomes = call_on_drives(self._paths, read_shares, START_TIMEOUT_SECONDS)
         self._note_faults(outcomes)
@@ -49,7 +53,7 @@ class PlaintextKeyRemoval:
         revealing, has_replacement = [], len(self._options.storage_paths) == 1
         for name in {name for shares in stores for name in shares}:
             files = combine_shares([{name: shares[name]} for shares in stores if name in shares], node_id)
-            if files is not None and _parse(files.get(str(_KEY_FILE), b"")) in self._ciphertexts:
+            if files is not None and self._ciphertext_of(_parse(files.get(str(_KEY_FILE), b""))):
                 revealing.append(name)
             elif files is not None:
                 has_replacement = True
@@ -65,14 +69,29 @@ class PlaintextKeyRemoval:
                 extra={"paths": sorted(map(str, self._unchecked))},
             )
 
+    @property
+    def _has_work(self) -> bool:
+        return bool(self._ciphertexts) or has_minio_key()
+
+    def _ciphertext_of(self, key: ServerKey | None) -> str | None:
+        """Return the text that replaces a plaintext key, or None if there is none."""
+        return self._ciphertexts.get(key) or wrap_with_minio_key(key) if isinstance(key, bytes) else None
+
+    def _add_generated_key(self, file: Path) -> None:
+        """Open a wrapped key file, so that a wrong key of MinIO is refused before it wraps anything."""
+        stored = _parse(file.read_bytes()) if file.exists() else None
+        if isinstance(stored, str) and MINIO_CIPHERTEXT.fullmatch(stored):
+            keyed = dataclasses.replace(self._options, secret_encryption_key=stored)
+            self._ciphertexts.setdefault(keyed.open_configured_keys()[keyed.secret_encryption_key_id], stored)
+
     def _replace_in_store(self, store: Path) -> None:
         pattern = f"{_KEY_FILE.parent}/*{_KEY_FILE.name}*"  # This includes the temporary files of killed writers.
         for file in (*store.glob(pattern), *StorageLayout(store).set_aside.glob(f"*/{pattern}")):
             key = _parse(file.read_bytes()) if file.is_file() else None
             if not isinstance(key, bytes):
                 continue
-            if key in self._ciphertexts:
-                write_private(file, f"{self._ciphertexts[key]}\n".encode())
+            if ciphertext := self._ciphertext_of(key):
+                write_private(file, f"{ciphertext}\n".encode())
                 logger.info("Replaced the plaintext server key with its ciphertext", extra={"path": str(file)})
             else:
                 logger.warning("A key file is kept because it matches no key in Vault", extra={"path": str(file)})

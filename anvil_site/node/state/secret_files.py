@@ -7,6 +7,7 @@ import secrets
 
 from anvil_durability.durable_files import create_private, make_private_directory
 from anvil_durability.storage_layout import StorageError, StorageLayout
+from anvil_site.configuration.minio_key import wrap_with_minio_key
 from anvil_site.configuration.options import Options
 from anvil_site.node.state.recorded_options import SERVER_KEY, describe_key_source
 
@@ -21,7 +22,9 @@ def ensure_secrets(layout: StorageLayout, options: Options, *, is_new: bool = Tr
     if options.jwt_secret is None:
         create_private(layout.jwt_secret, secrets.token_urlsafe(48).encode() + b"\n")
     if is_new and not isinstance(key := options.secret_encryption_key, bytes):
-        create_private(layout.secret_encryption_key, f"{key or secrets.token_hex(32)}\n".encode())
+        generated = secrets.token_bytes(32)
+        text = key or wrap_with_minio_key(generated) or generated.hex()
+        create_private(layout.secret_encryption_key, f"{text}\n".encode())
 
 
 def refuse_missing_key(layout: StorageLayout) -> None:

@@ -141,7 +141,6 @@ def test_variables_that_were_ignored_never_stop_a_start(value: str) -> None:
         ("MINIO_WORM=on", "Use Object Lock"),
         ("MINIO_API_ROOT_ACCESS=off # hardened", "a comment needs a line of its own"),
         ("MINIO_API_CORS_ALLOW_ORIGIN=https://a.test # ours", "The line is ignored"),
-        ("MINIO_KMS_SECRET_KEY=key:hunter2", "ANVIL_SECRET_ENCRYPTION_KEY"),
         ("MINIO_AUDIT_WEBHOOK_ENABLE_SIEM=on", "ACCESS_LOG"),
         ("MINIO_KMS_AUTO_ENCRYPTION=on\nENCRYPT_AT_REST=false", "ENCRYPT_AT_REST is set"),
         ("MINIO_STORAGE_CLASS_STANDARD=EC:2", "STORAGE_CLASS_PROFILES"),
