@@ -130,5 +130,5 @@ EXEMPT_JOBS: Final = {
     "It reads the deletions that wait for snapshots, and only while a drive is more than half full.": "snapshot-holds",
     "It runs only together with the snapshots, and reads their lease.": "metadata-snapshot-age",
     "It writes and prunes the audit entries of sign-ins, and reads no tenant's data.": "audit-writer",
-    "It needs an identity provider, and checks all of that provider's users by design.": "provider-checks",
+    "It checks all users of identity providers by design.": "provider-checks",
 }
