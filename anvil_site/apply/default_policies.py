@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
 from itertools import chain
 from typing import Final
+
+from django.db.models import Q
 
 from anvil_site.apply import node_claims
 from anvil_site.apply.live_access import Access, access_of_bucket
@@ -32,41 +35,59 @@ def review_default_policies(listed: Sequence[DefaultBucket], origin: AuditOrigin
     own = {"region": region, "name": node_claims.BUCKETS}
     with both_databases():
         lock_provisioning()
-        earlier = {each for file in AppliedFile.objects.filter(**own) for each in chain(*file.access.values())}
-        in_files = {each for file in AppliedFile.objects.exclude(**own) for each in chain(*file.access.values())}
-        nodes, given = node_claims.OtherNodes(origin, node_claims.BUCKETS), []
-        kept: dict[str, list[str]] = {}
+        review = _Review(
+            origin,
+            earlier=_names(AppliedFile.objects.filter(**own)),
+            in_files=_names(AppliedFile.objects.exclude(**own)),
+            nodes=node_claims.OtherNodes(origin, node_claims.BUCKETS),
+        )
+        ids = [each.split(":")[2] for each in review.earlier if each.startswith("1:policy:")]
         rows = Bucket.objects.filter(tenant__name=DEFAULT_TENANT, region__name=region, state=BucketPhase.READY)
-        ids = [each.split(":")[2] for each in earlier if each.startswith("1:policy:")]
-        for bucket in rows.filter(name__in=wanted) | rows.filter(pk__in=ids):
-            policy, has_ended = wanted.get(bucket.name, ""), False
-            for access in _statements(bucket, origin):
-                if access.identity in policy_statements(policy, "Allow"):
-                    given.append(access.identifier)
-                elif access.identifier not in earlier or in_files >= {access.identifier, access.wording}:
-                    continue
-                elif _end(access, nodes):
-                    has_ended = True
-                    continue
-                kept.setdefault(str(bucket.tenant_id), []).extend((access.identifier, access.wording))
-            if has_ended and policy and not bucket.documents.filter(kind__in=_OBSTACLES).exists():
-                for access in _replace(bucket, policy, origin):
-                    given.append(access.identifier)
-                    kept.setdefault(str(bucket.tenant_id), []).extend((access.identifier, access.wording))
+        kept: dict[str, list[str]] = {}
+        for bucket in rows.filter(Q(name__in=wanted) | Q(pk__in=ids)):
+            for name in review.of_bucket(bucket, wanted.get(bucket.name, "")):
+                kept.setdefault(str(bucket.tenant_id), []).append(name)
         AppliedFile.objects.filter(**own).delete()
         if kept:
             AppliedFile.objects.create(**own, access=kept)
-        node_claims.record(origin, node_claims.BUCKETS, given)
+        node_claims.record(origin, node_claims.BUCKETS, review.given)
+
+
+@dataclass(slots=True)
+class _Review:
+    origin: AuditOrigin
+    earlier: set[str]
+    in_files: set[str]
+    nodes: node_claims.OtherNodes
+    given: list[str] = field(default_factory=list)
+
+    def of_bucket(self, bucket: Bucket, policy: str) -> Iterator[str]:
+        """Yield the names that stay in the record. A bucket whose policy this option has ended can get one again."""
+        marker, wanted = f"1:policy:{bucket.pk}:ended", policy_statements(policy, "Allow")
+        has_ended = marker in self.earlier
+        for access in _statements(bucket, self.origin):
+            names = {access.identifier, access.wording}
+            if access.identity not in wanted and access.identifier in self.earlier and not names <= self.in_files:
+                if _end(access, self.nodes):
+                    has_ended = True
+                else:
+                    yield from sorted(names)
+        if has_ended and not bucket.documents.filter(kind__in=_OBSTACLES).exists():
+            if policy:
+                bucket_documents.change(bucket, DocumentKind.POLICY, lambda _: policy, origin=self.origin)
+            else:
+                yield marker
+        for access in (each for each in _statements(bucket, self.origin) if each.identity in wanted):
+            self.given.append(access.identifier)
+            yield from (access.identifier, access.wording)
+
+
+def _names(files: Iterable[AppliedFile]) -> set[str]:
+    return {name for file in files for name in chain(*file.access.values())}
 
 
 def _statements(bucket: Bucket, origin: AuditOrigin) -> list[Access]:
     return [each for each in access_of_bucket(bucket, origin) if each.setting[0] == "policy"]
-
-
-def _replace(bucket: Bucket, policy: str, origin: AuditOrigin) -> list[Access]:
-    """Give the bucket the policy that has taken the place of the ended one."""
-    bucket_documents.change(bucket, DocumentKind.POLICY, lambda _: policy, origin=origin)
-    return _statements(bucket, origin)
 
 
 def _end(access: Access, nodes: node_claims.OtherNodes) -> bool:

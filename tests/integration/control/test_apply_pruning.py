@@ -138,6 +138,11 @@ def test_a_policy_that_leaves_default_buckets_ends(file: SettingsFile) -> None:
     for node in "ab":
         start(node)
     assert public() == {"manual": False} and Bucket.objects.count() == 4
+    start("a", DEFAULT_BUCKETS="gone:download")
+    assert public() == {"gone": False, "manual": False}
+    bucket_documents.change(Bucket.objects.get(name="gone"), DocumentKind.POLICY, lambda _: None, origin=ADMINISTRATOR)
+    start("a", DEFAULT_BUCKETS="gone:download")
+    assert public() == {"manual": False}
 
 
 def test_a_token_in_a_url_is_neither_described_nor_listed(file: SettingsFile, monkeypatch: pytest.MonkeyPatch) -> None:
