@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from typing import Final, TypeVar
 
 from anvil.s3.errors import MalformedResponse
-from anvil.s3.protocol import content_md5
+from anvil.s3.protocol import content_md5, is_unsupported
 from dataplane.errors import DomainError
 from dataplane.replication.attempt import DestinationDownError, ReplicationError, redact_key
 from dataplane.replication.rules import ReplicationRule
@@ -50,6 +50,9 @@ class ReplicaRejectedError(ReplicationError):
         super().__init__(reason)
         self.status = refusal.status
         self.code = refusal.code
+        self.remote_message = str(refusal)
+        """The remote's own words, which may contain the key."""
+        self.is_unsupported = is_unsupported(refusal.status, self.remote_message)
 
 
 class RemoteBucketClient:

@@ -6,6 +6,7 @@ arrival, so each version's state records the ID of its replica and the attribute
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -44,6 +45,13 @@ MAX_LISTED_VERSIONS: Final = 100_000
 """The maximum number of a key's versions that are searched for a replica whose ID was not recorded."""
 _CLOCK_SKEW: Final = timedelta(minutes=15)
 _ACL_OMITTED: Final = "The replica is private because the remote does not accept its public ACL."
+_TAGS_OMITTED: Final = "The replica lacks the original's tags, which the remote does not keep."
+_RETRIED_OMISSIONS: Final = frozenset((_ACL_OMITTED, _TAGS_OMITTED))
+_SEAWEEDFS_ID: Final = re.compile("[0-9a-f]{32}")
+
+
+class VersionsNotKept(ReplicationError):
+    """The remote has named a version for a write, but keeps only the newest object, as R2 and Garage do."""
 
 
 class RemoteVersion(NamedTuple):
@@ -73,7 +81,9 @@ class ReplicaWriteResult(NamedTuple):
 class RemoteBucket(Protocol):
     """A bucket at a remote endpoint. Every method raises `ReplicationError` on failure."""
 
-    async def find(self, key: str, version_id: str) -> RemoteVersion | None: ...
+    async def find(self, attempt: ReplicationAttempt, version_id: str) -> RemoteVersion | None:
+        """Look for a replica of the attempt's version. Raises `VersionsNotKept`."""
+        ...
 
     def versions(self, key: str) -> AsyncIterator[ListedVersion]:
         """Yield the versions of a key and its delete markers, each kind with the newest first."""
@@ -85,7 +95,13 @@ class RemoteBucket(Protocol):
         """Write the object with its tags and locks, but private; or write the delete marker."""
         ...
 
-    async def put_tags(self, key: str, version_id: str, tags: Mapping[str, str]) -> None: ...
+    async def lacks_tags(self, key: str, version_id: str, tags: Mapping[str, str]) -> bool:
+        """Return whether the version has other tags than these. A key that may not read tags gets False."""
+        ...
+
+    async def put_tags(self, key: str, version_id: str, tags: Mapping[str, str]) -> bool:
+        """Replace the tags. Return False if the remote does not keep them."""
+        ...
 
     async def put_legal_hold(self, key: str, version_id: str, *, on: bool) -> None: ...
 
@@ -128,13 +144,23 @@ class RemoteDestination:
         return await self._remote.is_deleted(key)
 
     async def replicate(self, attempt: ReplicationAttempt, rule: ReplicationRule, *, create: bool) -> None:
+        try:
+            await self._replicate(attempt, rule, create=create)
+        except VersionsNotKept:
+            replica = attempt.record.state.replicas.get(self._name, Replica())
+            attempt.record.set(self._name, replace(replica, version_ids=(UNVERSIONED,)))
+            await self._replicate(attempt, rule, create=create)
+
+    async def _replicate(self, attempt: ReplicationAttempt, rule: ReplicationRule, *, create: bool) -> None:
         source, record = attempt.source, attempt.record
         wanted = ReplicaAttributes()
         if source is not None:
             wanted = attributes_of(source, canned_acl(source) if self._shared.sends_acls else "")
         replica = record.state.replicas.get(self._name, Replica())
         was_overwritten = replica.version_ids == (UNVERSIONED,) and not attempt.row.is_current
-        is_current = replica.is_current(wanted) and _ACL_OMITTED not in replica.omitted
+        is_current = replica.is_current(wanted) and _RETRIED_OMISSIONS.isdisjoint(replica.omitted)
+        if was_overwritten and replica.unsettled & {ReplicaAttribute.LEGAL_HOLD, ReplicaAttribute.RETENTION}:
+            raise PermanentReplicationError(f"The version is locked, but {self._name!r} keeps no versions.")
         if was_overwritten or (is_current and not record.state.verify):
             return
         found = await self._find(attempt, replica)
@@ -142,6 +168,8 @@ class RemoteDestination:
         resend = replica.overtaken and bool(found) and attempt.replica_id not in ids
         record.set(self._name, replace(replica, version_ids=ids, overtaken=resend) if found else None)
         if found:
+            if record.state.verify:
+                await self._check_tags(attempt, ids)
             await self._update(attempt, wanted, found)
         if resend or (create and not found):
             await self._write(attempt, rule, wanted, found)
@@ -149,7 +177,7 @@ class RemoteDestination:
     async def _find(self, attempt: ReplicationAttempt, replica: Replica) -> list[RemoteVersion]:
         state = attempt.record.state
         ids = replica.version_ids or ((attempt.replica_id,) if state.untracked else ())
-        found = [version for each in ids if (version := await self._remote.find(attempt.key, each)) is not None]
+        found = [version for each in ids if (version := await self._remote.find(attempt, each)) is not None]
         if any(each.seen is None for each in found) and (state.verify or not replica.version_ids):
             if replica.version_ids == (attempt.replica_id,):
                 return []  # Another Anvil ignores a version that it has already, so it can be sent again.
@@ -160,7 +188,7 @@ class RemoteDestination:
         if found or replica.version_ids or not state.untracked:
             return found
         matched = await self._match(attempt)
-        version = None if matched is None else await self._remote.find(attempt.key, matched)
+        version = None if matched is None else await self._remote.find(attempt, matched)
         return [] if version is None else [version]
 
     async def _match(self, attempt: ReplicationAttempt) -> str | None:
@@ -188,7 +216,8 @@ class RemoteDestination:
                     raise PermanentReplicationError(
                         f"The key has more than {MAX_LISTED_VERSIONS} versions in {self._name!r}."
                     )
-                if id_timestamp(each.version_id) is None:  # In Anvil, another id means another version.
+                # In Anvil, another id means another version.
+                if id_timestamp(each.version_id) is None or _SEAWEEDFS_ID.fullmatch(each.version_id):
                     found[each.delete_marker, each.etag, each.size].append(each)
             self._shared.listings[self._name] = found
         return self._shared.listings[self._name]
@@ -222,12 +251,29 @@ class RemoteDestination:
         if written.version_id is None and attempt.source is not None:
             sent = None
         attempt.record.set(self._name, Replica(ids, sent, unsettled, omitted=written.omitted))
-        if sent is None or unsettled:
+        lacks_tags = await self._check_tags(attempt, (version_id,))
+        if sent is None or unsettled or lacks_tags:
             await attempt.record.save()
-            version = await self._remote.find(attempt.key, version_id)
+            version = await self._remote.find(attempt, version_id)
             if version is None:
                 raise ReplicationError(f"The replica is not in {self._name!r}, although the remote accepted it.")
             await self._update(attempt, wanted, [version])
+
+    async def _check_tags(self, attempt: ReplicationAttempt, version_ids: Sequence[str]) -> bool:
+        """Return whether a replica lacks its tags, and if so record that they must be sent.
+
+        Garage drops tags without an error, and so does Ceph 16 in a multipart upload.
+        """
+        if attempt.source is None or not attempt.source.tags or attempt.replica_id in version_ids:
+            return False
+        replica = attempt.record.state.replicas[self._name]
+        # If the check fails, the tags remain in doubt.
+        attempt.record.set(self._name, replace(replica, unsettled=replica.unsettled | {ReplicaAttribute.TAGS}))
+        for version_id in version_ids:
+            if await self._remote.lacks_tags(attempt.key, version_id, attempt.source.tags):
+                return True
+        attempt.record.set(self._name, replica)
+        return False
 
     async def _keep_order(self, attempt: ReplicationAttempt) -> ReplicationVersion | None:
         """Before an old version is replicated, mark the newest replicated version to be sent again.
@@ -268,17 +314,20 @@ class RemoteDestination:
             record.set(self._name, replace(replica, sent=sent, unsettled=begun))
             await record.save()
         failures: dict[ReplicaAttribute, ReplicationError] = {}
-        omitted = [text for text in replica.omitted if text != _ACL_OMITTED]
+        omitted = [text for text in replica.omitted if text not in _RETRIED_OMISSIONS]
+        kept = wanted
         for version, step in steps:
             try:
-                if not await self._apply(attempt, version.version_id, step, wanted):
-                    wanted = replace(wanted, acl=sent.acl)
-                    omitted.append(_ACL_OMITTED)
+                if await self._apply(attempt, version.version_id, step, wanted):
+                    continue
+                is_acl = step.attribute is ReplicaAttribute.ACL
+                kept = replace(kept, acl=sent.acl) if is_acl else replace(kept, tags="")
+                omitted.append(_ACL_OMITTED if is_acl else _TAGS_OMITTED)
             except DestinationDownError:
                 raise
             except ReplicationError as error:
                 failures[step.attribute] = error
-        sent = replace(wanted, **{attribute.value: getattr(sent, attribute.value) for attribute in failures})
+        sent = replace(kept, **{attribute.value: getattr(sent, attribute.value) for attribute in failures})
         record.set(self._name, replace(replica, sent=sent, unsettled=frozenset(failures), omitted=tuple(omitted)))
         if failures:
             raise next(iter(failures.values()))
@@ -286,7 +335,7 @@ class RemoteDestination:
     async def _apply(
         self, attempt: ReplicationAttempt, version_id: str, step: ReplicaUpdate, wanted: ReplicaAttributes
     ) -> bool:
-        """Apply one attribute update to a replica. Return False if the remote does not accept a public ACL."""
+        """Apply one attribute update to a replica. Return False if the remote does not keep a public ACL or tags."""
         assert attempt.source is not None, "a delete marker has no attributes"
         remote, key = self._remote, attempt.key
         match step.attribute:
@@ -298,5 +347,5 @@ class RemoteDestination:
             case ReplicaAttribute.ACL:
                 return await remote.put_acl(key, version_id, wanted.acl)
             case ReplicaAttribute.TAGS:
-                await remote.put_tags(key, version_id, attempt.source.tags)
+                return await remote.put_tags(key, version_id, attempt.source.tags)
         return True

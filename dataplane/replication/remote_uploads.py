@@ -4,18 +4,20 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import hashlib
 import re
-from collections.abc import Awaitable, Callable, Mapping
-from contextlib import suppress
-from dataclasses import asdict
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import aclosing, suppress
+from dataclasses import asdict, replace
 from datetime import UTC, datetime
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 from urllib.parse import quote, urlencode
 
-from anvil.s3.protocol import complete_upload_body, read_write_result
+from anvil.s3.part_plan import plan_parts
+from anvil.s3.protocol import complete_upload_body, read_write_result, timestamp
 from dataplane.contracts.buckets import BucketRecord
-from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm
+from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm, ChecksumType
 from dataplane.contracts.objects import ObjectVersion
 from dataplane.objects.checksums import multipart_checksum, supports_type
 from dataplane.objects.delegation import IsReplicated
@@ -37,9 +39,24 @@ _HEADERS: Final = {
     "expires": "expires",
     "website_redirect": "x-amz-website-redirect-location",
 }
+_NO_CHECKSUM: Final = "The replica lacks the original's additional checksum, which the remote does not keep."
+_OTHER_PARTS: Final = "The replica has another ETag, because the remote accepts only parts of equal size."
+_OPTIONAL_HEADERS: Final = {
+    "tagging": "",  # `RemoteDestination` checks and reports the tags.
+    "website-redirect-location": "The replica lacks the original's website redirect, which the remote does not accept.",
+    "checksum-": _NO_CHECKSUM,
+}
+"""The headers, after `x-amz-`, that are left out for a remote that does not support them, and the note for each."""
 
 ReplicaMetadata = Callable[[BucketRecord, ObjectVersion, IsReplicated], Awaitable[tuple[dict[str, str], list[str]]]]
 """Returns the user metadata that is safe to give a version's replica, and a note for each entry that differs."""
+
+
+class _Part(NamedTuple):
+    number: int
+    size: int
+    md5: str
+    checksum: Checksum | None
 
 
 async def put_object(
@@ -56,19 +73,69 @@ async def put_object(
     headers = _headers(source, storage_class, metadata)
     if not source.parts:
         headers |= {REPLICA_OF: replica_id, **_integrity_headers(source.etag, _checksum_to_send(source.checksum))}
+    while True:
+        try:
+            version_id, notes = await _put(requests, attempt, source, headers)
+        except ReplicaRejectedError as refusal:
+            if (refused := _refused_header(refusal, headers)) is None:
+                raise
+            headers = {name: value for name, value in headers.items() if not name.startswith(f"x-amz-{refused}")}
+            omitted.append(_OPTIONAL_HEADERS[refused])
+        else:
+            return ReplicaWriteResult(version_id, tuple(filter(None, (*omitted, *notes))))
+
+
+def _refused_header(refusal: ReplicaRejectedError, headers: Mapping[str, str]) -> str | None:
+    """Return the entry of `_OPTIONAL_HEADERS` that may have caused a refusal, or None."""
+    if not refusal.is_unsupported:
+        return None
+    sent = [each for each in _OPTIONAL_HEADERS if any(name.startswith(f"x-amz-{each}") for name in headers)]
+    if "x-amz-" in (message := refusal.remote_message.lower()):
+        sent = [each for each in sent if f"x-amz-{each}" in message]
+    return sent[0] if sent else None
+
+
+async def _put(
+    requests: RemoteBucketClient, attempt: ReplicationAttempt, source: ObjectVersion, headers: Mapping[str, str]
+) -> tuple[str, list[str]]:
+    """Write the replica. Return its version id, and a note for each thing that it lacks."""
+    if not source.parts:
         body = partial(attempt.delegate.read, source, 0, source.size)
-        response = await requests.send("PutObject", "PUT", key, headers=headers, body=body, size=source.size)
-        return ReplicaWriteResult(response.headers.get(VERSION_ID) or UNVERSIONED, tuple(omitted))
-    response, has_checksum = await _put_parts(requests, attempt, source, headers)
-    if not has_checksum:
-        omitted.append("The replica lacks the original's additional checksum, which the remote does not keep.")
-    return ReplicaWriteResult(await _completed_version(requests, attempt, response), tuple(omitted))
+        response = await requests.send("PutObject", "PUT", attempt.key, headers=headers, body=body, size=source.size)
+        return response.headers.get(VERSION_ID) or UNVERSIONED, []
+    parts, notes = [_Part(part.number, part.size, part.etag, part.checksum) for part in source.parts], []
+    try:
+        response, has_checksum = await _put_parts(requests, attempt, source, parts, headers)
+    except ReplicaRejectedError as refusal:
+        is_even = all(part.size == parts[0].size for part in parts[:-1]) and parts[-1].size <= parts[0].size
+        if refusal.code != "InvalidPart" or is_even:  # R2 refuses uneven parts, and only when the upload is completed.
+            raise
+        without_checksum = replace(source, checksum=None)
+        parts, notes = await _equal_parts(attempt, source), [_OTHER_PARTS]
+        response, _ = await _put_parts(requests, attempt, without_checksum, parts, headers)
+        has_checksum = _checksum_to_send(source.checksum) is None
+    return await _completed_version(requests, attempt, response), notes if has_checksum else [*notes, _NO_CHECKSUM]
+
+
+async def _equal_parts(attempt: ReplicationAttempt, source: ObjectVersion) -> list[_Part]:
+    parts = []
+    for span in plan_parts(source.size):
+        digest = hashlib.md5(usedforsecurity=False)
+        async with aclosing(attempt.delegate.read(source, span.start, span.start + span.length)) as pieces:
+            async for piece in pieces:
+                await asyncio.to_thread(digest.update, piece)
+        parts.append(_Part(span.number, span.length, digest.hexdigest(), None))
+    return parts
 
 
 async def _put_parts(
-    requests: RemoteBucketClient, attempt: ReplicationAttempt, source: ObjectVersion, headers: Mapping[str, str]
+    requests: RemoteBucketClient,
+    attempt: ReplicationAttempt,
+    source: ObjectVersion,
+    planned: Sequence[_Part],
+    headers: Mapping[str, str],
 ) -> tuple[RemoteResponse, bool]:
-    """Replicate an object as a multipart upload with the same parts as the original.
+    """Replicate an object as a multipart upload.
 
     Return the CompleteMultipartUpload response, and whether the replica has the original's checksum.
     """
@@ -76,19 +143,20 @@ async def _put_parts(
     complete_headers = {REPLICA_OF: attempt.replica_id}
     upload, by_parts = await _create_upload(requests, source, {**headers, **complete_headers})
     if checksum is not None and by_parts:
-        complete_headers["x-amz-checksum-type"] = checksum.type.value
+        if checksum.type is ChecksumType.FULL_OBJECT:  # Garage refuses a type without a value.
+            complete_headers |= {"x-amz-checksum-type": checksum.type.value, **_integrity_headers("", checksum)}
     elif checksum is not None and not _is_derivable_from_parts(source):
         complete_headers[REPLICA_CHECKSUM] = f"{checksum.algorithm.value}:{checksum.value}"
     try:
         start, parts = 0, []
-        for part in source.parts:
+        for part in planned:
             sent = part.checksum if by_parts else None
             response = await requests.send(
                 "UploadPart",
                 "PUT",
                 key,
                 {"partNumber": str(part.number), **upload},
-                headers=_integrity_headers(part.etag, sent),
+                headers=_integrity_headers(part.md5, sent),
                 body=partial(attempt.delegate.read, source, start, start + part.size),
                 size=part.size,
             )
@@ -104,7 +172,7 @@ async def _put_parts(
             await asyncio.shield(requests.send("AbortMultipartUpload", "DELETE", key, upload))
         raise
     result = requests.parse("CompleteMultipartUpload", done, read_write_result)
-    if not result.etag:
+    if not result.etag and not result.key:  # Ceph 16 sends no ETag.
         raise requests.invalid_response_error("CompleteMultipartUpload")
     return done, checksum is None or by_parts or result.checksums.get(checksum.algorithm.value) == checksum.value
 
@@ -185,7 +253,7 @@ def _headers(source: ObjectVersion, storage_class: str, metadata: Mapping[str, s
         headers["x-amz-storage-class"] = storage_class
     if source.retain_until is not None and source.retain_until > datetime.now(UTC):
         headers["x-amz-object-lock-mode"] = source.lock_mode
-        headers["x-amz-object-lock-retain-until-date"] = source.retain_until.isoformat()
+        headers["x-amz-object-lock-retain-until-date"] = timestamp(source.retain_until)
     if source.legal_hold:
         headers["x-amz-object-lock-legal-hold"] = "ON"
     return headers

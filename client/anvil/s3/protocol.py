@@ -205,6 +205,11 @@ def legal_hold_body(*, on: bool) -> bytes:
     return _element("LegalHold", Status="ON" if on else "OFF").encode()
 
 
+def timestamp(moment: datetime) -> str:
+    """Format a retention date. Ceph accepts only a closing Z, and no offset."""
+    return moment.astimezone(UTC).isoformat().replace("+00:00", "Z")
+
+
 def retention_body(mode: str = "", until: str = "") -> bytes:
     """Return the body of PutObjectRetention. Without arguments, it removes the retention."""
     return _element("Retention", Mode=mode or None, RetainUntilDate=until or None).encode()
@@ -277,6 +282,11 @@ def is_truncated_document(body: bytes) -> bool:
 def is_error_document(body: bytes) -> bool:
     """Return whether a body reports an error. S3 sends the status 200 before a long operation has finished."""
     return _ERROR_DOCUMENT.match(body) is not None
+
+
+def is_unsupported(status: int, message: str) -> bool:
+    """Return whether an error says that the store lacks a feature. Backblaze B2 says so with the status 400."""
+    return status == 501 or (status == 400 and re.search("unsupported|not supported", message, re.I) is not None)
 
 
 def read_error(status: int, body: bytes) -> ErrorResponse:
@@ -392,7 +402,11 @@ def read_write_result(body: bytes) -> WriteResult:
 
 
 def read_tags(body: bytes) -> dict[str, str]:
-    return {tag.findtext("Key", ""): tag.findtext("Value", "") for tag in read_document(body).iter("Tag")}
+    """Parse the response to GetObjectTagging. Ceph sends an empty one after it has lost a multipart upload's tags."""
+    root = read_document(body or b"<Tagging/>")
+    if not root.tag.endswith("Tagging"):  # A store without tags may send the object.
+        raise MalformedResponse(f"it sent <{root.tag}> instead of tags")
+    return {tag.findtext("Key", ""): tag.findtext("Value", "") for tag in root.iter("Tag")}
 
 
 def read_delete_failures(body: bytes) -> list[DeleteFailure]:
