@@ -171,7 +171,7 @@ def delete(tier: TierRow, *, origin: AuditOrigin, force: bool = False) -> None:
 def check(tier: TierRow, expected: Sequence[CopyLayout] = (), *, is_in_use: bool = False) -> bool:
     """Raise `InvalidArgument` unless the tier's bucket is fit for use and holds the `expected` copies.
 
-    With `is_in_use`, the bucket only has to work. Return whether it is versioned.
+    With `is_in_use`, the bucket only has to work. Return whether it keeps deleted objects.
     """
     own_nodes = set(
         Node.objects.filter(region__name=get_deployment().regional.region).values_list("node_id", flat=True)
@@ -191,7 +191,7 @@ def is_unavailable(tier: TierRow) -> bool:
 
 
 def problems() -> list[str]:
-    """Describe the tiers that are unavailable, are versioned or have lost data."""
+    """Describe the tiers that are unavailable, keep deleted objects or have lost data."""
     found = []
     for tier in TierRow.objects.all():
         if tier.problem:
@@ -216,13 +216,15 @@ async def _check(
                 _require_other_store(tier, is_own=await bucket.responding_host() in own_nodes)
                 await bucket.check_lifecycle()
             await bucket.check_versioning()
-            if is_in_use or not bucket.versioning.keeps_deleted_objects:
-                await bucket.check_writes()
+            await bucket.check_writes()
             if bucket.lifecycle_problem and not is_in_use:
                 reason = f"{bucket.lifecycle_problem}. Remove that rule, or use a prefix that it does not cover."
                 raise InvalidArgument("bucket", tier.bucket, reason)
             if bucket.versioning.keeps_deleted_objects and not is_in_use:
-                reason = "it has versioning enabled, so deleted data would stay in it. Use an unversioned bucket."
+                reason = (
+                    "it has versioning enabled, and deleted data would stay in it. Let the key list and delete "
+                    "versions and set no default retention, or use an unversioned bucket."
+                )
                 raise InvalidArgument("bucket", tier.bucket, reason)
             for copy in expected:
                 try:

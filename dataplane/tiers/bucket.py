@@ -8,6 +8,8 @@ from contextlib import aclosing, suppress
 from typing import Final
 from uuid import uuid4
 
+from anvil.s3.errors import MalformedResponse
+from anvil.s3.protocol import read_versions, versions_query
 from dataplane.contracts.objects import ARCHIVE_CLASSES
 from dataplane.crypto.keys import DecryptionError
 from dataplane.errors import TierCopyDamaged, TierUnavailable
@@ -23,6 +25,7 @@ from dataplane.tiers.versioning import VersioningEvidence
 from dataplane.transport.remote_s3 import RemoteResponse, RemoteResponseError, RemoteS3Client
 
 _TEST_OBJECT_BYTES: Final = 1024
+_VERSIONS_PER_PAGE: Final = 100
 
 
 class TierBucket:
@@ -94,7 +97,8 @@ class TierBucket:
 
     async def delete(self, copy: CopyLayout) -> None:
         for extent in copy.objects():
-            self.versioning.record_deletion(_headers(await self._delete(extent.key, self._limits)))
+            deleted, is_purged = await self._delete(extent.key, self._limits)
+            self.versioning.record_deletion(deleted, is_purged=is_purged)
 
     async def check_reads(self) -> None:
         """Check that the bucket exists, accepts the key, and reports a missing object as such."""
@@ -116,10 +120,9 @@ class TierBucket:
             await self.verify(copy, CHECK)
             await self.verify_presence(copy, CHECK)
         finally:
-            deleted = await self._delete(extent.key, CHECK)
-            for version_id in self.versioning.record_test(_headers(written), _headers(deleted)):
-                query = {"versionId": version_id}  # The key need not have the right to delete versions.
-                await self._requests.send("DeleteObject", "DELETE", path, query, limits=CHECK, tolerates=lambda _: True)
+            deleted, is_purged = await self._delete(extent.key, CHECK)
+            for version_id in self.versioning.record_test(_headers(written), deleted, is_purged=is_purged):
+                await self._delete_version(path, version_id, CHECK)  # The key may only lack the right to list them.
 
     async def check_versioning(self) -> None:
         """Ask for the bucket's versioning status, unless the store has refused to tell it before."""
@@ -190,15 +193,52 @@ class TierBucket:
         except RemoteObjectMissing:
             raise self._damage(extent, "is missing or truncated") from None
 
-    async def _delete(self, key: str, limits: RetryLimits) -> RemoteResponse | None:
+    async def _delete(self, key: str, limits: RetryLimits) -> tuple[Mapping[str, str], bool]:
+        """Delete an object with all its versions. Return the first response's headers, and whether nothing is left."""
+        path = self._requests.path(key)
         # Unlike S3, some stores report a key that is already gone.
-        return await self._requests.send(
-            "DeleteObject",
-            "DELETE",
-            self._requests.path(key),
-            limits=limits,
-            tolerates=lambda error: error.code == "NoSuchKey",
+        response = await self._requests.send(
+            "DeleteObject", "DELETE", path, limits=limits, tolerates=lambda error: error.code == "NoSuchKey"
         )
+        headers = _headers(response)
+        return headers, not self.versioning.may_have_versions(headers) or await self._purge(key, limits)
+
+    async def _purge(self, key: str, limits: RetryLimits) -> bool:
+        """Delete the versions and markers of an object. Return False if the store refuses."""
+        name, deleted = f"{self.tier.prefix}{key}", set[str]()
+        query = versions_query(name, limit=_VERSIONS_PER_PAGE)
+        while True:
+            response = await self._requests.send(
+                "ListObjectVersions", "GET", f"/{self.tier.bucket}", query, limits=limits, tolerates=lambda _: True
+            )
+            try:
+                page = read_versions(b"" if response is None else response.body)
+            except MalformedResponse:
+                return False
+            if page.root_tag != "ListVersionsResult":  # Google Cloud Storage lists versions in a format of its own.
+                return False
+            versions = [each for each in page.versions if each.key == name]
+            for version in sorted(versions, key=lambda each: each.is_marker):
+                if version.id in deleted or not await self._delete_version(
+                    self._requests.path(key), version.id, limits
+                ):
+                    return False
+                deleted.add(version.id)
+            if not page.is_truncated or len(versions) < _VERSIONS_PER_PAGE:
+                return True
+
+    async def _delete_version(self, path: str, version_id: str, limits: RetryLimits) -> bool:
+        """Return whether the version is gone. A retention or a missing permission prevents that."""
+        is_gone = True
+
+        def record_refusal(error: RemoteResponseError) -> bool:
+            nonlocal is_gone
+            is_gone = error.status == 404
+            return True
+
+        query = {"versionId": version_id}
+        await self._requests.send("DeleteObject", "DELETE", path, query, limits=limits, tolerates=record_refusal)
+        return is_gone
 
     def _damage(self, extent: RemoteExtent, problem: str) -> TierCopyDamaged:
         return TierCopyDamaged(self.tier.name, f"its object {self._requests.path(extent.key)[1:]} {problem}")

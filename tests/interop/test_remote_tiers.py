@@ -186,15 +186,17 @@ def test_a_tier_that_fails_some_requests_serves_clients_checks_and_backups(
 
 
 def test_unsuitable_tiers_are_refused_with_the_cause(node: DriveNode, minio: OtherStore) -> None:
-    tier, versioned = Tier(node, minio), Tier(node, minio)
-    tier.remote.put_bucket_versioning(Bucket=versioned.bucket, VersioningConfiguration={"Status": "Enabled"})
+    tier = Tier(node, minio)
+    tier.remote.create_bucket(Bucket=(locked := f"{tier.bucket}-locked"), ObjectLockEnabledForBucket=True)
+    lock = {"ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": "GOVERNANCE", "Days": 1}}}
+    tier.remote.put_object_lock_configuration(Bucket=locked, ObjectLockConfiguration=lock)
     for change, cause in (
         ({"name": "cold"}, "capital letters"),
         ({"name": "STANDARD"}, "always local"),
         ({"bucket": "absent"}, "NoSuchBucket"),
         ({"bucket": f"{tier.bucket}/folder"}, "belongs in the prefix"),
-        ({"bucket": versioned.bucket}, "versioning"),
-        ({"url": f"{minio.url}/{versioned.bucket}"}, "remove its path"),
+        ({"bucket": locked}, "deleted data would stay"),
+        ({"url": f"{minio.url}/{locked}"}, "remove its path"),
         ({"url": minio.url.replace("http", "https")}, "try http://"),
         ({"prefix": "../other"}, "must be a folder"),
         ({"remote_class": "GLACIER"}, "without a restore"),
@@ -206,12 +208,17 @@ def test_unsuitable_tiers_are_refused_with_the_cause(node: DriveNode, minio: Oth
     assert rest(node, "POST", "tiers/", **tier.settings).status_code == 409
 
 
-def test_versioning_is_detected_with_a_key_that_may_not_ask_for_it(node: DriveNode, minio: OtherStore) -> None:
-    tier, rights = Tier(node, minio), "ListBucket GetObject PutObject DeleteObject"
+def key_that_keeps_versions(minio: OtherStore) -> dict[str, str]:
+    """Return a key that may neither delete versions nor ask whether a bucket has them."""
     with admin_session(App(minio.url, minio.region, minio.access_key, minio.secret_key)) as session:
-        session.policy("tier", rule("Allow", rights))
+        rights = "ListBucket GetObject PutObject DeleteObject"
+        session.policy("tier", rule("Allow", rights), rule("Deny", "DeleteObjectVersion"))
         session.user("tier", "tier")
-    key = {"access_key": "tier", "secret_key": secret_of("tier")}
+    return {"access_key": "tier", "secret_key": secret_of("tier")}
+
+
+def test_versioning_is_detected_with_a_key_that_may_not_ask_for_it(node: DriveNode, minio: OtherStore) -> None:
+    tier, key = Tier(node, minio), key_that_keeps_versions(minio)
 
     def set_versioning(status: str) -> None:
         tier.remote.put_bucket_versioning(Bucket=tier.bucket, VersioningConfiguration={"Status": status})
@@ -219,11 +226,10 @@ def test_versioning_is_detected_with_a_key_that_may_not_ask_for_it(node: DriveNo
     set_versioning("Enabled")
     reply = rest(node, "POST", "tiers/", **tier.settings | key)
     assert reply.status_code == 400 and "versioning enabled" in reply.text
-    assert not {"Versions", "DeleteMarkers"} & tier.remote.list_object_versions(Bucket=tier.bucket).keys()
     set_versioning("Suspended")
     assert rest(node, "POST", "tiers/", **tier.settings | key).status_code == 201
     set_versioning("Enabled")
-    assert "Suspend its versioning" in tier.request("PATCH", **key).json()["problem"]
+    assert "list and delete versions" in tier.request("PATCH", **key).json()["problem"]
     assert tier.request("DELETE").status_code == 204
 
 
@@ -239,11 +245,14 @@ def test_a_bucket_that_becomes_versioned_is_reported_and_still_read(
     tier = Tier(node, minio).create()
     s3.put_object(Bucket=bucket, Key="key", Body=BODIES["large"], StorageClass=tier.name)
     wait_until_remote(node)
+    assert tier.request("PATCH", **key_that_keeps_versions(minio)).ok
     tier.remote.put_bucket_versioning(Bucket=tier.bucket, VersioningConfiguration={"Status": "Enabled"})
+    assert tier.request("PATCH", paused=False).ok
     wait_until(lambda: tier.request("GET").json()["problem"], "the check notices it", pause_seconds=0.2)
     assert troubles(node, f"{tier.name} has versioning enabled")
     assert read_all(s3, bucket) == {"key": BODIES["large"]}
     tier.remote.put_bucket_versioning(Bucket=tier.bucket, VersioningConfiguration={"Status": "Suspended"})
+    assert tier.request("PATCH", paused=False).ok
     wait_until(lambda: not tier.request("GET").json()["problem"], "the check notices that too", pause_seconds=0.2)
 
 

@@ -153,6 +153,10 @@ async def test_an_upload_and_a_deletion_reveal_versioning_that_the_status_hides(
     copy = await tier.write()
     assert evidence.needs_test
     await bucket.delete(copy)
+    left = minio.s3().list_object_versions(Bucket=bucket.tier.bucket).keys() & {"Versions", "DeleteMarkers"}
+    assert (left, evidence.keeps_deleted_objects) == (set(), False)
+    tier.proxy.fail(Fault.ACCESS_DENIED, only=lambda request: "versionId" in request.target)
+    await bucket.delete(await tier.write())
     assert evidence.keeps_deleted_objects
 
 
