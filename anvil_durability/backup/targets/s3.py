@@ -6,11 +6,12 @@ import http.client
 import secrets
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from functools import cached_property
 from typing import Final
 
 from anvil.s3.client import ObjectPath, S3Client, UploadHandle
 from anvil.s3.errors import CommandFailed, NotFoundError, S3ResponseError
-from anvil.s3.protocol import StoredPart, content_md5, is_error_document, read_content_range
+from anvil.s3.protocol import StoredPart, content_md5, is_error_document, read_content_range, read_document
 from anvil_durability.backup.targets.base import BackupFailed, DamagedFile, TargetEntry, TargetWriter
 from dataplane.contracts.objects import ARCHIVE_CLASSES
 
@@ -18,6 +19,7 @@ PART_BYTES: Final = 16 << 20
 """The part size. With 10,000 parts it allows files of 156 GiB, thirty times the size of the largest blob."""
 OUTAGE_SECONDS = 90.0
 """The duration of the longest outage of the store that is waited for."""
+_REFUSALS: Final = (400, 403, 405, 501)
 _UPLOAD_TOKEN: Final = "x-amz-meta-anvil-upload"  # noqa: S105 - the name of a header
 
 
@@ -29,6 +31,7 @@ class S3Target:
         self._store = store
         self._place = place
         self._display_name = display_name
+        self._may_delete_versions = True
 
     def __str__(self) -> str:
         return self._display_name
@@ -72,9 +75,36 @@ class S3Target:
     def remove(self, name: str) -> None:
         try:
             with suppress(NotFoundError):  # Unlike S3, some stores report a key that an earlier attempt has deleted.
-                self._store.delete(self._object_path(name))
+                reply = self._store.delete(place := self._object_path(name))
+                if reply.header("x-amz-delete-marker").lower() == "true":
+                    self._delete_versions(place, reply.header("x-amz-version-id"))
         except CommandFailed as error:
             raise BackupFailed(f"{self._display_name}{name} cannot be removed: {error}") from error
+
+    def _delete_versions(self, place: ObjectPath, marker_id: str) -> None:
+        """Delete the versions behind a new delete marker if nothing else ever would, as in a new bucket of B2."""
+        if not self._may_delete_versions or not self._keeps_versions_forever:
+            return
+        try:
+            versions = list(self._store.versions_of_key(place))
+            if any(each.is_latest and each.id == marker_id for each in versions):  # It was not written again.
+                for each in sorted(versions, key=lambda each: each.is_latest):
+                    self._store.connection.request("DELETE", f"/{place}", {"versionId": each.id})
+        except S3ResponseError as error:
+            if error.http_status not in _REFUSALS:
+                raise
+            self._may_delete_versions = False  # The owner protects the versions with a policy or a retention.
+
+    @cached_property
+    def _keeps_versions_forever(self) -> bool:
+        """Whether the bucket is known to have no lifecycle rule that expires the noncurrent versions of backups."""
+        try:
+            reply = self._store.connection.request("GET", f"/{self._place.bucket}", {"lifecycle": ""})
+        except S3ResponseError as error:
+            return error.code == "NoSuchLifecycleConfiguration"
+        rules = read_document(reply.body).findall("Rule[Status='Enabled'][NoncurrentVersionExpiration]")
+        prefixes, folder = (rule.findtext(".//Prefix") or "" for rule in rules), self._place.key
+        return not any(folder.startswith(prefix) or prefix.startswith(folder) for prefix in prefixes)
 
     def _read_part(self, place: ObjectPath, offset: int, length: int = PART_BYTES) -> tuple[bytes, int]:
         """Return the bytes of a file from `offset` on, at least one if it has any, and the size of the file."""

@@ -17,7 +17,7 @@ from anvil.s3 import protocol
 from anvil.s3.bucket_requests import BucketResponse
 from anvil.s3.connection import Body, BufferedResponse, S3Connection
 from anvil.s3.endpoints import DEFAULT_REGION
-from anvil.s3.errors import CommandFailed, NotFoundError, S3ResponseError
+from anvil.s3.errors import CommandFailed, MalformedResponse, NotFoundError, S3ResponseError
 from anvil.s3.part_plan import PartRange
 from anvil.s3.protocol import DeleteTarget, StoredPart, Version
 
@@ -189,7 +189,14 @@ class S3Client:
         return first if isinstance(first, StoredObject) and first.key == place.key else None
 
     def tags(self, place: ObjectPath) -> dict[str, str]:
-        return protocol.read_tags(self._request("GET", f"/{place}", {"tagging": "", **place.query}).body)
+        reply = self._request("GET", f"/{place}", {"tagging": "", **place.query})
+        if not reply.body and reply.header("etag"):
+            raise MalformedResponse("it sent an empty object instead of tags")
+        return protocol.read_tags(reply.body)
+
+    def put_tags(self, place: ObjectPath, tags: Mapping[str, str]) -> None:
+        body, query = protocol.tagging_body(tags.items()), {"tagging": "", **place.query}
+        self._request("PUT", f"/{place}", query, headers=protocol.content_md5(body), body=body)
 
     def head(self, place: ObjectPath, version_id: str = "") -> tuple[StoredObject, BufferedResponse]:
         """Send a HEAD request and return the object's description and the response.
@@ -239,8 +246,8 @@ class S3Client:
         reply = self._request("PUT", f"/{place}", headers={**(headers or {}), **_copy_source(source, etag)})
         return protocol.read_write_result(reply.body).etag.strip('"')
 
-    def delete(self, place: ObjectPath, etag: str = "") -> None:
-        self._request("DELETE", f"/{place}", headers={"if-match": f'"{etag}"'} if etag else None)
+    def delete(self, place: ObjectPath, etag: str = "") -> BufferedResponse:
+        return self._request("DELETE", f"/{place}", headers={"if-match": f'"{etag}"'} if etag else None)
 
     def delete_many(
         self, bucket: str, keys: Sequence[str], etags: Mapping[str, str] | None = None
