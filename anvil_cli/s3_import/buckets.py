@@ -184,11 +184,15 @@ def _require_anvil(context: ImportContext) -> None:
 
 
 def _copy_versioning(context: ImportContext, settings: SettingsSync) -> bool:
-    """Copy the versioning setting, and return whether the source bucket has ever had versioning enabled."""
+    """Copy the versioning setting, and return whether the source bucket has versions that can be read."""
     wanted = settings.read(context.source, "versioning")
     if wanted is not None:
         with context.report.attempt(context.setting_name("versioning")):
             settings.sync("versioning", wanted)
+    if wanted is not None and isinstance(context.source, S3Store) and context.source.hides_versions(context.place):
+        detail = "the source does not list its noncurrent versions as S3 does, so only current objects are imported"
+        context.report.add(ImportOutcome.LEFT_OUT, context.place.bucket, detail)
+        return False
     return wanted is not None
 
 

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Hashable, Mapping
+from http.client import HTTPResponse
 from typing import Final, Protocol
 from xml.etree.ElementTree import Element, SubElement, tostring
 
@@ -14,6 +16,11 @@ from anvil.s3.protocol import content_md5, read_document
 _NO_OBJECT: Final = ("NoSuchBucket", "NoSuchKey", "NoSuchVersion")
 _NO_DOCUMENT: Final = ("NoSuchObjectLockConfiguration", "NotImplemented", "UnsupportedOperation")
 """The error codes that some stores send with status 400 for an absent or unsupported document."""
+_OBJECT_DOCUMENT: Final = re.compile(rb"<[\w:]*(Tagging|Retention|LegalHold|AccessControlPolicy)\b")
+
+
+class _ObjectReceivedError(Exception):
+    """The store has ignored the subresource of an object, and sends its content."""
 
 
 class DocumentSource(Protocol):
@@ -25,14 +32,24 @@ def read_text(store: S3Client, path: str, name: str, query: Mapping[str, str] | 
 
     Raises `CommandFailed` for all other errors, because a document that cannot be read is not an absent one.
     """
+    beginning = b""
+
+    def receive(reply: HTTPResponse) -> None:
+        nonlocal beginning
+        beginning = reply.read(512)
+        if "/" in path[1:] and "etag" in reply.headers and not _OBJECT_DOCUMENT.search(beginning):
+            raise _ObjectReceivedError
+
     try:
-        body = store.connection.request("GET", path, {name: "", **(query or {})}).body
+        rest = store.connection.request("GET", path, {name: "", **(query or {})}, receive=receive).body
+    except _ObjectReceivedError:
+        return None
     except S3ResponseError as error:
         if error.code in _NO_DOCUMENT or (error.http_status in (404, 405, 501) and error.code not in _NO_OBJECT):
             return None
         raise
     try:
-        return body.decode("utf-8-sig").strip() or None
+        return (beginning + rest).decode("utf-8-sig").strip() or None
     except UnicodeDecodeError as error:
         raise CommandFailed(f"the document ?{name} is not UTF-8: {error}") from error
 

@@ -9,7 +9,7 @@ from typing import Final, Protocol
 from anvil.s3.client import ObjectPath, S3Client
 from anvil.s3.connection import S3Connection
 from anvil.s3.errors import S3ResponseError
-from anvil.s3.protocol import read_buckets
+from anvil.s3.protocol import read_buckets, read_versions, versions_query
 from anvil_cli.s3_import.attributes import VersionAttributes, read_attributes
 from anvil_cli.s3_import.documents import read_text
 from anvil_cli.s3_import.listing import ImportListingEntry, list_versions
@@ -70,6 +70,11 @@ class S3Store(S3Client):
         except S3ResponseError as error:
             return error.http_status == 404
         return False
+
+    def hides_versions(self, place: ObjectPath) -> bool:
+        """Return whether the store lists versions in a format of its own, as Google Cloud Storage does."""
+        reply = self.connection.request("GET", f"/{place.bucket}", versions_query(place.key, limit=1))
+        return read_versions(reply.body).root_tag == "ListBucketResult"
 
     def product(self, place: ObjectPath) -> str:
         listing = {"list-type": "2", "max-keys": "1", "prefix": place.key}

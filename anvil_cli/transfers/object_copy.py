@@ -10,16 +10,17 @@ from urllib.parse import quote, urlencode
 
 from anvil.s3.client import ObjectPath, S3Client, StoredObject, UploadHandle, decode_header
 from anvil.s3.connection import BufferedResponse
-from anvil.s3.errors import CommandFailed, FatalError, S3ResponseError
+from anvil.s3.errors import CommandFailed, FatalError, MalformedResponse, S3ResponseError
 from anvil.s3.part_plan import SMALL_BYTES, PartRange, plan_parts
-from anvil.s3.protocol import CONTENT_HEADERS, LINK_HEADER, MAX_COPY_BYTES, StoredPart
+from anvil.s3.protocol import CONTENT_HEADERS, LINK_HEADER, MAX_COPY_BYTES, StoredPart, is_unsupported
 from anvil_cli.transfers.download import Downloader, read_span
-from anvil_cli.transfers.upload import MULTIPART_HEADERS, ProgressCallback, Uploader, UploadResult
+from anvil_cli.transfers.upload import ProgressCallback, Uploader, UploadResult
 
 _KMS_HEADERS: Final = ("x-amz-server-side-encryption", "x-amz-server-side-encryption-aws-kms-key-id")
 _EXTRACT_PREFIXES: Final = ("x-amz-meta-snowball-auto-extract", "x-amz-meta-minio-snowball-")
 """Prefixes of metadata that Anvil and MinIO take as a command when it comes with an upload."""
 _WITHOUT_TAGS: Final = "add --no-tags to copy it without them"
+_NO_TAGS: Final = f"the target does not support tags: {_WITHOUT_TAGS}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,15 +74,20 @@ class ObjectCopier:
         assert description is not None
         headers |= self._attributes(description)
         if tags := self._tags(place, description):
+            self._require_tag_support(target)
             headers["x-amz-tagging"] = urlencode(tags, quote_via=quote)
-        if found.size <= SMALL_BYTES:
-            body = Downloader(self.source, self.uploader.workers).small(place, found)
-            written = self.uploader.whole(body, target, headers, self.advance)
-        else:
-            checksum = (
-                {} if is_server_side else MULTIPART_HEADERS
-            )  # MinIO cannot add a checksum to a part that it copies.
-            written = self._copy_multipart(place, found, store.start_upload(target, headers | checksum), is_server_side)
+        try:
+            if found.size <= SMALL_BYTES:
+                body = Downloader(self.source, self.uploader.workers).small(place, found)
+                written = self.uploader.whole(body, target, headers, self.advance)
+            else:
+                # MinIO cannot add a checksum to a part that it copies.
+                upload = (store.start_upload if is_server_side else self.uploader.start)(target, headers)
+                written = self._copy_multipart(place, found, upload, is_server_side)
+        except S3ResponseError as error:
+            if tags and is_unsupported(error.http_status, str(error)) and "tagging" in str(error).lower():
+                raise CommandFailed(_NO_TAGS) from error
+            raise
         if tags:
             self._require_tags(target, tags)
         return written
@@ -154,15 +160,27 @@ class ObjectCopier:
         except S3ResponseError as error:
             raise CommandFailed(f"its tags cannot be read ({error}): {_WITHOUT_TAGS}") from error
 
-    def _require_tags(self, target: ObjectPath, tags: Mapping[str, str]) -> None:
-        """Raise `CommandFailed` if the target did not store the tags.
-
-        Garage accepts tags and drops them. If reading them is denied, they are assumed to be stored.
-        """
+    def _require_tag_support(self, target: ObjectPath) -> None:
+        """Fail before the copy if the target would drop its tags, as Garage does. A second sync would skip the copy."""
         try:
-            if self.uploader.store.tags(target) == tags:
-                return
+            self.uploader.store.connection.request("GET", f"/{target}", {"tagging": ""}, headers={"range": "bytes=0-0"})
         except S3ResponseError as error:
-            if error.http_status == 403:
+            if is_unsupported(error.http_status, str(error)):
+                raise CommandFailed(_NO_TAGS) from error
+
+    def _require_tags(self, target: ObjectPath, tags: Mapping[str, str]) -> None:
+        """Raise `CommandFailed` if the target did not store the tags. If reading them is denied, assume that it did."""
+        store, is_readable = self.uploader.store, False
+        try:
+            if store.tags(target) == tags:
+                return
+            is_readable = True
+            store.put_tags(target, tags)  # Ceph 16 loses the tags of a multipart upload.
+            if store.tags(target) == tags:
+                return
+        except MalformedResponse:
+            pass
+        except S3ResponseError as error:
+            if error.http_status == 403 and not is_readable:
                 return
         raise CommandFailed(f"the content was copied, but the target did not keep the tags: {_WITHOUT_TAGS}")

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import BinaryIO, Final, NamedTuple
 
 from anvil.s3.client import ObjectPath, S3Client, UploadHandle
-from anvil.s3.errors import CommandFailed, NotFoundError
+from anvil.s3.errors import CommandFailed, FatalError, NotFoundError, S3ResponseError
 from anvil.s3.part_plan import MAX_OBJECT_BYTES, MAX_PARTS, SMALL_BYTES, PartRange, plan_parts
 from anvil.s3.protocol import StoredPart
 from anvil_cli.s3 import checksums
@@ -29,7 +29,12 @@ ProgressCallback = Callable[[int], None]
 _MAX_BUFFERED_PARTS: Final = 4
 """The maximum number of parts of a stream held in memory."""
 _ATTEMPTS_FOR_CHANGING_FILE: Final = 3
-MULTIPART_HEADERS: Final = {"x-amz-checksum-algorithm": "CRC32", "x-amz-checksum-type": "FULL_OBJECT"}
+_PART_CHECKSUMS: Final = {"x-amz-checksum-algorithm": "CRC32"}
+_WHOLE_CHECKSUM: Final = {**_PART_CHECKSUMS, "x-amz-checksum-type": "FULL_OBJECT"}
+_PARTS_PER_SIZE: Final = 1500
+"""The number of parts of a stream after which their size doubles."""
+_EQUAL_PART_BYTES: Final = 64 << 20
+"""The size of a stream's parts if they cannot grow. It allows 625 GiB."""
 
 
 class UploadResult(NamedTuple):
@@ -77,7 +82,10 @@ class Uploader:
         if len(block) < SMALL_BYTES:
             self.whole(block, place, headers, advance)
             return
-        upload = self.store.start_upload(place, {**headers, **MULTIPART_HEADERS})
+        upload, has_whole_checksum = self._start(place, headers)
+        # R2 requires parts of equal size, but says so only at the end. It is recognized by its name or its checksums.
+        may_grow = has_whole_checksum and not self.store.connection.host.endswith(".r2.cloudflarestorage.com")
+        blocks = _blocks(file, block, may_grow=may_grow)
 
         def send(numbered: tuple[int, bytes]) -> StoredPart:
             part = self.part(upload, *numbered)
@@ -85,13 +93,24 @@ class Uploader:
             return part
 
         try:
-            parts = list(
-                self.workers.in_order(send, enumerate(_growing_blocks(file, block), 1), ahead=_MAX_BUFFERED_PARTS)
-            )
+            parts = list(self.workers.in_order(send, enumerate(blocks, 1), ahead=_MAX_BUFFERED_PARTS))
             self.complete(upload, parts)
         except BaseException:
             self.abort(upload)
             raise
+
+    def start(self, place: ObjectPath, headers: Mapping[str, str]) -> UploadHandle:
+        """Start a multipart upload whose parts have a CRC-32."""
+        return self._start(place, headers)[0]
+
+    def _start(self, place: ObjectPath, headers: Mapping[str, str]) -> tuple[UploadHandle, bool]:
+        """Also return whether the object gets a checksum of its whole content, which R2 does not offer for CRC-32."""
+        try:
+            return self.store.start_upload(place, {**headers, **_WHOLE_CHECKSUM}), True
+        except S3ResponseError as error:
+            if isinstance(error, FatalError) or error.http_status not in (400, 501):
+                raise
+        return self.store.start_upload(place, {**headers, **_PART_CHECKSUMS}), False
 
     def whole(
         self, body: bytes, place: ObjectPath, headers: Mapping[str, str], advance: ProgressCallback
@@ -132,13 +151,15 @@ class Uploader:
         """
         size = sum(part.size for part in parts)
         try:
-            return UploadResult(size, self.store.complete_upload(upload, parts).strip('"'))
+            etag = self.store.complete_upload(upload, parts).strip('"')
         except NotFoundError as error:
             found = self.store.find(upload.place)
             expected = UploadResult(size, checksums.multipart_etag(part.etag for part in parts))
             if found is None or (found.size, found.etag) != expected:
                 raise CommandFailed(f"the upload was aborted in the store ({error}): run the command again") from error
             return expected
+        # Ceph 16 sends no ETag.
+        return UploadResult(size, etag or checksums.multipart_etag(part.etag for part in parts))
 
     def abort(self, upload: UploadHandle) -> None:
         try:
@@ -197,7 +218,7 @@ class Uploader:
             except NotFoundError:
                 upload = UploadHandle(place, "")
         if not upload.identifier:
-            upload = self.store.start_upload(place, {**headers, **MULTIPART_HEADERS})
+            upload = self.start(place, headers)
             record.seek(0)
             record.truncate()
             record.write(upload.identifier.encode())
@@ -251,10 +272,12 @@ class _ProgressBody:
             self._advance(len(block))
 
 
-def _growing_blocks(file: BinaryIO, block: bytes) -> Iterator[bytes]:
-    """Yield `block`, followed by the rest of the stream in blocks of increasing size."""
+def _blocks(file: BinaryIO, block: bytes, *, may_grow: bool) -> Iterator[bytes]:
+    """Yield the parts of a stream that begins with `block`."""
+    if not may_grow:
+        block += file.read(_EQUAL_PART_BYTES - len(block))
     for number in range(1, MAX_PARTS + 1):
         yield block
-        if not (block := file.read(SMALL_BYTES << number // 1500)):
+        if not (block := file.read(SMALL_BYTES << number // _PARTS_PER_SIZE if may_grow else _EQUAL_PART_BYTES)):
             return
-    raise CommandFailed("the input is too large for one object")
+    raise CommandFailed("the input is too large for an upload of unknown length: save it to a file, and copy that")
