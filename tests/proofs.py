@@ -113,6 +113,10 @@ PROOFS = {
         "Use aws-sdk-s3 and fog-aws as Mastodon and GitLab do", f"{_pytest('interop/ruby_and_php')} -k test_ruby"
     ),
     "php": Proof("Use the SDK in AWS_SDK_PHP as Nextcloud does", f"{_pytest('interop/ruby_and_php')} -k test_php"),
+    "stores": Proof(
+        "Back up, tier, replicate, import and sync with four real stores and three mocks",
+        f"{_pytest('interop/other_stores/real_stores')} tests/interop/other_stores/test_mocks.py",
+    ),
     "spark": Proof("Run the Spark in SPARK_HOME against the catalog", _pytest("interop/spark")),
     "opensearch": Proof(
         "Run the tests of OpenSearch against a real one",

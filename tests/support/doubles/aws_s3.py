@@ -76,10 +76,9 @@ class Object:
         self.etag = self.etag or f'"{hashlib.md5(self.body).hexdigest()}"'
 
 
-def error(status: int, code: str, headers: Mapping[str, str] | None = None) -> Response:
-    return Response(
-        status, f"<Error><Code>{code}</Code><Message>from the mock</Message></Error>".encode(), headers or {}
-    )
+def error(status: int, code: str, headers: Mapping[str, str] | None = None, message: str = "from the mock") -> Response:
+    body = f"<Error><Code>{code}</Code><Message>{escape(message)}</Message></Error>"
+    return Response(status, body.encode(), headers or {})
 
 
 class AwsS3:
@@ -152,7 +151,7 @@ class AwsS3:
         if len(page) < len(keys):
             token = page[-1].encode().hex()
             text += f"<IsTruncated>true</IsTruncated><NextContinuationToken>{token}</NextContinuationToken>"
-        return _document("ListBucketResult", text)
+        return document("ListBucketResult", text)
 
     def _delete_many(self, request: Request, objects: dict[str, Object]) -> Response:
         text = ""
@@ -163,7 +162,7 @@ class AwsS3:
                 text += f"<Error><Key>{escape(key)}</Key><Code>{code}</Code><Message>m</Message></Error>"
             else:
                 objects.pop(key, None)
-        return _document("DeleteResult", text)
+        return document("DeleteResult", text)
 
     def _put(self, request: Request, objects: dict[str, Object]) -> Response:
         if "x-amz-copy-source" not in request.headers:
@@ -178,20 +177,23 @@ class AwsS3:
         if request.headers.get("x-amz-metadata-directive") != "REPLACE":
             headers |= {name: value for name, value in source.headers.items() if not name.startswith(_STORAGE_HEADERS)}
         objects[request.key] = made = Object(source.body, headers)
-        return _document("CopyObjectResult", f"<ETag>{made.etag}</ETag>")
+        return document("CopyObjectResult", f"<ETag>{made.etag}</ETag>")
 
     def _get(self, request: Request, found: Object) -> Response:
         headers = {**found.headers, "etag": found.etag, "last-modified": formatdate(found.modified, usegmt=True)}
         if "range" not in request.headers:
             return Response(200, found.body, headers)
         first, last = map(int, request.headers["range"].removeprefix("bytes=").split("-"))
+        last = min(last, len(found.body) - 1)
+        if first > last:
+            return error(416, "InvalidRange")
         headers["content-range"] = f"bytes {first}-{last}/{len(found.body)}"
         return Response(206, found.body[first : last + 1], headers)
 
     def _multipart(self, request: Request, objects: dict[str, Object]) -> Response:
         if "uploads" in request.query:
             self.uploads[identifier := uuid.uuid4().hex] = (_stored(request), {})
-            return _document("InitiateMultipartUploadResult", f"<UploadId>{identifier}</UploadId>")
+            return document("InitiateMultipartUploadResult", f"<UploadId>{identifier}</UploadId>")
         if (identifier := request.query["uploadId"]) not in self.uploads:
             return error(404, "NoSuchUpload")
         headers, parts = self.uploads[identifier]
@@ -200,21 +202,21 @@ class AwsS3:
             return Response(headers={"etag": part.etag})
         if request.method == "GET":
             row = "<Part><PartNumber>{}</PartNumber><Size>{}</Size><ETag>{}</ETag></Part>".format
-            return _document("ListPartsResult", "".join(row(n, len(p.body), p.etag) for n, p in parts.items()))
+            return document("ListPartsResult", "".join(row(n, len(p.body), p.etag) for n, p in parts.items()))
         del self.uploads[identifier]
         if request.method == "DELETE":
             return Response(204)
-        used = [parts[int(one.text or "")] for one in ElementTree.fromstring(request.body).iter("PartNumber")]
+        used = [parts[int(one.text or "")] for one in ElementTree.fromstring(request.body).iterfind(".//{*}PartNumber")]
         digest = hashlib.md5(b"".join(bytes.fromhex(part.etag.strip('"')) for part in used)).hexdigest()
         objects[request.key] = made = Object(b"".join(part.body for part in used), headers, f'"{digest}-{len(used)}"')
-        return _document("CompleteMultipartUploadResult", f"<ETag>{made.etag}</ETag>")
+        return document("CompleteMultipartUploadResult", f"<ETag>{made.etag}</ETag>")
 
 
 def _stored(request: Request) -> dict[str, str]:
     return {name: value for name, value in request.headers.items() if name.startswith(_STORED_HEADERS)}
 
 
-def _document(tag: str, text: str) -> Response:
+def document(tag: str, text: str) -> Response:
     return Response(body=f'<{tag} xmlns="http://s3.amazonaws.com/doc/2006-03-01/">{text}</{tag}>'.encode())
 
 

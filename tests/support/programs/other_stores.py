@@ -1,7 +1,7 @@
-"""Real MinIO, SeaweedFS and Garage servers on loopback, for tests of everything that talks to another S3 store.
+"""Real MinIO, SeaweedFS, Garage and Ceph servers on loopback, for tests of everything that talks to another S3 store.
 
-`make other-stores` installs the programs from conda-forge; programs on PATH work too. A test whose program is missing
-is skipped with a message that says how to install it.
+`make other-stores` installs the first three from conda-forge; programs on PATH work too. A test whose program is
+missing is skipped with a message that says how to install it.
 
 To use a session fixture, import it into the test module or its conftest.py and list it in `__all__`.
 """
@@ -14,8 +14,9 @@ import secrets
 import shutil
 import subprocess
 import urllib.request
+import uuid
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -27,12 +28,41 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from tests.support.node_process import ROOT
 from tests.support.ports import free_ports
-from tests.support.programs.foreign_programs import accepts, running
+from tests.support.programs.foreign_programs import START_SECONDS, accepts, running
 from tests.support.tls import Authority
 from tests.support.waiting import wait_until
 
 INSTALLED = ROOT / ".cache" / "other-stores" / "bin"
 REGION = "us-east-1"
+_CEPH_CONFIGURATION = """
+[global]
+fsid = {fsid}
+mon host = v2:127.0.0.1:{monitor_port}
+public addr = 127.0.0.1
+cluster addr = 127.0.0.1
+ms bind msgr1 = false
+ms mon client mode = crc
+auth cluster required = none
+auth service required = none
+auth client required = none
+run dir = {directory}
+crash dir = {directory}
+admin socket =
+log file = {directory}/$name.log
+mon cluster log to file = false
+mon data = {directory}/mon
+mon data avail crit = 0
+osd data = {directory}/osd
+osd objectstore = memstore
+memstore device bytes = 4294967296
+osd crush chooseleaf type = 0
+osd pool default size = 1
+osd pool default pg num = 4
+osd pool default pgp num = 4
+rgw data = {directory}
+rgw frontends = beast endpoint=127.0.0.1:{port}
+rgw thread pool size = 16
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -174,6 +204,52 @@ def garage_server(directory: Path) -> Iterator[OtherStore]:
             yield store
         finally:
             server.kill()  # a graceful shutdown waits for idle connections
+
+
+@contextmanager
+def ceph_server(directory: Path) -> Iterator[OtherStore]:
+    """Run Ceph's RGW, a monitor, and an OSD that keeps its data in memory."""
+    if not all(map(shutil.which, ("radosgw", "ceph-mon", "ceph-osd"))):
+        pytest.skip("Ceph is not installed: apt-get install --no-install-recommends radosgw ceph-mon ceph-osd")
+    port, monitor_port = free_ports(2)
+    fsid, configuration = uuid.uuid4(), directory / "ceph.conf"
+    configuration.write_text(
+        _CEPH_CONFIGURATION.format(fsid=fsid, monitor_port=monitor_port, port=port, directory=directory)
+    )
+    environment = {"CEPH_CONF": str(configuration), "PATH": "/usr/bin:/bin"}
+    store = OtherStore(f"http://127.0.0.1:{port}", "ceph-admin", secrets.token_hex(16))
+
+    def run(*command: str | Path) -> None:
+        done = subprocess.run(command, env=environment, capture_output=True, timeout=START_SECONDS, check=False)
+        assert done.returncode == 0, done.stderr
+
+    with ExitStack() as daemons:
+
+        def start(*command: str, port: int = 0) -> None:
+            log = directory / f"{command[0]}.out"
+            daemon = daemons.enter_context(
+                running([*command, "-f"], environment, log, lambda: not port or accepts(port))
+            )
+            daemons.callback(daemon.kill)  # A graceful shutdown of the OSD writes all its data to the drive.
+
+        monitors = directory / "monmap"
+        run("monmaptool", "--create", "--fsid", str(fsid), "--addv", "a", f"[v2:127.0.0.1:{monitor_port}]", monitors)
+        run("ceph-mon", "--mkfs", "-i", "a", "--monmap", monitors)
+        start("ceph-mon", "-i", "a", port=monitor_port)
+        (directory / "osd").mkdir()
+        run("ceph", "osd", "new", osd := str(uuid.uuid4()))
+        run("ceph-osd", "--mkfs", "-i", "0", "--osd-uuid", osd)
+        start("ceph-osd", "-i", "0")
+        keys = (f"--access-key={store.access_key}", f"--secret-key={store.secret_key}")
+        run("radosgw-admin", "user", "create", "--uid=admin", "--display-name=admin", *keys)
+        start("radosgw", port=port)
+        yield store
+
+
+@pytest.fixture(scope="session")
+def ceph(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OtherStore]:
+    with ceph_server(tmp_path_factory.mktemp("ceph")) as store:
+        yield store
 
 
 @pytest.fixture(scope="session")

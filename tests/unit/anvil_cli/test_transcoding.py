@@ -12,55 +12,23 @@ from pathlib import Path
 import pytest
 
 from anvil.s3.part_plan import SMALL_BYTES
-from tests.support.doubles.aws_s3 import AwsS3, Object, Request, Response, aws_s3, error
+from tests.support.doubles.aws_s3 import AwsS3, Object, Request, Response, aws_s3
+from tests.support.doubles.rented_stores import GZIP, cloudflare_transcoding, google_transcoding
 from tests.support.programs.user_commands import Anvil, anvil, aws
 
 __all__ = ["anvil", "aws"]
 
 TEXT = b"a line of a script\n" * 500
-GZIP = {"content-encoding": "gzip"}
 Store = Callable[[AwsS3, Request], Response | None]
-
-
-def accepts_gzip(request: Request) -> bool:
-    return "gzip" in request.headers.get("accept-encoding", "")
-
-
-def rewritten(response: Response, body: bytes, headers: dict[str, str]) -> Response:
-    kept = {name: value for name, value in response.headers.items() if name != "content-encoding"}
-    return Response(200, body, kept | headers | {"etag": f"W/{kept['etag']}"}, is_chunked=True)
-
-
-def google(s3: AwsS3, request: Request) -> Response | None:
-    """Unpack objects unless the request accepts gzip, and then ignore its range."""
-    if "accept-encoding" in request.headers["authorization"]:
-        return error(403, "SignatureDoesNotMatch")
-    headers = {name: value for name, value in request.headers.items() if name != "range"}
-    if request.method not in ("GET", "HEAD") or accepts_gzip(request):
-        return None
-    whole = s3.serve(replace(request, headers=headers))
-    if "content-encoding" not in whole.headers:
-        return None
-    return rewritten(whole, gzip.decompress(whole.body), {"x-goog-stored-content-encoding": "gzip"})
-
-
-def cloudflare(s3: AwsS3, request: Request) -> Response | None:
-    """Unpack objects as Google does, but without saying so, and compress plain ones if the request accepts gzip."""
-    if unpacked := google(s3, request):
-        return unpacked._replace(headers={n: v for n, v in unpacked.headers.items() if not n.startswith("x-goog-")})
-    response = s3.serve(request)
-    is_compressed = accepts_gzip(request) and response.status == 200 and "content-encoding" not in response.headers
-    return rewritten(response, gzip.compress(response.body), GZIP) if is_compressed else response
 
 
 def chunking_proxy(s3: AwsS3, request: Request) -> Response | None:
     """Send no length for plain objects, and compress them if the request accepts gzip."""
-    response = cloudflare(s3, request)
-    assert response is not None
+    response = cloudflare_transcoding(s3, request)
     return response._replace(is_chunked=True) if request.key == "plain" and response.status == 200 else response
 
 
-@pytest.mark.parametrize("store", [google, cloudflare, chunking_proxy])
+@pytest.mark.parametrize("store", [google_transcoding, cloudflare_transcoding, chunking_proxy])
 def test_the_stored_bytes_arrive(anvil: Anvil, aws: AwsS3, store: Store) -> None:
     stored = {"packed": (gzip.compress(TEXT), "gzip"), "plain": (TEXT, None)}
     aws.buckets["b"] = {"packed": Object(stored["packed"][0], GZIP), "plain": Object(TEXT)}
@@ -79,7 +47,7 @@ def test_the_stored_bytes_arrive(anvil: Anvil, aws: AwsS3, store: Store) -> None
 
 def test_a_large_object_arrives_in_ranges(anvil: Anvil, aws: AwsS3) -> None:
     packed = gzip.compress(random.Random(1).randbytes(SMALL_BYTES), compresslevel=0)
-    aws.buckets["b"]["large"], aws.before = Object(packed, GZIP), partial(google, aws)
+    aws.buckets["b"]["large"], aws.before = Object(packed, GZIP), partial(google_transcoding, aws)
     anvil.succeeds("cp", "s3://b/large", "large")
     assert Path("large").read_bytes() == packed
 
