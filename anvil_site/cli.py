@@ -23,7 +23,8 @@ from typing import TYPE_CHECKING, NoReturn
 from anvil_cli import COMMANDS
 from anvil_site import __version__
 from anvil_site.container_image import IMAGE_DROPS_ROOT, emulate_default_sigterm
-from anvil_site.server_registry import parse_paths, server_variables
+from anvil_site.node.processes.environment import apply_prefixed_variables, isolate_libraries
+from anvil_site.server_registry import parse_paths, remove_application_variables, server_variables
 from control.management import commands
 from control.management.command_names import cli_name, expand_positional_name
 from control.management.command_table import COMMAND_TABLE, CommandInfo
@@ -64,6 +65,7 @@ _MEMBER_COMMANDS = ("cluster_recover", "config", "database_upgrade", "recover", 
 """The commands that need a cluster member's options, although `anvil` opens no database for them."""
 _KEY_COMMANDS = ("backup_create", "backup_restore", "backup_verify", "smoke", "speedtest", "verify")
 """The commands whose server keys are checked before they run. Those of the others are checked when they are used."""
+_NODE_LOCATIONS = ("STORAGE_PATH", "ENV_FILE")
 _OVERVIEW = """\
 usage: anvil COMMAND ...
 
@@ -132,7 +134,11 @@ def _run(given: list[str]) -> None:
 
             sys.stdout.write(f"anvil {__version__} (commit {source_commit()})\n")
             return
-    os.environ.setdefault("DJANGO_SETTINGS_MODULE", "anvil_site.settings")
+    isolate_libraries(os.environ)
+    if arguments[0] not in _NODE_COMMANDS:
+        remove_application_variables(os.environ)
+    if arguments[0] != "server":  # It must first tell prefixed names from plain ones.
+        apply_prefixed_variables(os.environ)
     gc.disable()  # Imports create no garbage, and collection took a tenth of a command's time.
     _launch_preloader(arguments)
     _validate_arguments(arguments)
@@ -244,6 +250,9 @@ def _run_client_command(arguments: Sequence[str]) -> NoReturn:
     gc.disable()  # Collection resumes once the command is loaded.
     from anvil_cli.main import main as run  # noqa: PLC0415 - a node does without
 
+    remove_application_variables(os.environ, only=_NODE_LOCATIONS)
+    if any(f"ANVIL_{name}" in os.environ for name in _NODE_LOCATIONS):
+        apply_prefixed_variables(os.environ)
     if os.environ.get("ENV_FILE"):
         from anvil_site.configuration.option_sources import client_variables  # noqa: PLC0415
 

@@ -11,7 +11,7 @@ import json
 import os
 import stat
 import zlib
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, MutableMapping
 from pathlib import Path
 from typing import Any, Final
 
@@ -19,11 +19,18 @@ from anvil_site.container_image import IMAGE_STORAGE_PATH, without_image_address
 from dataplane.runtime.system_limits.scratch_space import FALLBACK_DIRECTORIES
 
 _DEPLOYMENT_VARIABLES: Final = ("ENV_FILE", "STORAGE_PATH_FILE", "GLOBAL_DATABASE_URL", "GLOBAL_DATABASE_URL_FILE")
+_SELECTING_VARIABLES: Final = ("STORAGE_PATH", *_DEPLOYMENT_VARIABLES)
 
 
-def register_server(environ: Mapping[str, str], variables: Mapping[str, str]) -> int:
-    """Publish `variables` until the returned descriptor is closed or the process exits. Raise OSError."""
-    content = json.dumps({"deployment": _deployment(environ), "variables": dict(variables)}).encode()
+def register_server(
+    environ: Mapping[str, str], variables: Mapping[str, str], ignored: Mapping[str, str] | None = None
+) -> int:
+    """Publish `variables` until the returned descriptor is closed or the process exits. Raise OSError.
+
+    `ignored` holds the variables of an application, which commands in the same environment must ignore too.
+    """
+    digests = {"deployment": _deployment(environ), "ignored": _digests(ignored or {}, ignored or ())}
+    content = json.dumps({**digests, "variables": dict(variables)}).encode()
     errors = []
     for directory in _directories(environ):
         try:
@@ -52,19 +59,40 @@ def _publish(directory: Path, content: bytes) -> int:
 
 def server_variables(environ: Mapping[str, str]) -> dict[str, str]:
     """Return the variables that a command needs for the only running server that matches its environment, or {}."""
-    running = [each for path in _directories(environ) if _is_private(path) for each in _running_servers(path)]
-    if not running:
-        return {}
-    deployment = _deployment(environ).items()
-    found = [each["variables"] for each in running if deployment <= each["deployment"].items()]
-    named = environ.get("STORAGE_PATH") or ("anvil-data" if os.access("anvil-data", os.F_OK) else "")
-    if named and named != environ.get(IMAGE_STORAGE_PATH):
-        paths = {str(path) for path in parse_paths(named)}
-        found = [each for each in found if paths and paths <= set(each["STORAGE_PATH"].split(","))]
+    found = [each["variables"] for each in _registered_servers(environ) if _matches(each, environ)]
     if len(found) != 1:
         return {}
     environ = without_image_address(environ)
     return {name: value for name, value in found[0].items() if name == "STORAGE_PATH" or not environ.get(name)}
+
+
+def remove_application_variables(environ: MutableMapping[str, str], only: Collection[str] | None = None) -> None:
+    """Remove the variables that a command's running server has ignored, unless the command has other values."""
+    found = []
+    for server in _registered_servers(environ):
+        ignored = server.get("ignored", {})
+        names = {name for name, _ in _digests(environ, ignored).items() & ignored.items()}
+        rest = {name: value for name, value in environ.items() if name not in names}
+        rest |= {name: environ[f"ANVIL_{name}"] for name in _SELECTING_VARIABLES if environ.get(f"ANVIL_{name}")}
+        if _matches(server, rest):
+            found.append(names)
+    for name in found[0] if len(found) == 1 else ():
+        if only is None or name in only:
+            del environ[name]
+
+
+def _registered_servers(environ: Mapping[str, str]) -> list[dict[str, Any]]:
+    return [each for path in _directories(environ) if _is_private(path) for each in _running_servers(path)]
+
+
+def _matches(server: Mapping[str, Any], environ: Mapping[str, str]) -> bool:
+    if not _deployment(environ).items() <= server["deployment"].items():
+        return False
+    named = environ.get("STORAGE_PATH") or ("anvil-data" if os.access("anvil-data", os.F_OK) else "")
+    if not named or named == environ.get(IMAGE_STORAGE_PATH):
+        return True
+    paths = {str(path) for path in parse_paths(named)}
+    return bool(paths) and paths <= set(server["variables"]["STORAGE_PATH"].split(","))
 
 
 def parse_paths(text: str) -> list[Path]:
@@ -80,10 +108,13 @@ def parse_paths(text: str) -> list[Path]:
 
 def _deployment(environ: Mapping[str, str]) -> dict[str, str]:
     """Return digests of the other variables that select a deployment. A database URL may contain a password."""
+    return _digests(environ, _DEPLOYMENT_VARIABLES)
+
+
+def _digests(environ: Mapping[str, str], names: Iterable[str]) -> dict[str, str]:
     import hashlib  # noqa: PLC0415 - most commands do not need it
 
-    names = filter(environ.get, _DEPLOYMENT_VARIABLES)
-    return {name: hashlib.sha256(os.fsencode(environ[name])).hexdigest() for name in names}
+    return {name: hashlib.sha256(os.fsencode(environ[name])).hexdigest() for name in filter(environ.get, names)}
 
 
 def _directories(environ: Mapping[str, str]) -> list[Path]:

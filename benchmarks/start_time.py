@@ -45,8 +45,8 @@ def launched(server: Software | Path, folder: Path, options: argparse.Namespace)
     drives = [str(folder / f"drive{number}") for number in range(options.drives)]
     addresses = ["--address", f"{LOOPBACK}:{port}", "--console-address", f"{LOOPBACK}:{console_port}"]
     if isinstance(server, Software):
-        command = server.command("server", *addresses, *drives)
-        environment = node_environment(server) | {"WORKERS": str(options.workers), "DRAIN_SECONDS": "0"}
+        command = server.command("server", f"--workers={options.workers}", *addresses, *drives)
+        environment = node_environment(server) | {"DRAIN_SECONDS": "0"}
     else:
         command = [str(server), "server", *addresses, *drives]
         environment = {"MINIO_ROOTDRIVE_THRESHOLD_SIZE": "1MiB"}

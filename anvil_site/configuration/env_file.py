@@ -1,6 +1,6 @@
-"""Parses the file named by ENV_FILE.
+"""Parses the files named by ENV_FILE and MINIO_CONFIG_ENV_FILE.
 
-An ambiguous line is rejected and reported by line number, because a misread secret or database name could go unnoticed.
+In ENV_FILE, an ambiguous line is rejected, because a misread secret or database name could go unnoticed.
 Lines that set no Anvil option are never rejected, since other programs may share the file. They get a warning.
 """
 
@@ -47,6 +47,28 @@ def parse_env_file(text: str, options: Container[str]) -> tuple[dict[str, str], 
         elif match["name"] in options:
             problems.append(f"{match['name']}: line {number} of ENV_FILE: {problem}")
     return _values("\n".join(clear)), problems
+
+
+def parse_minio_env_file(text: str) -> tuple[dict[str, str], list[str]]:
+    """Return the MINIO_* variables as MinIO reads them, and a warning for each line that may surprise.
+
+    A value is the rest of its trimmed line without one pair of quotes. It has no escapes, comments or variables.
+    """
+    values, warnings = {}, []
+    for number, line in enumerate(text.split("\n"), start=1):
+        name, sign, value = line.strip().removeprefix("export").strip().partition("=")
+        if not (match := re.match(r"MINIO_\w+", name)):
+            continue
+        place = f"{match[0]}: line {number} of MINIO_CONFIG_ENV_FILE"
+        if not sign or name != match[0] or "\0" in value:
+            warnings.append(f"{place} is ignored. Write {match[0]}=VALUE, without a space before the sign.")
+        elif len(value) > 1 and value[0] == value[-1] and value[0] in "'\"":
+            values[name] = value[1:-1]
+        else:
+            values[name] = value
+            if has_comment(value):
+                warnings.append(f"{place}: as in MinIO, ' #' and what follows it are part of the value.")
+    return values, warnings
 
 
 def misspelled_options(names: Iterable[str], options: Collection[str], given: Container[str]) -> list[str]:

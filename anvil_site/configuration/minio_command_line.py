@@ -13,15 +13,23 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
-from anvil.s3.text_files import UnreadableText, read_text_file
-from anvil_site.configuration.env_file import parse_env_file
+from anvil.s3.text_files import UnreadableText, decode_text, read_text_file
+from anvil_site.configuration.env_file import parse_env_file, parse_minio_env_file
 from anvil_site.configuration.minio_settings import InheritedOptions, convert_settings
-from anvil_site.configuration.minio_variables import EQUIVALENTS, OFF, ROOT_PAIRS, SERVER_MODE_VARIABLE, STRICT
+from anvil_site.configuration.minio_variables import (
+    ANY_REGION_VARIABLE,
+    EQUIVALENTS,
+    OFF,
+    ROOT_PAIRS,
+    SERVER_MODE_VARIABLE,
+    STRICT,
+)
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import add_flags, environment_with_flags, is_option_set, option_text
 from anvil_site.configuration.options import OPTIONS
 from anvil_site.configuration.provisioning_options import root_user_problems
 from anvil_site.container_image import without_image_address
+from anvil_site.server_registry import parse_paths
 from anvil_site.tls.directory import PAIR_NAMES, read_authorities
 
 DEFAULT_ADDRESS: Final = ":9000"
@@ -52,9 +60,40 @@ def translate_command_line(
 ) -> tuple[dict[str, str], list[str]]:
     """Return the node's environment and warnings about flags and values. Raise `InvalidOptions`."""
     warnings: list[str] = []
+    result, given = _with_files_and_flags(environ, flags, warnings)
+    result = _with_root_user(_with_equivalents(result, given, warnings))
+    if not is_option_set("REGION", result):
+        result[ANY_REGION_VARIABLE] = "1"
+    warnings += ["--anonymous has no effect: logs contain bucket and object names."] if given.get("anonymous") else []
+    result = _with_certificates(result, given.get("certs_dir"), warnings)
+    result |= convert_settings(result, inherited, warnings)
+    if not is_option_set("CORS_ALLOW_ORIGINS", result):  # An unusable restriction must not allow every origin.
+        result["CORS_ALLOW_ORIGINS"] = "none" if result.get(_CORS_VARIABLE, "").strip() else "*"
+    return result | {SERVER_MODE_VARIABLE: "1"}, warnings
+
+
+def find_directories(environ: Mapping[str, str], flags: Mapping[str, Any]) -> list[Path]:
+    """Return the node's directories, or [] if the command line and the variables do not give valid ones."""
+    try:
+        return parse_paths(option_text("STORAGE_PATH", _with_files_and_flags(environ, flags, [])[0]))
+    except InvalidOptions:
+        return []
+
+
+def minio_region(environ: Mapping[str, str], flags: Mapping[str, Any]) -> str:
+    """Return the region that MinIO's variables ask for, or "". Raise `InvalidOptions`."""
+    variables = _with_files_and_flags(environ, flags, [])[0]
+    texts = (variables.get(name, "").strip() for name, option in EQUIVALENTS.items() if option == "REGION")
+    return next(filter(None, texts), "")
+
+
+def _with_files_and_flags(
+    environ: Mapping[str, str], flags: Mapping[str, Any], warnings: list[str]
+) -> tuple[dict[str, str], dict[str, Any]]:
+    """Return the environment with the directories and the variables of both files, and the flags with MINIO_OPTS."""
     result = environment_with_flags(without_image_address(environ), flags)
-    result = _read_variables(result, "ENV_FILE", warnings) | result
-    result |= _read_variables(result, "MINIO_CONFIG_ENV_FILE", warnings)
+    result = _read_options_file(result, warnings) | result
+    result |= _read_minio_file(result, warnings)
     given = _parse_opts(result.get("MINIO_OPTS", "")) | {name: text for name, text in flags.items() if text is not None}
     if refused := [f"--{name}: {reason}" for name, reason in _UNSUPPORTED_FLAGS.items() if given.get(name)]:
         raise InvalidOptions(refused)
@@ -63,13 +102,7 @@ def translate_command_line(
         raise InvalidOptions(["--storage-path: directories are also given as arguments; use only one of the two"])
     if not given.get("storage_paths"):
         result = _with_directories(result, given.get("directories") or result.get("MINIO_VOLUMES", "").split())
-    result = _with_root_user(_with_equivalents(result, given))
-    warnings += ["--anonymous has no effect: logs contain bucket and object names."] if given.get("anonymous") else []
-    result = _with_certificates(result, given.get("certs_dir"), warnings)
-    result |= convert_settings(result, inherited, warnings)
-    if not is_option_set("CORS_ALLOW_ORIGINS", result):  # An unusable restriction must not allow every origin.
-        result["CORS_ALLOW_ORIGINS"] = "none" if result.get(_CORS_VARIABLE, "").strip() else "*"
-    return result | {SERVER_MODE_VARIABLE: "1"}, warnings
+    return result, given
 
 
 class _OptsParser(argparse.ArgumentParser):
@@ -87,16 +120,37 @@ def _parse_opts(text: str) -> dict[str, Any]:
         parser.error(str(error))
 
 
-def _read_variables(environ: Mapping[str, str], variable: str, warnings: list[str]) -> dict[str, str]:
-    """Return the MINIO_* variables in the file that `variable` names."""
-    if not (path := environ.get(variable, "").strip()):
+def _read_minio_file(environ: Mapping[str, str], warnings: list[str]) -> dict[str, str]:
+    """Return the MINIO_* variables in MINIO_CONFIG_ENV_FILE. Like MinIO, accept a missing file and any encoding."""
+    if not (path := environ.get("MINIO_CONFIG_ENV_FILE", "").strip()):
+        return {}
+    try:
+        data = Path(path).read_bytes()
+    except FileNotFoundError:
+        warnings.append(f"MINIO_CONFIG_ENV_FILE: {path} does not exist, so none of its settings apply.")
+        return {}
+    except OSError as error:
+        raise InvalidOptions([f"MINIO_CONFIG_ENV_FILE: cannot read {path}: {error.strerror}"]) from None
+    try:
+        text = decode_text(data, path)
+    except UnreadableText:
+        text = data.decode(errors="surrogateescape")
+    values, problems = parse_minio_env_file(text)
+    warnings += problems
+    if any(problem.startswith(f"{_CORS_VARIABLE}:") for problem in problems):
+        values.setdefault(_CORS_VARIABLE, "none")
+    return values
+
+
+def _read_options_file(environ: Mapping[str, str], warnings: list[str]) -> dict[str, str]:
+    """Return the MINIO_* variables in ENV_FILE."""
+    if not (path := environ.get("ENV_FILE", "").strip()):
         return {}
     try:
         text = read_text_file(Path(path).absolute())
     except UnreadableText as error:
-        raise InvalidOptions([f"{variable}: {error}"]) from None
+        raise InvalidOptions([f"ENV_FILE: {error}"]) from None
     values, problems = parse_env_file(text, set(re.findall(r"MINIO_\w+", text)))
-    problems = [problem.replace("of ENV_FILE", f"of {variable}") for problem in problems]
     if refused := [problem for problem in problems if problem.partition(":")[0] in STRICT]:
         raise InvalidOptions(refused)
     warnings += [f"{problem}. The line is ignored." for problem in problems]
@@ -133,7 +187,7 @@ def _with_directories(environ: dict[str, str], directories: Sequence[str]) -> di
     return environ
 
 
-def _with_equivalents(environ: dict[str, str], flags: Mapping[str, Any]) -> dict[str, str]:
+def _with_equivalents(environ: dict[str, str], flags: Mapping[str, Any], warnings: list[str]) -> dict[str, str]:
     has_console = environ.get("MINIO_BROWSER", "").strip().lower() not in OFF
     if flags.get("address"):
         environ = _with_option(environ, "API_LISTEN_ADDR", flags["address"], "--address")
@@ -147,7 +201,12 @@ def _with_equivalents(environ: dict[str, str], flags: Mapping[str, Any]) -> dict
             text = f":{text}"
         elif variable == "ADMIN_TRUSTED_ORIGINS":
             text = "/".join(text.split("/")[:3])
-        environ = _with_option(environ, variable, text, name)
+        try:
+            environ = _with_option(environ, variable, text, name)
+        except InvalidOptions as error:
+            if variable != "REGION":  # MinIO also accepts capitals and underscores.
+                raise
+            warnings.append(f"{error.problems[0]}. It is ignored, so clients may sign for any region.")
     return environ if is_option_set("API_LISTEN_ADDR", environ) else environ | {"API_LISTEN_ADDR": DEFAULT_ADDRESS}
 
 
@@ -173,10 +232,10 @@ def read_secret(environ: Mapping[str, str], variable: str) -> str:
     if not (name := environ.get(f"{variable}_FILE")):
         return value
     path = _DOCKER_SECRETS / name if os.access(_DOCKER_SECRETS / name, os.F_OK) else Path(name).absolute()
-    if value and "/" not in name and not os.access(path, os.F_OK):
-        return value  # MinIO also ignores the name of a secret that is not mounted.
+    if value and not os.access(path, os.F_OK):
+        return value  # MinIO also ignores a secret that is not mounted.
     try:
-        value = read_text_file(path, secret=True).strip()
+        value = read_text_file(path, secret=True).strip() or value
     except UnreadableText as error:
         raise InvalidOptions([f"{variable}_FILE: {error}"]) from None
     if not value:

@@ -10,6 +10,8 @@ from typing import Final, NamedTuple
 
 SERVER_MODE_VARIABLE: Final = "ANVIL_INTERNAL_MINIO_VARIABLES"
 """The variable that tells child processes and commands that MinIO's variables have been translated."""
+ANY_REGION_VARIABLE: Final = "ANVIL_INTERNAL_ANY_REGION"
+"""The variable that lets clients sign for any region, because no setting names the node's own."""
 
 ON: Final = ("on", "true", "t", "1", "enabled")
 OFF: Final = ("off", "false", "f", "0", "disabled")
@@ -86,7 +88,7 @@ VARIABLES: Final = (
     _copied(
         "SITE_REGION REGION REGION_NAME",
         "REGION",
-        "It cannot change after the first start. If it is set, clients must sign for it or for `us-east-1`.",
+        "The first start fixes the region. While this names it, clients must sign for it or for `us-east-1`.",
     ),
     _converted(
         "API_CORS_ALLOW_ORIGIN",

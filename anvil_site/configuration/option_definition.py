@@ -34,6 +34,11 @@ class Option:
     def variables(self) -> tuple[str, ...]:
         return (self.variable, *self.aliases)
 
+    @property
+    def names(self) -> tuple[str, ...]:
+        """The variables, and those that name a file with the value."""
+        return tuple(f"{variable}{end}" for variable in self.variables for end in ("", "_FILE"))
+
 
 class InvalidOptions(Exception):
     """One or more options are invalid or missing. `problems` has a line for each, and the message lists them all."""

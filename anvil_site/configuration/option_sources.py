@@ -24,7 +24,7 @@ from anvil_site.configuration.vault_options import without_vault_cli_variables
 SECRETS_OPTIONAL_VARIABLE = "ANVIL_INTERNAL_SECRETS_OPTIONAL"
 """The variable with which a command that may not need the node's secrets accepts database URLs without them."""
 _ADMIN_PORT = 50052
-_NAMES = frozenset(f"{variable}{end}" for option in OPTIONS for variable in option.variables for end in ("", "_FILE"))
+_NAMES = frozenset(name for option in OPTIONS for name in option.names)
 
 
 def load_options(environ: Mapping[str, str], argv: Sequence[str] = ()) -> Options:
@@ -109,8 +109,7 @@ def option_text(variable: str, environ: Mapping[str, str]) -> str:
 def is_option_set(variable: str, environ: Mapping[str, str]) -> bool:
     """Return whether the environment or ENV_FILE sets an option, under any of its names."""
     option = next(option for option in OPTIONS if option.variable == variable)
-    names = [f"{name}{end}" for name in option.variables for end in ("", "_FILE")]
-    return any(source.get(name, "").strip() for source in (environ, _env_file(environ, [])) for name in names)
+    return any(source.get(name, "").strip() for source in (environ, _env_file(environ, [])) for name in option.names)
 
 
 def option_sources(environ: Mapping[str, str]) -> dict[str, str]:

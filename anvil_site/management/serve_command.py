@@ -14,6 +14,7 @@ from anvil_durability.storage_layout import StorageError
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import add_flags, environment_with_flags, load_options
 from anvil_site.configuration.resources import usable_resources
+from anvil_site.node.processes.environment import remove_libpq_variables
 from anvil_site.node.processes.preloader import PRELOADER
 from control.management.command import AnvilCommand
 
@@ -63,6 +64,8 @@ class ServeCommand(AnvilCommand):
         except InvalidOptions as error:
             sys.stderr.write(f"anvil: {error}\n")
             sys.exit(USAGE)
+        if options.embedded_database:
+            remove_libpq_variables(environ)
         # Export the flags, so that this process and its children see the same options.
         os.environ.clear()
         os.environ.update(environ)

@@ -25,6 +25,7 @@ from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import format_option_value, load_options, option_sources
 from anvil_site.configuration.options import OPTIONS, Options
+from anvil_site.node.processes.environment import RETAINED_VARIABLE
 from anvil_site.node.processes.running_node import is_node_running
 from anvil_site.node.state.recorded_options import RecordedDatabase, RecordedOptions, read_recorded_options
 from control.management.command_table import COMMAND_TABLE
@@ -79,6 +80,7 @@ def record_options(layout: StorageLayout, options: Options, *, has_embedded_data
         sources = {name: source for name, source in sources.items() if name not in URL_VARIABLES.values()}
     shared = [name for name in SHARED_OPTIONS if options.vault is not None or not name.startswith("VAULT_")]
     key_id, keys = options.secret_keys
+    retained = os.environ.get(RETAINED_VARIABLE)
     RecordedOptions(
         values={variable: _text(options, variable) for variable in shared},
         sources=sources,
@@ -88,6 +90,7 @@ def record_options(layout: StorageLayout, options: Options, *, has_embedded_data
         databases={
             alias: RecordedDatabase(_address(url), _creation_time(url)) for alias, url in urls_by_alias(options).items()
         },
+        retained_names=None if retained is None else retained.replace(",", " ").split(),
     ).write(layout)
 
 

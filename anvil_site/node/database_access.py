@@ -31,6 +31,7 @@ from anvil_site.configuration.option_sources import SECRETS_OPTIONAL_VARIABLE, l
 from anvil_site.configuration.options import Options
 from anvil_site.configuration.sign_in_setup import sign_in_config
 from anvil_site.node.cluster.member_stores import export_member_options, is_replicated
+from anvil_site.node.processes.environment import remove_libpq_variables
 from anvil_site.node.state.secret_files import secret_file_variables
 
 if TYPE_CHECKING:
@@ -58,6 +59,7 @@ def open_databases(options: Options, *, may_create: bool = False) -> Options:
         os.environ.update(_urls_by_variable(options))
         return options
     os.environ[SECRETS_OPTIONAL_VARIABLE] = "1"  # The secrets of a node that has them configured are in no file.
+    remove_libpq_variables(os.environ)
     select_binaries(options.embedded_database_binaries)
     survey = survey_for_command(options.storage_paths)
     layout = StorageLayout(survey.primary or options.storage_paths[0])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 import sys
 from argparse import ArgumentParser
@@ -24,7 +25,11 @@ class _EscapingOutput(OutputWrapper):
     """
 
     def write(self, msg: str = "", style_func: Callable[[str], str] | None = None, ending: str | None = None) -> None:  # type: ignore[override]
-        super().write(_CONTROL.sub(lambda found: f"\\u{ord(found[0]):04x}", msg), style_func, ending)
+        text = _CONTROL.sub(lambda found: f"\\u{ord(found[0]):04x}", msg)
+        try:
+            super().write(text, style_func, ending)
+        except UnicodeEncodeError:  # The locale lacks some of the characters.
+            super().write(re.sub(r"[^\x00-\x7f]", lambda found: json.dumps(found[0])[1:-1], text), style_func, ending)
 
 
 class AnvilCommand(BaseCommand):

@@ -46,7 +46,7 @@ def targets_service() -> bool:
 
     if server_variables(os.environ):
         return False
-    if any(os.environ.get(name) or os.environ.get(f"{name}_FILE") for name in NODE_VARIABLES):
+    if any(os.environ.get(form.format(name)) for name in NODE_VARIABLES for form in ("{}", "{}_FILE", "ANVIL_{}")):
         return False
     # ./anvil-data is the default storage path of a node that was started by hand.
     return os.geteuid() in (0, pwd.getpwnam(ACCOUNT).pw_uid) and not os.access("anvil-data", os.F_OK)

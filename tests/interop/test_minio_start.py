@@ -22,10 +22,19 @@ from tests.support.programs.other_stores import program
 from tests.support.s3_node import App
 from tests.support.waiting import wait_until
 
+APPLICATION = {
+    "DJANGO_SETTINGS_MODULE": "shop.settings", "PGPORT": "5433", "PGOPTIONS": "-c search_path=shop", "REGION": "eu",
+    "PGTARGETSESSIONATTRS": "standby", "JWT_SECRET": "changeme", "LOG_LEVEL": "warn", "STORAGE_PATH": "/app/uploads",
+    "ENV_FILE": ".env", "PROMETHEUS_MULTIPROC_DIR": "/app/metrics", "PSYCOPG_IMPL": "c", "LC_ALL": "xx_XX.UTF-8",
+    "SSLKEYLOGFILE": "/app/keys", "SSL_CERT_FILE": "/app/ca.pem", "OTEL_PROPAGATORS": "xray", "TZ": "Asia/Shanghai",
+}  # fmt: skip
+"""An application's variables, which the node and its commands must ignore."""
+
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
     server = Server(tmp_path_factory.mktemp("s"), "d{1...2}")
+    server.environment |= APPLICATION
     for name in ("made", "logs"):
         (server.directory / "d1" / name).mkdir(parents=True)
     with server.running():
@@ -64,6 +73,7 @@ def test_the_root_user_is_a_super_admin(server: Server) -> None:
 def test_commands_find_the_node_and_its_password(server: Server) -> None:
     assert '"ready"' in server.run(*PRESENT.command("healthcheck"))
     assert "made/" in server.run(*PRESENT.command("ls"))
+    assert "made" in server.run(*PRESENT.command("admin", "buckets", "list"))
     assert server.run("sh", "-c", '. d1/credentials.env; printf %s "$AWS_SECRET_ACCESS_KEY"') == PASSWORD
 
 

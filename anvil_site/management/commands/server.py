@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from argparse import ArgumentParser
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -36,8 +36,8 @@ _PUBLISHED: Final = (
 
 class Command(ServeCommand):
     help = (
-        "Start a node with the command line and the MINIO_* variables of `minio server`. It also accepts all flags and "
-        "variables of `anvil serve`."
+        "Start a node with the command line and the MINIO_* variables of `minio server`. It also accepts all flags of "
+        "`anvil serve`, and its variables with the prefix ANVIL_."
     )
 
     def create_parser(self, prog_name: str, subcommand: str, **kwargs: Any) -> Any:
@@ -59,9 +59,12 @@ class Command(ServeCommand):
     def handle(self, *_: Any, **flags: Any) -> None:
         from anvil_site.node.cluster.member_stores import variables_for_command
         from anvil_site.node.start.minio_directories import inspect_volumes
+        from anvil_site.node.start.server_environment import select_environment
 
         try:
-            environ, warnings = translate_command_line(os.environ, flags, variables_for_command)
+            selected = select_environment(os.environ, flags)
+            self._warn(selected.warnings)  # They may explain a missing option.
+            environ, warnings = translate_command_line(selected.variables, flags, variables_for_command)
             options = load_options(environ)
             volumes = options.storage_paths
             state = inspect_volumes(volumes, options.import_minio)
@@ -72,7 +75,7 @@ class Command(ServeCommand):
             os.environ.clear()
             os.environ.update(environ)
             with _plan_import(options, volumes, state) as run_import:
-                self._warn([*warnings, *_prepare(options, volumes)])
+                self._warn([*warnings, *_prepare(options, volumes, selected.ignored)])
                 self._warn(run_import())
         except InvalidOptions as error:
             raise CommandError(str(error), returncode=USAGE) from error
@@ -98,7 +101,7 @@ def _plan_import(
     return planned_import(options, volumes, state)
 
 
-def _prepare(options: Options, volumes: Sequence[Path]) -> list[str]:
+def _prepare(options: Options, volumes: Sequence[Path], ignored: Mapping[str, str]) -> list[str]:
     """Find bucket directories, drop root in a container, and register the node. Return warnings."""
     from anvil_site.node.start import minio_directories as directories
     from anvil_site.node.start.container_account import drop_container_root
@@ -106,16 +109,16 @@ def _prepare(options: Options, volumes: Sequence[Path]) -> list[str]:
     paths, uid = options.storage_paths, os.geteuid()
     buckets, warnings = directories.find_bucket_directories(paths)
     os.environ[directories.BUCKET_DIRECTORIES_VARIABLE] = ",".join(buckets)
-    warnings += _register(options)
+    warnings += _register(options, ignored)
     drop_container_root(paths, prepare=True, volumes=volumes)
     if os.geteuid() != uid:  # Commands in the container may start under either account.
-        warnings += _register(options)
+        warnings += _register(options, ignored)
     # The node must create its own directories itself, with the right owner and mode.
     directories.remove_bucket_directories(paths, directories.OWN_DIRECTORIES.intersection(buckets))
     return warnings
 
 
-def _register(options: Options) -> list[str]:
+def _register(options: Options, ignored: Mapping[str, str]) -> list[str]:
     paths = {
         "STORAGE_PATH": options.storage_paths,
         "ENV_FILE": options.env_file,
@@ -124,7 +127,7 @@ def _register(options: Options) -> list[str]:
     variables = {name: os.environ[name] for name in _PUBLISHED if name in os.environ}
     variables |= {name: format_option_value(value) for name, value in paths.items() if value}
     try:
-        register_server(os.environ, variables)
+        register_server(os.environ, variables, ignored)
     except OSError as error:
         return [f"Other commands need STORAGE_PATH and REGION to find this node, because TMPDIR is unusable: {error}"]
     return []

@@ -39,6 +39,8 @@ class RecordedOptions:
     cluster_secret_fingerprints: list[str]
     databases: Mapping[str, RecordedDatabase]
     """The databases by alias."""
+    retained_names: list[str] | None = None
+    """The plain variables that `anvil server` still reads, or None if the node has read all of them."""
 
     def write(self, layout: StorageLayout) -> None:
         write_private(layout.recorded_options, json.dumps(dataclasses.asdict(self), indent=1).encode() + b"\n")
@@ -66,6 +68,7 @@ def read_recorded_options(layout: StorageLayout) -> RecordedOptions | None:
         document["databases"] = {
             alias: RecordedDatabase(each["address"], each["created"]) for alias, each in document["databases"].items()
         }
+        document.setdefault("retained_names", None)
         return RecordedOptions(**{field.name: document[field.name] for field in dataclasses.fields(RecordedOptions)})
     except (OSError, ValueError, KeyError, TypeError):
         return None

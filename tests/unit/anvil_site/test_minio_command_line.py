@@ -55,6 +55,9 @@ def translate(line: str, environ: dict[str, str]) -> dict[str, str]:
         ("/d", {"MINIO_BROWSER_REDIRECT_URL": "https://a.test/ui"}, "admin_trusted_origins", "https://a.test"),
         ("/d", {"MINIO_DEFAULT_BUCKETS": "one;two:public, one"}, "default_buckets", "one,two:public"),
         ("/d", OLD_ROOT, "root_password", "old-secret"),
+        ("/d", ROOT | {"MINIO_ROOT_PASSWORD_FILE": "/nonexistent"}, "root_password", "hunter22"),
+        ("/d", ROOT | {"MINIO_CONFIG_ENV_FILE": "config.env"}, "root_password", "hunter22"),
+        ("/d", {"MINIO_REGION": "EU_West"}, "region", "us-east-1"),
         ("/d", OLD_ROOT | ROOT | {"ROOT_PASSWORD": "of-mysql"}, "root_password", "hunter22"),
         ("/d", {}, "cors_allow_origins", "*"),
         ("/d", {"MINIO_API_CORS_ALLOW_ORIGIN": "http://a, http://b"}, "cors_allow_origins", "http://a,http://b"),
@@ -90,7 +93,7 @@ def test_translation(line: str, environ: dict[str, str], option: str, value: str
         ("/d", {"MINIO_OPTS": "--nonsense"}, "MINIO_OPTS: unrecognized"),
         ("/d", OLD_ROOT | {"MINIO_ROOT_USER": "abc"}, "MINIO_ROOT_PASSWORD is missing"),
         ("/d", ROOT | {"MINIO_ROOT_PASSWORD": "hunter2"}, "MINIO_ROOT_PASSWORD: .* 7 characters"),
-        ("/d", ROOT | {"MINIO_ROOT_PASSWORD_FILE": "/nonexistent"}, "_FILE: cannot read /nonexistent"),
+        ("/d", {"MINIO_ROOT_PASSWORD_FILE": "/nonexistent"}, "_FILE: cannot read /nonexistent"),
         ("/d", {"MINIO_DEFAULT_BUCKETS": "abc:open"}, "unknown policy 'open'"),
         ("/d", {"MINIO_DEFAULT_BUCKETS": "minio"}, "reserved"),
     ],
@@ -112,6 +115,23 @@ def test_files_are_read_and_only_ignored_variables_are_reported(variable: str, t
     assert (options.root_user, options.root_password) == ("ann", "from a file")
     [warning] = ignored_option_warnings(environ, options, embedded=True)
     assert warning.startswith("MINIO_API_GZIP_OBJECTS is ignored")
+
+
+@pytest.mark.parametrize(
+    ("line", "password"),
+    [
+        (b'MINIO_ROOT_PASSWORD="open sesame" ', "open sesame"),
+        (b"  export\tMINIO_ROOT_PASSWORD='open sesame'\t\r", "open sesame"),
+        (b"MINIO_ROOT_PASSWORD=open #sesame", "open #sesame"),
+        (rb'MINIO_ROOT_PASSWORD="open\nse\"same$X"', r"open\nse\"same$X"),
+        (b"MINIO_ROOT_PASSWORD=\"open=sesame',\nother=1", "\"open=sesame',"),
+        (b"MINIO_ROOT_PASSWORD=open sesame\nMINIO_ROOT_PASSWORD = not this", "open sesame"),
+        (b"# caf\xe9 caf\xc3\xa9\nMINIO_ROOT_PASSWORD=open s\xc3\xa9same", "open s\xe9same"),
+    ],
+)
+def test_minios_file_is_read_as_minio_reads_it(line: bytes, password: str, tmp_path: Path) -> None:
+    (tmp_path / "env").write_bytes(b"MINIO_ROOT_USER=ann\n" + line)
+    assert load_options(translate("/d", {"MINIO_CONFIG_ENV_FILE": str(tmp_path / "env")})).root_password == password
 
 
 def test_storage_classes_become_profiles() -> None:
@@ -151,7 +171,7 @@ def test_no_log_level_hides_an_ignored_protection(
     lines: str, advice: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (tmp_path / "env").write_text(lines)
-    monkeypatch.setattr(os, "environ", {"ENV_FILE": str(tmp_path / "env"), "TMPDIR": str(tmp_path)})
+    monkeypatch.setattr(os, "environ", {"ANVIL_ENV_FILE": str(tmp_path / "env"), "TMPDIR": str(tmp_path)})
     monkeypatch.setattr(ServeCommand, "handle", lambda *_, **__: None)
     errors = StringIO()
     call_command("server", str(tmp_path / "data"), "--log-level=error", stderr=errors)
