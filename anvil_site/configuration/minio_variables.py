@@ -200,7 +200,7 @@ VARIABLES: Final = (
     _ignored("IDENTITY_OPENID_CLAIM_USERINFO", "Name the claim that lists the groups with `OIDC_GROUPS_CLAIM`."),
     _unenforced(
         "IDENTITY_OPENID_VENDOR IDENTITY_OPENID_KEYCLOAK_REALM IDENTITY_OPENID_KEYCLOAK_ADMIN_URL",
-        "To end the access of people whom the provider removes, add `offline_access` to `OIDC_SCOPES`.",
+        "Anvil checks people with their refresh tokens, so allow the client the scope `offline_access`.",
     ),
     _ignored("IDENTITY_OPENID_*", "The console has one provider. Set `OIDC_ISSUER` and `OIDC_CLIENT_ID`."),
     _ignored(
