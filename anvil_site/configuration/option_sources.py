@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from anvil.s3.endpoints import redact_url
 from anvil.s3.text_files import UnreadableText, read_text_file
 from anvil_site.configuration import option_kinds as kinds
 from anvil_site.configuration.env_file import env_file_warnings, misspelled_options, parse_env_file
@@ -81,7 +82,7 @@ def options_from(environ: Mapping[str, str], flags: Mapping[str, Any]) -> Option
         try:
             values[option.name] = option.kind.parse(text)
         except ValueError as error:
-            shown = "its value" if option.secret else repr(text)
+            shown = "its value" if option.secret else repr(redact_url(text) if "://" in text else text)
             problems.append(f"{source}: {shown} {error}")
             values[option.name] = None
     if not problems:

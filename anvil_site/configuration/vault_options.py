@@ -10,6 +10,7 @@ import functools
 from collections.abc import Mapping
 from pathlib import Path
 
+from anvil.s3.endpoints import redact_url
 from anvil_site.configuration import option_kinds as kinds
 from anvil_site.configuration.option_definition import option as _option
 from anvil_site.configuration.provisioning_options import ProvisioningOptions
@@ -141,7 +142,7 @@ class VaultOptions(ProvisioningOptions):
             try:
                 kinds.SERVER_URL.parse(self.vault_address)
             except ValueError as error:
-                problems.append(f"VAULT_ADDR: {self.vault_address!r} {error}")
+                problems.append(f"VAULT_ADDR: {redact_url(self.vault_address or '')!r} {error}")
         if self.vault_transit_key and not KEY_NAME.fullmatch(self.vault_transit_key):
             problems.append(f"VAULT_TRANSIT_KEY: {self.vault_transit_key!r} is not a key name: {KEY_NAME_RULE}")
         for variable, path in (
