@@ -446,6 +446,14 @@ CREATE FUNCTION public.is_retained(retain_until timestamp with time zone, lock_m
     AS $$
     SELECT (retain_until > clock_timestamp()) IS TRUE AND (bypass_governance AND lock_mode = 'GOVERNANCE') IS NOT TRUE
 $$;
+CREATE FUNCTION public.journal_timeline() RETURNS text
+    LANGUAGE plpgsql
+    AS $$
+BEGIN
+    RETURN (SELECT timeline_id FROM pg_control_checkpoint());
+EXCEPTION WHEN OTHERS THEN
+    RETURN extract(epoch FROM pg_postmaster_start_time());
+END $$;
 CREATE FUNCTION public.lock_completion(bucket bigint, object_key text, completion jsonb, OUT refusal text, OUT begun timestamp with time zone) RETURNS record
     LANGUAGE plpgsql
     AS $$
@@ -1577,12 +1585,13 @@ INSERT INTO public.django_migrations VALUES
 	(58, 'metadata', '0058_region_records', now()),
 	(59, 'metadata', '0059_closed_keys', now()),
 	(60, 'metadata', '0060_version_positions', now()),
-	(61, 'metadata', '0061_public_versions', now());
+	(61, 'metadata', '0061_public_versions', now()),
+	(62, 'metadata', '0062_timeline', now());
 INSERT INTO public.journal_cursor VALUES
 	('recount', '0', 0, now(), NULL);
 SELECT pg_catalog.setval('public.access_log_id_seq', 1, false);
 SELECT pg_catalog.setval('public.compression_change_id_seq', 1, false);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 61, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 62, true);
 SELECT pg_catalog.setval('public.iceberg_namespace_id_seq', 1, false);
 SELECT pg_catalog.setval('public.iceberg_table_id_seq', 1, false);
 SELECT pg_catalog.setval('public.journal_id_seq', 1, false);

@@ -52,7 +52,7 @@ _IS_WRITABLE_AND_TIMELINE: Final = """
     """
 _COMMIT: Final = "SELECT pg_logical_emit_message(true, 'anvil', '')"
 """A commit waits for the standbys only if its transaction wrote WAL. This writes WAL without needing a table."""
-_UNSUPPORTED: Final = (pg.ProgrammingError, pg.NotSupportedError, pg.ObjectNotInPrerequisiteState)
+WAL_REFUSALS: Final = (pg.ProgrammingError, pg.NotSupportedError, pg.ObjectNotInPrerequisiteState)
 """The errors with which hosted variants of PostgreSQL refuse the WAL functions."""
 
 
@@ -153,7 +153,7 @@ class PrimaryMonitor:
             began = monotonic()
             try:
                 [(is_writable, timeline)] = connection.execute(query).fetchall()
-            except _UNSUPPORTED:
+            except WAL_REFUSALS:
                 query = _IS_WRITABLE
                 [(is_writable, timeline)] = connection.execute(query).fetchall()
             with self._lock:
@@ -190,7 +190,7 @@ class PrimaryMonitor:
             return
         server.problem = "no standby confirms its commits"
         connection.timeout_seconds = COMMIT_TIMEOUT_SECONDS
-        with suppress(*_UNSUPPORTED):
+        with suppress(*WAL_REFUSALS):
             connection.execute(_COMMIT)
         connection.timeout_seconds = LEASE_SECONDS
 

@@ -12,13 +12,14 @@ from time import monotonic, sleep
 from typing import Any, Final, Protocol
 
 import psycopg
-from django.db import connections
+from django.db import DatabaseError, connections
 from django.db.models import QuerySet
 from prometheus_client import Histogram
 from psycopg.rows import TupleRow
 
 from dataplane.errors import DomainError
 from dataplane.metadata.database.pool import MetadataPool
+from dataplane.metadata.database.primary_monitor import WAL_REFUSALS
 from dataplane.metadata.database.tables import statement
 from dataplane.metadata.database.timeout_connection import TimeoutConnection
 from dataplane.runtime.backoff import Backoff
@@ -114,14 +115,17 @@ class ReplicaReader(_ReplicaHealth):
         self, query: bytes, parameters: dict[str, Any], *, timed_as: Histogram = metrics.DATABASE_OTHER
     ) -> list[TupleRow]:
         if monotonic() >= self._rests_until:
-            [written] = await self._primary.read(_PRIMARY_POSITION, {})
+            written = None
             try:
+                [written] = await self._primary.read(_PRIMARY_POSITION, {})
                 result = await self._query_replica(written, query, parameters, timed_as)
                 if not isinstance(result, str):
                     self._record_success()
                     return result
                 failure = result
             except (DomainError, psycopg.Error) as error:
+                if written is None and not isinstance(error.__cause__ or error, WAL_REFUSALS):
+                    raise
                 if isinstance(error.__cause__, psycopg.errors.QueryCanceled):
                     raise  # The query timed out, and would on the primary too.
                 failure = str(error)
@@ -159,11 +163,15 @@ class ReplicaReports(_ReplicaHealth):
     def rows(self, query: QuerySet[Any, Any]) -> list[TupleRow]:
         """Return the rows of a `values_list` query whose columns need no conversion. Raises `django.db.Error`."""
         if monotonic() >= self._rests_until:
-            with connections[query.db].cursor() as primary:
-                primary.execute(_PRIMARY_POSITION.decode())
-                position = dict(zip(_POSITION_FIELDS, primary.fetchone(), strict=True))
             try:
+                with connections[query.db].cursor() as primary:
+                    primary.execute(_PRIMARY_POSITION.decode())
+                    position = dict(zip(_POSITION_FIELDS, primary.fetchone(), strict=True))
                 result = self._query_replica(position, query)
+            except DatabaseError as error:
+                if not isinstance(error.__cause__, WAL_REFUSALS):
+                    raise
+                result = str(error)
             except psycopg.Error as error:
                 result = str(error)
             if not isinstance(result, str):

@@ -48,10 +48,10 @@ POSITION = statement(
 def epoch_of(table: str) -> str:
     """Return an SQL expression whose value changes after a restore, a failover or a point-in-time recovery.
 
-    Positions from an earlier epoch are invalid.
+    Positions from an earlier epoch are invalid. A migration defines the function `TABLE_timeline`.
     """
     return f"""md5(concat_ws('/', (SELECT system_identifier FROM pg_control_system()),
-        (SELECT timeline_id FROM pg_control_checkpoint()), '{table}'::regclass::oid))"""
+        {table}_timeline(), '{table}'::regclass::oid))"""
 
 
 def sample_query(table: str, sequence: str) -> str:

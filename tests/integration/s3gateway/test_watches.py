@@ -13,6 +13,7 @@ import pytest
 
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.objects import DeleteItem
+from dataplane.metadata.database.replica import ReplicaReader
 from dataplane.metadata.journal.change_order import TransactionSample
 from dataplane.metadata.journal.journal_tail import JournalTail
 from dataplane.metadata.store import MetadataStore
@@ -78,6 +79,25 @@ async def test_a_watch_goes_on_with_its_token(store: MetadataStore, databases: D
     assert (await keys_after(watches, bucket, later, 1))[0] == ["k1"]
     with pytest.raises(WatchTokenInvalid):
         await keys_after(watches, other, later, 1)
+
+
+async def test_watches_and_listings_work_without_wal_functions(store: MetadataStore, databases: Databases) -> None:
+    """Aurora refuses these functions unless `wal_level` is `logical`."""
+    refusal = "BEGIN RAISE object_not_in_prerequisite_state; END"
+    with psycopg.connect(databases.regional_url) as connection:
+        for name, result in (
+            ("pg_control_checkpoint", "TABLE (timeline_id int)"),
+            ("pg_current_wal_insert_lsn", "pg_lsn"),
+        ):
+            connection.execute(f"ALTER FUNCTION {name}() RENAME TO former_{name}".encode())
+            connection.execute(f"CREATE FUNCTION {name}() RETURNS {result} LANGUAGE plpgsql AS '{refusal}'".encode())
+    bucket = make_bucket(databases.regional_url)
+    async with watches_of(store).open(WatchFilter(bucket), still_allowed=allowed) as watch:
+        token = watch.token
+    await store.put(bucket, make_inline(bucket, "key"))
+    assert (await keys_after(watches_of(store), bucket, token, 1))[0] == ["key"]
+    reader = ReplicaReader(store.pool, databases.regional_url, size=1, prepare=False)
+    assert await reader.read(b"SELECT key FROM object_version", {}) == [("key",)]
 
 
 class CountingTail(JournalTail):
