@@ -13,16 +13,14 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
-from anvil.s3.text_files import UnreadableText, decode_text, read_text_file
-from anvil_site.configuration.env_file import parse_env_file, parse_minio_env_file
 from anvil_site.configuration.minio_settings import InheritedOptions, convert_settings
+from anvil_site.configuration.minio_sources import CORS_VARIABLE, read_secret, with_minio_files
 from anvil_site.configuration.minio_variables import (
     ANY_REGION_VARIABLE,
     EQUIVALENTS,
     OFF,
     ROOT_PAIRS,
     SERVER_MODE_VARIABLE,
-    STRICT,
 )
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import add_flags, environment_with_flags, is_option_set, option_text
@@ -33,8 +31,6 @@ from anvil_site.server_registry import parse_paths
 from anvil_site.tls.directory import PAIR_NAMES, read_authorities
 
 DEFAULT_ADDRESS: Final = ":9000"
-_CORS_VARIABLE: Final = "MINIO_API_CORS_ALLOW_ORIGIN"
-_DOCKER_SECRETS: Final = Path("/run/secrets")
 _OPTIONS: Final = {option.variable: option for option in OPTIONS}
 _UNSUPPORTED_FLAGS: Final = {
     "ftp": "Anvil has no FTP server. Remove the flag",
@@ -68,7 +64,7 @@ def translate_command_line(
     result = _with_certificates(result, given.get("certs_dir"), warnings)
     result |= convert_settings(result, inherited, warnings)
     if not is_option_set("CORS_ALLOW_ORIGINS", result):  # An unusable restriction must not allow every origin.
-        result["CORS_ALLOW_ORIGINS"] = "none" if result.get(_CORS_VARIABLE, "").strip() else "*"
+        result["CORS_ALLOW_ORIGINS"] = "none" if result.get(CORS_VARIABLE, "").strip() else "*"
     return result | {SERVER_MODE_VARIABLE: "1"}, warnings
 
 
@@ -92,8 +88,7 @@ def _with_files_and_flags(
 ) -> tuple[dict[str, str], dict[str, Any]]:
     """Return the environment with the directories and the variables of both files, and the flags with MINIO_OPTS."""
     result = environment_with_flags(without_image_address(environ), flags)
-    result = _read_options_file(result, warnings) | result
-    result |= _read_minio_file(result, warnings)
+    result = with_minio_files(result, warnings)
     given = _parse_opts(result.get("MINIO_OPTS", "")) | {name: text for name, text in flags.items() if text is not None}
     if refused := [f"--{name}: {reason}" for name, reason in _UNSUPPORTED_FLAGS.items() if given.get(name)]:
         raise InvalidOptions(refused)
@@ -118,45 +113,6 @@ def _parse_opts(text: str) -> dict[str, Any]:
         return vars(parser.parse_args(shlex.split(text)))
     except ValueError as error:
         parser.error(str(error))
-
-
-def _read_minio_file(environ: Mapping[str, str], warnings: list[str]) -> dict[str, str]:
-    """Return the MINIO_* variables in MINIO_CONFIG_ENV_FILE. Like MinIO, accept a missing file and any encoding."""
-    if not (path := environ.get("MINIO_CONFIG_ENV_FILE", "").strip()):
-        return {}
-    try:
-        data = Path(path).read_bytes()
-    except FileNotFoundError:
-        warnings.append(f"MINIO_CONFIG_ENV_FILE: {path} does not exist, so none of its settings apply.")
-        return {}
-    except OSError as error:
-        raise InvalidOptions([f"MINIO_CONFIG_ENV_FILE: cannot read {path}: {error.strerror}"]) from None
-    try:
-        text = decode_text(data, path)
-    except UnreadableText:
-        text = data.decode(errors="surrogateescape")
-    values, problems = parse_minio_env_file(text)
-    warnings += problems
-    if any(problem.startswith(f"{_CORS_VARIABLE}:") for problem in problems):
-        values.setdefault(_CORS_VARIABLE, "none")
-    return values
-
-
-def _read_options_file(environ: Mapping[str, str], warnings: list[str]) -> dict[str, str]:
-    """Return the MINIO_* variables in ENV_FILE."""
-    if not (path := environ.get("ENV_FILE", "").strip()):
-        return {}
-    try:
-        text = read_text_file(Path(path).absolute())
-    except UnreadableText as error:
-        raise InvalidOptions([f"ENV_FILE: {error}"]) from None
-    values, problems = parse_env_file(text, set(re.findall(r"MINIO_\w+", text)))
-    if refused := [problem for problem in problems if problem.partition(":")[0] in STRICT]:
-        raise InvalidOptions(refused)
-    warnings += [f"{problem}. The line is ignored." for problem in problems]
-    if any(problem.startswith(f"{_CORS_VARIABLE}:") for problem in problems):
-        values[_CORS_VARIABLE] = "none"
-    return {name: value for name, value in values.items() if name.startswith("MINIO_")}
 
 
 def _with_option(environ: Mapping[str, str], variable: str, text: str, source: str) -> dict[str, str]:
@@ -224,23 +180,6 @@ def _with_root_user(environ: dict[str, str]) -> dict[str, str]:
         if name:
             return environment_with_flags(environ, {"root_user": name, "root_password": password})
     return environ
-
-
-def read_secret(environ: Mapping[str, str], variable: str) -> str:
-    """Return a variable or the content of its file. A relative file name may be that of a Docker secret."""
-    value = environ.get(variable, "").strip()
-    if not (name := environ.get(f"{variable}_FILE")):
-        return value
-    path = _DOCKER_SECRETS / name if os.access(_DOCKER_SECRETS / name, os.F_OK) else Path(name).absolute()
-    if value and not os.access(path, os.F_OK):
-        return value  # MinIO also ignores a secret that is not mounted.
-    try:
-        value = read_text_file(path, secret=True).strip() or value
-    except UnreadableText as error:
-        raise InvalidOptions([f"{variable}_FILE: {error}"]) from None
-    if not value:
-        raise InvalidOptions([f"{variable}_FILE: {path} is empty; write the value into it"])
-    return value
 
 
 def _with_certificates(environ: dict[str, str], given: str | None, warnings: list[str]) -> dict[str, str]:

@@ -31,7 +31,7 @@ class Handling(Enum):
     PROVISIONING = auto()
     """A starting node applies it together with the root user."""
     KEY = auto()
-    """`minio_key.py` reads it."""
+    """`wrapped_keys.py` reads it."""
     IGNORED = auto()
 
 

@@ -13,12 +13,13 @@ import django
 from django.core.management.base import CommandError
 
 from anvil_durability.storage_layout import StorageError
-from anvil_site.configuration.ignored_options import minio_warnings
+from anvil_site.configuration.ignored_options import minio_warnings, unenforced_protections
 from anvil_site.configuration.minio_command_line import add_minio_flags, translate_command_line
 from anvil_site.configuration.minio_variables import SERVER_MODE_VARIABLE, VARIABLES, Handling
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import environment_with_flags, format_option_value, load_options
 from anvil_site.configuration.options import Options
+from anvil_site.configuration.wrapped_keys import adopt_minio_key
 from anvil_site.management.serve_command import USAGE, ServeCommand
 from anvil_site.node.processes.preloader import PRELOADER
 from anvil_site.server_registry import register_server
@@ -71,6 +72,7 @@ class Command(ServeCommand):
             if state.stores != list(volumes):
                 environ = environment_with_flags(environ, {"storage_paths": format_option_value(tuple(state.stores))})
                 options = load_options(environ)
+            warnings += _apply_protections(environ, options)
             warnings += minio_warnings(environ, options, only_protections=True)  # LOG_LEVEL must not hide these.
             os.environ.clear()
             os.environ.update(environ)
@@ -86,6 +88,21 @@ class Command(ServeCommand):
     def _warn(self, warnings: Sequence[str]) -> None:
         for warning in dict.fromkeys(filter(None, warnings)):
             self.stderr.write(f"anvil: warning: {warning}", style_func=str)
+
+
+def _apply_protections(environ: Mapping[str, str], options: Options) -> list[str]:
+    """Adopt MinIO's key, and return warnings. A first start raises `InvalidOptions` unless all protections apply."""
+    unusable: list[str] = []
+    try:
+        adopt_minio_key(environ)
+    except InvalidOptions as error:
+        unusable += error.problems
+    if problems := unusable + unenforced_protections(environ):
+        from anvil_site.node.state.command_database import is_unused
+
+        if is_unused(options.storage_paths):
+            raise InvalidOptions(problems)
+    return [f"{problem}. It protects nothing." for problem in unusable]
 
 
 def _plan_import(

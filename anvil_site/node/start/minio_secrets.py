@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from anvil_cli.minio_volume.keys import KMS_VARIABLE, MinioSecrets
-from anvil_site.configuration.minio_command_line import read_secret
+from anvil_site.configuration.minio_sources import read_secret
 from anvil_site.configuration.minio_variables import ROOT_PAIRS
 
 

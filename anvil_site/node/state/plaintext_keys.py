@@ -16,9 +16,14 @@ from anvil_durability.durable_files import write_private
 from anvil_durability.node_state.secret_shares import combine_shares, delete_shares, read_shares
 from anvil_durability.node_state.stores import LocalStore
 from anvil_durability.storage_layout import StorageLayout
-from anvil_site.configuration.minio_key import MINIO_CIPHERTEXT, has_minio_key, wrap_with_minio_key
 from anvil_site.configuration.options import Options
-from anvil_site.configuration.wrapped_keys import ServerKey, parse_server_key
+from anvil_site.configuration.wrapped_keys import (
+    MINIO_CIPHERTEXT,
+    ServerKey,
+    has_minio_key,
+    parse_server_key,
+    wrap_with_minio_key,
+)
 from dataplane.errors import VaultUnavailable
 
 logger = logging.getLogger("anvil_site.node.state.plaintext_keys")

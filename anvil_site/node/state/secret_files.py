@@ -7,8 +7,8 @@ import secrets
 
 from anvil_durability.durable_files import create_private, make_private_directory
 from anvil_durability.storage_layout import StorageError, StorageLayout
-from anvil_site.configuration.minio_key import wrap_with_minio_key
 from anvil_site.configuration.options import Options
+from anvil_site.configuration.wrapped_keys import wrap_with_minio_key
 from anvil_site.node.state.recorded_options import SERVER_KEY, describe_key_source
 
 

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 import trustme
-from django.core.management import call_command
+from django.core.management import CommandError, call_command
 
-from anvil_site.configuration.ignored_options import ignored_option_warnings
+from anvil_site.configuration.ignored_options import ignored_option_warnings, unenforced_protections
 from anvil_site.configuration.minio_command_line import translate_command_line
 from anvil_site.configuration.minio_variables import STRICT, VARIABLES
 from anvil_site.configuration.option_definition import InvalidOptions
@@ -158,10 +158,8 @@ def test_variables_that_were_ignored_never_stop_a_start(value: str) -> None:
 @pytest.mark.parametrize(
     ("lines", "advice"),
     [
-        ("MINIO_WORM=on", "Use Object Lock"),
         ("MINIO_API_ROOT_ACCESS=off # hardened", "a comment needs a line of its own"),
         ("MINIO_API_CORS_ALLOW_ORIGIN=https://a.test # ours", "The line is ignored"),
-        ("MINIO_AUDIT_WEBHOOK_ENABLE_SIEM=on", "ACCESS_LOG"),
         ("MINIO_KMS_AUTO_ENCRYPTION=on\nENCRYPT_AT_REST=false", "ENCRYPT_AT_REST is set"),
         ("MINIO_STORAGE_CLASS_STANDARD=EC:2", "STORAGE_CLASS_PROFILES"),
         ("MINIO_OF_A_LATER_RELEASE=on\nMINIO_PROMETHEUS_AUTH_TYPE=public", "anvil config"),
@@ -178,8 +176,37 @@ def test_no_log_level_hides_an_ignored_protection(
     [warning] = errors.getvalue().splitlines()
     assert warning.startswith(f"anvil: warning: {lines.partition('=')[0]}")
     assert advice in warning
-    assert "hunter2" not in warning
     assert os.environ["CORS_ALLOW_ORIGINS"] == ("none" if "CORS" in lines else "*")
+
+
+@pytest.mark.parametrize(
+    ("lines", "advice"),
+    [
+        ("MINIO_WORM=on", "Use Object Lock"),
+        ("MINIO_KMS_SECRET_KEY=key:hunter2", "32 bytes in Base64"),
+        ("MINIO_KMS_SECRET_KEY_FILE=/missing", "/missing"),
+        ("MINIO_KMS_KES_ENDPOINT=https://kes.test", "MINIO_KMS_SECRET_KEY"),
+        ("MINIO_POLICY_PLUGIN_URL=https://opa.test/hunter2", "bucket policies"),
+        ("MINIO_IDENTITY_PLUGIN_URL=https://id.test", "AssumeRoleWithWebIdentity"),
+        ("MINIO_AUDIT_WEBHOOK_ENABLE_SIEM=on\nMINIO_AUDIT_WEBHOOK_ENABLE=off", "ACCESS_LOG"),
+    ],
+)
+def test_a_first_start_refuses_an_unenforced_protection(
+    lines: str, advice: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "env").write_text(lines)
+    monkeypatch.setattr(os, "environ", {"ANVIL_ENV_FILE": str(tmp_path / "env"), "TMPDIR": str(tmp_path)})
+    monkeypatch.setattr(ServeCommand, "handle", lambda *_, **__: None)
+    with pytest.raises(CommandError, match=lines.partition("=")[0]) as refusal:
+        call_command("server", str(tmp_path / "data"))
+    assert advice in str(refusal.value)
+    assert "hunter2" not in str(refusal.value)
+    assert not (tmp_path / "data").exists()
+
+
+def test_a_disabled_protection_is_not_refused() -> None:
+    target = {"MINIO_AUDIT_WEBHOOK_ENABLE_SIEM": "off", "MINIO_AUDIT_WEBHOOK_ENDPOINT_SIEM": "https://siem.test"}
+    assert unenforced_protections(target | {"MINIO_WORM": "off", "MINIO_POLICY_PLUGIN_COMMENT": "later"}) == []
 
 
 def test_the_advice_names_existing_options() -> None:
