@@ -209,7 +209,7 @@ class RemoteS3Bucket:
             with suppress(MalformedResponse):
                 if protocol.read_document(response.body).tag.endswith(root_tag):
                     return response.body
-            if not response.body and "etag" not in response.headers:  # Ceph has lost the tags.
+            if "etag" not in response.headers:  # It is not the object. Ceph sends no body for tags that it has lost.
                 return b""
         raise _FeatureMissing(f"The remote has no object lock ({operation} fails). Replicate to a store that has.")
 
