@@ -35,6 +35,9 @@ __all__ = [
 ]
 
 
-@pytest.fixture(scope="module", params=list(REAL))
+# CI has no Ceph, so only the others also run with the long tests.
+@pytest.fixture(
+    scope="module", params=[pytest.param(name, marks=() if name == "Ceph RGW" else pytest.mark.long) for name in REAL]
+)
 def product(request: pytest.FixtureRequest) -> Iterator[Product]:
     yield from open_product(request)

@@ -112,7 +112,6 @@ def account(app: App) -> OtherStore:
     return OtherStore(app.url, app.access_key, app.secret_key, app.region)
 
 
-@pytest.mark.long
 def test_backups(drive: DriveNode, product: Product) -> None:
     s3, far = drive.app.s3(), product.bucket()
     bucket, body = make_bucket(s3), random.randbytes(SMALL_BYTES + 1)
@@ -184,9 +183,7 @@ class Replication:
             self._drive.command(*command, "--bucket", self.bucket)
         urls = self._drive.databases
         [(bucket_id,)] = rows(urls.global_url, "SELECT id FROM control_bucket WHERE name = %s", [self.bucket])
-        wait_until(
-            lambda: not rows(urls.regional_url, _WAITING, [bucket_id]), "nothing is pending", pause_seconds=0.1
-        )
+        wait_until(lambda: not rows(urls.regional_url, _WAITING, [bucket_id]), "nothing is pending", pause_seconds=0.1)
         listed = self._drive.command("replication_status", "--bucket", self.bucket, "--problems", "--format=jsonl")
         return {row["key"]: f"{row['status']} {row['reason']}" for row in map(json.loads, listed.stdout.splitlines())}
 
@@ -241,7 +238,6 @@ def test_replication(drive: DriveNode, product: Product) -> None:
     s3.delete_bucket_replication(Bucket=source.bucket)
 
 
-@pytest.mark.long
 def test_import(drive: DriveNode, product: Product, tmp_path: Path) -> None:
     s3, old, bucket = drive.app.s3(), product.s3, product.bucket()
     packed = gzip.compress(b"a line\n" * 500)

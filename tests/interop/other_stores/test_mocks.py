@@ -3,33 +3,39 @@
 from __future__ import annotations
 
 import io
+import re
+import secrets
 from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
 
 import pytest
 
 from anvil.s3.client import ObjectPath
+from anvil.s3.protocol import read_tags
 from anvil_cli.transfers import upload
 from anvil_durability.backup.targets.locations import open_store
 from anvil_durability.backup.targets.s3 import S3Target
 from control.backup_destination import BackupDestination
+from tests.interop.other_stores import suite
 from tests.interop.other_stores.suite import (
     MOCKS,
     REAL,
     Product,
+    Replication,
     drive,
     manual_table,
     open_product,
-    test_backups,
-    test_import,
     test_replication,
     test_sync,
     test_tiers,
 )
-from tests.support.doubles.aws_s3 import Response, aws_s3, document, error
+from tests.support.crashes.drive_node import DriveNode
+from tests.support.doubles.aws_s3 import AwsS3, Request, Response, aws_s3, document, error
 from tests.support.doubles.rented_stores import B2, R2
 from tests.support.programs.user_commands import Anvil, anvil
 
-__all__ = ["anvil", "drive", "test_backups", "test_import", "test_replication", "test_sync", "test_tiers"]
+__all__ = ["anvil", "drive", "test_replication", "test_sync", "test_tiers"]
 
 EXPIRING_RULE = (
     "<Rule><Status>Enabled</Status><Filter><Prefix>an</Prefix></Filter>"
@@ -40,6 +46,54 @@ EXPIRING_RULE = (
 @pytest.fixture(scope="module", params=list(MOCKS))
 def product(request: pytest.FixtureRequest) -> Iterator[Product]:
     yield from open_product(request)
+
+
+@pytest.mark.long
+def test_backups(drive: DriveNode, product: Product) -> None:
+    suite.test_backups(drive, product)
+
+
+@pytest.mark.long
+def test_import(drive: DriveNode, product: Product, tmp_path: Path) -> None:
+    suite.test_import(drive, product, tmp_path)
+
+
+class CephAndSeaweedFs(AwsS3):
+    """A store for one object, with SeaweedFS's version IDs, and Ceph 16's dates and multipart uploads."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.version = {"x-amz-version-id": f"67{secrets.token_hex(15)}"}
+        self.documents: dict[str, bytes] = {}
+
+    def serve(self, request: Request) -> Response:
+        dates = [request.headers.get("x-amz-object-lock-retain-until-date", "Z").encode()]
+        if not all(date.endswith(b"Z") for date in dates + re.findall(rb"<RetainUntilDate>([^<]*)", request.body)):
+            return error(400, "InvalidArgument")
+        for name in request.query.keys() & {"tagging", "retention", "versioning"}:
+            if request.method == "PUT":
+                self.documents[name] = request.body
+            return Response(body=self.documents.get(name, b"") if request.method == "GET" else b"")
+        response = super().serve(request)
+        if request.method == "POST" and "uploadId" in request.query:
+            response = document("CompleteMultipartUploadResult", f"<Key>{request.key}</Key><ETag></ETag>")
+        return response._replace(headers={**response.headers, **self.version})
+
+
+def test_a_locked_multipart_object_keeps_its_tags_at_ceph_and_seaweedfs(drive: DriveNode, anvil: Anvil) -> None:
+    lock = {"ObjectLockMode": "GOVERNANCE", "ObjectLockRetainUntilDate": datetime.now(UTC) + timedelta(days=1)}
+    with aws_s3(far := CephAndSeaweedFs()):
+        source = Replication(drive, Product(far.store, far.store.s3(), {}))
+        s3, place = source.s3, source.object("key")
+        place["UploadId"] = s3.create_multipart_upload(**place, **lock, Tagging="a=b")["UploadId"]
+        part = {"PartNumber": 1, "ETag": s3.upload_part(**place, PartNumber=1, Body=b"x")["ETag"]}
+        s3.complete_multipart_upload(**place, MultipartUpload={"Parts": [part]})
+        assert source.problems() == {}
+        assert read_tags(far.documents.pop("tagging")) == {"a": "b"} and "retention" in far.documents
+        anvil.set(**suite.account(drive.app).environment())
+        anvil.alias("far", far.store)
+        anvil.succeeds("cp", f"s3://{source.bucket}/key", f"far:{source.far}/copy")
+        assert read_tags(far.documents["tagging"]) == {"a": "b"}
 
 
 def test_the_table_has_a_row_for_each_store_and_marks_the_mocks() -> None:
