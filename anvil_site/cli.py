@@ -24,6 +24,7 @@ from anvil_cli import COMMANDS
 from anvil_site import __version__
 from anvil_site.container_image import IMAGE_DROPS_ROOT, emulate_default_sigterm
 from anvil_site.node.processes.environment import apply_prefixed_variables, isolate_libraries
+from anvil_site.python_versions import align_standard_library
 from anvil_site.server_registry import parse_paths, remove_application_variables, server_variables
 from control.management import commands
 from control.management.command_names import cli_name, expand_positional_name
@@ -109,6 +110,7 @@ The node is found by STORAGE_PATH. Django's own commands work too: anvil help --
 
 def main(argv: Sequence[str] | None = None) -> None:
     emulate_default_sigterm()
+    align_standard_library()
     try:
         _run(_command_first(sys.argv[1:] if argv is None else argv))
     except KeyboardInterrupt:  # It may also arrive while a command waits for its database.
