@@ -6,7 +6,7 @@
 # `--target slim` builds an image with only S3, the console and the cluster: see docs/start/install.md.
 # `--target minio` builds a replacement for MinIO's image: see docs/start/in-place-of-minio.md.
 
-FROM python:3.11-slim-bookworm AS core-packages
+FROM python:3.14-slim-bookworm AS core-packages
 RUN apt-get update && apt-get install --yes --no-install-recommends gcc libc6-dev libldap-dev libsasl2-dev \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /opt/anvil
@@ -49,12 +49,12 @@ RUN /opt/anvil/.venv/bin/python -m pip install --no-cache-dir --no-deps --no-bui
 
 # Debian 13 has etcd 3.5, and `bookworm` has 3.4. Upgrades of etcd cannot skip a minor version or be undone, so read
 # docs/operate/cluster-database.md#etcd before you change the release.
-FROM python:3.11-slim-bookworm AS etcd
+FROM python:3.14-slim-bookworm AS etcd
 ARG ETCD_FROM_DEBIAN=trixie
 COPY deploy/unpack-etcd.sh /
 RUN sh /unpack-etcd.sh "$ETCD_FROM_DEBIAN" /etcd
 
-FROM python:3.11-slim-bookworm AS system
+FROM python:3.14-slim-bookworm AS system
 # A new named volume gets the mode of /data, and must be writable with any `--user`. The node's own files are private.
 RUN groupadd --gid 10001 anvil && useradd --uid 10001 --gid anvil --home-dir /data --no-create-home anvil \
     && install -d -o anvil -g anvil -m 1777 /data
@@ -66,7 +66,7 @@ RUN apt-get update && apt-get install --yes --no-install-recommends curl \
 COPY --from=etcd /etcd/usr/bin/etcd /usr/bin/
 COPY --from=etcd /etcd/usr/share/doc/etcd-server/copyright /usr/share/doc/etcd-server/
 # The base image has no bytecode for the standard library, and the node's account cannot write it.
-RUN python -m compileall -q -x '/(site-packages|tests?|idlelib|lib2to3|tkinter|turtledemo)/' \
+RUN python -m compileall -q -x '/(site-packages|tests?|idlelib|tkinter|turtledemo)/' \
     "$(python -c 'import os; print(os.path.dirname(os.__file__))')"
 COPY deploy/docker /usr/bin/
 # Certificates for MinIO are often mounted in the home of root. Unlike dash, bash replaces itself with the last

@@ -1,4 +1,4 @@
-"""Builds the images with Buildah, without a registry. Debian with its own Python stands in for the base image."""
+"""Builds the images with Buildah, without a registry. Debian with conda-forge's Python stands in for the base."""
 
 from __future__ import annotations
 
@@ -10,9 +10,10 @@ from pathlib import Path
 
 from tests.containers.sandbox import IMAGE_STORE, ROOT, Sandbox
 
-BASE = "docker.io/library/python:3.11-slim-bookworm"
+PYTHON = "3.14"
+BASE = f"docker.io/library/python:{PYTHON}-slim-bookworm"
 TARGETS = {"latest": (), "slim": ("--target", "slim"), "minio": ("--target", "minio")}
-_BUILD_SETTINGS = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pip.conf")
+BUILD_SETTINGS = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pip.conf")
 """The files with which a build reaches this machine's package index. They do not become part of the image."""
 
 
@@ -32,7 +33,7 @@ def build(sandbox: Sandbox, context: Path, tag: str) -> None:
     """Build one of the `TARGETS`, or the default target under another tag. Unchanged layers are reused."""
     if not exists(sandbox, BASE):
         _make_base(sandbox)
-    mounts = [f"--volume={path}:{path}:ro" for path in _BUILD_SETTINGS if Path(path).exists()]
+    mounts = [f"--volume={path}:{path}:ro" for path in BUILD_SETTINGS if Path(path).exists()]
     # Only Docker's format keeps the HEALTHCHECK.
     options = ["--pull-never", "--layers", "--format=docker", "--network=host", *mounts, *TARGETS.get(tag, ())]
     sandbox.run("buildah", "build", *options, "--tag", full_name(tag), context)
@@ -45,15 +46,15 @@ def exists(sandbox: Sandbox, name: str) -> bool:
 def _make_base(sandbox: Sandbox) -> None:
     """Like the real base, it has Python's headers, but no compiler, bytecode, documentation or package lists."""
     root = sandbox.directory / "base"
-    packages = "--include=python3,python3-venv,ca-certificates,netbase,tzdata"
+    packages = "--include=ca-certificates,netbase,tzdata"
     subprocess.run(["unshare", "--mount", "debootstrap", "--variant=minbase", packages, "bookworm", root], check=True)
-    subprocess.run(["apt-get", "download", "libpython3.11-dev"], cwd=root / "tmp", check=True)
-    [headers] = root.glob("tmp/*.deb")
-    content = subprocess.check_output(["dpkg", "--fsys-tarfile", headers])
-    subprocess.run(["tar", "--extract", "./usr/include"], cwd=root, input=content, check=True)
-    (root / "usr/local/bin/python").symlink_to("/usr/bin/python3.11")
+    prefix = [f"--prefix={root}/opt/python", "--relocate-prefix=/opt/python", "--always-copy"]
+    source = ["--override-channels", "--channel=conda-forge", f"python={PYTHON}"]
+    subprocess.run(["micromamba", "create", "--quiet", "--yes", *prefix, *source], check=True)
+    (root / "opt/python/compiler_compat/ld").unlink(missing_ok=True)  # It would not find Debian's libraries.
+    (root / "usr/local/bin/python").symlink_to(f"/opt/python/bin/python{PYTHON}")
     manuals = [f"usr/share/{name}/*" for name in ("doc", "info", "locale", "man")]
-    for pattern in (*manuals, "usr/**/__pycache__", "var/cache/apt/*", "var/lib/apt/lists/*", "tmp/*", "dev/*"):
+    for pattern in (*manuals, "opt/**/__pycache__", "var/cache/apt/*", "var/lib/apt/lists/*", "tmp/*", "dev/*"):
         for path in list(root.glob(pattern)):
             shutil.rmtree(path) if path.is_dir() and not path.is_symlink() else path.unlink()
     files = {

@@ -17,6 +17,7 @@ import grpc
 import pytest
 
 from anvil_site import __version__
+from tests.containers import images
 from tests.containers.client import BUCKET, Client
 from tests.containers.sandbox import ROOT, Sandbox
 from tests.support.manual.blocks import shell_block
@@ -93,9 +94,9 @@ def test_the_default_image_with_any_account_and_no_privileges(sandbox: Sandbox) 
 
 
 def test_the_slim_image_within_small_limits(sandbox: Sandbox) -> None:
-    size = int(sandbox.run("podman", "inspect", "--format={{.Size}}", "anvil:slim"))
-    print(f"The slim image has {size / 1e6:.0f} MB.")
-    assert size <= 400e6
+    size, base = map(int, sandbox.run("podman", "inspect", "--format={{.Size}}", "anvil:slim", images.BASE).split())
+    print(f"The slim image adds {(size - base) / 1e6:.0f} MB to its base.")
+    assert size - base <= 285e6
     limits = ("--memory=512m", "--memory-swap=512m", "--cpus=1", "--env=ADMIN_LISTEN_ADDR=0.0.0.0:50052")
     with running(sandbox, *limits, *ROOT_USER, "anvil:slim") as container:
         assert container.output("cat /proc/[0-9]*/comm | grep worker").split() == ["anvil-worker-1"]
