@@ -351,7 +351,7 @@ container-tools: $(CONTAINER_TOOLS) ## Install Kubernetes, Helm and Compose for 
 KNOWN_PROOF := $(if $(NAME),$(filter $(NAME),$(shell $(PYTHON) -c 'from tests.proofs import PROOFS; print(*PROOFS)')))
 
 .PHONY: proof
-proof: $(DEV_STAMP) $(if $(filter-out containers arm64 ruby php,$(KNOWN_PROOF)),test-tools) $(if $(filter media,$(NAME)),$(WAGTAIL)) $(if $(filter containers arm64,$(NAME)),container-tools) ## Run a proof: make proof NAME=model; without NAME, list them
+proof: $(DEV_STAMP) $(if $(filter-out containers arm64 pythons ruby php,$(KNOWN_PROOF)),test-tools) $(if $(filter media,$(NAME)),$(WAGTAIL)) $(if $(filter containers arm64,$(NAME)),container-tools) ## Run a proof: make proof NAME=model; without NAME, list them
 	@UPGRADE_FROM=$(FROM) WAGTAIL=$(WAGTAIL) $(BIN)/python -m tests.proofs "$(NAME)" $(ARGS)
 
 .PHONY: soak

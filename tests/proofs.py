@@ -41,6 +41,12 @@ PROOFS = {
         _pytest("containers/images", "containers/chart"),
     ),
     "arm64": Proof("Install the pinned packages for ARM64, and use a node under QEMU", _pytest("containers/arm64")),
+    "pythons": Proof(
+        "Run make serve and make test on a minimal Debian 13, with each Python", _pytest("containers/pythons")
+    ),
+    "lowest-versions": Proof(
+        "Install and test the lowest versions that pip may choose", _pytest("integration/installed/lowest_versions")
+    ),
     "crash": Proof(
         "Kill parts of a loaded node again and again",
         "-m tests.faults.crash_rounds --rounds $ROUNDS --stores $STORES",

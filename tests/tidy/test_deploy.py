@@ -178,7 +178,7 @@ def test_the_default_image_keeps_its_account_directory_and_address() -> None:
 
 def test_scripts_are_executable_and_parse() -> None:
     debian = (f"deploy/debian/{name}" for name in ("anvil", "build", "try", "postinst", "prerm", "postrm"))
-    for name in (".ci/run", ".ci/system-packages", *debian):
+    for name in (".ci/run", ".ci/newest-python", ".ci/system-packages", *debian):
         path = repository.ROOT / name
         assert path.stat().st_mode & 0o111, path
         subprocess.run(["bash", "-n", str(path)], check=True)
