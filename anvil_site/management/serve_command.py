@@ -13,7 +13,9 @@ import django
 from anvil_durability.storage_layout import StorageError
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import add_flags, environment_with_flags, load_options
+from anvil_site.configuration.provisioning_options import IMPORTING_VARIABLE
 from anvil_site.configuration.resources import usable_resources
+from anvil_site.configuration.wrapped_keys import adopt_minio_key
 from anvil_site.node.processes.environment import remove_libpq_variables
 from anvil_site.node.processes.preloader import PRELOADER
 from control.management.command import AnvilCommand
@@ -59,6 +61,8 @@ class ServeCommand(AnvilCommand):
         try:
             environ = member_environment(environ)
             options = load_options(environ)
+            if IMPORTING_VARIABLE in environ:  # The private node of an import generates the key of `anvil server`.
+                adopt_minio_key(environ)
         except StorageError as error:
             sys.exit(f"anvil: {error}")
         except InvalidOptions as error:

@@ -86,6 +86,7 @@ def test_a_volume_is_taken_over_despite_a_kill_and_removed_after_a_comparison(di
         importing.kill()
         importing.wait(STOP_SECONDS)
     assert "Set IMPORT_MINIO=true" in refused_start(server, **variables)
+    assert (data / ".anvil/secrets/secret_encryption_key").read_text().startswith("minio-kms:")
 
     with server.running(**variables, IMPORT_MINIO="true"):
         assert answers(anvil) == expected
