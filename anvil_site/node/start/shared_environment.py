@@ -76,7 +76,9 @@ def separate_environment(environ: Mapping[str, str], in_use: Collection[str] = (
         and not any(name.startswith(replacements) for name in environ)
         for family in names
     )
-    ignored, retained, warnings = [], [], []
+    ignored: list[str] = []
+    retained: list[str] = []
+    warnings = []
     for name, text in sorted(environ.items()):
         option = _PLAIN.get(name)
         if option is None and not LIBRARY_VARIABLES.fullmatch(name):

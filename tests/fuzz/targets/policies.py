@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+from contextlib import suppress
 
 from dataplane.access.policy.document import PolicyRequest
+from dataplane.access.policy.minio_syntax import rewrite_bucket_policy
 from dataplane.access.policy.parse import parse_policy
 from dataplane.contracts.principals import Principal
 from dataplane.errors import MalformedPolicy
@@ -18,8 +20,11 @@ _CALLERS = (None, Principal(1, "t", 1, "a", "AK"))
 
 
 def run_bucket_policy(data: bytes) -> None:
+    text = data.decode("latin-1")
+    with suppress(MalformedPolicy):
+        text = rewrite_bucket_policy(text, "b") or text
     try:
-        policy = parse_policy(data.decode("latin-1"), "b")
+        policy = parse_policy(text, "b")
     except MalformedPolicy:
         return
     for caller in _CALLERS:
@@ -55,6 +60,7 @@ TARGETS = (
         run_bucket_policy,
         _seeds,
         (b'"NotAction":', b'"NotResource":', b'"Condition":', b'"arn:aws:s3:::b', b'"s3:*"', b"${aws:username, 'a'}",
-         b"ForAllValues:", b"IfExists", b'"NumericLessThan":{"aws:EpochTime":', b'"StringLike":{"aws:Referer":', b"*a"),
+         b"ForAllValues:", b"IfExists", b'"NumericLessThan":{"aws:EpochTime":', b'"StringLike":{"aws:Referer":', b"*a",
+         b'"s3:HeadBucket"', b"null", b"[[]]", b"{}"),
     ),
 )  # fmt: skip

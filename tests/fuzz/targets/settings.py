@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from anvil.s3.text_files import UnreadableText, decode_text
 from anvil_site.configuration import option_kinds
-from anvil_site.configuration.env_file import env_file_warnings, parse_env_file
+from anvil_site.configuration.env_file import env_file_warnings, parse_env_file, parse_minio_env_file
 from anvil_site.configuration.option_kinds import ListenAddress, OptionKind
 from anvil_site.configuration.wrapped_keys import PREVIOUS_KEY, SERVER_KEY
 from tests.fuzz.source import Source
@@ -63,6 +63,7 @@ def run_file(data: bytes) -> None:
     assert len(values) + len(problems) <= len(text.splitlines())
     assert len(env_file_warnings(text, ("REGION",), ())) <= len(text.splitlines())
     assert all(name.isascii() and name for name in values)
+    assert all(name.startswith("MINIO_") for name in parse_minio_env_file(text.replace("REGION", "MINIO_REGION"))[0])
 
 
 def run_storage_paths(data: bytes) -> None:
