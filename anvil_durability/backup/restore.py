@@ -52,7 +52,7 @@ from anvil_durability.databases.in_thread import in_thread
 from anvil_durability.databases.migration_state import expected_migrations
 from anvil_durability.options import DurabilityOptions
 from control.deployment import get_deployment
-from control.models import AuditEntry, BackupSchedule, Bucket, Node, NodeState
+from control.models import AppliedFile, AuditEntry, BackupSchedule, Bucket, Node, NodeState
 from control.services import audit
 from control.services.buckets import bucket_phases, regional_states
 from control.services.invalidations import InvalidationKind, publish_invalidation
@@ -399,6 +399,8 @@ class _Restore:
             _require_unused(connection, _HAS_BUCKETS)
             advance_sequences(connection, self._manifest.sequences["global"])
             load_global(connection, self._options.region, self._table_dumps("global"))
+            # A restore needs this option unset, which must not end the anonymous access of the restored buckets.
+            AppliedFile.objects.filter(name="DEFAULT_BUCKETS").delete()
             self._audit(attempt)
             publish_invalidation(InvalidationKind.EVERYTHING, self._manifest.id)
 
