@@ -67,3 +67,13 @@ def test_tests_run_on_the_versions_that_a_node_runs_on(name: str) -> None:
     tested = pinned(FOLDER / "dev.txt")
     for package, versions in pinned(FOLDER / f"{name}.txt").items():
         assert tested.get(package) == versions, package
+
+
+@pytest.mark.parametrize(
+    ("package", "pattern"), [("grpcio", "GRPC_GENERATED_VERSION = '(.*)'"), ("protobuf", "Python Version: (.*)")]
+)
+def test_the_lowest_version_can_load_the_generated_code(package: str, pattern: str) -> None:
+    [lowest] = [each.version for each in asked(FOLDER / "base.in")[package].specifier if each.operator == ">="]
+    modules = (repository.ROOT / "dataplane" / "native" / "v1").glob("*.py")
+    needed = max(Version(found) for path in modules for found in re.findall(pattern, path.read_text(encoding="utf-8")))
+    assert Version(lowest) >= needed, f"Raise the lower bound of {package} in requirements/base.in."
