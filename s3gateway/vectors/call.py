@@ -12,7 +12,7 @@ from typing import Final
 
 from dataplane.access.decide import decide_resource
 from dataplane.access.policy.document import DENY_ALL, Policy
-from dataplane.access.policy.identity import parse_service_policy, warn_unsupported_keys
+from dataplane.access.policy.identity import parse_service_policy, restrict_unsupported_keys
 from dataplane.access.policy.patterns import ConditionLookup
 from dataplane.access.policy.principals import caller_arn
 from dataplane.contracts.principals import Principal
@@ -123,6 +123,6 @@ class VectorCall:
 def read_vector_policy(policy: str) -> Policy:
     """Parse a stored vector bucket policy. A policy that this release cannot parse denies everything."""
     try:
-        return warn_unsupported_keys(parse_service_policy(policy, SERVICE, stored=True))
+        return restrict_unsupported_keys(parse_service_policy(policy, SERVICE, stored=True))
     except MalformedPolicy:
         return DENY_ALL

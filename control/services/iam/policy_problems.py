@@ -22,8 +22,8 @@ from dataplane.metadata.models import VectorBucketRow
 
 _CHUNK_SIZE = 200
 _CONSEQUENCES = {
-    Effect.DENY: "The key has no value in any request, so this Deny may not protect anything.",
-    Effect.ALLOW: "The key has no value in any request, so this Allow may allow too much or nothing.",
+    Effect.DENY: "Until you correct it, this Deny applies whatever the key's value would be.",
+    Effect.ALLOW: "Until you correct it, this Allow allows nothing.",
 }
 _parse_identity = partial(parse_identity_policy, stored=True)
 

@@ -17,7 +17,7 @@ from typing import Any, Final
 
 from dataplane.access.policy.conditions import Effect, PolicyCondition, parse_condition
 from dataplane.access.policy.document import DENY_ALL, Policy, PolicyRequest, PolicyStatement
-from dataplane.access.policy.key_support import require_supported, unsupported_keys
+from dataplane.access.policy.key_support import require_supported, unsupported_keys, without_unsupported
 from dataplane.access.policy.parse import load_document
 from dataplane.access.policy.patterns import PolicyPattern
 from dataplane.access.policy.principals import EVERYONE, parse_principals
@@ -144,7 +144,7 @@ def parse_trust_policy(text: str, *, accountless: bool = False, stored: bool = F
 def read_stored_policy(text: str) -> Policy:
     """Parse a stored identity policy. If this release cannot parse it, return a policy that denies everything."""
     try:
-        return warn_unsupported_keys(parse_identity_policy(text, stored=True))
+        return restrict_unsupported_keys(parse_identity_policy(text, stored=True))
     except MalformedPolicy as error:
         logger.error("A stored policy cannot be read, so it denies everything: %s", error)
         return DENY_ALL
@@ -153,18 +153,19 @@ def read_stored_policy(text: str) -> Policy:
 @cached_parser
 def read_stored_trust(text: str, *, accountless: bool) -> Policy:
     """Return a role's stored trust policy. Raises `MalformedPolicy`."""
-    return warn_unsupported_keys(parse_trust_policy(text, accountless=accountless, stored=True), trust=True)
+    return restrict_unsupported_keys(parse_trust_policy(text, accountless=accountless, stored=True), trust=True)
 
 
-def warn_unsupported_keys(policy: Policy, *, trust: bool = False) -> Policy:
-    """Return a stored policy, and log a warning if it has a condition key that cannot be evaluated."""
-    if found := next(unsupported_keys(policy.statements, trust=trust), None):
-        logger.warning(
-            "A stored policy may not %s what it says: the condition key %s `anvil policy check` lists such policies.",
-            found.effect.value.lower(),
-            found,
-        )
-    return policy
+def restrict_unsupported_keys(policy: Policy, *, trust: bool = False) -> Policy:
+    """Return a stored policy in which a condition key that cannot be evaluated gives no access, and log that key."""
+    found = next(unsupported_keys(policy.statements, trust=trust), None)
+    if found is None:
+        return policy
+    logger.warning(
+        "A stored policy may refuse more than it says: the condition key %s `anvil policy check` lists such policies.",
+        found,
+    )
+    return Policy(tuple(without_unsupported(policy.statements, trust=trust)), policy.is_public)
 
 
 def _statements(text: str, fields: frozenset[str]) -> list[dict[str, Any]]:

@@ -1,7 +1,7 @@
 """Finds the condition keys in a policy that Anvil cannot evaluate.
 
-Such a key has no value in any request, so a Deny that depends on it may silently never apply. A new policy that uses
-one is rejected. A stored policy remains in force and is reported.
+Such a key has no value in any request, so a Deny that depends on it would silently never apply. A new policy that uses
+one is rejected. In a stored policy, the condition holds in a Deny and fails in an Allow, like any unknown value.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ from __future__ import annotations
 import difflib
 import re
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from typing import Final, NamedTuple
 
 from dataplane.access.policy.catalog import KEYS_AS_WRITTEN, TAG_SUFFIXED_KEYS, actions_for_key
@@ -72,6 +73,17 @@ def unsupported_keys(statements: Iterable[PolicyStatement], *, trust: bool = Fal
             for condition in statement.conditions:
                 if advice := _advice(condition, statement, trust=trust):
                     yield UnsupportedKey(number, statement.effect, condition.written_key, advice)
+
+
+def without_unsupported(statements: Iterable[PolicyStatement], *, trust: bool = False) -> Iterator[PolicyStatement]:
+    """Omit each Allow with a key that cannot be evaluated, and each Deny's conditions on such keys."""
+    for statement in statements:
+        keys = {found.key for found in unsupported_keys([statement], trust=trust)}
+        if not keys:
+            yield statement
+        elif statement.effect is Effect.DENY:
+            kept = tuple(condition for condition in statement.conditions if condition.written_key not in keys)
+            yield replace(statement, conditions=kept)
 
 
 def _covers(statement: PolicyStatement, service: str) -> bool:

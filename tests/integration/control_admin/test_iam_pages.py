@@ -179,7 +179,7 @@ def test_stored_policies_with_unsupported_keys_are_reported(client: Client, app:
         "trust policy of the role reader",
         "policy of the vector bucket vectors",
     ]
-    assert "this Deny may not protect anything" in found[0]["problem"]
+    assert "this Deny applies whatever" in found[0]["problem"]
 
 
 @pytest.mark.parametrize(

@@ -82,15 +82,20 @@ def test_a_trust_policy_may_use_only_the_claims_that_are_passed_on() -> None:
         parse_trust_policy(trust("id.example.com/realms/a:locale"))
 
 
-def test_a_stored_policy_keeps_its_effect_and_is_logged(caplog: pytest.LogCaptureFixture) -> None:
-    text = document({"Effect": "Allow", "Action": "s3:*", "Resource": "*"}, denial("s3:stored-key", Action="s3:*"))
-    assert (
-        read_stored_policy(text).evaluate(PolicyRequest(None, True, ("s3:GetObject",), "b/k", lambda _key: None))
-        is Effect.ALLOW
-    )
-    assert read_stored_trust(trust("id.example.com:stored-claim"), accountless=False).statements
-    assert "may not deny what it says: the condition key 's3:stored-key' in statement 2" in caplog.text
-    assert "id.example.com:stored-claim" in caplog.text
+def test_such_a_key_in_a_stored_policy_gives_no_access(caplog: pytest.LogCaptureFixture) -> None:
+    def effect(action: str, *statements: dict[str, Any]) -> Effect | None:
+        question = PolicyRequest(None, True, (action,), "b/k", lambda key: ("ann",) if key == "aws:username" else None)
+        return read_stored_policy(document(*statements)).evaluate(question)
+
+    everything = {"Effect": "Allow", "Action": "s3:*", "Resource": "*"}
+    denied = denial("s3:stored-key", Action="s3:GetObject")
+    assert effect("s3:GetObject", everything, denied) is Effect.DENY
+    assert "the condition key 's3:stored-key' in statement 2" in caplog.text
+    assert effect("s3:PutObject", everything, denied) is Effect.ALLOW
+    only_bob = {**denied, "Condition": {"StringEquals": {"s3:stored-key": "x", "aws:username": "bob"}}}
+    assert effect("s3:GetObject", everything, only_bob) is Effect.ALLOW
+    assert effect("s3:GetObject", {**everything, "Condition": {"StringNotEquals": {"jwt:groups": "guests"}}}) is None
+    assert not read_stored_trust(trust("id.example.com:stored-claim"), accountless=False).statements
 
 
 def test_a_bucket_that_is_open_to_one_vpc_is_not_public() -> None:
