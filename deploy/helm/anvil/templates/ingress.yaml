@@ -31,7 +31,7 @@ spec:
       http:
         paths:
           {{- if $hideMetrics }}
-          # The metrics name tenants and buckets. An Ingress cannot deny a path, but the console port answers 404.
+          # The metrics name nodes and drives. An Ingress cannot deny a path, but the console port answers 404.
           - path: /metrics
             pathType: Exact
             backend: {service: {name: {{ $.Release.Name }}-console, port: {name: console}}}
