@@ -14,6 +14,9 @@ from dataplane.access.actions import CHOICES
 from dataplane.access.grants import action_is_known
 from dataplane.errors import InvalidArgument, InvalidBucketName
 
+DEFAULT_TENANT = "default"
+"""The tenant of the first start. It is the operator's unless OPERATOR_TENANT names another."""
+
 RESERVED_BUCKET_NAMES = frozenset({"ready", "health", "metrics"})
 """The names that are reserved because path-style requests for them would reach the health endpoints."""
 

@@ -175,8 +175,8 @@ class ObjectLockDisabled(Conflict):
 class AlreadyExists(Conflict):
     """A control plane resource with this name already exists."""
 
-    def __init__(self, kind: str, name: str) -> None:
-        super().__init__(f"The {kind} {name!r} exists already; choose another name.")
+    def __init__(self, kind: str, name: str, message: str = "") -> None:
+        super().__init__(message or f"The {kind} {name!r} exists already; choose another name.")
         self.kind = kind
         self.name = name
 

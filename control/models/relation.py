@@ -35,6 +35,8 @@ class Relation(models.Model):
     caveat = models.CharField(max_length=128, blank=True, db_default="")
     context = models.JSONField(null=True)
     expires = models.DateTimeField(null=True)
+    written = models.DateTimeField(null=True)
+    """The time of the last write, or null if an earlier release made it. See `control.services.names.reuse`."""
 
     class Meta:
         indexes = [

@@ -50,3 +50,22 @@ class Tenant(models.Model):
 
     def __str__(self) -> str:
         return self.name
+
+
+class DeletedName(models.Model):
+    """The name of a deleted tenant, app, role or bucket, for as long as stored rules may still refer to it."""
+
+    tenant = models.TextField(db_collation="C")
+    """The tenant's name. It is not a foreign key, because the row outlives the tenant."""
+    kind = models.TextField()
+    """A `dataplane.access.policy.former_names.NameKind` value."""
+    name = models.TextField(db_collation="C")
+    deleted_at = models.DateTimeField(db_default=Now())
+    in_policies = models.BooleanField(db_default=True)
+    """Whether policies may still give access to the name, as they do after a deletion by an earlier release."""
+
+    class Meta:
+        constraints = [models.UniqueConstraint(fields=["tenant", "kind", "name"], name="deleted_name_unique")]
+
+    def __str__(self) -> str:
+        return f"the deleted {self.kind} {self.name}"

@@ -234,3 +234,42 @@ CREATE CONSTRAINT TRIGGER convert_entry AFTER INSERT ON control_auditentry DEFER
     FOR EACH ROW WHEN (NOT new.is_converted AND new.created_at = statement_timestamp()
         AND new.action <> 'bucket.create' AND NOT starts_with(new.action, 'auth.'))
     EXECUTE FUNCTION control_convert_new_entry();
+
+-- Records a name whose holder is gone, also for older nodes. See control/services/names/reuse.py.
+CREATE FUNCTION control_remember_name() RETURNS trigger
+    LANGUAGE plpgsql
+    SET search_path TO '$user', 'public'
+    AS $$
+DECLARE
+    holder text;
+BEGIN
+    IF current_setting('anvil.restoring', true) = 'on' THEN
+        RETURN NULL;
+    ELSIF TG_ARGV[0] = 'tenant' THEN
+        holder := OLD.name;
+    ELSIF TG_ARGV[0] <> 'bucket' OR EXISTS (SELECT FROM control_relation WHERE tenant_id = OLD.tenant_id) THEN
+        holder := (SELECT name FROM control_tenant WHERE id = OLD.tenant_id);
+    END IF;
+    IF holder IS NOT NULL AND (TG_ARGV[0], OLD.name) <> ('app', 'root') THEN
+        INSERT INTO control_deletedname (tenant, kind, name, in_policies)
+        VALUES (holder, TG_ARGV[0], OLD.name, TG_ARGV[0] <> 'bucket')
+        ON CONFLICT (tenant, kind, name) DO UPDATE
+        SET deleted_at = excluded.deleted_at, in_policies = excluded.in_policies;
+    END IF;
+    RETURN NULL;
+END $$;
+
+CREATE TRIGGER remember_name AFTER DELETE ON control_tenant
+    FOR EACH ROW EXECUTE FUNCTION control_remember_name('tenant');
+
+CREATE TRIGGER remember_name AFTER DELETE ON control_app
+    FOR EACH ROW EXECUTE FUNCTION control_remember_name('app');
+
+CREATE TRIGGER remember_former_name AFTER UPDATE OF name ON control_app
+    FOR EACH ROW WHEN (OLD.name <> NEW.name) EXECUTE FUNCTION control_remember_name('app');
+
+CREATE TRIGGER remember_name AFTER DELETE ON control_iamrole
+    FOR EACH ROW EXECUTE FUNCTION control_remember_name('role');
+
+CREATE TRIGGER remember_name AFTER DELETE ON control_bucket
+    FOR EACH ROW EXECUTE FUNCTION control_remember_name('bucket');

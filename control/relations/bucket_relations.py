@@ -10,6 +10,7 @@ from django.db.models import Exists, OuterRef
 from control.models import Bucket, BucketDocument
 from control.relations import schemas
 from control.services.buckets import bucket_documents
+from control.services.names import reuse
 from control.services.origin import AuditOrigin
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.relations.bucket_schema import (
@@ -32,7 +33,10 @@ def set_enabled(bucket: Bucket, *, on: bool, origin: AuditOrigin) -> Bucket:
     """Enable or disable relationship-based access to a bucket.
 
     Enabling installs the built-in schema if the tenant has none. The change reaches all workers within a second.
+    Raises `AlreadyExists` if relationships remain from a deleted bucket of the same name.
     """
+    if on and not is_enabled(bucket):
+        reuse.claim_bucket(bucket, origin=origin)
     if on and not schemas.read(bucket.tenant_id):
         schemas.write(bucket.tenant, DEFAULT_SCHEMA, origin=origin, overwrite=False)
     return bucket_documents.put(bucket, DocumentKind.RELATIONS, _ON if on else None, origin=origin)

@@ -23,10 +23,11 @@ _INPUT_ROWS = """
     )
     """
 _TOUCH = f"""
-    INSERT INTO control_relation AS r (tenant_id, {COLUMNS}) {_INPUT_ROWS}
+    INSERT INTO control_relation AS r (tenant_id, {COLUMNS}, written)
+    SELECT *, statement_timestamp() FROM ({_INPUT_ROWS}) AS given
     ORDER BY 2, 3, 4, 5, 6, 7  -- in one order, so that no two writers wait for each other
     ON CONFLICT (tenant_id, {_KEY}) DO UPDATE
-    SET caveat = excluded.caveat, context = excluded.context, expires = excluded.expires
+    SET caveat = excluded.caveat, context = excluded.context, expires = excluded.expires, written = excluded.written
     """
 _CREATE = _TOUCH + " WHERE r.expires <= now()"
 _TEXT = f"""concat(

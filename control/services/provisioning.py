@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from django.contrib.auth.hashers import PBKDF2PasswordHasher
 from django.db import connection, transaction
 
+from control import naming
 from control.models import (
     AdminUser,
     App,
@@ -33,7 +34,7 @@ from control.services.topology import regions
 from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.models import ObjectVersionRow
 
-DEFAULT_TENANT = "default"
+DEFAULT_TENANT = naming.DEFAULT_TENANT
 DEFAULT_APP = "root"
 DEFAULT_USER = "admin"
 
@@ -92,7 +93,7 @@ def provision_defaults(
         _, region_created = regions.ensure(region, origin=origin)
         makes_app = not Tenant.objects.exists()
         if makes_app:
-            tenant = tenants.create(DEFAULT_TENANT, origin=origin)
+            tenant = tenants.create(DEFAULT_TENANT, origin=origin, inherits=True)
             issued = apps.create(
                 tenant,
                 DEFAULT_APP,

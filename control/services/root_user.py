@@ -122,7 +122,9 @@ def _complete_revocations(name: str, password: str) -> None:
 
 
 def _root_app(origin: AuditOrigin) -> App:
-    tenant = Tenant.objects.filter(name=DEFAULT_TENANT).first() or tenants.create(DEFAULT_TENANT, origin=origin)
+    tenant = Tenant.objects.filter(name=DEFAULT_TENANT).first() or tenants.create(
+        DEFAULT_TENANT, origin=origin, inherits=True
+    )
     app = tenant.apps.filter(name=DEFAULT_APP).first()
     if app is None:
         app = apps.insert(tenant, DEFAULT_APP, origin=origin)

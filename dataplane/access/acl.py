@@ -128,6 +128,13 @@ def without_public(acl: Acl) -> Acl:
     return tuple(grant for grant in acl if grant.grantee not in _PUBLIC)
 
 
+def without_grantees(text: str, tenants: Collection[str], owner: str) -> str:
+    """Return a stored ACL without its grants to these tenants."""
+    acl = read_acl(text, owner)
+    kept = tuple(grant for grant in acl if grant.grantee not in tenants)
+    return text if kept == acl else write_acl(kept, owner)
+
+
 class AclMatch(enum.IntEnum):
     """The way in which an ACL matches a caller, ordered from weaker to stronger."""
 

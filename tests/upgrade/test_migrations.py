@@ -52,6 +52,12 @@ HARMLESS = {
     ("control.0055_convert_audit_trail", "control_applieddeactivation"): "only the body of a function reads it",
     ("control.0055_convert_audit_trail", "control_revokedsecret"): "only the body of a function reads it",
     ("control.0055_convert_audit_trail", "any"): "converts each audit entry in a transaction of its own",
+    ("control.0059_remember_names", "any"): "inserts a row for each deleted name, found by index",
+    ("control.0059_remember_names", "control_relation"): "only the body of a function reads it",
+    **{
+        ("control.0059_remember_names", table): "adds a trigger, which reads no existing row"
+        for table in ("control_app", "control_bucket", "control_iamrole", "control_tenant")
+    },
     ("metadata.0015_count_usage_again", "journal_cursor"): "inserts one row",
     ("metadata.0037_blob_by_store", "any"): "builds an index, concurrently unless the table is empty",
     ("metadata.0038_vector_usage", "vector_index"): "only the bodies of functions use it",

@@ -1,63 +1,98 @@
-"""Finds restored grants that may now apply to a different tenant.
+"""Keeps restored policies and ACLs from giving access to a tenant, app or role that only has the name of the original.
 
-ACLs and policies refer to tenants by name. Since the backup, a name may have been reused or become available.
+Since the backup, a name may have been reused or become available. Holders are recognized by their creation times.
 """
 
 # ruff: noqa: S608 - names of tables are ours
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from dataclasses import replace
 from datetime import datetime
+from typing import Final
 
-from anvil_durability.backup.bucket.objects import VERSIONS
+from anvil_durability.backup.bucket.objects import VERSIONS, BucketRestoreReport
 from anvil_durability.backup.bucket.rows import TENANT, SavedBucket
-from anvil_durability.backup.rows.saved_tables import SavedTables
+from anvil_durability.backup.rows.saved_tables import Row, SavedTables
 from anvil_durability.backup.rows.snapshot import Connection
-from control.models import Bucket, Tenant
-from dataplane.access.acl import read_acl
-from dataplane.access.policy.parse import parse_policy
+from control.models import App, IamRole, Tenant
+from control.services.names.stored_policies import rewriter_for
+from dataplane.access.acl import without_grantees
+from dataplane.access.policy.former_names import HeldName, NameKind
+from dataplane.access.policy.principals import ROOT_APP
 from dataplane.contracts.buckets import DocumentKind
-from dataplane.errors import MalformedPolicy
+
+APP: Final = "control_app"
+ROLE: Final = "control_iamrole"
+
+_Holder = tuple[HeldName, datetime]
 
 
-def stale_grant_warnings(connection: Connection, tables: SavedTables, saved: SavedBucket, bucket_id: int) -> list[str]:
-    """Return a warning for each tenant name in restored grants that no longer identifies the original tenant."""
-    present = dict(Tenant.objects.values_list("name", "created_at"))
-    changed = {
-        row["name"]
-        for row in tables.rows(TENANT)
-        if present.get(row["name"] or "") != datetime.fromisoformat(row["created_at"] or "")
-    } - {saved.tenant["name"]}
-    if not changed:
-        return []
-    uses = {(name, "ACLs or owners of restored objects") for name in _object_grantees(connection)}
-    if saved.is_same_as(Bucket.objects.get(pk=bucket_id)):
-        uses |= {(name, "the saved bucket ACL") for name in _acl_grantees(saved.document(DocumentKind.ACL))}
-        uses |= {(name, "the saved bucket policy") for name in _policy_grantees(saved)}
-    return [
-        f"Check {where}: {name!r} is named there, and the tenant that had this name is not in this cluster. Any tenant "
-        "with the name gets that access."
-        for name, where in sorted(uses)
-        if name in changed
-    ]
+def changed_names(tables: SavedTables, saved: SavedBucket) -> frozenset[HeldName]:
+    """Return the names whose holder differs between the backup and this deployment, except the bucket's owner."""
+    names = {name for name, _ in set(_saved_holders(tables)) ^ set(_present_holders())}
+    roots = {name for name in names if name.kind is NameKind.APP and name.name == ROOT_APP}
+    return frozenset(names - roots - {HeldName.of_tenant(saved.tenant["name"] or "")})
 
 
-def _object_grantees(connection: Connection) -> Iterator[str]:
-    for acl, owner in connection.cursor().stream(f"SELECT DISTINCT acl, owner FROM {VERSIONS}"):
-        yield from (*_acl_grantees(acl), owner or "")
-    connection.rollback()
+def without_former_holders(
+    saved: SavedBucket, changed: frozenset[HeldName], report: Callable[[str], None]
+) -> SavedBucket:
+    """Return the bucket with a policy and an ACL that give nothing to the changed names."""
+    owner = saved.tenant["name"] or ""
+
+    def rewritten(document: Row) -> Row:
+        text = before = document["text"] or ""
+        if document["kind"] == DocumentKind.POLICY:
+            text = rewriter_for(changed).rewrite(before, owner)
+        elif document["kind"] == DocumentKind.ACL:
+            text = without_grantees(before, _tenants(changed), owner)
+        if text != before:
+            report(
+                f"The bucket's {document['kind']} no longer gives access to callers that are gone or were created "
+                "separately. To give it to the present holders of their names, put it again."
+            )
+        return {**document, "text": text}
+
+    return replace(saved, documents=[rewritten(document) for document in saved.documents])
 
 
-def _acl_grantees(text: str | None) -> list[str]:
-    return [grant.grantee for grant in read_acl(text or "", "")]
+def remove_former_tenants(connection: Connection, changed: frozenset[HeldName], report: BucketRestoreReport) -> None:
+    """Remove the changed tenants from the ACLs of the versions to restore, and give their versions to the bucket."""
+    tenants = _tenants(changed)
+    query = f"""
+        UPDATE {VERSIONS} SET owner = CASE WHEN owner <> ALL (%(names)s) THEN owner END, acl = (
+            SELECT string_agg(item, ',') FROM string_to_table(acl, ',') item
+            WHERE split_part(item, ' ', 2) <> ALL (%(names)s)
+        )
+        WHERE owner = ANY (%(names)s) OR regexp_split_to_array(acl, '(^|,)[A-Z_]+ ') && %(names)s::text[]
+        RETURNING key, version_id
+        """
+    if tenants:
+        for key, version_id in connection.cursor().stream(query, {"names": list(tenants)}):
+            report.record_acl_change(key, version_id, "the rights of a tenant that is gone or was created separately")
+        connection.commit()
 
 
-def _policy_grantees(saved: SavedBucket) -> Iterator[str]:
-    if (text := saved.document(DocumentKind.POLICY)) is None:
-        return
-    with suppress(MalformedPolicy):  # Such a policy denies everything.
-        for statement in parse_policy(text, saved.row["name"] or "", accountless=True).statements:
-            yield from statement.principals.tenants
-            yield from (name.partition(":")[0] for name in statement.principals.named)
+def _tenants(names: frozenset[HeldName]) -> set[str]:
+    return {name.name for name in names if name.kind is NameKind.TENANT}
+
+
+def _saved_holders(tables: SavedTables) -> Iterator[_Holder]:
+    tenants = {}
+    for row in tables.rows(TENANT):
+        tenants[row["id"]] = name = row["name"] or ""
+        yield HeldName.of_tenant(name), datetime.fromisoformat(row["created_at"] or "")
+    for kind, table in ((NameKind.APP, APP), (NameKind.ROLE, ROLE)):
+        for row in tables.rows(table):
+            created = datetime.fromisoformat(row["created_at"] or "")
+            yield HeldName(kind, tenants[row["tenant_id"]], row["name"] or ""), created
+
+
+def _present_holders() -> Iterator[_Holder]:
+    for name, created in Tenant.objects.values_list("name", "created_at"):
+        yield HeldName.of_tenant(name), created
+    for kind, rows in ((NameKind.APP, App.objects), (NameKind.ROLE, IamRole.objects)):
+        for tenant, name, created in rows.values_list("tenant__name", "name", "created_at"):
+            yield HeldName(kind, tenant, name), created

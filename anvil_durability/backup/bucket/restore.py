@@ -20,7 +20,13 @@ from anvil_durability.backup.bucket import blob_rows, objects, packs
 from anvil_durability.backup.bucket.access_entries import access_entry_notices
 from anvil_durability.backup.bucket.blob_rows import BLOBS, has_chunked_blobs
 from anvil_durability.backup.bucket.content_repair import LIST_CONTENT, NO_ROW, ContentRepair, report_empty_copies
-from anvil_durability.backup.bucket.grantees import stale_grant_warnings
+from anvil_durability.backup.bucket.grantees import (
+    APP,
+    ROLE,
+    changed_names,
+    remove_former_tenants,
+    without_former_holders,
+)
 from anvil_durability.backup.bucket.objects import PARTS, PREPARE_TABLES, VERSIONS, BucketRestoreReport
 from anvil_durability.backup.bucket.rows import (
     BUCKET,
@@ -78,6 +84,8 @@ _REQUIRED_TABLES: Final = (
     BUCKET,
     DOCUMENT,
     TENANT,
+    APP,
+    ROLE,
     BUCKET_STATE,
     OBJECT_VERSION,
     VERSION_PART,
@@ -120,8 +128,8 @@ class BucketRestore:
             if await in_thread_to_end(objects.has_compressed, connection):
                 await in_thread(require_format_support, self._options.region)
             await in_thread_to_end((await in_thread(read_rules)).apply_to_all, connection, self._report)
-            for notice in await in_thread(stale_grant_warnings, connection, self._tables, saved, bucket.id):
-                self._report.notify(notice)
+            changed = await in_thread(changed_names, self._tables, saved)
+            await in_thread_to_end(remove_former_tenants, connection, changed, self._report)
             async with self._open_stores() as stores:
                 quotas = QuotaEnforcer(UsageRows(stores.pool), self._buckets_of)
                 _, versions, size = await in_thread_to_end(objects.totals, connection)
@@ -148,6 +156,8 @@ class BucketRestore:
         is_own_backup = DeploymentIdentity.of(self._options).is_creator_of(self._target, self._manifest.id)
         saved = SavedBucket.read(self._tables, request.bucket, self._manifest.region, is_from_here=is_own_backup)
         was_deleted = request.into is None and load_bucket(request.bucket) is None
+        if was_deleted:
+            saved = without_former_holders(saved, changed_names(self._tables, saved), self._report.notify)
         bucket = resolve_destination(self._options, saved, request, self._report.notify)
         if was_deleted:
             for notice in access_entry_notices(self._tables, saved.row):

@@ -27,6 +27,7 @@ from control.models import Bucket, BucketPhase, Region, Tenant
 from control.services import audit
 from control.services.buckets import unclaimed_buckets
 from control.services.invalidations import InvalidationKind, publish_invalidation
+from control.services.names import reuse
 from control.services.origin import AuditOrigin
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import TooManyBuckets
@@ -170,6 +171,7 @@ def _recreate_bucket(
                 report(f"Set the {document['kind']} configuration again: it was for another deployment or tenant.")
         if keeps_destinations and (target := _unconfirmed_log_target(saved, tenant)):
             report(f"Set the logging configuration again: until then, {target!r} of another tenant gets no logs.")
+        reuse.restore_bucket(name, tenant.name)
         audit.record(origin, "bucket.create", name, tenant=tenant.name, after={"name": name, "region": options.region})
         publish_invalidation(InvalidationKind.BUCKET, name)
         # An unclaimed bucket keeps its state, whose versioning and object lock may be newer than the backup.

@@ -47,6 +47,14 @@ _RESET_DERIVED_STATE: Final = (
     REQUEST_RECOUNT,
     "SELECT vector_recount_usage()",
 )
+_RECENT_TABLES: Final = (
+    SCHEDULE,
+    "control_deploymentstate",
+    "control_defaultbucketname",
+    "control_unidentifiedrevocation",
+    "control_deletedname",
+)
+"""The tables that backups of older versions lack."""
 _PAUSE: Final = (
     f"DELETE FROM {SCHEDULE} WHERE (region_id, place) IN (SELECT region_id, place FROM own_schedule)",
     f"UPDATE own_schedule SET id = control_new_id('{SCHEDULE}_id_seq')",
@@ -89,8 +97,9 @@ def load_global(connection: Connection, region: str, dumps: TableDumps) -> None:
     before: Any = connection.execute(of_region, [region]).fetchone()
     connection.execute(f"CREATE TEMPORARY TABLE own_schedule (LIKE {SCHEDULE}) ON COMMIT DROP")
     connection.execute(f"INSERT INTO own_schedule SELECT * FROM {SCHEDULE} WHERE region_id = %s", [before[0]])
-    for table in (SCHEDULE, "control_deploymentstate", "control_defaultbucketname", "control_unidentifiedrevocation"):
-        connection.execute(f"DELETE FROM {table}")  # Backups of older versions lack these tables.
+    for table in _RECENT_TABLES:
+        connection.execute(f"DELETE FROM {table}")
+    connection.execute("SET LOCAL anvil.restoring = on")  # Replacing the rows releases no names.
     replace_rows(connection, dumps)
     after: Any = connection.execute(of_region, [region]).fetchone()
     values = ", ".join("%s" for _ in before[1:])

@@ -18,6 +18,9 @@ class Command(ControlCommand):
         parser.add_argument("--name", required=True)
         parser.add_argument("--bucket-limit", type=int, default=BUCKET_LIMIT, help="buckets it may own")
         parser.add_argument("--email", default="", help="email address that can identify it in ACLs")
+        parser.add_argument(
+            "--inherit-access", action="store_true", help="give it the objects and object ACLs of a deleted namesake"
+        )
 
     def run(self, **options: Any) -> None:
         from control.management.rows import tenant_row
@@ -28,5 +31,6 @@ class Command(ControlCommand):
             origin=self.origin(options),
             bucket_limit=options["bucket_limit"],
             email=options["email"],
+            inherits=options["inherit_access"],
         )
         self.show(tenant_row(tenant))

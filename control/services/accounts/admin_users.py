@@ -19,7 +19,9 @@ from control.services.accounts import apps, external_identities
 from control.services.accounts.root_key import disable_root_key, record_password_change
 from control.services.constraints import violated_constraint
 from control.services.invalidations import InvalidationKind, publish_invalidation
+from control.services.names import reuse
 from control.services.origin import AuditOrigin
+from dataplane.access.policy.former_names import HeldName, NameKind
 from dataplane.access.policy.principals import ROOT_APP
 from dataplane.errors import AlreadyExists, InvalidArgument, NoSuchResource
 
@@ -177,6 +179,7 @@ def _ensure_app(user: AdminUser, origin: AuditOrigin) -> None:
         apps.set_enabled(user.app, enabled=False, origin=origin)
     name = re.sub(r"[^A-Za-z0-9_.@+-]+", "-", user.username)[:_MAX_APP_NAME]
     is_taken = name.lower() == ROOT_APP or user.tenant.apps.filter(name__iexact=name).exists()
+    is_taken = is_taken or reuse.was_used(HeldName(NameKind.APP, user.tenant.name, name))
     # Policies and relationships match apps by name, so a name that a person chose at a provider is never used as it is.
     if user.issuer or is_taken or name != user.username:
         name = f"{name.strip('-') or 'member'}-{secrets.token_hex(4)}"

@@ -11,7 +11,9 @@ from control.services.accounts import credentials, external_identities
 from control.services.accounts.credentials import IssuedCredential
 from control.services.constraints import violated_constraint
 from control.services.invalidations import InvalidationKind, publish_invalidation
+from control.services.names import reuse
 from control.services.origin import AuditOrigin
+from dataplane.access.policy.former_names import HeldName, NameKind
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import AlreadyExists, InvalidArgument, NoSuchResource
 
@@ -43,6 +45,7 @@ def insert(tenant: Tenant, name: str, *, origin: AuditOrigin) -> App:
             if owner is None:
                 raise NoSuchResource("tenant", tenant.name)
             app = App.objects.create(tenant=owner, name=name)
+            reuse.claim(HeldName(NameKind.APP, owner.name, name), origin=origin)
             _record(origin, "app.create", app, after=audit.snapshot(app, *_AUDITED))
             return app
     except IntegrityError as error:
@@ -104,6 +107,7 @@ def delete(app: App, *, origin: AuditOrigin) -> None:
             if member.is_external:
                 external_identities.revoke_sessions(member.issuer, member.subject, keep_grant=False)
         row.delete()
+        reuse.release(HeldName(NameKind.APP, row.tenant.name, row.name), origin=origin)
 
 
 def _locked(app: App) -> App:

@@ -19,7 +19,9 @@ from control.services.accounts import limits, webhooks
 from control.services.accounts.limits import LimitChanges
 from control.services.constraints import violated_constraint
 from control.services.invalidations import InvalidationKind, publish_invalidation
+from control.services.names import reuse
 from control.services.origin import AuditOrigin
+from dataplane.access.policy.former_names import HeldName
 from dataplane.errors import AlreadyExists, Conflict, InUse, InvalidArgument, NoSuchResource
 from dataplane.metadata.models import BucketStateRow, VectorBucketRow
 
@@ -57,7 +59,10 @@ def has_always_been_alone(name: str) -> bool:
     return not (others.exists() or DeploymentState.load().has_deleted_tenant)
 
 
-def create(name: str, *, origin: AuditOrigin, bucket_limit: int = DEFAULT_BUCKET_LIMIT, email: str = "") -> Tenant:
+def create(
+    name: str, *, origin: AuditOrigin, bucket_limit: int = DEFAULT_BUCKET_LIMIT, email: str = "", inherits: bool = False
+) -> Tenant:
+    """Create a tenant. With `inherits`, it may take over the objects and object ACLs of a deleted one of its name."""
     validate_name(name, argument="tenant name")
     _validate_bucket_limit(bucket_limit)
     email = _checked_email(email)
@@ -65,6 +70,7 @@ def create(name: str, *, origin: AuditOrigin, bucket_limit: int = DEFAULT_BUCKET
         tenant = Tenant.objects.create(
             name=name, bucket_limit=bucket_limit, email=email, is_temporary=origin.actor == TEMPORARY_ACTOR
         )
+        reuse.claim_tenant(name, inherits=inherits, origin=origin)
         audit.record(origin, "tenant.create", name, tenant=name, after=audit.snapshot(tenant, *_AUDITED))
     return tenant
 
@@ -150,6 +156,7 @@ def delete(tenant: Tenant, *, origin: AuditOrigin) -> None:
         for webhook in row.webhooks.all():  # A cascade would not record that their secrets are revoked.
             webhooks.delete(webhook, origin=origin)
         row.delete()
+        reuse.release(HeldName.of_tenant(row.name), origin=origin)
         if not row.is_temporary:
             DeploymentState.store(has_deleted_tenant=True)
         audit.record(origin, "tenant.delete", tenant.name, tenant=tenant.name, before=before)

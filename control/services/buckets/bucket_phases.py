@@ -25,6 +25,7 @@ from control.models import Bucket, BucketPhase, OutboxEntry, OutboxKind
 from control.services import audit
 from control.services.buckets import creation_rows
 from control.services.invalidations import InvalidationKind, notify_nodes, publish_invalidation
+from control.services.names import reuse
 from control.services.origin import AuditOrigin
 from dataplane.contracts.buckets import EMPTY_DOCUMENTS, DocumentKind, NewBucketState, Versioning
 from dataplane.errors import (
@@ -135,6 +136,7 @@ def finish_delete(entry: OutboxEntry, *, regional: RegionalServices) -> bool:
             publish_invalidation(InvalidationKind.BUCKET, row.name)
             if row.access_entries.exists():  # Cached principals hold these entries as grants on the bucket's name.
                 publish_invalidation(InvalidationKind.TENANT, row.tenant_id)
+            reuse.release_bucket(row, origin=origin)
             row.delete()
             return True
         OutboxEntry.objects.filter(pk=entry.pk).delete()

@@ -18,6 +18,7 @@ from control.models import App, IamGroup, IamRole, Tenant
 from control.services import audit
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
+from dataplane.access.policy.former_names import DELETED_PATH
 from dataplane.errors import AlreadyExists, InUse, InvalidArgument, NoSuchResource, QuotaExceeded
 
 Row = TypeVar("Row", bound=models.Model)
@@ -76,6 +77,8 @@ def check_path(path: str) -> str:
     if _PATH.fullmatch(path) is None or len(path) > MAX_PATH:
         reason = f"it begins and ends with a slash and has {MAX_PATH} characters at most."
         raise InvalidArgument("path", path[:64], reason)
+    if path.startswith(DELETED_PATH):
+        raise InvalidArgument("path", path[:64], "policies use it for deleted users and roles; choose another path.")
     return path
 
 

@@ -10,7 +10,9 @@ from control.models import IamPolicy, IamRole
 from control.services import audit
 from control.services.iam import entities
 from control.services.iam.identity_policies import check_length
+from control.services.names import reuse
 from control.services.origin import AuditOrigin
+from dataplane.access.policy.former_names import HeldName, NameKind
 from dataplane.access.policy.identity import parse_trust_policy
 from dataplane.access.policy.web_trust import shared_issuer_problems
 from dataplane.errors import InvalidArgument, MalformedPolicy
@@ -53,6 +55,7 @@ def create(
             tags=entities.check_tags(tags),
             boundary=boundary,
         )
+        reuse.claim(HeldName(NameKind.ROLE, tenant.name, name), origin=origin)
         entities.record(origin, "iam_role.create", role, after=audit.snapshot(role, *_AUDITED))
     return role
 
@@ -94,6 +97,7 @@ def delete(role: IamRole, *, origin: AuditOrigin) -> None:
         entities.record(origin, "iam_role.delete", role, before=audit.snapshot(role, *_AUDITED))
         entities.invalidate(role)
         role.delete()
+        reuse.release(HeldName(NameKind.ROLE, role.tenant.name, role.name), origin=origin)
 
 
 def _check_trust(text: str, *, accountless: bool) -> None:

@@ -8,7 +8,9 @@ from django.db import transaction
 
 from control.models import App, IamPolicy, Role
 from control.services.iam import entities
+from control.services.names import reuse
 from control.services.origin import AuditOrigin
+from dataplane.access.policy.former_names import HeldName, NameKind
 from dataplane.access.policy.principals import ROOT_APP
 from dataplane.errors import AlreadyExists
 
@@ -27,6 +29,7 @@ def create(
         entities.check_quota(tenant.apps.all(), "users", MAX_USERS)
         checked = {"path": entities.check_path(path), "tags": entities.check_tags(tags)}
         app = App.objects.create(tenant=tenant, name=name, boundary=boundary, **checked)
+        reuse.claim(HeldName(NameKind.APP, tenant.name, name), origin=origin)
         entities.record(origin, "app.create", app, after={"name": name, **checked, "boundary": _name_of(boundary)})
     return app
 
@@ -35,7 +38,13 @@ def update(app: App, *, name: str | None, path: str | None, origin: AuditOrigin)
     if name is not None:
         _check_reserved(name)
     siblings, changes = app.tenant.apps.all(), {"name": name, "path": path}
-    entities.rename(app, siblings, "user", **changes, limit=MAX_NAME, action="app.update", origin=origin)
+    with transaction.atomic():
+        entities.lock_and_reload(app, "name")
+        former = HeldName(NameKind.APP, app.tenant.name, app.name)
+        entities.rename(app, siblings, "user", **changes, limit=MAX_NAME, action="app.update", origin=origin)
+        if app.name != former.name:
+            reuse.release(former, origin=origin)
+            reuse.claim(former._replace(name=app.name), origin=origin)
 
 
 def set_tags(app: App, tags: Mapping[str, str], *, origin: AuditOrigin) -> None:
@@ -59,6 +68,7 @@ def delete(app: App, *, origin: AuditOrigin) -> None:
         entities.record(origin, "app.delete", app, before={"name": app.name, "path": app.path})
         entities.invalidate(app)
         app.delete()
+        reuse.release(HeldName(NameKind.APP, app.tenant.name, app.name), origin=origin)
 
 
 def _check_reserved(name: str) -> None:

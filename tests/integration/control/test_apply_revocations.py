@@ -278,3 +278,14 @@ def test_a_file_does_not_unlock_the_root_key(file: SettingsFile) -> None:
     with pytest.raises(CommandError, match="locked out by root_access=off"):
         file.apply()
     assert not working_secrets()
+
+
+def test_only_an_attended_run_gives_a_deleted_apps_access_to_its_successor(file: SettingsFile) -> None:
+    arn = "arn:aws:iam::team:user/web"
+    shared = bucket(policy={"Version": "2012-10-17", "Statement": [ALLOW | {"Principal": {"AWS": arn}}]})
+    file.write(shared | {"apps": {"web": {}}}).start()
+    apps.delete(App.objects.get(), origin=ADMINISTRATOR)
+    file.start()
+    assert arn not in describe()
+    file.apply()
+    assert arn in describe() and App.objects.exists()

@@ -220,18 +220,20 @@ def test_objects_never_go_to_another_tenant(saved: Saved) -> None:
     assert "belongs to the tenant 'gone'" in saved.restore("locked", "--into", "of-gone", status=1)[1]
     saved.manage("buckets_delete", "--bucket", "of-gone")
     saved.manage("tenants_delete", "--name", "gone")
-    saved.manage("tenants_create", "--name", "gone")
+    saved.manage("tenants_create", "--name", "gone", "--inherit-access")
     assert "--allow-recreated-tenant" in saved.restore("of-gone", status=1)[1]
     saved.restore("of-gone", "--allow-recreated-tenant")
 
-    # The names in the grants and in the logging configuration of this bucket now mean the new tenant.
+    # The names in the grants and in the logging configuration of this bucket would mean the new tenant.
     saved.empty("granting")
     for name in ("granting", "logs"):
         saved.s3.delete_bucket(Bucket=name)
     saved.manage("buckets_create", "--bucket", "logs", "--tenant-name", "gone")
     _, said = saved.restore("granting")
-    for where in ("restored objects", "bucket ACL", "bucket policy"):
-        assert f"{where}: 'gone' is named there" in said
+    assert "'shared' loses the rights of a tenant that is gone" in said
+    assert "gone:user/(deleted)/a" in saved.s3.get_bucket_policy(Bucket="granting")["Policy"]
+    for acl in (saved.s3.get_bucket_acl(Bucket="granting"), saved.s3.get_object_acl(Bucket="granting", Key="shared")):
+        assert "gone" not in [grant["Grantee"]["ID"] for grant in acl["Grants"]]
     assert "Set the logging configuration again" in said
 
 

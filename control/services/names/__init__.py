@@ -1,0 +1,1 @@
+"""Keeps a reused name from inheriting the access of its previous holder."""
