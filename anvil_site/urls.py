@@ -27,6 +27,7 @@ urlpatterns = [
     path("admin/login/code/", code_page, name="sign_in_code"),
     path("admin/password_change/", admin.site.admin_view(password_change_page)),
     path("admin/second-factor/", second_factor_page, name="second_factor"),
+    path("admin/tokens/", include("control.admin.members.rest_tokens")),
     path("", include("control.sign_in.oidc")),
     # Django's "view on site" route loads any row of any model. The console does not use it.
     path("admin/r/<path:target>", admin.site.admin_view(_not_found)),

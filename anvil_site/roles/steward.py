@@ -41,6 +41,7 @@ from anvil_site.node.drives.store_states import StoreHeartbeat
 from anvil_site.node.engine import Engine, open_engine
 from anvil_site.node.features.access.accounts import provider_check_jobs
 from anvil_site.node.features.access.relations import relation_writers_job
+from anvil_site.node.features.access.rest_tokens import rest_tokens_job
 from anvil_site.node.features.access.server_keys import server_key_jobs
 from anvil_site.node.features.buckets.access_logs import access_log_job
 from anvil_site.node.features.buckets.lifecycle import lifecycle_job, lifecycle_task
@@ -169,7 +170,7 @@ async def open_steward(
             *server_key_jobs(options, journal, rows, keeper),
             stack.enter_context(relation_writers_job()),
             *snapshot_jobs(options, engine.transport, rows, keeper, version=__version__),
-            *_admin_jobs(options, node, pool, keeper, stack),
+            *_admin_jobs(options, node, engine, keeper, stack),
         ]
         queue = TaskRows(pool, holder, partial(in_thread, tenant_ids_of))
         yield partial(_run_jobs, queue, tasks, periodic, _change_token(options, node, pool).look, stop)
@@ -199,10 +200,10 @@ def _event_jobs(
 
 
 def _admin_jobs(
-    options: Options, node: RunningNode, pool: MetadataPool, keeper: LeaseManager, stack: AsyncExitStack
+    options: Options, node: RunningNode, engine: Engine, keeper: LeaseManager, stack: AsyncExitStack
 ) -> list[PeriodicJob]:
-    """Return the administrative jobs: the outbox, backups, reports, statistics, log delivery and provider checks."""
-    layout = find_layout(options.storage_paths)
+    """Return the administrative jobs: the outbox, backups, reports, statistics, logs, tokens and provider checks."""
+    layout, pool = find_layout(options.storage_paths), engine.metadata.pool
     return [
         PeriodicJob("outbox", process_outbox, OUTBOX_INTERVAL_SECONDS, IDLE_INTERVAL_SECONDS),
         PeriodicJob(
@@ -213,6 +214,7 @@ def _admin_jobs(
         UsageReport(UsageRows(pool), options.region, layout.metrics).periodic_job(),
         StatisticsJob(StatisticsRows(pool), options.region).periodic_job(keeper),
         NodeLogShipper(LogRows(pool), node.node_id, layout.logs).periodic_job(),
+        rest_tokens_job(is_embedded=engine.database_store is not None),
         *stack.enter_context(provider_check_jobs(options)),
     ]
 

@@ -19,11 +19,11 @@ INSTALLED_APPS = [
     "django.contrib.messages",
     "django.contrib.staticfiles",
     "rest_framework",
-    "rest_framework.authtoken",
     "django_filters",
     "drf_spectacular",
     "drf_spectacular_sidecar",
     "control",
+    "rest_framework.authtoken",  # The tokens of earlier releases. It follows control, which overrides its command.
     "dataplane.metadata",
     "anvil_site",
 ]

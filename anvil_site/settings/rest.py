@@ -4,13 +4,10 @@ from __future__ import annotations
 
 REST_FRAMEWORK = {
     "DEFAULT_AUTHENTICATION_CLASSES": [
-        "rest_framework.authentication.TokenAuthentication",
+        "control.api.authentication.RestTokenAuthentication",
         "rest_framework.authentication.SessionAuthentication",
     ],
-    "DEFAULT_PERMISSION_CLASSES": [
-        "control.api.permissions.HasDeploymentRole",
-        "control.api.permissions.RolePermission",
-    ],
+    "DEFAULT_PERMISSION_CLASSES": ["control.api.permissions.MayReadOrAdminister"],
     "EXCEPTION_HANDLER": "control.api.problems.handle",
     "DEFAULT_PAGINATION_CLASS": "control.api.pagination.IdPagination",
     "DEFAULT_FILTER_BACKENDS": ["control.api.filters.StrictFilterBackend"],
@@ -45,6 +42,7 @@ SPECTACULAR_SETTINGS = {
     "POSTPROCESSING_HOOKS": ["drf_spectacular.hooks.postprocess_schema_enums", "control.api.openapi.complete"],
     "ENUM_NAME_OVERRIDES": {
         "BucketStateEnum": "control.models.bucket.BucketPhase",
+        "TokenScopeEnum": "control.models.TokenScope",
         "StoreStateEnum": "dataplane.contracts.storage.StoreState",
     },
 }

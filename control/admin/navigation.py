@@ -34,7 +34,7 @@ def sidebar(request: HttpRequest) -> list[dict[str, Any]]:
 
 
 def _entries(request: HttpRequest) -> list[MenuEntry]:
-    if not isinstance(request.user, AdminUser):
+    if not isinstance(request.user, AdminUser) or request.user.role == Role.ONBOARDER:
         return []
     if request.user.role == Role.MEMBER:
         return list(MEMBER_MENU)

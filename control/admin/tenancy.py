@@ -26,7 +26,7 @@ _OPEN_VIEWS: Final = frozenset(("index", "control_objects", "control_access_chec
 def tenant_of(request: HttpRequest) -> int | None:
     """Return the ID of the tenant to which the user is restricted, or None for a deployment-wide user."""
     user = request.user
-    if not isinstance(user, AdminUser) or user.role not in TENANT_ROLES:
+    if not isinstance(user, AdminUser) or user.role not in (*TENANT_ROLES, Role.ONBOARDER):
         return None
     return _NO_TENANT if user.is_member else user.tenant_id or _NO_TENANT  # A member administers nothing.
 

@@ -10,7 +10,7 @@ from django.contrib.auth.models import Group
 from django.db import transaction
 from django.http import HttpRequest, HttpResponse
 from django.urls import URLPattern, path
-from rest_framework.authtoken.models import TokenProxy
+from rest_framework.authtoken.admin import TokenProxy  # type: ignore[attr-defined]  # The import registers its page.
 from unfold.widgets import UnfoldAdminPasswordWidget, UnfoldBooleanWidget
 
 from control.admin.base import ConsoleAdmin, ServiceForm
@@ -50,7 +50,7 @@ class UserChangeForm(ServiceForm):
         widget=UnfoldAdminPasswordWidget(attrs={"autocomplete": "new-password"}),
         strip=False,
         required=False,
-        help_text="Leave empty to keep the password. A new one ends the user's sessions and REST token.",
+        help_text="Leave empty to keep the password. A new one ends the user's sessions and REST tokens.",
     )
     reset_otp = forms.BooleanField(
         label="Remove the second factor",

@@ -9,8 +9,9 @@ from typing import Final
 from rest_framework.exceptions import APIException
 from rest_framework.request import Request
 
+from control.api.authentication import scope_of
 from control.deployment import get_deployment
-from control.models import AdminUser, Bucket
+from control.models import AdminUser, Bucket, TokenScope
 from control.object_access.client import BucketClient, GatewayError
 from control.object_access.identities import ActingIdentity, get_identity, list_identities, signing_key
 from control.store_access import StoreTimeout
@@ -45,7 +46,12 @@ def bucket_client(
     chosen = resolve_identity(bucket, identity)
     assert isinstance(request.user, AdminUser), "only they are let in"
     key = signing_key(
-        chosen, request.user, region=deployment.store.region, key_ring=deployment.key_ring, seconds=seconds
+        chosen,
+        request.user,
+        region=deployment.store.region,
+        key_ring=deployment.key_ring,
+        seconds=seconds,
+        read_only=scope_of(request) is not TokenScope.ADMIN,
     )
     return BucketClient(bucket.name, key, deployment.store, request.META.get("REMOTE_ADDR", ""))
 

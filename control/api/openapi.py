@@ -34,6 +34,7 @@ _NOUNS: Final = {
     "tasks": ("a background task", "background tasks"),
     "tenants": ("a tenant", "tenants"),
     "tiers": ("a remote tier", "remote tiers"),
+    "tokens": ("a REST token", "REST tokens"),
     "users": ("a console user", "console users"),
     "webhooks": ("a webhook", "webhooks"),
 }
@@ -49,7 +50,7 @@ _CLAUSE: Final = re.compile(r"(.+?)(?:[:;.]\s|[:;.]?$)")
 PROBLEMS: Final = {
     "400": ("BadRequest", "A field or parameter is unknown, missing or wrong: `fields` names it."),
     "401": ("Unauthorized", "No token, or one that is not valid any more."),
-    "403": ("Forbidden", "The role of the user does not allow it."),
+    "403": ("Forbidden", "The user's role or the token's scope does not allow it."),
     "404": ("NotFound", "Something that the request names does not exist."),
     "409": ("Conflict", "The state of the resource does not allow it: `detail` says what to do first."),
     "default": ("Problem", "Any other error, as an overload (503)."),

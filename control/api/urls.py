@@ -19,6 +19,7 @@ from control.api.v1.cluster import ClusterView, RepairPauseView, RepairResumeVie
 from control.api.v1.encryption_keys import EncryptionKeyViewSet
 from control.api.v1.logs import LogLineViewSet
 from control.api.v1.metrics import MetricsView
+from control.api.v1.onboarding import OnboardingView
 from control.api.v1.personaldb import PersonalDbKeyRevocationView, PersonalDbKeysView
 from control.api.v1.regions import CellViewSet, NodeViewSet, RegionViewSet, StoreViewSet
 from control.api.v1.remotes import RemoteViewSet
@@ -28,7 +29,7 @@ from control.api.v1.statistics import StatisticsView
 from control.api.v1.tasks import LeaseViewSet, TaskViewSet
 from control.api.v1.tenants import TenantViewSet
 from control.api.v1.tiers import TierViewSet
-from control.api.v1.token import TokenView
+from control.api.v1.token import TokenView, TokenViewSet
 from control.api.v1.users import UserViewSet
 from control.api.v1.webhooks import WebhookViewSet
 
@@ -49,6 +50,7 @@ router.register("webhooks", WebhookViewSet)
 router.register("remotes", RemoteViewSet)
 router.register("tiers", TierViewSet)
 router.register("users", UserViewSet)
+router.register("tokens", TokenViewSet)
 router.register("audit", AuditEntryViewSet)
 router.register("tasks", TaskViewSet, basename="task")
 router.register("leases", LeaseViewSet, basename="lease")
@@ -77,6 +79,7 @@ urlpatterns = [
     path("metrics/", MetricsView.as_view(), name="metrics"),
     path("statistics/", StatisticsView.as_view(), name="statistics"),
     path("cluster/", ClusterView.as_view(), name="cluster"),
+    path("onboarding/", OnboardingView.as_view(), name="onboarding"),
     path("token/", TokenView.as_view(), name="api-token"),
     path("schema/", SpectacularAPIView.as_view(), name="api-schema"),
     path("docs/", SpectacularSwaggerView.as_view(url_name="api-schema"), name="api-docs"),

@@ -21,6 +21,7 @@ from control.models.iam.group import IamGroup
 from control.models.iam.inline_policy import IamInlinePolicy
 from control.models.iam.open_id_provider import OpenIdProvider
 from control.models.iam.policy import IamPolicy, IamPolicyVersion
+from control.models.iam.rest_token import RestToken, TokenScope
 from control.models.iam.role import IamRole
 from control.models.lease import Lease
 from control.models.node import Node, NodeState
@@ -82,6 +83,7 @@ __all__ = [
     "RelationChange",
     "RelationSchema",
     "Remote",
+    "RestToken",
     "RevokedSecret",
     "Role",
     "SecretRotation",
@@ -89,6 +91,7 @@ __all__ = [
     "Successor",
     "Task",
     "Tenant",
+    "TokenScope",
     "UnidentifiedRevocation",
     "Webhook",
 ]

@@ -18,6 +18,7 @@ from control.models.tenant import Tenant
 class Role(models.TextChoices):
     SUPER_ADMIN = "SuperAdmin", "Super admin"
     READ_ONLY_VIEWER = "ReadOnlyViewer", "Read-only viewer"
+    ONBOARDER = "Onboarder", "Onboarder"
     TENANT_ADMIN = "TenantAdmin", "Tenant admin"
     MEMBER = "Member", "Member"
 
@@ -42,7 +43,7 @@ class AdminUser(SecondFactorUser):
 
     A super admin can do everything, and a viewer has read-only access. A tenant admin has no Django permissions;
     `control/admin/tenancy.py` grants them access to specific pages. A member can use only the object browser, with
-    the permissions of `app`.
+    the permissions of `app`. An onboarder can only create tenants, through the REST API.
     """
 
     role = models.CharField(max_length=32, choices=Role.choices, default=Role.READ_ONLY_VIEWER)
@@ -95,6 +96,9 @@ class AdminUser(SecondFactorUser):
             models.CheckConstraint(
                 condition=~models.Q(is_staff=True, role=Role.MEMBER), name="admin_user_member_is_not_staff"
             ),
+            models.CheckConstraint(
+                condition=~models.Q(is_staff=True, role=Role.ONBOARDER), name="admin_user_onboarder_is_not_staff"
+            ),
             models.UniqueConstraint(
                 fields=["issuer", "subject"], condition=~models.Q(issuer=""), name="admin_user_issuer_subject_unique"
             ),
@@ -102,7 +106,7 @@ class AdminUser(SecondFactorUser):
 
     def save(self, *args: Any, **kwargs: Any) -> None:
         self.is_superuser = self.role == Role.SUPER_ADMIN
-        self.is_staff = not self.is_member
+        self.is_staff = self.role not in (Role.MEMBER, Role.ONBOARDER)
         fields = kwargs.get("update_fields")
         if fields is not None and "role" in fields:
             kwargs["update_fields"] = {*fields, "is_superuser", "is_staff"}
@@ -113,7 +117,7 @@ class AdminUser(SecondFactorUser):
                 kwargs["update_fields"] = {*kwargs["update_fields"], "must_change_password"}
         with transaction.atomic():
             super().save(*args, **kwargs)
-            if has_new_password:  # Django ends the sessions itself, because they are bound to the password hash.
+            if has_new_password:  # Sessions and all other tokens are bound to the password hash.
                 apps.get_model("authtoken", "Token")._default_manager.filter(user=self).delete()
 
     @property
@@ -147,6 +151,17 @@ class AdminUser(SecondFactorUser):
     def generation_suffix(self) -> str:
         """The generation as sessions record it. It is empty at first, as in the sessions of earlier releases."""
         return f"#{self.generation}" if self.generation else ""
+
+    @property
+    def token_stamp(self) -> str:
+        """A value that changes with the password, the second factor and the generation, which ends all REST tokens."""
+        return hashlib.sha256(f"{self.generation}{self.password}".encode()).hexdigest()
+
+    def _upgrade_hash(self, raw_password: str) -> None:
+        tokens = self.rest_tokens.filter(account_stamp=self.token_stamp)
+        with transaction.atomic():
+            super()._upgrade_hash(raw_password)
+            tokens.update(account_stamp=self.token_stamp)
 
     def get_session_auth_hash(self) -> str:
         key_version = self.secret_version if self.credential_id else ""

@@ -96,11 +96,12 @@ def get_identity(tenant_id: int, value: str) -> ActingIdentity:
 
 
 def signing_key(
-    identity: ActingIdentity, user: AdminUser, *, region: str, key_ring: KeyRing, seconds: int
+    identity: ActingIdentity, user: AdminUser, *, region: str, key_ring: KeyRing, seconds: int, read_only: bool = False
 ) -> SigningKey:
     """Issue a temporary credential for the identity.
 
-    It is valid for `seconds`, but does not outlive the identity or the user's account and role.
+    It is valid for `seconds`, but does not outlive the identity or the user's account and role. With `read_only`,
+    it has only the rights of a read-only viewer.
     """
     now = int(time.time())
     # Policies can test the source identity, and a member may have chosen their user name at a provider.
@@ -112,7 +113,7 @@ def signing_key(
         kind=identity.kind,
         behind=identity.behind,
         session=Session(name, now, now + seconds, source_identity=name, source=source),
-        policies=None if user.can_change_objects else (_VIEWER_POLICY,),
+        policies=None if user.can_change_objects and not read_only else (_VIEWER_POLICY,),
         console_user=console_user_stamp(user),
         app_id=identity.app_id,
         credential_id=identity.credential_id,

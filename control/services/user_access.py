@@ -15,6 +15,7 @@ from rest_framework.authtoken.models import Token
 from control.models import AdminUser, AuditEntry, BucketDocument, Credential
 from control.services import audit
 from control.services.accounts import admin_users, apps, credentials, external_identities
+from control.services.accounts.console_sessions import SessionStore
 from control.services.accounts.root_key import disable_root_key, root_key_of
 from control.services.origin import AuditOrigin
 from dataplane.access.mandates import MandateKind, read_mandate
@@ -73,7 +74,7 @@ def console_sessions(user: AdminUser) -> list[datetime]:
     """Return the expiry times of the person's console sessions. Django does not index sessions by user."""
     expected = {SESSION_KEY: str(user.pk), HASH_SESSION_KEY: user.get_session_auth_hash()}
     rows = Session.objects.filter(expire_date__gt=timezone.now()).order_by("expire_date")
-    return [row.expire_date for row in rows if expected.items() <= row.get_decoded().items()]
+    return [row.expire_date for row in rows if expected.items() <= SessionStore().decode(row.session_data).items()]
 
 
 def issued_credentials(user: AdminUser) -> list[tuple[AuditEntry, datetime]]:

@@ -1,4 +1,4 @@
-"""Confines members to their pages. Every other URL of the console and the REST API is denied by default."""
+"""Confines members and onboarders to their pages. Every other URL is denied by default."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 from django.utils.deprecation import MiddlewareMixin
 
-from control.models import AdminUser
+from control.models import AdminUser, Role
 
 MEMBER_PAGES: Final = frozenset(
     f"admin:{name}"
@@ -39,10 +39,13 @@ MEMBER_PAGES: Final = frozenset(
 """The URL names that members can use, besides the views of `control.sign_in`."""
 _REPLACED_PAGES: Final = {"admin:index": "?start=1", "admin:control_objects": ""}
 """The pages that redirect to the member's bucket list, with the query string for each."""
+_ONBOARDER_PAGES: Final = frozenset(
+    ("rest_tokens", "admin:logout", "admin:password_change_done", "api-docs", "api-schema")
+)
 
 
 class MemberGate(MiddlewareMixin):
-    """Middleware that signs out disabled users and confines members. REST tokens are checked by `HasDeploymentRole`."""
+    """Middleware that signs out disabled users and confines the others. REST tokens are checked by the REST API."""
 
     def process_view(self, request: HttpRequest, view: Callable[..., Any], *_: Any) -> HttpResponse | None:
         user = request.user
@@ -51,9 +54,11 @@ class MemberGate(MiddlewareMixin):
         if not user.can_sign_in:
             logout(request)
             return None
+        name = request.resolver_match.view_name if request.resolver_match else ""
+        if user.role == Role.ONBOARDER:
+            return _confine_onboarder(user, name, request.path_info, view)
         if not user.is_member:
             return None
-        name = request.resolver_match.view_name if request.resolver_match else ""
         change_page = reverse("admin:password_change")
         if user.must_change_password and name != "admin:logout" and request.path != change_page:
             return HttpResponseRedirect(change_page)
@@ -63,3 +68,12 @@ class MemberGate(MiddlewareMixin):
             raise PermissionDenied
         user.is_staff = True  # Django's admin site requires this. `AdminUser.save` never stores it for a member.
         return None
+
+
+def _confine_onboarder(user: AdminUser, name: str, path: str, view: Callable[..., Any]) -> HttpResponse | None:
+    if name == "admin:index" or path == "/":
+        return HttpResponseRedirect(reverse("rest_tokens"))
+    if name not in _ONBOARDER_PAGES and not view.__module__.startswith(("control.sign_in.", "control.api.")):
+        raise PermissionDenied
+    user.is_staff = True
+    return None

@@ -66,7 +66,7 @@ THINGS: Final = (
     ),
     ManagedResource("PersonalDB: shared SQLite files", ("personaldbgrouprow",), ("personaldb",), ("personaldb",)),
     ManagedResource("Buckets, quotas", ("bucket",), ("buckets",), ("buckets",)),
-    ManagedResource("Tenants, quotas, rates", ("tenant",), ("tenants",), ("tenants",)),
+    ManagedResource("Tenants, quotas, rates", ("tenant",), ("tenants",), ("tenants", "onboarding")),
     ManagedResource("Apps", ("app",), ("apps",), ("apps",)),
     ManagedResource("Access keys of apps", ("credential",), ("credentials",), ("credentials",)),
     ManagedResource("Access to a bucket or folder", ("give_access", "invitation"), ("access",), ("access",)),
@@ -83,7 +83,8 @@ THINGS: Final = (
     ManagedResource("Webhooks", ("webhook",), ("webhooks",), ("webhooks",)),
     ManagedResource("Replication", ("remote",), ("remotes", "replication"), ("remotes",)),
     ManagedResource("Remote tiers", ("tierrow",), ("tiers",), ("tiers",)),
-    ManagedResource("Console users", ("adminuser",), ("users",), ("users", "token")),
+    ManagedResource("Console users", ("adminuser",), ("users",), ("users",)),
+    ManagedResource("REST tokens", "see the account menu", ("tokens", "drf_create_token"), ("token", "tokens")),
     ManagedResource("Audit trail", ("auditentry",), ("audit",), ("audit",)),
     ManagedResource(
         "Usage, requests, latency",

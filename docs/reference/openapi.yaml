@@ -3496,6 +3496,42 @@ paths:
           $ref: '#/components/responses/Conflict'
         default:
           $ref: '#/components/responses/Problem'
+  /api/v1/onboarding/:
+    post:
+      operationId: onboarding_create
+      description: Create a tenant, and its app `root` with a key and full access
+        to it. The scope `onboard` is enough.
+      summary: Onboard a tenant
+      tags:
+      - onboarding
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/OnboardingRequest'
+        required: true
+      security:
+      - tokenAuth: []
+      - cookieAuth: []
+      responses:
+        '201':
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/Onboarding'
+          description: ''
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthorized'
+        '403':
+          $ref: '#/components/responses/Forbidden'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        '409':
+          $ref: '#/components/responses/Conflict'
+        default:
+          $ref: '#/components/responses/Problem'
   /api/v1/personaldb/keys/:
     get:
       operationId: personaldb_keys_list
@@ -5096,8 +5132,8 @@ paths:
   /api/v1/token/:
     post:
       operationId: token_create
-      description: 'Exchange a user name and password for a token with that user''s
-        role. Send it as `Authorization: Token ...`.'
+      description: 'Exchange a user name and password for a new token. Send it as
+        `Authorization: Token ...`.'
       summary: Get a token for a user name and password
       tags:
       - token
@@ -5119,6 +5155,163 @@ paths:
           description: ''
         '400':
           $ref: '#/components/responses/BadRequest'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        '409':
+          $ref: '#/components/responses/Conflict'
+        default:
+          $ref: '#/components/responses/Problem'
+  /api/v1/tokens/:
+    get:
+      operationId: tokens_list
+      description: Tokens let programs use this API on behalf of a user. A super admin
+        sees those of all users.
+      summary: List REST tokens
+      parameters:
+      - name: cursor
+        required: false
+        in: query
+        description: The pagination cursor value.
+        schema:
+          type: string
+      - in: query
+        name: name
+        schema:
+          type: string
+      - name: page_size
+        required: false
+        in: query
+        description: Number of results to return per page.
+        schema:
+          type: integer
+      - in: query
+        name: scope
+        schema:
+          type: string
+          enum:
+          - admin
+          - onboard
+          - read
+        description: |-
+          * `read` - Read: what a read-only viewer may do
+          * `onboard` - Onboard: only create new tenants
+          * `admin` - Admin: everything that you may do
+      - in: query
+        name: user__username
+        schema:
+          type: string
+      tags:
+      - tokens
+      security:
+      - tokenAuth: []
+      - cookieAuth: []
+      responses:
+        '200':
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/PaginatedRestTokenList'
+          description: ''
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthorized'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        default:
+          $ref: '#/components/responses/Problem'
+    post:
+      operationId: tokens_create
+      description: Create a token for yourself. It cannot exceed the scope or lifetime
+        of the token in this request.
+      summary: Create a REST token
+      tags:
+      - tokens
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/RestTokenRequest'
+        required: true
+      security:
+      - tokenAuth: []
+      - cookieAuth: []
+      responses:
+        '201':
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/IssuedToken'
+          description: ''
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthorized'
+        '403':
+          $ref: '#/components/responses/Forbidden'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        '409':
+          $ref: '#/components/responses/Conflict'
+        default:
+          $ref: '#/components/responses/Problem'
+  /api/v1/tokens/{id}/:
+    get:
+      operationId: tokens_retrieve
+      description: Tokens let programs use this API on behalf of a user. A super admin
+        sees those of all users.
+      summary: Show a REST token
+      parameters:
+      - in: path
+        name: id
+        schema:
+          type: integer
+        description: A unique integer value identifying this rest token.
+        required: true
+      tags:
+      - tokens
+      security:
+      - tokenAuth: []
+      - cookieAuth: []
+      responses:
+        '200':
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/RestToken'
+          description: ''
+        '401':
+          $ref: '#/components/responses/Unauthorized'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        default:
+          $ref: '#/components/responses/Problem'
+    delete:
+      operationId: tokens_destroy
+      description: Tokens let programs use this API on behalf of a user. A super admin
+        sees those of all users.
+      summary: Delete a REST token
+      parameters:
+      - in: path
+        name: id
+        schema:
+          type: integer
+        description: A unique integer value identifying this rest token.
+        required: true
+      tags:
+      - tokens
+      security:
+      - tokenAuth: []
+      - cookieAuth: []
+      responses:
+        '204':
+          description: No response body
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthorized'
+        '403':
+          $ref: '#/components/responses/Forbidden'
         '404':
           $ref: '#/components/responses/NotFound'
         '409':
@@ -5154,12 +5347,14 @@ paths:
           type: string
           enum:
           - Member
+          - Onboarder
           - ReadOnlyViewer
           - SuperAdmin
           - TenantAdmin
         description: |-
           * `SuperAdmin` - Super admin
           * `ReadOnlyViewer` - Read-only viewer
+          * `Onboarder` - Onboarder
           * `TenantAdmin` - Tenant admin
           * `Member` - Member
       tags:
@@ -5325,7 +5520,7 @@ paths:
     post:
       operationId: users_end_access_create
       description: End all access. This deactivates the user and permanently revokes
-        their keys, sessions, token and links.
+        their keys, sessions, tokens and links.
       summary: End all access
       parameters:
       - in: path
@@ -5363,7 +5558,7 @@ paths:
     post:
       operationId: users_reset_otp_create
       description: Remove the second factor. This ends the user's sessions and revokes
-        the user's token.
+        the user's tokens.
       summary: Remove the second factor
       parameters:
       - in: path
@@ -5396,7 +5591,7 @@ paths:
     post:
       operationId: users_set_password_create
       description: Set a new password. This ends the user's sessions and revokes the
-        user's token.
+        user's tokens.
       summary: Set a new password
       parameters:
       - in: path
@@ -5919,17 +6114,80 @@ components:
         summary: 'name: photos'
     AuthToken:
       type: object
+      description: A sign-in. Unknown fields are rejected, so that a misspelled scope
+        does not give a wider token.
       properties:
+        id:
+          type: integer
+          readOnly: true
+        name:
+          type: string
+          description: Unique among the user's tokens.
+          maxLength: 63
+        scope:
+          allOf:
+          - $ref: '#/components/schemas/TokenScopeEnum'
+          description: |-
+            By default, all that you may do.
+
+            * `read` - Read: what a read-only viewer may do
+            * `onboard` - Onboard: only create new tenants
+            * `admin` - Admin: everything that you may do
+        created_at:
+          type: string
+          format: date-time
+          readOnly: true
+        expires_at:
+          type: string
+          format: date-time
+          readOnly: true
+          nullable: true
+          description: Null if it predates 0.5.
+        last_used_at:
+          type: string
+          format: date-time
+          readOnly: true
+          nullable: true
         token:
           type: string
           readOnly: true
       required:
+      - created_at
+      - expires_at
+      - id
+      - last_used_at
       - token
       example:
+        id: 7
+        name: ''
+        scope: read
+        created_at: '2026-01-31T09:30:00Z'
+        expires_at: null
+        last_used_at: null
         token: 9944b09199c62bcf9418ad846dd0e4bbdfc6ee4b
     AuthTokenRequest:
       type: object
+      description: A sign-in. Unknown fields are rejected, so that a misspelled scope
+        does not give a wider token.
       properties:
+        name:
+          type: string
+          minLength: 1
+          description: Unique among the user's tokens.
+          maxLength: 63
+        scope:
+          allOf:
+          - $ref: '#/components/schemas/TokenScopeEnum'
+          description: |-
+            By default, all that you may do.
+
+            * `read` - Read: what a read-only viewer may do
+            * `onboard` - Onboard: only create new tenants
+            * `admin` - Admin: everything that you may do
+        expires_seconds:
+          type: integer
+          writeOnly: true
+          description: 'The lifetime: 90 days by default, and 365 days at most.'
         username:
           type: string
           writeOnly: true
@@ -5948,6 +6206,9 @@ components:
       - password
       - username
       example:
+        name: ''
+        scope: read
+        expires_seconds: 0
         username: ada
         password: correct-horse-battery
         otp: '492039'
@@ -8060,6 +8321,58 @@ components:
         app_id: 7
         client_id: app_5f0c1d2e3a4b5c6d7e8f9a0b1c2d3e4f
         client_secret: shown only here
+    IssuedToken:
+      type: object
+      description: A new token. Its secret is returned only once.
+      properties:
+        id:
+          type: integer
+          readOnly: true
+        name:
+          type: string
+          description: Unique among the user's tokens.
+          maxLength: 63
+        scope:
+          $ref: '#/components/schemas/TokenScopeEnum'
+        created_at:
+          type: string
+          format: date-time
+          readOnly: true
+        expires_at:
+          type: string
+          format: date-time
+          readOnly: true
+          nullable: true
+          description: Null if it predates 0.5.
+        last_used_at:
+          type: string
+          format: date-time
+          readOnly: true
+          nullable: true
+        username:
+          type: string
+          readOnly: true
+        token:
+          type: string
+          readOnly: true
+      required:
+      - created_at
+      - expires_at
+      - id
+      - last_used_at
+      - name
+      - scope
+      - token
+      - username
+      example:
+        id: 7
+        name: ''
+        scope: read
+        created_at: '2026-01-31T09:30:00Z'
+        expires_at: null
+        last_used_at: null
+        username: ada
+        token: 9944b09199c62bcf9418ad846dd0e4bbdfc6ee4b
     IssuedWebhook:
       type: object
       description: A webhook with its secret, which is shown only once.
@@ -8368,6 +8681,86 @@ components:
       example:
         code: ''
         message: ''
+    Onboarding:
+      type: object
+      description: A new tenant. The secret key and the password are returned only
+        once.
+      properties:
+        tenant:
+          type: string
+          maxLength: 63
+        admin_username:
+          type: string
+          nullable: true
+          description: Also create a `TenantAdmin` with this name.
+          maxLength: 150
+        bucket_limit:
+          type: integer
+          default: 10000
+        quota_bytes:
+          type: integer
+          nullable: true
+        quota_objects:
+          type: integer
+          nullable: true
+        client_id:
+          type: string
+          readOnly: true
+          description: The S3 access key of the tenant's app `root`.
+        client_secret:
+          type: string
+          readOnly: true
+          description: Its S3 secret key.
+        admin_password:
+          type: string
+          readOnly: true
+          nullable: true
+      required:
+      - admin_password
+      - client_id
+      - client_secret
+      - tenant
+      example:
+        tenant: acme
+        admin_username: null
+        bucket_limit: 100
+        quota_bytes: 1099511627776
+        quota_objects: null
+        client_id: app_5f0c1d2e3a4b5c6d7e8f9a0b1c2d3e4f
+        client_secret: shown only here
+        admin_password: null
+    OnboardingRequest:
+      type: object
+      description: A new tenant. The secret key and the password are returned only
+        once.
+      properties:
+        tenant:
+          type: string
+          minLength: 1
+          maxLength: 63
+        admin_username:
+          type: string
+          nullable: true
+          minLength: 1
+          description: Also create a `TenantAdmin` with this name.
+          maxLength: 150
+        bucket_limit:
+          type: integer
+          default: 10000
+        quota_bytes:
+          type: integer
+          nullable: true
+        quota_objects:
+          type: integer
+          nullable: true
+      required:
+      - tenant
+      example:
+        tenant: acme
+        admin_username: null
+        bucket_limit: 100
+        quota_bytes: 1099511627776
+        quota_objects: null
     PaginatedAccessList:
       type: object
       required:
@@ -8691,6 +9084,25 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/Remote'
+    PaginatedRestTokenList:
+      type: object
+      required:
+      - results
+      properties:
+        next:
+          type: string
+          nullable: true
+          format: uri
+          example: http://api.example.org/accounts/?cursor=cD00ODY%3D"
+        previous:
+          type: string
+          nullable: true
+          format: uri
+          example: http://api.example.org/accounts/?cursor=cj0xJnA9NDg3
+        results:
+          type: array
+          items:
+            $ref: '#/components/schemas/RestToken'
     PaginatedStoreList:
       type: object
       required:
@@ -9806,16 +10218,87 @@ components:
       - requeued
       example:
         requeued: 0
+    RestToken:
+      type: object
+      description: A REST token, without its secret.
+      properties:
+        id:
+          type: integer
+          readOnly: true
+        name:
+          type: string
+          description: Unique among the user's tokens.
+          maxLength: 63
+        scope:
+          $ref: '#/components/schemas/TokenScopeEnum'
+        created_at:
+          type: string
+          format: date-time
+          readOnly: true
+        expires_at:
+          type: string
+          format: date-time
+          readOnly: true
+          nullable: true
+          description: Null if it predates 0.5.
+        last_used_at:
+          type: string
+          format: date-time
+          readOnly: true
+          nullable: true
+        username:
+          type: string
+          readOnly: true
+      required:
+      - created_at
+      - expires_at
+      - id
+      - last_used_at
+      - name
+      - scope
+      - username
+      example:
+        id: 7
+        name: ''
+        scope: read
+        created_at: '2026-01-31T09:30:00Z'
+        expires_at: null
+        last_used_at: null
+        username: ada
+    RestTokenRequest:
+      type: object
+      description: A REST token, without its secret.
+      properties:
+        name:
+          type: string
+          minLength: 1
+          description: Unique among the user's tokens.
+          maxLength: 63
+        scope:
+          $ref: '#/components/schemas/TokenScopeEnum'
+        expires_seconds:
+          type: integer
+          writeOnly: true
+          description: 'The lifetime: 90 days by default, and 365 days at most.'
+      required:
+      - name
+      - scope
+      example:
+        name: ''
+        scope: read
+        expires_seconds: 0
     RoleEnum:
       enum:
       - SuperAdmin
       - ReadOnlyViewer
+      - Onboarder
       - TenantAdmin
       - Member
       type: string
       description: |-
         * `SuperAdmin` - Super admin
         * `ReadOnlyViewer` - Read-only viewer
+        * `Onboarder` - Onboarder
         * `TenantAdmin` - Tenant admin
         * `Member` - Member
     Room:
@@ -10915,6 +11398,16 @@ components:
         bytes: 0
         deleting: 0
         missing: 0
+    TokenScopeEnum:
+      enum:
+      - read
+      - onboard
+      - admin
+      type: string
+      description: |-
+        * `read` - Read: what a read-only viewer may do
+        * `onboard` - Onboard: only create new tenants
+        * `admin` - Admin: everything that you may do
     UnusualStores:
       type: object
       description: The stores that are full, unavailable, being removed or read-only,
@@ -11295,7 +11788,7 @@ components:
           schema:
             $ref: '#/components/schemas/Problem'
     Forbidden:
-      description: The role of the user does not allow it.
+      description: The user's role or the token's scope does not allow it.
       content:
         application/problem+json:
           schema:

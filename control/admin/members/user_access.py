@@ -13,13 +13,12 @@ from django.shortcuts import get_object_or_404
 from django.template.response import TemplateResponse
 from django.urls import reverse
 from django.utils.formats import date_format
-from rest_framework.authtoken.models import Token
 
 from control.admin.base import origin_of
 from control.admin.confirmation import Confirmation, confirmation_page, is_confirmed
 from control.models import AdminUser, Credential
 from control.services import user_access
-from control.services.accounts import external_identities, unconfirmed_people
+from control.services.accounts import external_identities, rest_tokens, unconfirmed_people
 from control.sign_in.provider_accounts import current_config
 from control.sign_in_config import LDAP_ISSUER
 from dataplane.errors import DomainError
@@ -83,7 +82,9 @@ def _held(person: AdminUser) -> list[AccessEntry]:
         AccessEntry("Console session", f"until {_time(expires)}") for expires in user_access.console_sessions(person)
     ]
     items += [
-        AccessEntry("REST token", f"created {_time(token.created)}") for token in Token.objects.filter(user=person)
+        AccessEntry("REST token", f"{token.name}, with the scope {token.scope}", reverse("rest_tokens"))
+        for token in rest_tokens.all_tokens().filter(user=person)
+        if not token.is_expired
     ]
     items += map(_key_item, user_access.own_keys(person))
     identity = external_identities.find(person.issuer, person.subject)

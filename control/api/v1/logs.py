@@ -6,24 +6,14 @@ from typing import Any
 
 from drf_spectacular.utils import extend_schema, extend_schema_field
 from rest_framework import mixins, serializers, viewsets
-from rest_framework.permissions import BasePermission
 from rest_framework.request import Request
 from rest_framework.response import Response
 
 from control.api.pagination import NewestFirstPagination
+from control.api.permissions import MayAdminister
 from control.api.strict_fields import StrictFieldsMixin
-from control.models import Role
 from control.statistics.log_lines import LEVELS, LOG_COLUMNS, level_name, log_lines
 from dataplane.metadata.models.trace import LogLineRow
-
-
-class IsSuperAdmin(BasePermission):
-    """Allows only super admins, because log lines contain names from all tenants."""
-
-    message = "Permission denied: logs are for the role SuperAdmin."
-
-    def has_permission(self, request: Request, view: Any) -> bool:
-        return bool(request.user.is_authenticated and request.user.role == Role.SUPER_ADMIN)
 
 
 class LogQuerySerializer(StrictFieldsMixin, serializers.Serializer[Any]):
@@ -51,7 +41,7 @@ class LogLineViewSet(mixins.ListModelMixin, viewsets.GenericViewSet[LogLineRow])
     queryset = LogLineRow.objects.none()
     serializer_class = LogLineSerializer
     pagination_class = NewestFirstPagination
-    permission_classes = (IsSuperAdmin,)
+    permission_classes = (MayAdminister,)  # Log lines contain names from all tenants.
     own_parameters = tuple(LogQuerySerializer().fields)
 
     def get_queryset(self) -> Any:

@@ -12,7 +12,7 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from control.api.bucket_access import IDENTITY_HELP, bucket_client, translate_s3_errors
-from control.api.permissions import HasDeploymentRole
+from control.api.permissions import MayRead
 from control.api.strict_fields import StrictFieldsMixin
 from control.services.lookup import get_bucket
 
@@ -106,7 +106,7 @@ class SearchView(APIView):
     best matches first.
     """
 
-    permission_classes = (HasDeploymentRole,)  # This view is read-only, although it uses POST.
+    permission_classes = (MayRead,)  # This view is read-only, although it uses POST.
 
     @extend_schema(request=SearchSerializer, responses=SearchAnswerSerializer, operation_id="search")
     def post(self, request: Request) -> Response:

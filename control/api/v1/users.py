@@ -102,7 +102,7 @@ class UserViewSet(viewsets.ModelViewSet[AdminUser]):
     @extend_schema(request=PasswordSerializer, responses={204: None})
     @action(detail=True, methods=["post"], url_path="set-password")
     def set_password(self, request: Request, username: str | None = None) -> Response:
-        """Set a new password. This ends the user's sessions and revokes the user's token."""
+        """Set a new password. This ends the user's sessions and revokes the user's tokens."""
         given = PasswordSerializer(data=request.data)
         given.is_valid(raise_exception=True)
         admin_users.set_password(
@@ -113,14 +113,14 @@ class UserViewSet(viewsets.ModelViewSet[AdminUser]):
     @extend_schema(request=None, responses={204: None})
     @action(detail=True, methods=["post"], url_path="reset-otp")
     def reset_otp(self, request: Request, username: str | None = None) -> Response:
-        """Remove the second factor. This ends the user's sessions and revokes the user's token."""
+        """Remove the second factor. This ends the user's sessions and revokes the user's tokens."""
         second_factors.reset(self.get_object(), origin=origin_of(request))
         return Response(status=status.HTTP_204_NO_CONTENT)
 
     @extend_schema(request=EndAccessSerializer, responses={204: None})
     @action(detail=True, methods=["post"], url_path="end-access")
     def end_access(self, request: Request, username: str | None = None) -> Response:
-        """End all access. This deactivates the user and permanently revokes their keys, sessions, token and links."""
+        """End all access. This deactivates the user and permanently revokes their keys, sessions, tokens and links."""
         given = EndAccessSerializer(data=request.data)
         given.is_valid(raise_exception=True)
         user_access.end_access(self.get_object(), origin=origin_of(request), **given.validated_data)

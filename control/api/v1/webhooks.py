@@ -11,10 +11,11 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from control.api.audit_origin import origin_of
+from control.api.authentication import scope_of
 from control.api.name_lookup import NameLookupMixin, id_or_name_regex
 from control.api.strict_fields import StrictFieldsMixin
 from control.deployment import get_deployment
-from control.models import Role, Tenant, Webhook
+from control.models import Tenant, TokenScope, Webhook
 from control.models.webhook import URL_LIMIT_CHARACTERS
 from control.services.accounts import webhooks
 from control.services.accounts.webhooks import IssuedWebhook
@@ -62,7 +63,7 @@ class WebhookSerializer(StrictFieldsMixin, serializers.ModelSerializer[Webhook])
     def to_representation(self, instance: Webhook) -> dict[str, Any]:
         """Show the whole URL, which may contain a token, only to users who may change it."""
         shown = super().to_representation(instance)
-        may_change = self.context["request"].user.role == Role.SUPER_ADMIN
+        may_change = scope_of(self.context["request"]) is TokenScope.ADMIN
         return shown if may_change else shown | {"url": instance.redacted_url}
 
 

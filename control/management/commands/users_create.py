@@ -10,7 +10,7 @@ from anvil.s3.text_files import read_secret_line
 from control.management.output import ControlCommand
 from dataplane.errors import InvalidArgument
 
-ROLES = ("SuperAdmin", "ReadOnlyViewer", "TenantAdmin", "Member")
+ROLES = ("SuperAdmin", "ReadOnlyViewer", "Onboarder", "TenantAdmin", "Member")
 PASSWORD_LIMIT_CHARACTERS = 1_024
 
 

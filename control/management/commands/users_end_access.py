@@ -10,7 +10,7 @@ from dataplane.errors import InvalidArgument
 
 
 class Command(ControlCommand):
-    help = "Deactivate a console user, and permanently revoke their keys, sessions, REST token and share links."
+    help = "Deactivate a console user, and permanently revoke their keys, sessions, REST tokens and share links."
     modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:

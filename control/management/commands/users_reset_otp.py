@@ -9,7 +9,7 @@ from control.management.output import ControlCommand
 
 
 class Command(ControlCommand):
-    help = "Remove a console user's second factor and recovery codes. This ends the user's sessions and REST token."
+    help = "Remove a console user's second factor and recovery codes. This ends the user's sessions and REST tokens."
     modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:

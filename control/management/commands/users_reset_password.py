@@ -12,7 +12,7 @@ from control.management.output import ControlCommand
 class Command(ControlCommand):
     help = (
         "Set a new password for a console user. Without a password one is generated and printed once. "
-        "This ends the user's sessions and REST token, and keeps the second factor."
+        "This ends the user's sessions and REST tokens, and keeps the second factor."
     )
     modifies_state = True
 

@@ -12,7 +12,6 @@ from django.contrib import auth
 from django.contrib.auth import hashers
 from django.test import Client
 from django_otp.oath import totp
-from rest_framework.authtoken.models import Token
 
 from control.models import AdminUser, App, Role, Tenant
 from control.services import user_access
@@ -116,7 +115,7 @@ def test_no_token_is_created_after_access_has_ended(
     after_verify(monkeypatch, hashers.get_hasher(), change, user)
     response = client.post("/api/v1/token/", {"username": user.username, "password": PASSWORD}, "application/json")
     assert response.status_code == 403
-    assert not Token.objects.exists()
+    assert not user.rest_tokens.exists()
 
 
 class Member:

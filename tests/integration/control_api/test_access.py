@@ -43,7 +43,7 @@ def test_viewer_may_not_see_names_of_all_tenants(resource: str, viewer_client: A
     assert "SuperAdmin" in response.json()["detail"]
 
 
-@pytest.mark.parametrize("resource", FOR_VIEWERS)
+@pytest.mark.parametrize("resource", [resource for resource in FOR_VIEWERS if resource != "tokens"])
 def test_viewer_may_change_nothing(resource: str, viewer_client: APIClient) -> None:
     response = viewer_client.post(f"/api/v1/{resource}/", {"name": "acme"}, format="json")
     assert response.status_code == 403

@@ -22,10 +22,11 @@ EVENTS = AuditEntry.objects.filter(action__startswith="auth.").order_by("pk")
 def test_sign_ins_and_tokens_are_audited(admin: AdminUser) -> None:
     cache.clear()
     AUTH_EVENTS.drain(final=True)
+    responses = []
     for path in ("/admin/login/", "/api/v1/token/"):
         for name, password in (("ada", PASSWORD), ("ada", "mistyped"), (PASSWORD, "ada")):
             body = f"username={name}&password={password}"
-            Client(REMOTE_ADDR="192.0.2.7").post(path, body, "application/x-www-form-urlencoded")
+            responses += [Client(REMOTE_ADDR="192.0.2.7").post(path, body, "application/x-www-form-urlencoded")]
     AuthEventWriter().flush()
     assert [*EVENTS.filter(client_address="192.0.2.7").values_list("action", "actor", "target")] == [
         ("auth.sign_in", "user:ada", "ada"),
@@ -35,7 +36,8 @@ def test_sign_ins_and_tokens_are_audited(admin: AdminUser) -> None:
         ("auth.rest_token_failed", "anonymous", "ada"),
         ("auth.rest_token_failed", "anonymous", "(unknown name)"),
     ]
-    assert not any(secret in str([*EVENTS.values()]) for secret in (PASSWORD, "mistyped", admin.auth_token.key))
+    token = responses[3].json()["token"]
+    assert not any(secret in str([*EVENTS.values()]) for secret in (PASSWORD, "mistyped", token))
 
 
 def test_a_flood_is_counted_and_hides_no_success() -> None:

@@ -13,7 +13,6 @@ from typing import Any
 import pytest
 from django.contrib import auth
 from django.test import Client
-from rest_framework.authtoken.models import Token
 
 from control.deployment import get_deployment
 from control.models import AdminUser, AuditEntry, ExternalIdentity, Role, Tenant
@@ -141,7 +140,7 @@ def test_a_session_lasts_eight_hours_and_there_is_no_rest_token() -> None:
     assert submit("olga").client.session.get_expiry_age() == pytest.approx(8 * 3600, abs=120)
     response = Client().post("/api/v1/token/", {"username": "olga", "password": PASSWORD}, "application/json")
     assert 400 <= response.status_code < 500
-    assert not Token.objects.exists()
+    assert not AdminUser.objects.filter(rest_tokens__isnull=False).exists()
 
 
 def test_referrals_are_not_followed(slapd: Slapd) -> None:

@@ -47,6 +47,9 @@ COMMANDS: Final = (
     *_each("buckets", "show delete", "--bucket probe"),
     *_each("keys", "create rotate rewrap enable disable delete", f"{_TENANT} --name probe"),
     "users_create --username probe --role ReadOnlyViewer --password a-long-test-password",
+    "tokens_create --username probe --name probe --scope read",
+    "tokens_list --username probe",
+    "tokens_revoke --username probe --name probe",
     "users_reset_password --username probe --password another-test-password",
     *_each("users", "show reset_otp end_access delete", "--username probe"),
     *_each("replication", "start status", "--bucket source"),
@@ -129,6 +132,7 @@ EXEMPT_JOBS: Final = {
     "It processes the whole deployment by design.": "clock inherited-status metadata-snapshot server-key-rewrap",
     "It reads the deletions that wait for snapshots, and only while a drive is more than half full.": "snapshot-holds",
     "It runs only together with the snapshots, and reads their lease.": "metadata-snapshot-age",
+    "It reads the tokens and sessions of console users, and no tenant's data.": "rest-tokens",
     "It writes and prunes the audit entries of sign-ins, and reads no tenant's data.": "audit-writer",
     "It checks all users of identity providers by design.": "provider-checks",
 }

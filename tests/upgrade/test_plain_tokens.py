@@ -1,0 +1,49 @@
+"""The plain REST tokens and sessions of earlier releases keep working, but leave the drives with mirrors."""
+
+from __future__ import annotations
+
+import subprocess
+from pathlib import Path
+
+import pytest
+import requests
+
+from tests.support.crashes.drive_node import drive_node
+from tests.support.waiting import wait_until
+from tests.upgrade.checkout import only_for_release, software_or_skip
+
+WITH_PLAIN_TOKENS = "c3079595"
+pytestmark = [pytest.mark.timeout(900), only_for_release(WITH_PLAIN_TOKENS)]
+
+
+def sign_in(console: str, credentials: dict[str, str]) -> tuple[str, str]:
+    """Return a REST token and a session cookie."""
+    fields = {"username": credentials["ANVIL_ADMIN_USER"], "password": credentials["ANVIL_ADMIN_PASSWORD"]}
+    token = requests.post(f"{console}/api/v1/token/", fields, timeout=60).json()["token"]
+    with requests.Session() as browser:
+        csrf = browser.get(f"{console}/admin/login/").cookies["anvil_csrf"]
+        browser.post(f"{console}/admin/login/", fields | {"csrfmiddlewaretoken": csrf}, allow_redirects=False)
+        return token, str(browser.cookies["anvil_session"])
+
+
+def files_with(secret: str, folders: list[Path]) -> list[str]:
+    found = subprocess.run(["grep", "-rlsF", secret, *folders], capture_output=True, text=True, check=False)
+    return found.stdout.splitlines()
+
+
+@pytest.mark.long
+def test_no_mirror_keeps_a_token_or_session_after_the_upgrade(tmp_path: Path) -> None:
+    with drive_node(tmp_path, 6, {}) as node:
+        node.start(software=software_or_skip(WITH_PLAIN_TOKENS))
+        mirrors, console = node.wait_mirrored(2), node.credentials["ANVIL_ADMIN_URL"].removesuffix("/admin/")
+        old = sign_in(console, node.credentials)
+        assert all(files_with(secret, mirrors) for secret in old)
+        node.stop()
+
+        node.start()
+        new = sign_in(console, node.credentials)
+        wait_until(lambda: not any(files_with(each, mirrors) for each in old), "mirrors are renewed", pause_seconds=2)
+        assert not any(files_with(secret, [tmp_path]) for secret in new)
+        for token, cookie in (old, new):
+            for proof in ({"Authorization": f"Token {token}"}, {"Cookie": f"anvil_session={cookie}"}):
+                assert requests.get(f"{console}/api/v1/tenants/", headers=proof, timeout=60).status_code == 200
