@@ -5,12 +5,12 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from io import BytesIO
-from typing import Any, Final
+from typing import Any
 
 from rest_framework.exceptions import ParseError
 from rest_framework.parsers import JSONParser
 
-MAX_DEPTH: Final = 100
+from control.json_input import TOO_DEEP, is_too_deep
 
 
 class AnyEncodingJSONParser(JSONParser):
@@ -27,18 +27,8 @@ class AnyEncodingJSONParser(JSONParser):
             context["encoding"] = "utf-8"
         try:
             document = super().parse(BytesIO(data), media_type, context)
-            if not _is_too_deep(document):
+            if not is_too_deep(document):
                 return document
         except RecursionError:
             pass
-        raise ParseError(f"JSON parse error - lists and objects may be nested {MAX_DEPTH} levels deep at most.")
-
-
-def _is_too_deep(document: Any) -> bool:
-    level = [document]
-    for _ in range(MAX_DEPTH + 1):
-        containers = [each for each in level if isinstance(each, (list, dict))]
-        if not containers:
-            return False
-        level = [item for each in containers for item in (each.values() if isinstance(each, dict) else each)]
-    return True
+        raise ParseError(f"JSON parse error - {TOO_DEEP}.")

@@ -7,6 +7,7 @@ from functools import cache
 from typing import Any
 
 from control.bucket_settings.elements import UnreadableDocument, read_xml, write_xml
+from control.json_input import parse_json
 
 
 def is_json(text: str) -> bool:
@@ -31,7 +32,7 @@ def json_to_xml(operation_name: str, text: str) -> str:
     payload = operation.input_shape.serialization["payload"]
     shape = operation.input_shape.members[payload]
     try:
-        value = json.loads(text, object_pairs_hook=_unique_members)
+        value = parse_json(text, object_pairs_hook=_unique_members)
         if isinstance(value, list) and len(shape.members) == 1:  # The AWS console shows CORS rules as a bare list.
             value = dict.fromkeys(shape.members, value)
         report = ParamValidator().validate(value, shape)

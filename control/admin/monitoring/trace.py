@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -17,6 +16,7 @@ from django.views.decorators.csrf import csrf_protect
 from django.views.generic import View
 
 from control.admin.tenancy import is_super_admin
+from control.json_input import parse_json
 from control.statistics.busiest import busiest_buckets, busiest_clients
 from control.statistics.tracing import parse_filter, poll_trace, start_trace
 from dataplane.errors import DomainError
@@ -47,7 +47,7 @@ class TraceView(View):
     def post(self, request: HttpRequest) -> HttpResponse:
         """Start a trace, or return the requests recorded since the previous poll."""
         try:
-            body = json.loads(request.body)
+            body = parse_json(request.body)
             if "watcher" not in body:
                 return JsonResponse({"watcher": start_trace(parse_filter(body)), "after": 0})
             after, lines, dropped = poll_trace(int(body["watcher"]), int(body["after"]))

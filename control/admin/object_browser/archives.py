@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import threading
 import time
 import weakref
@@ -20,6 +19,7 @@ from django.views.decorators.csrf import csrf_protect
 
 from control.admin.object_browser.pages import BrowserPage, past_time
 from control.admin.object_browser.views import BucketJsonView, may_write
+from control.json_input import parse_json
 from control.object_access.archives import ArchiveAborted, check_object, stream_archive
 from control.object_access.client import GatewayError
 from control.object_access.file_names import attachment
@@ -56,7 +56,7 @@ class ArchiveCheckView(BucketJsonView):
         if not may_write(request):
             raise PermissionDenied
         try:
-            body = json.loads(request.body)
+            body = parse_json(request.body)
             selection, after = parse_selection(body["items"]), Cursor(*map(str, body.get("after") or ()))
             resume_key, offset = body.get("resume") or ("", 0)
             offset = max(0, int(offset))
@@ -89,7 +89,7 @@ class ArchiveView(BrowserPage):
         if not may_write(request):
             raise PermissionDenied
         try:
-            selection = parse_selection(json.loads(request.POST.get("items", "[]")))
+            selection = parse_selection(parse_json(request.POST.get("items", "[]")))
         except ValueError as error:
             return self.refuse(request, HTTPStatus.BAD_REQUEST, f"The selection is invalid: {error}")
         objects, at = self.bucket_client(request, ARCHIVE_SECONDS), past_time(request)

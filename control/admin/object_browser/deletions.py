@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from http import HTTPStatus
 
 from django.core.exceptions import PermissionDenied
@@ -13,6 +12,7 @@ from django.views.decorators.csrf import csrf_protect
 from control.admin.base import origin_of
 from control.admin.object_browser.pages import versioning_of
 from control.admin.object_browser.views import BucketJsonView, may_write
+from control.json_input import parse_json
 from control.object_access import audit_trail
 from control.object_access.deletions import START_CURSOR, count_deletion, delete_page
 from control.object_access.details import MAX_DELETES, delete
@@ -30,7 +30,7 @@ class DeletionCountView(BucketJsonView):
         if not may_write(request):
             raise PermissionDenied
         try:
-            body = json.loads(request.body)
+            body = parse_json(request.body)
             selection, all_versions = parse_selection(body["items"]), body.get("all_versions") is True
         except (ValueError, KeyError, TypeError):
             return self.malformed_request()
@@ -51,7 +51,7 @@ class DeletionView(BucketJsonView):
         if not may_write(request):
             raise PermissionDenied
         try:
-            body = json.loads(request.body)
+            body = parse_json(request.body)
             if body.get("restorable") and versioning_of(self.bucket) != "enabled":
                 message = "The deletion was stopped, because versioning is no longer enabled and it would be permanent."
                 return self.refuse(request, HTTPStatus.CONFLICT, message)

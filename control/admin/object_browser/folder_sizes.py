@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import json
-
 from django.http import HttpRequest, HttpResponse, JsonResponse
 from django.utils.decorators import method_decorator
 from django.views.decorators.csrf import csrf_protect
 
 from control.admin.object_browser.views import BucketJsonView
+from control.json_input import parse_json
 from control.object_access.folder_sizes import count_folders
 
 
@@ -18,7 +17,7 @@ class FolderSizesView(BucketJsonView):
     @method_decorator(csrf_protect)
     def post(self, request: HttpRequest) -> HttpResponse:
         try:
-            body = json.loads(request.body)
+            body = parse_json(request.body)
             after, prefix, *subfolders = (text.encode().decode() for text in (body.get("after", ""), *body["folders"]))
         except (ValueError, KeyError, TypeError, AttributeError):
             return self.malformed_request()

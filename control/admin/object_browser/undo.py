@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from datetime import UTC, datetime
 from http import HTTPStatus
 
@@ -16,6 +15,7 @@ from control.admin.base import origin_of
 from control.admin.object_browser.deletions import SHOWN_KEYS
 from control.admin.object_browser.pages import versioning_of
 from control.admin.object_browser.views import BucketJsonView, may_write
+from control.json_input import parse_json
 from control.object_access import audit_trail
 from control.object_access.client import GatewayError
 from control.object_access.selections import parse_selection
@@ -37,7 +37,7 @@ class UndoView(BucketJsonView):
         if not may_write(request):
             raise PermissionDenied
         try:
-            body = json.loads(request.body)
+            body = parse_json(request.body)
             selection, mode, after = (
                 parse_selection(body["items"]),
                 body["mode"],

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from typing import Any
 
 from django.core.exceptions import PermissionDenied
@@ -12,6 +11,7 @@ from django.views.decorators.csrf import csrf_protect
 
 from control.admin.base import origin_of
 from control.admin.object_browser.views import BucketJsonView, may_write, page_origin, store_endpoint
+from control.json_input import parse_json
 from control.object_access import audit_trail
 from control.object_access.uploads import BrowserUploads
 from dataplane.objects.settings import MAX_OBJECT_BYTES
@@ -25,7 +25,7 @@ class UploadView(BucketJsonView):
     @method_decorator(csrf_protect)
     def post(self, request: HttpRequest) -> HttpResponse:
         try:
-            body = json.loads(request.body)
+            body = parse_json(request.body)
             key, step = str(body.get("key", "")), str(body["step"])
             key_bytes = len(key.encode())
             upload_id, number, size = (

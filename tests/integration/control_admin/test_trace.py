@@ -44,6 +44,7 @@ def test_filter_that_means_nothing_is_explained(client: Client) -> None:
     assert "whole number" in ask(client, slower="fast").json()["error"]
     assert ask(client, watcher="x", after=0).status_code == 400
     assert "begin again" in ask(client, watcher=12345, after=0).json()["error"]
+    assert client.post(URL, "[" * 5000, content_type="application/json").status_code == 400
 
 
 def test_only_super_admins_watch(client: Client, viewer_client: Client) -> None:
