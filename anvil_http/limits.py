@@ -14,7 +14,9 @@ class ListenerLimits:
 
     # Every connection
     max_connections: int = 8192
-    """The maximum number of connections per worker. Further connections receive an error and are closed."""
+    """The maximum number of connections per worker. If all are in use, further ones get an error and are closed."""
+    evict_after_seconds: float = 2.0
+    """At `max_connections`, a connection that has been unused for this long is closed to make room for a new one."""
     max_refused: int = 128
     """The maximum number of excess connections that receive an error response instead of being dropped."""
     refused_seconds: float = 5.0

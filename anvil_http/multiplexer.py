@@ -8,12 +8,14 @@ from __future__ import annotations
 
 import asyncio
 from typing import Any, ClassVar, cast
+from weakref import WeakKeyDictionary
 
 from starlette.types import ASGIApp
 from uvicorn.config import Config
 from uvicorn.server import ServerState
 
 from anvil_http.connection_stats import ConnectionStats
+from anvil_http.eviction import Evictor
 from anvil_http.http1.protocol import Http1Protocol
 from anvil_http.http1.upgrades import UpgradeHandler
 from anvil_http.http2.connection import PREFACE
@@ -36,6 +38,7 @@ class MuxProtocol(asyncio.Protocol):
     refusal: ClassVar[ASGIApp | None] = None
     upgrade: ClassVar[UpgradeHandler | None] = None
     census: ClassVar[ConnectionStats] = ConnectionStats()
+    _evictors: ClassVar[WeakKeyDictionary[ServerState, Evictor]] = WeakKeyDictionary()
 
     def __init__(
         self,
@@ -47,6 +50,8 @@ class MuxProtocol(asyncio.Protocol):
         self._arguments: tuple[Any, ...] = (config, server_state, app_state, _loop)
         self._connections: set[Any] = server_state.connections
         self._loop = _loop or asyncio.get_event_loop()
+        self._state = server_state
+        self.unused_since = self._loop.time()
         self._start = b""
         self._transport: asyncio.Transport | None = None
         self._timer: asyncio.TimerHandle | None = None
@@ -58,7 +63,7 @@ class MuxProtocol(asyncio.Protocol):
         self._transport = transport = cast("asyncio.Transport", transport)
         limits, count = self.limits, len(self._connections)
         timeout_seconds = limits.first_bytes_seconds
-        if count >= limits.max_connections:
+        if count >= limits.max_connections and not self._make_room():
             self.census.refused("connections")
             if count >= limits.max_connections + limits.max_refused or type(self).refusal is None:
                 transport.abort()
@@ -67,6 +72,15 @@ class MuxProtocol(asyncio.Protocol):
             timeout_seconds = limits.refused_seconds
         self._connections.add(self)
         self._timer = self._loop.call_later(timeout_seconds, self._expire)
+
+    def _make_room(self) -> bool:
+        if (evictor := self._evictors.get(self._state)) is None:
+            evictor = self._evictors[self._state] = Evictor(self._connections, self.limits.evict_after_seconds)
+        return evictor.make_room(self._loop.time())
+
+    def evict(self) -> None:
+        assert self._transport is not None
+        self._transport.abort()
 
     def data_received(self, data: bytes) -> None:
         self._start += data

@@ -167,6 +167,8 @@ def _load_console() -> tuple[Any, ASGIApp]:
     from django.core.asgi import get_asgi_application  # noqa: PLC0415
 
     from anvil_site.web.console_tls import ConsoleTlsMiddleware  # noqa: PLC0415
+    from anvil_site.web.request_bodies import BoundedBodies  # noqa: PLC0415
     from anvil_site.web.static_files import StaticFiles  # noqa: PLC0415
 
-    return StaticFiles(), ConsoleTlsMiddleware(cast("ASGIApp", get_asgi_application()), settings.CSRF_TRUSTED_ORIGINS)
+    django = BoundedBodies(cast("ASGIApp", get_asgi_application()), settings.DATA_UPLOAD_MAX_MEMORY_SIZE)
+    return StaticFiles(), ConsoleTlsMiddleware(django, settings.CSRF_TRUSTED_ORIGINS)

@@ -152,6 +152,16 @@ class Http1Protocol(HttpToolsProtocol):
     def _idle(self) -> bool:
         return self._head_since is None and (self.cycle is None or self.cycle.response_complete)
 
+    @property
+    def unused_since(self) -> float | None:
+        """The time since which the connection has had no complete request head, or None while it serves a request."""
+        if (self.cycle is not None and not self.cycle.response_complete) or self.transport.get_write_buffer_size():
+            return None
+        return self._received_at if self._head_since is None else self._head_since
+
+    def evict(self) -> None:
+        self.transport.abort()
+
     def _close_soon(self) -> None:
         self.loop.call_later(self.limits.last_request_seconds, self._close_if_idle)
 

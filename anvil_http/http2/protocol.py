@@ -211,6 +211,18 @@ class Http2Protocol(asyncio.Protocol):
         self.write_scheduler.flush()
         self.loop.call_later(self.limits.drain_ping_seconds, self._final_goaway)
 
+    @property
+    def unused_since(self) -> float | None:
+        """The time since which the connection has had no stream, or None while it has one."""
+        return None if self._streams or self._transport.get_write_buffer_size() else self._idle_since
+
+    def evict(self) -> None:
+        """Close at once. The GOAWAY tells the client that a request in transit can be repeated."""
+        if not self._broken:
+            self.connection.go_away(ErrorCodes.NO_ERROR, self.connection.highest_inbound_stream_id)
+            self.write_scheduler.flush()
+        self._transport.abort()
+
     def _final_goaway(self) -> None:
         if self._final_goaway_sent or self._broken:
             return

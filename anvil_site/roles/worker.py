@@ -182,7 +182,8 @@ async def serve(
         grpc.bridge.may_acknowledge = _acknowledgement_check(node)
         calls = TlsOnlyCalls(grpc.bridge) if _requires_tls(options, node) else grpc.bridge
         tls = None if certificate is None else TlsSettings(certificate.context, limits)
-        servers = _client_servers(options, arguments, api, mux_protocol(limits, calls, gateway.refuse), tls, node=node)
+        refusal = _api(options, node, health, gateway.refuse, gateway.refuse)
+        servers = _client_servers(options, arguments, api, mux_protocol(limits, calls, refusal), tls, node=node)
         if (cluster_fd := arguments.cluster_fd) is not None:
             peers = peer_application(engine.secrets, node, engine.own_stores, arguments.nonces_fd)
             peers.is_removed = lambda node_id: node_id in membership.removed

@@ -7,7 +7,7 @@ import re
 from typing import Any
 
 from django.conf import settings
-from django.core.exceptions import PermissionDenied, RequestDataTooBig, TooManyFieldsSent
+from django.core.exceptions import PermissionDenied, TooManyFieldsSent
 from django.db import InterfaceError, OperationalError
 from django.http import Http404, HttpRequest, HttpResponse, JsonResponse
 from django.views import defaults
@@ -69,9 +69,6 @@ def handle(error: Exception, context: dict[str, Any]) -> Response | None:
         error = errors.Unavailable("The database does not answer. Try again; the node's log has the cause.")
     if isinstance(error, errors.DomainError):
         return _problem(context, status_of(error), type(error).__name__, str(error))
-    if isinstance(error, RequestDataTooBig):
-        detail = f"The request body may have {settings.DATA_UPLOAD_MAX_MEMORY_SIZE:,} bytes at most."
-        return _problem(context, status.HTTP_413_REQUEST_ENTITY_TOO_LARGE, "RequestTooLarge", detail)
     if isinstance(error, TooManyFieldsSent):
         error = exceptions.ParseError(f"A form or query may have {settings.DATA_UPLOAD_MAX_NUMBER_FIELDS:,} fields.")
     elif isinstance(error, Http404):
@@ -97,17 +94,19 @@ def server_error(request: HttpRequest) -> HttpResponse:
     if not request.path_info.startswith(_ROOT):
         return defaults.server_error(request)
     code = status.HTTP_500_INTERNAL_SERVER_ERROR
-    body = _document(request, code, "InternalError", "This is a fault of Anvil; the node's log has the cause.")
+    body = problem_document(
+        request_id_of(request), code, "InternalError", "This is a fault of Anvil; the node's log has the cause."
+    )
     return JsonResponse(body, status=code, content_type=CONTENT_TYPE)
 
 
-def _document(request: HttpRequest, http_status: int, name: str, detail: str) -> dict[str, Any]:
+def problem_document(request_id: str, http_status: int, name: str, detail: str) -> dict[str, Any]:
     return {
         "type": f"urn:anvil:problem:{slug_of(name)}",
         "title": slug_of(name).replace("-", " ").capitalize(),
         "status": http_status,
         "detail": detail,
-        "request_id": request_id_of(request),
+        "request_id": request_id,
     }
 
 
@@ -121,7 +120,7 @@ def _problem(
     headers: dict[str, str] | None = None,
 ) -> Response:
     request = context["request"]
-    body = _document(request._request, http_status, name, detail)
+    body = problem_document(request_id_of(request._request), http_status, name, detail)
     if fields is not None:
         body["fields"] = fields
     headers = dict(headers or {})

@@ -28,6 +28,7 @@ from dataplane.native.servicers.relation_watch import MAX_WATCHES_PER_TENANT
 from dataplane.native.stream_records import MAX_RECORDS
 from dataplane.notifications.job import UNSENT_LIMIT
 from dataplane.objects.settings import MAX_OBJECT_BYTES, MAX_PART_BYTES, MAX_PARTS, ObjectSettings
+from dataplane.personaldb.groups import PARALLEL_CHECKS
 from dataplane.relations.api_types import MAX_UPDATES
 from dataplane.relations.caveat_limits import ELEMENT_BYTES, MAX_COMPUTED_BYTES, MAX_VALUE_BYTES
 from dataplane.relations.evaluate import MAX_DEPTH
@@ -175,9 +176,10 @@ def _memory() -> Rows:
         ),
         (
             "S3 Select queries",
-            f"{select.parallel}, each with {query}",
+            f"{select.parallel} of one tenant and {select.parallel + 1} in all, each with {query}",
             f"waits up to {select.wait_seconds:g} s in a queue of {select.waiting}, then 503 SlowDown",
         ),
+        ("checks of PersonalDB entries", f"{PARALLEL_CHECKS} of one tenant and {PARALLEL_CHECKS + 1} in all", "waits"),
         (
             "a record in S3 Select; a value in a JSON DOCUMENT",
             f"{_size(MAX_LINE_BYTES)}; {_size(MAX_DOCUMENT_BYTES)}",
@@ -191,7 +193,7 @@ def _connections() -> Rows:
         (
             "connections",
             f"{_option('MAX_CONNECTIONS')}, at most half of its open files (`ulimit -n`)",
-            f"{LISTENER.max_refused} get 503 SlowDown and are closed, further ones dropped",
+            f"the longest unused one is closed; else {LISTENER.max_refused} get 503 SlowDown, and more are dropped",
         ),
         ("connections waiting to be accepted", f"{BACKLOG:,}", "the kernel refuses"),
         ("S3 requests in progress", f"{_option('MAX_REQUESTS')}; one tenant may use 7/8", "503 SlowDown"),
@@ -203,7 +205,7 @@ def _connections() -> Rows:
         ("streams of an HTTP/2 connection", str(LISTENER.max_streams), "the stream is refused; clients retry"),
         ("gRPC calls that get, put or list objects", f"{LISTENER.grpc_object_calls:,}", EXHAUSTED),
         ("other gRPC calls in progress", str(LISTENER.grpc_calls), EXHAUSTED),
-        ("connections to the console", str(MAX_CONSOLE_CONNECTIONS), "dropped"),
+        ("connections to the console", str(MAX_CONSOLE_CONNECTIONS), "the longest unused one is closed; else dropped"),
         (
             "request line and headers; headers of an S3 request",
             f"{_size(LISTENER.header_bytes)} and {LISTENER.header_count} headers; {_size(S3.max_header_bytes)}",

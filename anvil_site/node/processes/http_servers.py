@@ -18,6 +18,7 @@ from starlette.types import ASGIApp
 from uvicorn.protocols.http import httptools_impl
 from uvicorn.server import ServerState
 
+from anvil_http.eviction import Evictor
 from anvil_http.limits import ListenerLimits
 from anvil_http.tls.handshakes import PendingHandshakes, TlsSettings
 from anvil_site.node.processes.acceptor import Acceptor
@@ -96,6 +97,20 @@ class _ConsoleProtocol(httptools_impl.HttpToolsProtocol):
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
         self._first_request_timer = self.loop.call_later(FIRST_REQUEST_SECONDS, transport.abort)
+        self._answered_at = self.loop.time()
+
+    @property
+    def unused_since(self) -> float | None:
+        """The time since which the connection has had no complete request, or None while it answers one."""
+        is_answering = self.cycle is not None and not self.cycle.more_body and not self.cycle.response_complete
+        return None if is_answering or self.transport.get_write_buffer_size() else self._answered_at
+
+    def evict(self) -> None:
+        self.transport.abort()
+
+    def on_response_complete(self) -> None:
+        self._answered_at = self.loop.time()
+        super().on_response_complete()
 
     def on_headers_complete(self) -> None:
         self._first_request_timer.cancel()
@@ -118,6 +133,7 @@ class _InheritedSocketServer(uvicorn.Server):
         connections = _Connections(self._publish)
         self.server_state = _State(config, connections)
         self._max_connections = max_connections
+        self._evictor = Evictor(connections, _DEFAULT_LIMITS.evict_after_seconds)
         self.accepting = asyncio.Event()
         self._stopping = asyncio.Event()
         self._load = load
@@ -185,7 +201,8 @@ class _InheritedSocketServer(uvicorn.Server):
         return self._handshakes.protocol() if self._handshakes else self._http_protocol({})
 
     def _http_protocol(self, state: Mapping[str, str]) -> asyncio.Protocol:
-        if self._max_connections is not None and len(self.server_state.connections) >= self._max_connections:
+        is_full = self._max_connections is not None and len(self.server_state.connections) >= self._max_connections
+        if is_full and not self._evictor.make_room(asyncio.get_running_loop().time()):
             return _AbortProtocol()
         protocol_class: Any = self.config.http_protocol_class
         protocol: asyncio.Protocol = protocol_class(

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import math
 import select
 import threading
 import time
 from collections.abc import Awaitable, Callable
+from typing import Any
 
 import pytest
 
@@ -144,8 +146,32 @@ async def busy(_scope: object, _receive: object, send: Callable[[dict[str, objec
     await send({"type": "http.response.body", "body": b"busy"})
 
 
+def without_eviction(**limits: Any) -> ListenerLimits:
+    return ListenerLimits(evict_after_seconds=math.inf, **limits)
+
+
+@pytest.mark.parametrize("sent", [b"", b"GET / HTTP/1.1\r\nHo", b"GET /bytes/1 HTTP/1.1\r\nHost: a\r\n\r\n", PREFACE])
+def test_an_unused_connection_makes_way_and_a_busy_one_does_not(sent: bytes) -> None:
+    limits = ListenerLimits(max_connections=2, evict_after_seconds=0)
+    with listening(limits=limits, refusal=busy) as server, RawHttp1(server.port) as working:
+        working.request("GET", "/gate/work")
+        wait_until(lambda: "/gate/work" in server.probe.scopes, "the request to arrive")
+        with RawHttp1(server.port) as unused:
+            unused.send(sent)
+
+            def is_served() -> bool:
+                with RawHttp1(server.port) as newcomer:
+                    newcomer.request("GET", "/bytes/2")
+                    return newcomer.reply().status == 200
+
+            wait_until(is_served, "the newcomer to be served")
+            unused.wait_closed()
+        server.probe.gate("/gate/work").set()
+        assert working.reply().status == 200
+
+
 def test_one_connection_too_many_is_told_so_and_closed() -> None:
-    with listening(limits=ListenerLimits(max_connections=2, max_refused=2), refusal=busy) as server:
+    with listening(limits=without_eviction(max_connections=2, max_refused=2), refusal=busy) as server:
         with RawHttp1(server.port) as first, RawHttp1(server.port) as second:
             for client in (first, second):
                 client.request("GET", "/bytes/1")
@@ -172,7 +198,7 @@ def test_one_connection_too_many_is_told_so_and_closed() -> None:
 
 def test_a_refused_connection_that_says_nothing_is_dropped_soon() -> None:
     with (
-        listening(limits=ListenerLimits(max_connections=1, refused_seconds=0.3), refusal=busy) as server,
+        listening(limits=without_eviction(max_connections=1, refused_seconds=0.3), refusal=busy) as server,
         RawHttp1(server.port) as first,
     ):
         first.request("GET", "/bytes/1")
@@ -182,7 +208,7 @@ def test_a_refused_connection_that_says_nothing_is_dropped_soon() -> None:
 
 
 def test_more_connections_than_can_be_told_are_closed_at_once() -> None:
-    with listening(limits=ListenerLimits(max_connections=1, max_refused=1), refusal=busy) as server:
+    with listening(limits=without_eviction(max_connections=1, max_refused=1), refusal=busy) as server:
         with RawHttp1(server.port) as first, RawHttp1(server.port) as second, RawHttp1(server.port) as third:
             first.request("GET", "/bytes/1")
             assert first.reply().status == 200
@@ -192,7 +218,7 @@ def test_more_connections_than_can_be_told_are_closed_at_once() -> None:
 
 
 def test_more_connections_than_allowed_are_closed_at_once() -> None:
-    with listening(limits=ListenerLimits(max_connections=3)) as server:
+    with listening(limits=without_eviction(max_connections=3)) as server:
         clients = [RawHttp1(server.port) for _ in range(3)]
         for client in clients:
             client.request("GET", "/bytes/1")

@@ -6,7 +6,7 @@ import json
 import re
 import socket
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 import pytest
@@ -196,16 +196,18 @@ def test_connections_beyond_the_limit_are_told_to_slow_down(start_node: StartNod
     node = start_node(environ={"WORKERS": "1", "MAX_CONNECTIONS": "16"})
     target = prepared(node, "packed")
     with ExitStack() as stack:
-        inside = [stack.enter_context(RawHttp1(target.port)) for _ in range(16)]
-        for client in inside:
-            client.request("GET", "/health/live")
-            assert client.reply().status == 200
-        with RawHttp1(target.port) as client:
-            client.send(target.head("GET", "nothing"))
-            assert_slow_down(client.reply())
-            assert client.wait_closed() == b""
-        inside[0].request("GET", "/health/live")
-        assert inside[0].reply().status == 200
+        stack.enter_context(uploads_begun(target, 16))
+
+        def is_refused() -> bool:
+            with RawHttp1(target.port) as client:
+                client.send(target.head("GET", "nothing"))
+                if (reply := client.reply()).status == 404:
+                    return False
+                assert_slow_down(reply)
+                return client.wait_closed() == b""
+
+        wait_until(is_refused, "the uploads to take all connections")
+        assert node.get("/ready")[0] == 200
 
     def has_room() -> bool:
         with RawHttp1(target.port) as again:
@@ -215,16 +217,29 @@ def test_connections_beyond_the_limit_are_told_to_slow_down(start_node: StartNod
     wait_until(has_room, "room again")
 
 
-def test_the_console_has_a_limit_of_its_own(module_node: Node) -> None:
+def test_the_console_refuses_a_large_body_without_storing_it(module_node: Node) -> None:
+    port = int(module_node.description["admin_address"].rpartition(":")[2])
+    head = b"POST /api/v1/token/ HTTP/1.1\r\nHost: localhost\r\n"
+    chunk = b"10000\r\n" + bytes(0x10000) + b"\r\n"
+    for request in (b"Content-Length: 99999999999\r\n\r\n", b"Transfer-Encoding: chunked\r\n\r\n" + chunk * 41):
+        with RawHttp1(port) as client:
+            client.send(head + request)
+            reply = client.reply()
+            assert (reply.status, reply.headers["content-type"]) == (413, "application/problem+json")
+            assert "2,621,440 bytes" in json.loads(reply.body)["detail"]
+
+
+def test_unfinished_requests_do_not_lock_users_out_of_the_console(module_node: Node) -> None:
     host, _, port = module_node.description["admin_address"].rpartition(":")
-    with ExitStack() as stack:
-        for _ in range(256):
-            stack.enter_context(socket.create_connection((host, int(port)), timeout=60))
-        dropped = stack.enter_context(socket.create_connection((host, int(port)), timeout=60))
-        assert dropped.recv(1) == b""
-        assert module_node.get("/ready")[0] == 200, "the API does not mind"
 
     def serves() -> bool:
-        return module_node.get("/admin/login/", url=f"http://{host}:{port}")[0] == 200
+        with suppress(OSError):  # A connection is dropped until the others have been unused for a moment.
+            return module_node.get("/admin/login/", url=f"http://{host}:{port}")[0] == 200
+        return False
 
-    wait_until(serves, "the console is there again")
+    with ExitStack() as stack:
+        for _ in range(256):
+            client = stack.enter_context(socket.create_connection((host, int(port)), timeout=60))
+            client.sendall(b"POST /admin/login/ HTTP/1.1\r\nHost: localhost\r\nContent-Length: 10\r\n\r\n1")
+        assert module_node.get("/ready")[0] == 200
+        wait_until(serves, "the console to answer")

@@ -3,12 +3,8 @@
 from __future__ import annotations
 
 import pytest
-from rest_framework.request import Request
-from rest_framework.response import Response
-from rest_framework.test import APIRequestFactory
-from rest_framework.views import APIView
 
-from control.api.problems import CONTENT_TYPE, slug_of, status_of
+from control.api.problems import slug_of, status_of
 from dataplane import errors
 
 
@@ -23,15 +19,3 @@ def test_status_exists(kind: type[errors.DomainError]) -> None:
 
 def test_slug() -> None:
     assert slug_of("BucketNotEmpty") == "bucket-not-empty"
-
-
-def test_an_oversized_body_gets_a_problem_document() -> None:
-    class Echo(APIView):
-        authentication_classes = permission_classes = ()
-
-        def post(self, request: Request) -> Response:
-            return Response(request.data)
-
-    response = Echo.as_view()(APIRequestFactory().post("/api/v1/echo/", {"name": "a" * 3_000_000}))
-    assert (response.status_code, response.content_type) == (413, CONTENT_TYPE)
-    assert "2,621,440 bytes" in response.data["detail"]
