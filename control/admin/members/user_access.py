@@ -125,12 +125,12 @@ def _key_item(key: Credential) -> AccessEntry:
 
 def _provider_status(person: AdminUser) -> str:
     identity, is_ldap = external_identities.find(person.issuer, person.subject), person.issuer == LDAP_ISSUER
-    if (current_config().ldap if is_ldap else current_config().oidc) is None:
-        return "This person's provider is no longer configured, so nothing checks whether they have left."
     since = identity.unconfirmed_since if identity and person.is_active else None
     ending = (
         f" Unless they sign in, they are suspended by {_time(unconfirmed_people.deadline(since))}." if since else ""
     )
+    if (current_config().ldap if is_ldap else current_config().oidc) is None:
+        return f"This person's provider is no longer configured, so nothing checks whether they have left.{ending}"
     if not is_ldap and (identity is None or identity.sealed_grant is None):
         return f"Anvil has no refresh token for this person, so it cannot ask the provider about them.{ending}"
     checked = _time(identity.checked_at) if identity and identity.checked_at else "never"
