@@ -124,9 +124,13 @@ def is_administrator(user_id: int, tenant_id: int) -> bool:
 
 
 def load_external_source(key: str) -> str | None:
-    """Return the key `PROVIDER_ID/STAMP` if the provider exists and the person's stamp is current. LDAP has ID 0."""
-    provider_id, _, stamp = key.partition("/")
-    has_provider = provider_id == "0" or OpenIdProvider.objects.filter(pk=provider_id).exists()
+    """Return the key `PROVIDER_ID/STAMP[/narrow]` if the provider exists and the person's stamp is current.
+
+    LDAP has ID 0. The suffix stands for `SessionSource.has_narrow_trust`.
+    """
+    provider_id, stamp, *narrow = key.split("/")
+    providers = OpenIdProvider.objects.filter(Q() if narrow else Q(admitted_strangers=False), pk=provider_id)
+    has_provider = provider_id == "0" or providers.exists()
     return key if has_provider and external_identities.is_current(stamp) else None
 
 

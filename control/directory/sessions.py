@@ -68,7 +68,10 @@ class SessionResolver:
         """Return whether the app or person that obtained a session still has access, regardless of the key."""
         if source.app_id:
             return await self._app(str(source.app_id)) is not None
-        return not source.person or await self._external(f"{source.provider_id}/{source.person}") is not None
+        if not source.person:
+            return True
+        suffix = "/narrow" if source.has_narrow_trust else ""
+        return await self._external(f"{source.provider_id}/{source.person}{suffix}") is not None
 
     async def _is_valid(self, source: SessionSource) -> bool:
         if not source.access_key:

@@ -124,7 +124,7 @@ def assume(call: IamCall, asked: WebIdentityRequest, claims: Mapping[str, Any]) 
         call, asked, PolicyRequest(principal, True, actions, arn, values), groups_problem(claims, groups_claim)
     )
     person = external_identities.session_stamp(issuer, subject, token_issued_at=int(claims.get("iat", 0)))
-    source = SessionSource(provider_id=provider.pk, person=person)
+    source = SessionSource(provider_id=provider.pk, person=person, has_narrow_trust=True)
     result = sts.role_session(call, role, attributes, source, max_seconds=role.max_session_seconds)
     return {
         **result,

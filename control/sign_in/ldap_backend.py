@@ -34,6 +34,7 @@ class LdapBackend(BaseBackend):
         person = ldap_directory.authenticate(config.ldap, username, password)
         if person is None:
             return None
+        ldap_directory.require_reinstated(config.ldap, person.subject)
         unconfirmed_people.clear_doubt(person.issuer, person.subject)
         rule = ldap_directory.find_rule(config.roles, person)
         return admit(person, rule, request_id_of(request) if request else "", known_suspension=known_suspension)

@@ -19,9 +19,10 @@ import ldap
 import ldap.dn
 from ldap.filter import escape_filter_chars
 
+from control.services.accounts import external_identities
 from control.services.accounts.external_users import ExternalPerson
 from control.sign_in import ldap_status
-from control.sign_in.provider_calls import CallLimit, ProviderUnavailable, StatusUnknown
+from control.sign_in.provider_calls import AccountEnded, CallLimit, ProviderUnavailable, StatusUnknown
 from control.sign_in_config import LDAP_ISSUER, LdapConfig, RoleRule, first_match
 from dataplane.errors import AccessDenied
 from dataplane.net.trust_store import system_bundle
@@ -72,10 +73,11 @@ def authenticate(config: LdapConfig, username: str, password: str) -> ExternalPe
 
 
 def look_up(config: LdapConfig, subject: str) -> ExternalPerson | None:
-    """Return the person with this permanent ID, or None if they are deleted, disabled, expired or filtered out.
+    """Return the person with this permanent ID, or None if they are deleted or filtered out.
 
     Raises `ProviderUnavailable` if the directory shows no users or no groups at all. That indicates an empty replica
-    or a search account without rights, which must not end everybody's access. Raises `StatusUnknown` too.
+    or a search account without rights, which must not end everybody's access. Raises `AccountEnded` and
+    `StatusUnknown` too.
     """
     any_user, names = _match_any(config.user_filter), _name_attributes(config)
     with _connection(config) as connection:
@@ -87,8 +89,8 @@ def look_up(config: LdapConfig, subject: str) -> ExternalPerson | None:
         (entry,) = entries.values()
         doubt = ""
         try:
-            if ldap_status.has_ended(entry.text, time.time()):
-                return None
+            if attributes := ldap_status.ending_attributes(entry.text, time.time()):
+                raise AccountEnded(attributes)
         except ldap_status.UnreadableStatus as error:
             doubt = f"Cannot tell whether {entry.dn} is disabled: {error}."
         name = entry.text(*names)
@@ -101,6 +103,35 @@ def look_up(config: LdapConfig, subject: str) -> ExternalPerson | None:
     if doubt:
         raise StatusUnknown(doubt, person)
     return person
+
+
+def require_reinstated(config: LdapConfig, subject: str) -> None:
+    """Raise `AccessDenied` unless each attribute that once ended the person's account is changed or removed.
+
+    A result omits a hidden attribute just like a removed one. A filter tells them apart: a test of an attribute that
+    the search account may not examine is undefined, and so is its negation (RFC 4511, section 4.5.1.7).
+    """
+    identity = external_identities.find(LDAP_ISSUER, subject)
+    if identity is None or not identity.ended_by:
+        return
+    with _connection(config) as connection:
+        for name in identity.ended_by:
+            if not _is_lifted(connection, config, subject, name):
+                raise AccessDenied(
+                    f"The account was ended by {name}, and the directory does not show that this has changed. "
+                    f"LDAP_BIND_DN must be allowed to read and search {name}."
+                )
+    external_identities.clear_ending(identity)
+
+
+def _is_lifted(connection: Any, config: LdapConfig, subject: str, name: str) -> bool:
+    person = _id_filter(subject)
+    for entry in _search(connection, config.user_bases, person, [name], limit=1).values():
+        if entry.text(name):
+            with contextlib.suppress(ldap_status.UnreadableStatus):
+                return not ldap_status.ending_attributes(entry.text, time.time())
+            return False
+    return bool(_search(connection, config.user_bases, f"(&{person}(!({name}=*)))", ["1.1"], limit=1))
 
 
 def _match_any(template: str) -> str:
@@ -160,7 +191,7 @@ def _authenticate(connection: Any, config: LdapConfig, username: str, password: 
         return None
     (entry,) = entries.values()
     with contextlib.suppress(ldap_status.UnreadableStatus):  # The server's answer to the password decides then.
-        if ldap_status.has_ended(entry.text, time.time()):
+        if ldap_status.ending_attributes(entry.text, time.time()):
             return None
     try:
         connection.simple_bind_s(entry.dn, password)

@@ -31,6 +31,7 @@ def assume(config: SignInConfig, call: IamCall) -> IamResult:
             raise InvalidArgument(name, value[:64], advice)
     known_suspension = latest_suspension()
     person = _authenticate(config.ldap, call)
+    ldap_directory.require_reinstated(config.ldap, person.subject)
     unconfirmed_people.clear_doubt(person.issuer, person.subject)
     rule, sts_rule = (ldap_directory.find_rule(rules, person) for rules in (config.roles, config.ldap.sts_roles))
     tenant = next((each.tenant for each in (sts_rule, rule) if each is not None), "")

@@ -54,16 +54,16 @@ _HAS_ENDED: Final[Mapping[str, Callable[[str, float], bool]]] = {
 ATTRIBUTES: Final = (*_HAS_ENDED, *_ACTIVE_DIRECTORY_MARKS)
 
 
-def has_ended(read: Callable[[str], str], now: float) -> bool:
-    """Return whether the account is disabled or has expired. `read` returns an attribute's value, or "".
+def ending_attributes(read: Callable[[str], str], now: float) -> list[str]:
+    """Return the attributes by which the account is disabled or has expired. `read` returns a value, or "".
 
-    Raises `UnreadableStatus` if no attribute says so, but one of them is hidden or malformed.
+    Raises `UnreadableStatus` if there are none, but one of them is hidden or malformed.
     """
-    doubt = ""
+    doubt, found = "", []
     for name, is_end in _HAS_ENDED.items():
         try:
             if (value := read(name)) and is_end(value, now):
-                return True
+                found.append(name)
         except ValueError:
             doubt = f"its {name} has the unknown value {value[:64]!r}. Correct the entry"
     if all(map(read, _ACTIVE_DIRECTORY_MARKS)) and (hidden := [n for n in _ACTIVE_DIRECTORY_STATUS if not read(n)]):
@@ -71,6 +71,6 @@ def has_ended(read: Callable[[str], str], now: float) -> bool:
             f"it shows no {' or '.join(hidden)}. Give LDAP_BIND_DN the right to read account restrictions, and "
             "use the port of a domain controller, not that of the global catalog"
         )
-    if doubt:
+    if doubt and not found:
         raise UnreadableStatus(doubt)
-    return False
+    return found

@@ -23,6 +23,14 @@ class RefreshRefused(Refused):
     """The provider refuses a person's refresh token, but does not say that it is revoked."""
 
 
+class AccountEnded(Refused):
+    """The directory shows a person's account as disabled or expired."""
+
+    def __init__(self, attributes: list[str]) -> None:
+        super().__init__(f"The account has ended by {' and '.join(attributes)}.")
+        self.attributes = attributes
+
+
 class StatusUnknown(Refused):
     """The directory shows a person and their groups, but not whether their account has ended."""
 

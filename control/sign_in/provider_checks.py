@@ -22,7 +22,7 @@ from control.services.accounts import external_identities, external_users, uncon
 from control.services.accounts.external_users import ExternalPerson
 from control.services.origin import AuditOrigin
 from control.sign_in.provider_accounts import admit
-from control.sign_in.provider_calls import ProviderUnavailable, RefreshRefused, StatusUnknown
+from control.sign_in.provider_calls import AccountEnded, ProviderUnavailable, RefreshRefused, StatusUnknown
 from control.sign_in_config import LDAP_ISSUER, RoleRule, SignInConfig, first_match
 from dataplane.crypto.keys import DecryptionError
 from dataplane.errors import AccessDenied, DomainError
@@ -126,6 +126,10 @@ class LdapCheck(ProviderCheck):
             person = ldap_directory.look_up(self._config.ldap, identity.subject)
         except StatusUnknown as error:
             doubt, person = error, error.person
+        except AccountEnded as ending:
+            external_identities.record_ending(identity, ending.attributes)
+        if person is not None and doubt is None:
+            ldap_directory.require_reinstated(self._config.ldap, identity.subject)
         if identity.ldap_role:
             rule = ldap_directory.find_rule(self._config.ldap.sts_roles, person) if person else None
             external_identities.set_ldap_role(identity.subject, rule, origin=_origin(identity, "LDAP_STS_ROLES"))

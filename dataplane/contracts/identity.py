@@ -63,6 +63,8 @@ class SessionSource:
     """The time beyond which role chaining cannot extend the session."""
     administrator_id: int = 0
     """The console administrator who acts as the app or role. Work that they request stops when they lose access."""
+    has_narrow_trust: bool = False
+    """Whether the web identity was admitted by a statement that excludes strangers. Releases up to 0.4.0 omit it."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -59,6 +59,7 @@ HARMLESS = {
         for table in ("control_app", "control_bucket", "control_iamrole", "control_tenant")
     },
     ("control.0060_rest_tokens", "control_adminuser"): "a row for each console user; old rows meet the new rules",
+    ("control.0061_ended_access", "any"): "updates at most one row for each OpenID Connect provider",
     ("metadata.0015_count_usage_again", "journal_cursor"): "inserts one row",
     ("metadata.0037_blob_by_store", "any"): "builds an index, concurrently unless the table is empty",
     ("metadata.0038_vector_usage", "vector_index"): "only the bodies of functions use it",

@@ -25,6 +25,8 @@ class ExternalIdentity(models.Model):
     """The reason why the last check failed, or an empty string."""
     unconfirmed_since = models.DateTimeField(null=True, editable=False)
     """The time of the first inconclusive check since the person's last sign-in. Outages do not set it."""
+    ended_by = models.JSONField(null=True, editable=False)
+    """The names of the LDAP attributes that have disabled the account, until the directory shows them as lifted."""
 
     class Meta:
         verbose_name_plural = "external identities"

@@ -13,10 +13,12 @@ class OpenIdProvider(models.Model):
     url = models.CharField(max_length=255, db_collation="C")
     """The issuer URL, including the scheme."""
     client_ids = models.JSONField(default=list)
-    """The accepted audiences. An empty list accepts any audience."""
+    """The accepted audiences. If there are none, each trust policy must name its own."""
     thumbprints = models.JSONField(default=list)
     """The SHA-1 fingerprints of the provider's certificates, in hexadecimal."""
     tags = models.JSONField(default=dict)
+    admitted_strangers = models.BooleanField(default=False, db_default=False, editable=False)
+    """Whether a role trusted it too broadly under a release that allowed that. Sessions of such releases are void."""
     created_at = models.DateTimeField(db_default=Now(), editable=False)
 
     class Meta:

@@ -56,6 +56,17 @@ def revoke_sessions(issuer: str, subject: str, *, keep_grant: bool = True) -> No
     rows.update(generation=F("generation") + 1, **discarded)
 
 
+def record_ending(identity: ExternalIdentity, attributes: list[str]) -> None:
+    """Add to the LDAP attributes that have ended the person's account."""
+    if not set(attributes) <= set(known := identity.ended_by or ()):
+        ExternalIdentity.objects.filter(pk=identity.pk).update(ended_by=sorted({*known, *attributes}))
+
+
+def clear_ending(identity: ExternalIdentity) -> None:
+    """Forget these attributes, unless a check has added one since `identity` was read."""
+    ExternalIdentity.objects.filter(pk=identity.pk, ended_by=identity.ended_by).update(ended_by=None)
+
+
 def set_ldap_role(subject: str, rule: RoleRule | None, *, origin: AuditOrigin) -> None:
     """Record the role that LDAP_STS_ROLES gives to a person, and revoke their sessions if they had another.
 

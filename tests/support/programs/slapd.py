@@ -22,6 +22,7 @@ BIND_PASSWORD = "search-account-password"
 PASSWORD = "Tr0ubadour & pässword+1"
 """The password of every person."""
 
+# Access rules do not apply to BIND_DN. To hide an attribute, add the person `restricted` and search as them.
 # With bind_anon_dn, a bind with a DN and an empty password succeeds as an anonymous bind.
 _CONFIG = """\
 include /etc/ldap/schema/core.schema
@@ -43,7 +44,9 @@ directory {directory}
 suffix "{suffix}"
 rootdn "{bind_dn}"
 rootpw {password}
-access to * by * auth
+access to filter=(description=hidden) attrs=shadowExpire by * none
+access to filter=(description=searchable) attrs=shadowExpire by * search
+access to * by dn.exact="uid=restricted,ou=people,{suffix}" read by * auth
 """
 
 

@@ -6,13 +6,13 @@ from datetime import UTC, datetime
 
 import pytest
 
-from control.sign_in.ldap_status import UnreadableStatus, has_ended
+from control.sign_in.ldap_status import UnreadableStatus, ending_attributes
 
 NOW = datetime(2024, 6, 1, 12, tzinfo=UTC).timestamp()
 
 
 def ended(**entry: str) -> bool:
-    return has_ended(lambda name: entry.get(name, ""), NOW)
+    return bool(ending_attributes(lambda name: entry.get(name, ""), NOW))
 
 
 @pytest.mark.parametrize(
