@@ -36,7 +36,7 @@ from control.models.remote import Remote
 from control.models.secret_rotation import SecretRotation
 from control.models.store import Store
 from control.models.task import Task
-from control.models.tenant import Tenant
+from control.models.tenant import DeletedName, Tenant
 from control.models.webhook import Webhook
 
 __all__ = [
@@ -58,6 +58,7 @@ __all__ = [
     "ClusterToken",
     "Credential",
     "DefaultBucketName",
+    "DeletedName",
     "DeploymentState",
     "DisabledBy",
     "EncryptionKey",

@@ -20,8 +20,7 @@ from django.db.models import Q, QuerySet
 from django.db.models.functions import Now
 
 from control.deployment import get_deployment_or_none
-from control.models import Bucket, Relation
-from control.models.tenant import DeletedName
+from control.models import Bucket, DeletedName, Relation
 from control.naming import DEFAULT_TENANT
 from control.services.names import stored_policies
 from control.services.origin import AuditOrigin

@@ -10,8 +10,7 @@ import pytest
 from django.db import connection
 
 from control.deployment import RegionalServices
-from control.models import App, Bucket, Region, Role, Tenant
-from control.models.tenant import DeletedName
+from control.models import App, Bucket, DeletedName, Region, Role, Tenant
 from control.relations import bucket_relations, relationships
 from control.services import audit
 from control.services.accounts import admin_users, apps, tenants
