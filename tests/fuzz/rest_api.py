@@ -33,7 +33,7 @@ CHECKS = (
 )
 OUR_OWN = "/token/|/set-password/"
 """Would end the session, or be slowed down as who guesses passwords is."""
-ANY_USER = r"/users/\{"
+ANY_USER = r"/(users|tokens)/\{"
 """schemathesis takes names from listings, and would lock itself out: only the second run, which says whom, has it."""
 POLICY = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": "s3:GetObject", "Resource": "*"}]}
 TRUST = {
@@ -63,6 +63,7 @@ def fill(api: httpx.Client, name: str, nowhere: str) -> dict[str, dict[str, Any]
     made["apps"] = api.get(f"apps/{KEPT}/{name}/").json()
     make("buckets", **own, region="us-east-1")
     make("access", bucket=KEPT, recipient_type="group", recipient=name, access="read")
+    make("tokens", name=name, scope="read")
     make("iam/users", tenant=KEPT, name=f"{name}-user")
     make("iam/policies", **own, document=POLICY)
     make("iam/roles", **own, trust_policy=TRUST)
