@@ -23,7 +23,10 @@ from anvil_durability.export.folder import ExportFolder
 from anvil_durability.export.objects import SourceObjects
 from control.models import Tenant
 from dataplane.contracts.buckets import BucketRecord
-from dataplane.errors import DomainError, MetadataUnavailable
+from dataplane.contracts.storage import Encryption
+from dataplane.crypto.content_keys import ContentKeys, stored_key
+from dataplane.crypto.keys import DecryptionError
+from dataplane.errors import DomainError, EncryptionKeyMissing, MetadataUnavailable
 from dataplane.metadata.database.tables import (
     ICEBERG_NAMESPACE,
     ICEBERG_TABLE,
@@ -35,6 +38,7 @@ from dataplane.metadata.database.tables import (
 from dataplane.personaldb.postgres.group_rows import GroupRows
 from dataplane.personaldb.whole_file import build_file
 from dataplane.runtime.sandbox.fork_server import ForkServer
+from dataplane.search.vectors.hidden_metadata import open_hidden
 from dataplane.transport.base import ShardFailure
 
 _GROUPS: Final = f"SELECT name FROM {PERSONALDB_GROUP} WHERE bucket_id = %s AND starts_with(name, %s) ORDER BY name"
@@ -45,11 +49,11 @@ _TABLES: Final = f"""
     """
 _INDEXES: Final = f"""
     SELECT i.id, b.tenant_id, b.name AS bucket, i.name AS index, i.dimension, i.metric,
-        i.hidden_keys AS non_filterable_keys, i.tags
+        i.hidden_keys AS non_filterable_keys, i.tags, i.encryption_key_id, i.wrapped_key
     FROM {VECTOR_INDEX} i JOIN {VECTOR_BUCKET} b ON b.id = i.bucket_id ORDER BY i.id
     """
 _VECTORS: Final = f"""
-    SELECT key, json_build_object('float32', embedding) AS data, metadata || coalesce(hidden, '{{}}') AS metadata
+    SELECT key, json_build_object('float32', embedding) AS data, metadata, hidden
     FROM {VECTOR_ITEM} WHERE index_id = %s ORDER BY key
     """
 
@@ -57,7 +61,15 @@ _VECTORS: Final = f"""
 class DatabaseContents:
     """Writes one file for each group, catalog and vector index. Each method returns how many it has found."""
 
-    def __init__(self, connection: Connection, objects: SourceObjects, folder: ExportFolder, output: CommandOutput):
+    def __init__(
+        self,
+        connection: Connection,
+        objects: SourceObjects,
+        keys: ContentKeys,
+        folder: ExportFolder,
+        output: CommandOutput,
+    ):
+        self._keys = keys
         self._connection = connection
         self._objects = objects
         self._folder = folder
@@ -68,7 +80,7 @@ class DatabaseContents:
         await self._sandbox.close()
 
     async def export_groups(self, bucket: BucketRecord, prefix: str) -> int:
-        rows, count = GroupRows(self._objects.pool), 0
+        rows, count = GroupRows(self._objects.pool, self._keys), 0
         for name in (row["name"] for row in self._rows(_GROUPS, bucket.id, prefix)):
             label, count = f"the PersonalDB group {bucket.name}/{name}", count + 1
             try:
@@ -96,10 +108,21 @@ class DatabaseContents:
         for index in self._rows(_INDEXES):
             if (tenant := tenants.get(index.pop("tenant_id"))) is None:
                 continue  # It holds the embeddings of a text index, or has been reported as unclaimed.
-            vectors = self._rows(_VECTORS, index.pop("id"), cursor_name="vectors")
+            key = stored_key(index.pop("encryption_key_id"), index.pop("wrapped_key"))
+            vectors = self._vectors(index.pop("id"), key)
             lines = (f"{json.dumps(row, ensure_ascii=False)}\n".encode() for row in chain([index], vectors))
             name = f"{index['bucket']}/{index['index']}"
-            self._write(f"the vector index {tenant}/{name}", f"{file_names.VECTORS}/{tenant}", name, ".jsonl", lines)
+            label = f"the vector index {tenant}/{name}"
+            try:
+                self._write(label, f"{file_names.VECTORS}/{tenant}", name, ".jsonl", lines)
+            except (DecryptionError, EncryptionKeyMissing) as error:
+                self._output.failure(label, escape_unprintable(str(error)))
+
+    def _vectors(self, index_id: int, key: Encryption | None) -> Iterator[dict[str, Any]]:
+        cipher = self._keys.cipher(key) if key else None
+        for row in self._rows(_VECTORS, index_id, cursor_name="vectors"):
+            row["metadata"] |= open_hidden(row.pop("hidden"), row["key"], cipher)
+            yield row
 
     async def _read_payload(self, bucket: BucketRecord, group: str, name: str) -> AsyncIterator[bytes | memoryview]:
         version = await self._objects.open(bucket, f"{group}/{name}")

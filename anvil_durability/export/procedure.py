@@ -30,6 +30,7 @@ from control.services.buckets import unclaimed_buckets
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.objects import ObjectVersion
 from dataplane.contracts.pages import ListedVersion
+from dataplane.crypto.content_keys import ContentKeys
 from dataplane.crypto.keys import KeyRing
 from dataplane.crypto.vault import VaultTransit
 from dataplane.errors import CustomerKeyNeeded, DomainError, MetadataUnavailable, ObjectDamaged
@@ -111,7 +112,7 @@ class Exporter:
             objects = await stack.enter_async_context(open_objects(self.source, ring, vault))
             connection = stack.enter_context(open_connection(self.source.urls[REGIONAL_ALIAS]))
             disable_timeouts(connection)
-            contents = DatabaseContents(connection, objects, self.folder, self.output)
+            contents = DatabaseContents(connection, objects, ContentKeys(ring), self.folder, self.output)
             stack.push_async_callback(contents.aclose)
             for bucket in buckets:
                 counts = await _BucketExport(self, objects, bucket).run(leftovers)

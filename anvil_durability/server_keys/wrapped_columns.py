@@ -31,11 +31,21 @@ from control.services import backup_schedules
 from control.services.accounts import credentials, encryption_keys, remotes, second_factors, webhooks
 from control.sign_in import oidc_grants
 from dataplane.contracts.storage import Encryption
+from dataplane.crypto.content_keys import CONTENT_BINDING
 from dataplane.crypto.envelope import INLINE_BINDING, Envelope
 from dataplane.crypto.keys import DecryptionError, KeyRing
 from dataplane.crypto.object_keys import ObjectKeyRing
 from dataplane.errors import EncryptionKeyMissing
-from dataplane.metadata.models import BlobRow, ObjectVersionRow, PersonalDbKeyRow, TierRow, UploadRow
+from dataplane.metadata.models import (
+    BlobRow,
+    ObjectVersionRow,
+    PersonalDbGroupRow,
+    PersonalDbKeyRow,
+    TextIndexRow,
+    TierRow,
+    UploadRow,
+    VectorIndexRow,
+)
 from dataplane.metadata.records.seal_column import read_seal, seal_fields
 from dataplane.personaldb import signing
 from dataplane.tiers import secrets as tier_secrets
@@ -209,6 +219,10 @@ WRAPPED_TABLES: Final = (
         ["name"],
     ),
     WrappedTable(TierRow, [_secret("sealed_secret", "key_id", tier_secrets.secret_context)], ["name"]),
+    *(
+        WrappedTable(model, [_data_key(lambda _: CONTENT_BINDING)])
+        for model in (PersonalDbGroupRow, TextIndexRow, VectorIndexRow)
+    ),
     WrappedTable(UploadRow, [_SEAL]),
     WrappedTable(BlobRow, [_data_key(lambda row: row.pk.bytes)]),
     WrappedTable(ObjectVersionRow, [_data_key(lambda _: INLINE_BINDING), _SEAL]),

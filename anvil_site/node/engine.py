@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import os
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
@@ -35,8 +36,15 @@ from anvil_site.node.drives.reserved_space import (
 from anvil_site.node.drives.store_states import StoreStateCache
 from anvil_site.node.processes.running_node import RunningNode
 from control.directory.lookups import bucket_ids_of
-from control.services.topology.node_versions import FORMATS_OF_0_2, FORMATS_OF_0_3, StoredFormats, exclude_old_nodes
+from control.services.topology.node_versions import (
+    FORMATS_OF_0_2,
+    FORMATS_OF_0_3,
+    FORMATS_OF_0_5,
+    StoredFormats,
+    exclude_old_nodes,
+)
 from dataplane.contracts.storage import BlobRecord, Peer, RepairReason, StoreRecord
+from dataplane.crypto.content_keys import ContentKeys
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.erasure.native_coder import allow_native_coder
@@ -55,6 +63,7 @@ from dataplane.objects.store import ObjectStore, WriteCheck, writable
 from dataplane.shards.reading.fragments import OnDamage
 from dataplane.shards.reading.reader import ReadSettings, ShardReader
 from dataplane.shards.store.files import StoreDirectory
+from dataplane.shards.writing.format_gate import FormatGate
 from dataplane.shards.writing.store_selection import WriteSettings, minimum_redundancy
 from dataplane.shards.writing.writer import COPIES_OF_A_SEGMENT, ShardWriter
 from dataplane.tiers.retries import FAIL_FAST, RetryLimits
@@ -63,6 +72,8 @@ from dataplane.transport.base import BatchTransport
 from dataplane.transport.local import LocalTransport
 from dataplane.transport.region import RegionTransport
 from dataplane.usage.quotas import BucketsOf, QuotaEnforcer
+
+logger = logging.getLogger("anvil_site.node.engine")
 
 
 class EngineMetadata(ReleasedBlobs, Protocol):
@@ -92,6 +103,7 @@ class Engine:
     shard_reader: ShardReader
     shard_writer: ShardWriter
     tiers: TierStore
+    content_keys: ContentKeys
     database_store: Path | None
     """The store that holds the node's embedded database, if it has one."""
 
@@ -175,6 +187,7 @@ async def _open_engine(
             reader,
             writer,
             tiers,
+            _content_keys(options),
             find_layout(options.storage_paths).root if node.embedded_database else None,
         )
     finally:
@@ -217,6 +230,12 @@ def _metadata_store(options: Options, node: RunningNode, pool_size: int, *, is_w
 def member_standby_url(options: Options, node: RunningNode, database: str) -> str | None:
     """Return the URL for reads during a failover, or None outside a self-managed cluster."""
     return standby_url(DatabaseFiles(find_layout(options.storage_paths)).sockets, database) if node.is_member else None
+
+
+def _content_keys(options: Options) -> ContentKeys:
+    consequence = "Text indexes, PersonalDB entries and vector metadata are not encrypted"
+    gate = FormatGate(partial(_exclude_old_nodes, options.region, FORMATS_OF_0_5), logger, consequence)
+    return ContentKeys(KeyRing(*options.secret_keys), gate.is_open if options.encrypt_at_rest else None)
 
 
 def _shard_writer(options: Options, transport: BatchTransport, envelope: Envelope) -> ShardWriter:

@@ -50,6 +50,7 @@ from anvil_site.node.features.buckets.replication import remote_destinations, re
 from anvil_site.node.features.monitoring.log_delivery import NodeLogShipper
 from anvil_site.node.features.monitoring.statistics import StatisticsJob
 from anvil_site.node.features.monitoring.usage_report import UsageReport
+from anvil_site.node.features.queries.content_encryption import content_encryption_job
 from anvil_site.node.features.queries.embeddings import open_embedding_jobs
 from anvil_site.node.features.queries.personaldb import projections_job
 from anvil_site.node.features.queries.search_backend import open_search_backend
@@ -196,6 +197,7 @@ def _event_jobs(
     words = stack.enter_context(open_search_backend(options, pool))
     indexing = document_indexer(options.region, engine, words, embeds=bool(embedding_tasks))
     jobs = [*notifications, replicating, projecting, indexing.periodic_job(keeper), *embedding_jobs]
+    jobs.append(content_encryption_job(options, engine, keeper))
     return jobs, [*deliveries, *replicate, *embedding_tasks, TablePurger(pool, engine.objects, delegates).task_kind()]
 
 

@@ -272,7 +272,7 @@ async def _open_gateway(
             stack.push_async_callback(queries.close)
         personal_dbs = None
         if personaldb_is_installed():
-            personal_dbs = PersonalDbStore(engine.metadata.pool, KeyRing(*options.secret_keys))
+            personal_dbs = PersonalDbStore(engine.metadata.pool, KeyRing(*options.secret_keys), engine.content_keys)
             stack.push_async_callback(personal_dbs.close)
         words = stack.enter_context(open_search_backend(options, engine.metadata.pool))
         semantic = None
@@ -292,10 +292,16 @@ async def _open_gateway(
             webhooks=WebhookRegistry(engine.metadata.pool),
             watches=watches,
             queries=queries,
-            searches=SearchService(engine.metadata.pool, options.jwt_secret, reads=engine.metadata.reads, words=words),
+            searches=SearchService(
+                engine.metadata.pool,
+                options.jwt_secret,
+                reads=engine.metadata.reads,
+                words=words,
+                keys=engine.content_keys,
+            ),
             semantic=semantic,
             permissions=permissions,
-            vectors=VectorStore(engine.metadata.pool),
+            vectors=VectorStore(engine.metadata.pool, engine.content_keys),
             tables=stack.enter_context(open_table_catalog(engine.metadata.pool, options.jwt_secret)),
             personal_dbs=personal_dbs,
             relay=relay,

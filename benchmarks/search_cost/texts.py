@@ -52,6 +52,11 @@ COPY_DOCUMENTS: Final = """
     WHERE index_id = %(seed_index)s AND n * %(seeds)s + left(key, 7)::int < %(count)s
     """
 
+COPY_KEY: Final = """
+    UPDATE text_index SET wrapped_key = (SELECT wrapped_key FROM text_index WHERE id = %(seed_index)s)
+    WHERE id = %(index_id)s
+    """
+
 QUICK: Final = """
     SET synchronous_commit = off;
     SET maintenance_work_mem = '512MB';
@@ -181,6 +186,7 @@ def multiply(node: RunningNode, target: Target, counts: list[int], seeds: int) -
                 "seed_label": f"§{seed_index}.{seed_generation}",
                 "label": f"§{index_id}.{generation}",
             }
+            connection.execute(COPY_KEY, given)
             connection.execute(objects, given)
             connection.execute(documents, given)
         connection.execute(definition)

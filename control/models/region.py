@@ -32,6 +32,8 @@ class Region(models.Model):
     """Whether the region may hold data that version 0.1 cannot read."""
     has_chunked_blobs = models.BooleanField(default=False, db_default=False, editable=False)
     """Whether the region may hold blobs that are encrypted in chunks, which versions 0.1 and 0.2 cannot read."""
+    has_encrypted_content = models.BooleanField(default=False, db_default=False, editable=False)
+    """Whether the region may hold encrypted indexes or PersonalDB entries, which versions before 0.5 cannot read."""
     backed_up_at = models.DateTimeField(null=True, editable=False)
     """The instant of the last complete backup, whether it was scheduled or made by a command."""
     created_at = models.DateTimeField(db_default=Now(), editable=False)

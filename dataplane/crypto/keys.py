@@ -118,16 +118,16 @@ class _Subkey:
     def seal(self, plain: bytes, associated: bytes) -> bytes:
         if not WRITE_FORMAT.is_salted:
             WRITE_FORMAT.direct_uses += 1
-            return _seal(self._direct, plain, associated)
+            return seal_with_nonce(self._direct, plain, associated)
         header = _SALTED_MARKER + os.urandom(_SALT_BYTES)
-        return header + _seal(self._one_time_key(header), plain, associated)
+        return header + seal_with_nonce(self._one_time_key(header), plain, associated)
 
     def open(self, sealed: bytes, associated: bytes, what: str) -> bytes:
         if sealed[: len(_SALTED_MARKER)] == _SALTED_MARKER:
             with suppress(DecryptionError):  # The random nonce of the direct format can also start with the marker.
                 key = self._one_time_key(sealed[:_SALTED_HEADER_BYTES])
-                return _open(key, sealed[_SALTED_HEADER_BYTES:], associated, what)
-        return _open(self._direct, sealed, associated, what)
+                return open_with_nonce(key, sealed[_SALTED_HEADER_BYTES:], associated, what)
+        return open_with_nonce(self._direct, sealed, associated, what)
 
     def _one_time_key(self, header: bytes) -> AESGCM:
         return AESGCM(hmac.digest(self._derivation_key, header, "sha256"))
@@ -140,12 +140,12 @@ def _require_key(keys: Mapping[str, _Subkey], key_id: str) -> _Subkey:
     return key
 
 
-def _seal(key: AESGCM, plain: bytes, associated: bytes) -> bytes:
+def seal_with_nonce(key: AESGCM, plain: bytes, associated: bytes) -> bytes:
     nonce = os.urandom(NONCE_BYTES)
     return nonce + key.encrypt(nonce, plain, associated)
 
 
-def _open(key: AESGCM, sealed: bytes, associated: bytes, what: str) -> bytes:
+def open_with_nonce(key: AESGCM, sealed: bytes, associated: bytes, what: str) -> bytes:
     if len(sealed) < NONCE_BYTES + TAG_BYTES:
         raise DecryptionError(f"{what} is truncated: {len(sealed)} bytes are too few for encrypted data")
     try:

@@ -16,6 +16,7 @@ from typing import Any, Final, Protocol
 
 from anvil.personaldb.format.entries import GENESIS, ROWS, TRIAL, EntryKind, EntryStatement, read_statement, sha256
 from anvil.personaldb.format.row_names import MAX_NAME_BYTES, MAX_ROWS
+from dataplane.crypto.content_keys import ContentKeys
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import AlreadyExists, InvalidArgument, PreconditionFailed
 from dataplane.metadata.database.pool import MetadataPool
@@ -106,8 +107,8 @@ class ProposedEntry:
 class PersonalDbStore:
     """Creates PersonalDB groups and appends their entries. Each worker has one instance."""
 
-    def __init__(self, pool: MetadataPool, ring: KeyRing) -> None:
-        self.rows = GroupRows(pool)
+    def __init__(self, pool: MetadataPool, ring: KeyRing, content_keys: ContentKeys) -> None:
+        self.rows = GroupRows(pool, content_keys)
         self.keys = SigningKeys(SigningKeyRows(pool), ring)
         self.heads = HeadPoller(HeadRows(pool))
         self._fork_server = ForkServer("dataplane.personaldb.decoding")

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from dataplane.contracts.objects import ObjectVersion
+from dataplane.crypto.content_keys import ContentKeys
 from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.search.model.compiled_query import CompiledQuery, CompiledTerm, compile_query, words_to_stem
 from dataplane.search.model.languages import NO_LANGUAGE
@@ -30,7 +31,8 @@ class HitTexts(NamedTuple):
 class HitTextReader:
     """Compiles queries for the active generation of an index, and reads the texts of their hits."""
 
-    def __init__(self, reads: DatabaseReader) -> None:
+    def __init__(self, reads: DatabaseReader, keys: ContentKeys) -> None:
+        self._keys = keys
         self._reads = reads
         self._stemmer = Stemmer(reads)
 
@@ -38,9 +40,10 @@ class HitTextReader:
         """Analyse the query in the same way as the documents of the generation."""
         if index.format == 1:
             return compile_query(text.tree_v1)
+        cipher = index.cipher(self._keys, index.generation)
         if index.language == NO_LANGUAGE:
-            return compile_query(text.tree)
-        return compile_query(text.tree, await self._stemmer.stems(index.language, words_to_stem(text.tree)))
+            return compile_query(text.tree, None, cipher)
+        return compile_query(text.tree, await self._stemmer.stems(index.language, words_to_stem(text.tree)), cipher)
 
     async def read_hit_texts(
         self, index: TextIndex, text: TextQuery, terms: Sequence[CompiledTerm], hits: Sequence[ObjectVersion]
@@ -48,9 +51,9 @@ class HitTextReader:
         """Return each hit's snippet and any note on missing text. `terms` are the compiled terms of query `text`."""
         # Snippets are always cut with the current analysis.
         cutter = SnippetBuilder(compile_query(text.tree).terms if index.format == 1 else terms)
-        texts = HitTexts({}, {}, set())
+        texts, cipher = HitTexts({}, {}, set()), index.cipher(self._keys, index.generation)
         for start in range(0, len(hits), BATCH_SIZE):
-            excerpts = await read_excerpts(self._reads, index, hits[start : start + BATCH_SIZE], terms)
+            excerpts = await read_excerpts(self._reads, index, hits[start : start + BATCH_SIZE], terms, cipher)
             snippets = await self._cut(index, cutter, [*excerpts.values()])
             texts.snippets.update(zip(excerpts, (snippet.text for snippet in snippets), strict=True))
             texts.word_forms.update(*(snippet.word_forms for snippet in snippets))

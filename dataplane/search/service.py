@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.objects import LINK_METADATA, ObjectVersion
+from dataplane.crypto.content_keys import WITHOUT_KEYS, ContentKeys
 from dataplane.errors import IndexNotReady, InvalidArgument, NoTextIndex
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.replica import DatabaseReader
@@ -88,12 +89,13 @@ class SearchService:
         bounds: SearchBounds = BOUNDS,
         reads: DatabaseReader | None = None,
         words: SearchBackend | None = None,
+        keys: ContentKeys = WITHOUT_KEYS,
     ) -> None:
         self._reads = reads or pool
         self._words = words or PostgresSearchBackend(pool)
         self.indexes = IndexRows(pool)
         self.fence = IndexFence(pool)
-        self.texts = HitTextReader(pool)
+        self.texts = HitTextReader(pool, keys)
         self._tokens = PageTokens(secret)
         self._bounds = bounds
 

@@ -124,6 +124,7 @@ LEASES: Final = (
         "[text indexes](../extensions/search.md#words); graphs of large [vector indexes](../extensions/vectors.md)",
     ),
     ((INDEXER,), "builds text indexes; its holder also keeps `text-indexes`, the lease for indexes of format 1"),
+    (("content-encryption",), "encrypts PersonalDB entries and vector metadata that were stored in plain text"),
     (("personaldb-projections",), "[projections](../extensions/personaldb.md) of shared files"),
     (
         (CLIENT_LOAD,),

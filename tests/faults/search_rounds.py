@@ -21,6 +21,9 @@ from typing import Final
 
 import psycopg
 
+from anvil_durability.storage_layout import StorageLayout
+from dataplane.crypto.content_keys import ContentKeys
+from dataplane.crypto.keys import KeyRing
 from dataplane.search.indexer.index_documents import LEASE
 from dataplane.search.postgres.changed_keys import NAME
 from tests.faults.crash_rounds import Report, store_paths
@@ -95,7 +98,9 @@ class SearchRounds(MortalNode):
 
     def _contradictions(self) -> list[str]:
         self._settle()
-        judge = IndexJudge(self._app, self._global_url(), self._regional_url(), "every")
+        server_key = bytes.fromhex(StorageLayout(self._paths[0]).secret_encryption_key.read_text())
+        keys = ContentKeys(KeyRing("primary", {"primary": server_key}))
+        judge = IndexJudge(self._app, self._global_url(), self._regional_url(), "every", keys)
         found = [problem for bucket in BUCKETS for problem in judge.contradictions(bucket)]
         wait_until(lambda: not rows(self._regional_url(), REMAINS), "no documents of former indexes are left")
         return found

@@ -5,9 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import aclosing
 from typing import Any
+from unittest.mock import AsyncMock
 
 from dataplane.access.policy.scope import KeyScope
 from dataplane.contracts.objects import ObjectVersion
+from dataplane.crypto.content_keys import ContentKeys
+from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.listings.key_ranges import ALL_KEYS
 from dataplane.metadata.store import MetadataStore
 from dataplane.search.backend import SearchBackend
@@ -18,6 +21,8 @@ from dataplane.search.postgres.document_search import BOUNDS, SearchBounds
 from dataplane.search.query import parse_query
 from dataplane.search.service import SearchPage, SearchService
 from tests.support.metadata import make_bucket, make_inline, take_lease
+
+KEYS = ContentKeys(KeyRing("test", {"test": bytes(32)}), AsyncMock(return_value=True))
 
 
 class InlineObjects:
@@ -36,7 +41,7 @@ class IndexedBucket:
     def __init__(self, store: MetadataStore, url: str, words: SearchBackend | None = None) -> None:
         self.store, self.url, self.words = store, url, words
         self.record = make_bucket(url)
-        self.searches = SearchService(store.pool, "secret", words=words)
+        self.searches = SearchService(store.pool, "secret", words=words, keys=KEYS)
 
     async def put(self, texts: dict[str, str]) -> None:
         for key, text in texts.items():
@@ -47,7 +52,7 @@ class IndexedBucket:
 
     async def build(self, objects: Any = None) -> None:
         """Run the indexer once."""
-        builder = DocumentIndexer(self.store.pool, objects or InlineObjects(), self.words)  # type: ignore[arg-type]
+        builder = DocumentIndexer(self.store.pool, objects or InlineObjects(), self.words, keys=KEYS)  # type: ignore[arg-type]
         async with aclosing(builder):
             await builder.run(take_lease(self.url, LEASE))
 
@@ -57,7 +62,7 @@ class IndexedBucket:
         await self.build()
 
     async def page(self, text: str, bounds: SearchBounds = BOUNDS, **query: Any) -> SearchPage:
-        searches = SearchService(self.store.pool, "secret", words=self.words, bounds=bounds)
+        searches = SearchService(self.store.pool, "secret", words=self.words, keys=KEYS, bounds=bounds)
         reader = SearchCaller("ann", ALL_KEYS, read_all, KeyScope(ALL_KEYS))
         return await searches.page(self.record, parse_query({"text": text, **query}), reader)
 

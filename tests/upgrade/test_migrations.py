@@ -60,6 +60,8 @@ HARMLESS = {
     },
     ("control.0060_rest_tokens", "control_adminuser"): "a row for each console user; old rows meet the new rules",
     ("control.0061_ended_access", "any"): "updates at most one row for each OpenID Connect provider",
+    ("control.0062_encrypted_content", "control_node"): "adds a trigger, which reads no existing row",
+    ("control.0062_encrypted_content", "control_region"): "only the body of a function reads it",
     ("metadata.0015_count_usage_again", "journal_cursor"): "inserts one row",
     ("metadata.0037_blob_by_store", "any"): "builds an index, concurrently unless the table is empty",
     ("metadata.0038_vector_usage", "vector_index"): "only the bodies of functions use it",
@@ -111,6 +113,7 @@ HARMLESS = {
     ("metadata.0060_version_positions", "upload"): "only the bodies of functions use it",
     ("metadata.0060_version_positions", "version_part"): "only the bodies of functions use it",
     ("metadata.0061_public_versions", "any"): "builds an index, concurrently unless the table is empty",
+    ("metadata.0064_plain_content", "any"): "builds indexes, concurrently unless the table is empty",
 }
 """Why a migration may do to a table what `dangers` objects to."""
 

@@ -66,7 +66,8 @@ def test_a_released_index_answers_until_it_is_rebuilt(tmp_path: Path, rolls_back
         # As in a rolling upgrade, the rebuild waits while an older node holds the indexer's lease.
         change_lease(node, HOLD_LEASE)
 
-    with running_node(tmp_path, workers=1) as node:
+    # An encrypted index prevents a rollback.
+    with running_node(tmp_path, workers=1, options={"ENCRYPT_AT_REST": "false"} if rolls_back else {}) as node:
         app = app_of(node)
         page = search(app, text="résumé")
         assert page["hits"] == before != []

@@ -23,7 +23,9 @@ FORMATS_OF_0_2: Final = StoredFormats("0.2", ("0.1.",), "refuses_old_nodes")
 """Packs, compression, tiers and one-time keys."""
 FORMATS_OF_0_3: Final = StoredFormats("0.3", ("0.1.", "0.2."), "has_chunked_blobs")
 """Blobs that are encrypted in chunks."""
-ALL_FORMATS: Final = (FORMATS_OF_0_3, FORMATS_OF_0_2)
+FORMATS_OF_0_5: Final = StoredFormats("0.5", ("0.1.", "0.2.", "0.3.", "0.4."), "has_encrypted_content")
+"""Encrypted text indexes, PersonalDB entries and vector metadata."""
+ALL_FORMATS: Final = (FORMATS_OF_0_5, FORMATS_OF_0_3, FORMATS_OF_0_2)
 """The newest come first."""
 
 

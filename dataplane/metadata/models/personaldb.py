@@ -58,6 +58,9 @@ class PersonalDbGroupRow(models.Model):
     """
     projection_retry_at = models.DateTimeField(null=True)
     """The time at which a rejected write of the projection files is retried."""
+    encryption_key_id = models.TextField(null=True)
+    wrapped_key = models.BinaryField(null=True)
+    """The key of the entries' payloads."""
 
     class Meta:
         db_table = "personaldb_group"
@@ -74,6 +77,7 @@ class PersonalDbEntryRow(models.Model):
     signature = models.BinaryField()
     payload = models.BinaryField(null=True)
     """The payload, or None if it is stored as an object."""
+    is_encrypted = models.BooleanField(db_default=False)
 
     class Meta:
         db_table = "personaldb_entry"

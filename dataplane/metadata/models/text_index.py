@@ -40,6 +40,11 @@ class TextIndexRow(models.Model):
     language = models.TextField(db_default="english")
     active_language = models.TextField(db_default="")
     """The language of `active`, or "" if that generation has only fields."""
+    encryption_key_id = models.TextField(null=True)
+    wrapped_key = models.BinaryField(null=True)
+    """The key of the texts and words (see `search/model/text_cipher.py`)."""
+    encrypted_since = models.IntegerField(db_default=0)
+    """The first generation that is encrypted with that key."""
 
     class Meta:
         db_table = "text_index"

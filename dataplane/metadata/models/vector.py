@@ -44,6 +44,9 @@ class VectorIndexRow(models.Model):
     tags = models.JSONField(db_default={})
     stored_bytes = models.BigIntegerField(db_default=0)
     """The size of the vectors for the tenant's quota. Triggers maintain it until the index is deleted."""
+    encryption_key_id = models.TextField(null=True)
+    wrapped_key = models.BinaryField(null=True)
+    """The key of the non-filterable metadata."""
 
     class Meta:
         db_table = "vector_index"
@@ -58,7 +61,7 @@ class VectorItemRow(models.Model):
     metadata = models.JSONField()
     """The filterable metadata."""
     hidden = models.JSONField(null=True)
-    """The non-filterable metadata."""
+    """The non-filterable metadata, usually encrypted (see `search/vectors/hidden_metadata.py`)."""
 
     class Meta:
         db_table = "vector_item"

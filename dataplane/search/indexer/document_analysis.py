@@ -15,6 +15,7 @@ from dataplane.search.model import analysis_v1
 from dataplane.search.model.analysis import Token, key_tokens
 from dataplane.search.model.lexemes import GAP, Stems, Vocabulary, key_vector, lexemes_of, marked_stems, word_sequence
 from dataplane.search.model.passages import Passage, passages
+from dataplane.search.model.text_cipher import TextCipher
 from dataplane.search.model.texts import ObjectText
 from dataplane.search.postgres.document_labels import LONG
 from dataplane.search.postgres.document_rows import IndexedDocument
@@ -43,10 +44,10 @@ class DocumentAnalyzer:
         self._with_sequences = with_sequences
 
     async def documents(
-        self, texts: Sequence[ObjectText], language: str, store: StorePassages
+        self, texts: Sequence[ObjectText], language: str, store: StorePassages, cipher: TextCipher | None = None
     ) -> list[IndexedDocument]:
         """Build an index document for each text. Long texts are split into passages, which are saved with `store`."""
-        builders = [_Builder(text, with_sequence=self._with_sequences) for text in texts]
+        builders = [_Builder(text, cipher, with_sequence=self._with_sequences) for text in texts]
         waiting = (_Step(builder, passage) for builder in builders for passage in builder.passages())
         run = _inline if sum(len(text.text) + len(text.key) for text in texts) <= INLINE_CHARACTERS else _in_thread
         while builders and builders[-1].document is None:
@@ -72,8 +73,10 @@ class DocumentAnalyzer:
 class _Builder:
     """Collects the passages of one text. `document` is set after the last one."""
 
-    def __init__(self, text: ObjectText, *, with_sequence: bool) -> None:
+    def __init__(self, text: ObjectText, cipher: TextCipher | None, *, with_sequence: bool) -> None:
         self._text = text
+        self._cipher = cipher
+        self._stored_word = cipher.word if cipher else str
         self._with_sequence = with_sequence
         self._vocabulary = Vocabulary()
         self._sequence: list[str] = []
@@ -87,19 +90,20 @@ class _Builder:
 
     def add(self, passage: Passage, stems: Stems) -> list[StoredPassage]:
         """Add the text's next passage and return the passage rows to store. A text with only one passage needs none."""
-        text, lexemes = self._text, lexemes_of(passage.words, stems)
+        text, lexemes = self._text, lexemes_of(passage.words, stems).renamed(self._stored_word)
         if self._with_sequence:
             self._extend_sequence(passage.new_words, stems)
+        body = self._stored_text(passage.body)
         if passage.is_last and not passage.number:
-            self._finish(_base_document(text, passage.body), lexemes.vector(), stems)
+            self._finish(_base_document(text, body), lexemes.vector(), stems)
             return []
         overflow = "" if self._with_sequence else self._vocabulary.add(lexemes, passage.words[0].position)
-        rows = [StoredPassage(text.key, passage.number, text.written, lexemes.vector(), overflow, passage.body)]
+        rows = [StoredPassage(text.key, passage.number, text.written, lexemes.vector(), overflow, body)]
         if passage.is_last:
-            key_lexemes = key_vector(self.key_words, stems)
+            key_lexemes = key_vector(self.key_words, stems, self._stored_word)
             rows.append(StoredPassage(text.key, passage.number + 1, text.written, key_lexemes, "", None))
             document = replace(
-                _base_document(text, text.text[:STORED_CHARACTERS]),
+                _base_document(text, self._stored_text(text.text[:STORED_CHARACTERS])),
                 marks=LONG,
                 passages=passage.number + 2,
                 has_overflow=self._vocabulary.has_overflow,
@@ -107,6 +111,9 @@ class _Builder:
             self._finish(document, self._vocabulary.vector(), stems)
             self._vocabulary = Vocabulary()
         return rows
+
+    def _stored_text(self, text: str) -> str:
+        return self._cipher.seal(text) if self._cipher and text else text
 
     def _extend_sequence(self, words: Sequence[Token], stems: Stems) -> None:
         self._sequence.append(word_sequence(words))
@@ -120,7 +127,7 @@ class _Builder:
             self._sequence, self._stem_sequence = [], []
             self.document = replace(document, sequence=sequence)
         else:
-            self.document = replace(document, words=f"{vector} {key_vector(self.key_words, stems)}")
+            self.document = replace(document, words=f"{vector} {key_vector(self.key_words, stems, self._stored_word)}")
 
 
 class _Step(NamedTuple):

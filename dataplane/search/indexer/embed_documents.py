@@ -12,6 +12,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from datetime import datetime
 from typing import Final
 
+from dataplane.crypto.content_keys import WITHOUT_KEYS, ContentKeys
 from dataplane.errors import Unavailable
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.tasks.kinds import TaskKind as Kind
@@ -50,6 +51,7 @@ class EmbeddingJob:
         pool: MetadataPool,
         embeddings: Embedder,
         *,
+        keys: ContentKeys = WITHOUT_KEYS,
         clock: Clock = SYSTEM_CLOCK,
         is_database_full: Callable[[], Awaitable[bool]] | None = None,
     ) -> None:
@@ -57,7 +59,7 @@ class EmbeddingJob:
         self._embeddings = embeddings
         self._clock = clock
         self._indexes = IndexRows(pool)
-        self._documents = EmbeddingRows(pool)
+        self._documents = EmbeddingRows(pool, keys)
         self._vectors = DocumentVectors(pool, embeddings.model)
         self._tasks = TaskRows(pool, "")
         self._seen: dict[int, int] = {}

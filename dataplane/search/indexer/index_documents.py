@@ -17,6 +17,7 @@ from functools import partial
 from typing import Any, Final, NamedTuple
 
 from dataplane.contracts.objects import ObjectVersion
+from dataplane.crypto.content_keys import WITHOUT_KEYS, ContentKeys
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.listings.key_ranges import KeyRange
 from dataplane.metadata.records.lookup import KeyLookup, current_batch
@@ -98,6 +99,7 @@ class DocumentIndexer:
         objects: ObjectReader,
         words: SearchBackend | None = None,
         *,
+        keys: ContentKeys = WITHOUT_KEYS,
         embeds: bool = False,
         has_old_nodes: Callable[[], Awaitable[bool]] | None = None,
         is_database_full: Callable[[], Awaitable[bool]] | None = None,
@@ -115,6 +117,7 @@ class DocumentIndexer:
         self._has_run = False
         self._last_scanned = 0
         self._embeds = embeds
+        self._keys = keys
         self._files = TextExtractor()
         self._texts = DocumentTextReader(objects, self._files)
         self._analysis = DocumentAnalyzer(Stemmer(pool), with_sequences=self._words.needs_sequences)
@@ -158,6 +161,8 @@ class DocumentIndexer:
         cleanup_at = time.monotonic() + CLEANUP_SECONDS
         while True:
             indexes = await self._indexes.all()
+            if await self._provide_keys(lease, indexes):
+                continue
             if lost := await self._words.begin(indexes):
                 restart = partial(self._indexes.discard_and_rebuild, ids=lost)
                 await write_under_lease(self._pool, lease, restart, what="the text indexes")
@@ -184,6 +189,17 @@ class DocumentIndexer:
         await self._words.remove_obsolete()
         while await self._indexes.remove_obsolete(lease, limit=CLEANUP_BATCH_SIZE):
             pass
+
+    async def _provide_keys(self, lease: HeldLease, indexes: Sequence[TextIndex]) -> bool:
+        """Rebuild the indexes that are not encrypted, or whose server key is lost. Return whether there were any."""
+        has_changed = False
+        for index in indexes:
+            if self._keys.can_open(index.key) if index.key else index.definition.fields_only:
+                continue
+            if (key := await self._keys.create()) != index.key:
+                await self._indexes.set_key(lease, index, key)
+                has_changed = True
+        return has_changed
 
     async def _follow_journal(self, lease: HeldLease, indexes: Mapping[int, TextIndex]) -> bool:
         """Add the new changes to the backlogs. Return False if the cursor could not be moved past them."""
@@ -332,7 +348,7 @@ class DocumentIndexer:
             await write_under_lease(self._pool, lease, put, what="a text index")
 
         language = index.language if generation == index.generation else index.definition.language
-        return await self._analysis.documents(texts, language, store)
+        return await self._analysis.documents(texts, language, store, index.cipher(self._keys, generation))
 
     async def _write(self, batch: Sequence[IndexChanges], connection: Connection) -> None:
         for index, generation, documents, gone in batch:

@@ -7,12 +7,13 @@ nothing of the typed text but letters, digits and marks.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from dataplane.search.model.lexemes import AS_WRITTEN, Stems
 from dataplane.search.model.passages import OVERLAP
 from dataplane.search.model.query_tree import QueryTerm, QueryTree, QueryWord
+from dataplane.search.model.text_cipher import TextCipher
 
 _PIECE_STEP: Final = OVERLAP // 2
 
@@ -25,6 +26,8 @@ class CompiledTerm:
     is_stop_word: bool = False
     as_written: bool = False
     """Whether the index has stems that must not match."""
+    cipher: TextCipher | None = field(default=None, compare=False)
+    """The cipher of an encrypted index. It applies only to the tsqueries."""
 
     @property
     def is_positional(self) -> bool:
@@ -44,12 +47,12 @@ class CompiledTerm:
     @property
     def lexemes(self) -> list[str]:
         """A tsquery operand for each distinct word and stem."""
-        return [*dict.fromkeys([*map(_operand, self.words), *(f"'{stem}'" for stem in self.stems)])]
+        return [*dict.fromkeys([*map(self._operand, self.words), *map(self._lexeme, self.stems)])]
 
     @property
     def ranked(self) -> str:
         """The tsquery whose lexemes count each occurrence of the term once."""
-        return f"('{self.stems[0]}')" if self.stems else self.exact
+        return f"({self._lexeme(self.stems[0])})" if self.stems else self.exact
 
     @property
     def pieces(self) -> Sequence[Sequence[QueryWord]]:
@@ -68,8 +71,16 @@ class CompiledTerm:
         for index, word in enumerate(words):
             if index:
                 parts.append(f"<{word.offset - words[index - 1].offset}>")
-            parts.append(_operand(word, as_written=self.as_written))
+            parts.append(self._operand(word, as_written=self.as_written))
         return f"({' '.join(parts)})"
+
+    def _operand(self, word: QueryWord, *, as_written: bool = False) -> str:
+        if word.prefix:
+            return f"'{self.cipher.prefix(word.text) if self.cipher else word.text}':*"
+        return f"{self._lexeme(word.text)}:{AS_WRITTEN}" if as_written and not word.dense else self._lexeme(word.text)
+
+    def _lexeme(self, word: str) -> str:
+        return f"'{self.cipher.word(word) if self.cipher else word}'"
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,10 +116,13 @@ def words_to_stem(tree: QueryTree) -> set[str]:
     return {term.words[0].unfolded for term in (*tree.terms, *tree.excluded) if _matches_by_stem(term)}
 
 
-def compile_query(tree: QueryTree, stems: Stems | None = None) -> CompiledQuery:
+def compile_query(tree: QueryTree, stems: Stems | None = None, cipher: TextCipher | None = None) -> CompiledQuery:
     """Compile a tree. `stems` is None for an index without stems."""
-    required = tuple(tuple(dict.fromkeys(_compile_term(term, stems) for term in group)) for group in tree.required)
-    return CompiledQuery(required, tuple(_compile_term(term, stems) for term in tree.excluded), tree.any_word)
+
+    def compiled(terms: Iterable[QueryTerm]) -> tuple[CompiledTerm, ...]:
+        return tuple(dict.fromkeys(replace(_compile_term(term, stems), cipher=cipher) for term in terms))
+
+    return CompiledQuery(tuple(map(compiled, tree.required)), compiled(tree.excluded), tree.any_word)
 
 
 def any_of(queries: Iterable[str]) -> str:
@@ -139,9 +153,3 @@ def _matches_by_stem(term: QueryTerm) -> bool:
 
 def _may_equal_a_stem(word: QueryWord) -> bool:
     return not word.dense and not word.prefix
-
-
-def _operand(word: QueryWord, *, as_written: bool = False) -> str:
-    if word.prefix:
-        return f"'{word.text}':*"
-    return f"'{word.text}':{AS_WRITTEN}" if as_written and not word.dense else f"'{word.text}'"

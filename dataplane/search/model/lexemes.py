@@ -9,7 +9,7 @@ position tells them apart, so that a phrase can ask for words as written:
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple, TypeAlias
 
 from dataplane.search.model.analysis import Token
@@ -42,6 +42,9 @@ class Lexemes(NamedTuple):
     written: Mapping[str, Sequence[int]]
     stems: Mapping[str, Sequence[int]]
 
+    def renamed(self, rename: Callable[[str], str]) -> Lexemes:
+        return Lexemes(*({rename(lexeme): positions for lexeme, positions in each.items()} for each in self))
+
     def vector(self, written_weight: str = "", stem_weight: str = "C") -> str:
         """Render a tsvector. PostgreSQL merges the two entries of a stem that also occurs as a word."""
         entries = [_entry(word, positions, written_weight) for word, positions in self.written.items()]
@@ -72,9 +75,9 @@ def lexemes_of(words: Sequence[Token], stems: Stems, first_position: int = 1) ->
     return Lexemes(written, stemmed)
 
 
-def key_vector(words: Sequence[Token], stems: Stems) -> str:
+def key_vector(words: Sequence[Token], stems: Stems, rename: Callable[[str], str] = str) -> str:
     """Render the words of a key as a tsvector that can be joined with that of a text."""
-    return lexemes_of(words, stems, _TEXT_POSITIONS + 2).vector("B", "A")
+    return lexemes_of(words, stems, _TEXT_POSITIONS + 2).renamed(rename).vector("B", "A")
 
 
 class Vocabulary:

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import Any, Final, NamedTuple
 
+from dataplane.crypto.content_keys import ContentKeys
 from dataplane.metadata.database.arrays import TextArray
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.tables import INDEX_DOCUMENT, VECTOR_ITEM, statement
@@ -31,7 +32,7 @@ AFTER = statement(
 
 TEXTS = statement(
     f"""
-    SELECT key, written, left(body, %(characters)s::int), nullif(failure, detail) FROM {INDEX_DOCUMENT} d
+    SELECT key, written, body, nullif(failure, detail) FROM {INDEX_DOCUMENT} d
     WHERE {_OF_INDEX} AND key = ANY (%(keys)s::text[]) AND body IS NOT NULL
     """
 )
@@ -63,7 +64,8 @@ class DocumentText(NamedTuple):
 class EmbeddingRows:
     """Queries on the documents that have text, in the generation that serves searches."""
 
-    def __init__(self, pool: MetadataPool) -> None:
+    def __init__(self, pool: MetadataPool, keys: ContentKeys) -> None:
+        self._keys = keys
         self._pool = pool
 
     async def written(self, index: TextIndex, keys: Sequence[str]) -> dict[str, datetime]:
@@ -75,8 +77,12 @@ class EmbeddingRows:
 
     async def texts(self, index: TextIndex, keys: Sequence[str], characters: int) -> list[DocumentText]:
         """Return the first `characters` characters of each document's text."""
-        parameters = {**_index_parameters(index), "keys": TextArray(keys), "characters": characters}
-        return [DocumentText(*row) for row in await self._pool.read(TEXTS, parameters)]
+        parameters = {**_index_parameters(index), "keys": TextArray(keys)}
+        cipher = index.cipher(self._keys, index.generation)
+        return [
+            DocumentText(key, written, (cipher.open(body) if cipher else body)[:characters], failure)
+            for key, written, body, failure in await self._pool.read(TEXTS, parameters)
+        ]
 
     async def record_failure(self, index: TextIndex, document: DocumentText, failure: str | None) -> None:
         """Record why a document has no vector, or clear the reason if `failure` is None."""

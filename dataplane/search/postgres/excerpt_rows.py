@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 from typing import NamedTuple
 
@@ -11,6 +12,7 @@ from dataplane.metadata.database.replica import DatabaseReader
 from dataplane.metadata.database.tables import INDEX_DOCUMENT, INDEX_PASSAGE, statement
 from dataplane.search.model.compiled_query import CompiledTerm, all_of, any_of
 from dataplane.search.model.snippets import SNIPPET_CHARACTERS
+from dataplane.search.model.text_cipher import TextCipher
 from dataplane.search.postgres.index_rows import TextIndex
 from dataplane.search.postgres.word_filter import OF_GENERATION, tsquery
 
@@ -19,16 +21,15 @@ _PASSAGES = f"""
     WHERE {OF_GENERATION} AND p.key = d.key AND p.written = d.written AND p.body IS NOT NULL
     """
 
-# If no passage has a term, as when only the key matches, the snippet is the beginning of the text.
-_OWN_BODY = (
-    f"CASE WHEN d.passages > 0 AND %(has_passages)s::bool THEN left(d.body, {8 * SNIPPET_CHARACTERS}) ELSE d.body END"
-)
+_BEGINNING_CHARACTERS = 8 * SNIPPET_CHARACTERS
+"""How much of a long text is used if no passage has a term, as when only the key matches."""
 
 # Rows must have the hit's timestamp, because access was checked only for that version. A branch of the union runs only
 # if the earlier ones found nothing.
 EXCERPTS = statement(
     f"""
-    SELECT d.key, coalesce(best.body, {_OWN_BODY}), coalesce(best.number, 0), d.detail
+    SELECT d.key, coalesce(best.body, d.body), coalesce(best.number, 0), d.detail,
+        best.body IS NULL AND d.passages > 0 AND %(has_passages)s::bool
     FROM unnest(%(keys)s::text[], %(written)s::timestamptz[]) AS hit (key, written)
     JOIN LATERAL (
         SELECT key, written, body, detail, passages FROM {INDEX_DOCUMENT}
@@ -57,7 +58,11 @@ class Excerpt(NamedTuple):
 
 
 async def read_excerpts(
-    reads: DatabaseReader, index: TextIndex, hits: Sequence[ObjectVersion], terms: Sequence[CompiledTerm]
+    reads: DatabaseReader,
+    index: TextIndex,
+    hits: Sequence[ObjectVersion],
+    terms: Sequence[CompiledTerm],
+    cipher: TextCipher | None,
 ) -> dict[str, Excerpt]:
     """Return an excerpt for each hit that has text: the first passage with all terms, or else the best with some."""
     significant = [term for term in terms if not term.is_stop_word] or terms
@@ -70,4 +75,13 @@ async def read_excerpts(
         "all": all_of(term.in_passages[0] for term in terms),
         "any": any_of(term.in_passages[0] for term in significant),
     }
-    return {key: Excerpt(*rest) for key, *rest in await reads.read(EXCERPTS, parameters)}
+    rows = await reads.read(EXCERPTS, parameters)
+
+    def excerpts() -> dict[str, Excerpt]:
+        found = {}
+        for key, stored, passage, detail, is_beginning in rows:
+            body = cipher.open(stored) if cipher else stored
+            found[key] = Excerpt(body[:_BEGINNING_CHARACTERS] if is_beginning else body, passage, detail)
+        return found
+
+    return await asyncio.to_thread(excerpts)

@@ -12,6 +12,8 @@ from datetime import datetime
 from typing import Any, Final, NamedTuple
 
 from dataplane.contracts.buckets import BucketRecord
+from dataplane.contracts.storage import Encryption
+from dataplane.crypto.content_keys import ContentKeys, key_parameters, stored_key
 from dataplane.metadata.database.arrays import Int8Array
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import (
@@ -29,6 +31,7 @@ from dataplane.metadata.models import TextIndexRow
 from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
 from dataplane.search.model.definition import IndexDefinition, parse_definition
 from dataplane.search.model.languages import NO_LANGUAGE
+from dataplane.search.model.text_cipher import TextCipher
 from dataplane.search.postgres.format_fence import IS_FENCED
 
 FORMAT: Final = 2
@@ -51,6 +54,9 @@ class _Row(NamedTuple):
     progress_generation: int
     language: str
     active_language: str
+    encryption_key_id: str | None
+    wrapped_key: bytes | None
+    encrypted_since: int
 
 
 _SELECTED: Final = f"{IS_FENCED}, {columns(TextIndexRow, *_Row._fields)}"
@@ -125,6 +131,22 @@ DISCARD_AND_REBUILD = statement(
     f"""
     UPDATE {TEXT_INDEX} SET building = greatest(generation, building) + 1, generation = 0, active = 0, reached = ''
     WHERE id = ANY (%(ids)s::bigint[])
+    """
+)
+
+_NEXT_GENERATION: Final = """
+    CASE WHEN generation = 0 AND active = 0 AND progress_generation <> building THEN building
+        ELSE greatest(generation, building) + 1 END
+    """
+"""The first generation that has no documents yet."""
+
+# A generation under an earlier key can no longer serve searches.
+SET_KEY = statement(
+    f"""
+    UPDATE {TEXT_INDEX} SET encryption_key_id = %(key_id)s::text, wrapped_key = %(wrapped_key)s::bytea,
+        building = {_NEXT_GENERATION}, encrypted_since = {_NEXT_GENERATION}, reached = '',
+        active = CASE WHEN wrapped_key IS NULL OR active < encrypted_since THEN active ELSE 0 END
+    WHERE id = %(index_id)s::bigint
     """
 )
 
@@ -203,6 +225,15 @@ class TextIndex:
     format: int = FORMAT
     language: str = NO_LANGUAGE
     """The format and the language of `generation`. `building` has the current format and the definition's language."""
+    key: Encryption | None = None
+    encrypted_since: int = 0
+    """The first generation that is encrypted with `key`."""
+
+    def cipher(self, keys: ContentKeys, generation: int) -> TextCipher | None:
+        """Return the cipher of a generation, or None if it is in plain text. Raises as `ContentKeys.cipher` does."""
+        if self.key is None or generation < self.encrypted_since or (generation, 1) == (self.generation, self.format):
+            return None
+        return TextCipher(keys.cipher(self.key))
 
     @property
     def generations(self) -> list[int]:
@@ -265,6 +296,10 @@ class IndexRows:
         """Discard and rebuild the given indexes, whose words were lost from the word store."""
         await connection.execute(DISCARD_AND_REBUILD, {"ids": Int8Array([*ids])})
 
+    async def set_key(self, lease: Lease, index: TextIndex, key: Encryption | None) -> None:
+        """Start to build the index with another key."""
+        await self._write(lease, SET_KEY, {"index_id": index.id, **key_parameters(key)})
+
     async def obsolete_generations(self) -> list[tuple[int, int]]:
         """Return the index ID and number of each obsolete generation that still has documents."""
         return [
@@ -321,4 +356,6 @@ def _read(selected: Sequence[Any]) -> TextIndex:
         row.whole_since,
         format=1 if row.generation and not active else FORMAT,
         language=row.active_language if active and row.active_language else NO_LANGUAGE,
+        key=stored_key(row.encryption_key_id, row.wrapped_key),
+        encrypted_since=row.encrypted_since,
     )

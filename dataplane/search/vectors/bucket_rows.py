@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from psycopg import errors as pg
 
+from dataplane.crypto.content_keys import ContentKeys, key_parameters, stored_key
 from dataplane.errors import AlreadyExists, InUse, NoSuchResource, QuotaExceeded
 from dataplane.metadata.database.pool import Connection, MetadataPool
 from dataplane.metadata.database.tables import VECTOR_BUCKET, VECTOR_INDEX, statement
@@ -31,7 +32,8 @@ MAX_INDEXES: Final = 10_000
 
 _BUCKET: Final = "id, tenant_id, name, created, index_mode, tags, policy"
 _INDEX: Final = (
-    "i.id, b.name, i.name, i.created, i.dimension, i.metric, i.mode, i.hidden_keys, i.tags, i.has_graph, b.policy"
+    "i.id, b.name, i.name, i.created, i.dimension, i.metric, i.mode, i.hidden_keys, i.tags, i.has_graph, b.policy, "
+    "i.encryption_key_id, i.wrapped_key"
 )
 
 ADD_BUCKET = statement(
@@ -84,9 +86,11 @@ DELETE_BUCKET = statement(f"DELETE FROM {VECTOR_BUCKET} WHERE id = %(id)s::bigin
 
 ADD_INDEX = statement(
     f"""
-    INSERT INTO {VECTOR_INDEX} (bucket_id, name, dimension, metric, mode, hidden_keys, tags)
+    INSERT INTO {VECTOR_INDEX} (
+        bucket_id, name, dimension, metric, mode, hidden_keys, tags, encryption_key_id, wrapped_key
+    )
     SELECT b.id, %(name)s::text, %(dimension)s::int, %(metric)s::text, %(mode)s::text, %(hidden_keys)s::text::jsonb,
-        %(tags)s::text::jsonb
+        %(tags)s::text::jsonb, %(key_id)s::text, %(wrapped_key)s::bytea
     FROM {VECTOR_BUCKET} b
     WHERE b.id = %(bucket_id)s::bigint
         AND (SELECT count(*) FROM {VECTOR_INDEX} WHERE bucket_id = %(bucket_id)s::bigint) < %(most)s::bigint
@@ -125,7 +129,8 @@ class VectorBucketRows:
     Methods raise `NoSuchResource` for an unknown name, and `AlreadyExists`, `InUse` or `QuotaExceeded` as applicable.
     """
 
-    def __init__(self, pool: MetadataPool) -> None:
+    def __init__(self, pool: MetadataPool, keys: ContentKeys) -> None:
+        self._keys = keys
         self._pool = pool
 
     async def add_bucket(self, tenant_id: int, name: str, tags: Mapping[str, str]) -> VectorBucket:
@@ -183,6 +188,7 @@ class VectorBucketRows:
             "hidden_keys": json.dumps(list(new.hidden_keys)),
             "tags": json.dumps(new.tags or {}),
             "most": MAX_INDEXES,
+            **key_parameters(await self._keys.create() if new.hidden_keys else None),
         }
         try:
             if await self._pool.execute(ADD_INDEX, values):
@@ -238,5 +244,6 @@ def _bucket(row: Sequence[Any]) -> VectorBucket:
 
 
 def _index(row: Sequence[Any]) -> VectorIndex:
-    number, bucket, name, created, dimension, metric, mode, *rest = row
+    number, bucket, name, created, dimension, metric, mode, *rest, key_id, wrapped_key = row
+    rest.append(stored_key(key_id, wrapped_key))
     return VectorIndex(number, bucket, name, created, dimension, DistanceMetric(metric), VectorIndexMode(mode), *rest)

@@ -7,8 +7,7 @@ not match, so the matching ones are searched exactly instead.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Any, Final
+from typing import Final
 
 from psycopg.rows import TupleRow
 
@@ -18,7 +17,7 @@ from dataplane.metadata.listings.key_ranges import ALL_KEYS
 from dataplane.metadata.listings.range_sql import IN_RANGES, range_parameters
 from dataplane.search.vectors.item_filters import VectorFilterSql, require_filterable
 from dataplane.search.vectors.item_rows import needs_pgvector
-from dataplane.search.vectors.values import DistanceMetric, NearestQuery, Vector, VectorIndex
+from dataplane.search.vectors.values import DistanceMetric, NearestQuery, VectorIndex
 
 MAX_EXACT_VECTORS: Final = 20_000
 """The maximum number of filtered vectors that are searched exactly in an index with a graph."""
@@ -41,8 +40,11 @@ PREPARE = statement(
 """Plan for the filter in question, and let the graph scan go far enough for the number of candidates."""
 
 
-async def find_nearest(pool: MetadataPool, index: VectorIndex, question: NearestQuery) -> list[Vector]:
-    """Return the nearest vectors, ordered by distance and then by key. Raises `InvalidArgument` for a bad filter."""
+async def find_nearest(pool: MetadataPool, index: VectorIndex, question: NearestQuery) -> list[TupleRow]:
+    """Return the nearest vectors for `VectorItemRows.from_rows`, ordered by distance and then by key.
+
+    Raises `InvalidArgument` for a bad filter.
+    """
     require_filterable(index, question.wanted)
     if not question.keys:
         return []
@@ -78,15 +80,15 @@ async def find_nearest(pool: MetadataPool, index: VectorIndex, question: Nearest
         return rows if rows and rows[0][0] >= question.count else await page(exact)
 
     async with needs_pgvector():
-        return [_vector(row[1:]) for row in await pool.transaction(work, what=f"the vector index {index.name!r}")]
+        return [row[1:] for row in await pool.transaction(work, what=f"the vector index {index.name!r}")]
 
 
 def _page_of(index: VectorIndex, ranking: str) -> Statement:
     """Select one page of a ranking. The first column is the number of vectors that were compared."""
     return statement(
         f"""
-        SELECT near.compared, near.key, near.distance,
-            CASE WHEN %(metadata)s::bool THEN coalesce(item.hidden, '{{}}') || item.metadata END
+        SELECT near.compared, near.key, NULL, CASE WHEN %(metadata)s::bool THEN item.metadata END,
+            CASE WHEN %(metadata)s::bool THEN item.hidden END, near.distance
         FROM (
             SELECT * FROM ({ranking}) ranking
             WHERE %(after_distance)s::float8 IS NULL
@@ -123,8 +125,3 @@ def _ranking(index: VectorIndex, selection: str) -> str:
 def half_precision(index: VectorIndex) -> str:
     """Return the SQL expression that the graph indexes. Queries must use the same expression."""
     return f"embedding::halfvec({index.dimension:d})"
-
-
-def _vector(row: Sequence[Any]) -> Vector:
-    key, distance, metadata = row
-    return Vector(key, None, metadata, distance)

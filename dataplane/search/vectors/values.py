@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
+from dataplane.contracts.storage import Encryption
 from dataplane.metadata.listings.key_ranges import ALL_KEYS, KeyRanges
 from dataplane.search.model.filters import MATCH_ALL, SearchFilter
 
@@ -61,6 +62,8 @@ class VectorIndex:
     """Whether an HNSW graph has been built for the index's vectors."""
     policy: str | None = None
     """The policy of the index's bucket."""
+    key: Encryption | None = None
+    """The key of the non-filterable metadata."""
 
 
 @dataclass(frozen=True, slots=True)

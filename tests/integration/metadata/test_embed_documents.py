@@ -28,6 +28,7 @@ from dataplane.search.semantic import SemanticSearchService
 from dataplane.search.service import SearchService
 from dataplane.tasks.registry import TaskPostponed
 from tests.support.doubles.memory_tasks import ManualClock
+from tests.support.indexed_bucket import KEYS
 from tests.support.metadata import make_bucket, make_inline, rows, take_lease
 from tests.support.programs import embedding_server as program
 from tests.support.programs.open_search import CREDENTIALS, open_search
@@ -57,12 +58,12 @@ class Region:
 
     def look_for_words_in(self, words: SearchBackend) -> None:
         self.words = words
-        self.searches = SearchService(self.store.pool, "s", words=words)
+        self.searches = SearchService(self.store.pool, "s", words=words, keys=KEYS)
 
     def use(self, model: str) -> None:
         """As after a restart with this model."""
         self.embeddings = RemoteEmbedder(EmbeddingServer(self.server.url, model, program.KEY, 10, 100))
-        self.embed = EmbeddingJob(self.store.pool, self.embeddings, clock=self.clock)
+        self.embed = EmbeddingJob(self.store.pool, self.embeddings, keys=KEYS, clock=self.clock)
         self.semantic = SemanticSearchService(self.store.pool, self.embeddings)
 
     async def put(self, *keys: str) -> None:
@@ -70,7 +71,7 @@ class Region:
             await self.store.put(self.bucket, make_inline(self.bucket, key))
 
     async def build(self) -> None:
-        builder: Any = DocumentIndexer(self.store.pool, Objects(), self.words, embeds=True)  # type: ignore[arg-type]
+        builder: Any = DocumentIndexer(self.store.pool, Objects(), self.words, keys=KEYS, embeds=True)  # type: ignore[arg-type]
         await builder.run(take_lease(self.url, LEASE))
 
     async def work(self) -> None:

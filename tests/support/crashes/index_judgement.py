@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from dataplane.contracts.storage import Encryption
+from dataplane.crypto.content_keys import ContentKeys
+from dataplane.search.model.text_cipher import TextCipher
 from tests.support.crashes.crash_judgement import Judge
 from tests.support.crashes.crash_load import Ledgers
 from tests.support.metadata import rows
@@ -13,8 +16,8 @@ from tests.support.text_search import hits, state
 COMPARED = 60_000
 """Characters of each document: so many are surely kept."""
 
-DOCUMENTS = f"""
-    SELECT key, left(body, {COMPARED}) FROM index_document d
+DOCUMENTS = """
+    SELECT key, body, encryption_key_id, wrapped_key FROM index_document d
     JOIN text_index t ON t.id = d.index_id AND t.active = d.generation
     WHERE bucket_id = %s AND body IS NOT NULL
     """
@@ -29,7 +32,8 @@ REMAINS = """
 class IndexJudge:
     """`word` is in every document."""
 
-    def __init__(self, app: App, global_url: str, regional_url: str, word: str) -> None:
+    def __init__(self, app: App, global_url: str, regional_url: str, word: str, keys: ContentKeys) -> None:
+        self._keys = keys
         self._app = app
         self._global_url = global_url
         self._regional_url = regional_url
@@ -47,7 +51,10 @@ class IndexJudge:
         found = {hit["key"]: hit["etag"] for hit in hits(self._app, bucket, self._word)}  # waits for the index
         yield from _differences(f"{bucket} is searched", {key: etag for key, (etag, _) in there.items()}, found)
         [(bucket_id,)] = rows(self._global_url, "SELECT id FROM control_bucket WHERE name = %s", [bucket])
-        kept = dict(rows(self._regional_url, DOCUMENTS, [bucket_id]))
+        kept = {
+            key: TextCipher(self._keys.cipher(Encryption(key_id, wrapped_key))).open(body)[:COMPARED]
+            for key, body, key_id, wrapped_key in rows(self._regional_url, DOCUMENTS, [bucket_id])
+        }
         yield from _differences(f"{bucket} is indexed", {key: text for key, (_, text) in there.items()}, kept)
 
     def _objects(self, bucket: str) -> dict[str, tuple[str, str]]:

@@ -129,7 +129,9 @@ EXEMPT_JOBS: Final = {
     "It measures the machine, and reads no rows.": "measure-flush measure-scheduling",
     "They work only on a nearly full drive, and on whole files by design.": "shrink-database free-removed-wal",
     "It reads a status file, and no rows.": "database-ports",
-    "It processes the whole deployment by design.": "clock inherited-status metadata-snapshot server-key-rewrap",
+    "It processes the whole deployment by design.": (
+        "clock content-encryption inherited-status metadata-snapshot server-key-rewrap"
+    ),
     "It reads the deletions that wait for snapshots, and only while a drive is more than half full.": "snapshot-holds",
     "It runs only together with the snapshots, and reads their lease.": "metadata-snapshot-age",
     "It reads the tokens and sessions of console users, and no tenant's data.": "rest-tokens",

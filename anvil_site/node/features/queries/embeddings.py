@@ -43,7 +43,7 @@ def open_embedding_jobs(options: Options, engine: Engine) -> Iterator[tuple[list
         yield jobs, []
         return
     try:
-        embed = EmbeddingJob(pool, embeddings, is_database_full=engine.is_database_full)
+        embed = EmbeddingJob(pool, embeddings, keys=engine.content_keys, is_database_full=engine.is_database_full)
         yield [*jobs, embed.periodic_job()], [embed.task_kind()]
     finally:
         embeddings.close()

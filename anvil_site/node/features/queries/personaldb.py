@@ -17,7 +17,7 @@ from dataplane.tasks.registry import PeriodicJob
 def projections_job(
     engine: Engine, delegates: DelegateFactory, keeper: LeaseManager, stack: AsyncExitStack
 ) -> PeriodicJob:
-    rows = GroupRows(engine.metadata.pool)
+    rows = GroupRows(engine.metadata.pool, engine.content_keys)
     projections = ProjectionBuilder(rows)
     stack.push_async_callback(projections.close)
     permissions = DjangoPermissions()

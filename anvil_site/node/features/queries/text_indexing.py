@@ -33,6 +33,7 @@ def document_indexer(region: str, engine: Engine, words: SearchBackend, *, embed
         engine.metadata.pool,
         engine.objects,
         words,
+        keys=engine.content_keys,
         embeds=embeds,
         has_old_nodes=has_old_nodes,
         is_database_full=engine.is_database_full,
