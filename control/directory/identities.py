@@ -111,10 +111,13 @@ def console_user_stamp(user: AdminUser) -> str:
     return f"{stamp}:{user.secret_version}" if user.is_member else stamp
 
 
-def load_console_user(stamp: str) -> str | None:
-    """Return the stamp if it is still that of an active user, else None."""
+def load_console_user(key: str) -> str | None:
+    """Return the key `STAMP[/SECRET_VERSION]` if it is still that of an active user, else None."""
+    stamp, _, version = key.partition("/")
     user = AdminUser.objects.filter(pk=stamp.partition(":")[0], is_active=True).first()
-    return stamp if user is not None and user.can_sign_in and console_user_stamp(user) == stamp else None
+    if user is None or not user.can_sign_in:
+        return None
+    return key if console_user_stamp(user) == stamp and version in ("", user.secret_version) else None
 
 
 def is_administrator(user_id: int, tenant_id: int) -> bool:

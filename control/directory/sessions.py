@@ -36,8 +36,8 @@ class SessionResolver:
     ) -> None:
         """Create the resolver.
 
-        The callables are cached lookups: `credential` by access key, `role` and `app` by ID, `console_user` by stamp,
-        and `external` by the key that `load_external_source` takes.
+        The callables are cached lookups: `credential` by access key, `role` and `app` by ID, and `console_user` and
+        `external` by the keys that `load_console_user` and `load_external_source` take.
         """
         self._external = external
         self._console_user = console_user
@@ -83,7 +83,8 @@ class SessionResolver:
     async def _parent_principal(self, claims: SessionClaims) -> Principal | None:
         if not await self._is_valid(claims.session.source):
             return None
-        if claims.console_user and await self._console_user(claims.console_user) is None:
+        version = claims.session.source.administrator_secret_version
+        if claims.console_user and await self._console_user(f"{claims.console_user}/{version}") is None:
             return None
         if claims.app_id:
             return await self._app(str(claims.app_id))

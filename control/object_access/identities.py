@@ -100,13 +100,15 @@ def signing_key(
 ) -> SigningKey:
     """Issue a temporary credential for the identity.
 
-    It is valid for `seconds`, but does not outlive the identity or the user's account and role. With `read_only`,
-    it has only the rights of a read-only viewer.
+    It is valid for `seconds`, but does not outlive the identity or the user's account, role and password.
+    With `read_only`, it has only the rights of a read-only viewer.
     """
     now = int(time.time())
     # Policies can test the source identity, and a member may have chosen their user name at a provider.
     name = (identity.name if user.is_member else user.get_username())[:_NAME_LIMIT]
-    source = SessionSource(administrator_id=0 if user.is_member else user.pk)
+    source = SessionSource()
+    if not user.is_member:
+        source = SessionSource(administrator_id=user.pk, administrator_secret_version=user.secret_version)
     claims = SessionClaims(
         access_key=new_key_id(TEMPORARY_KEY_PREFIX),
         secret_key=secrets.token_hex(20),

@@ -128,7 +128,11 @@ def session_credential(claims: SessionClaims, parent: Principal) -> Credential:
     """Build a session's credential from its claims and `parent`, the current state of its parent role or app."""
     session = replace(claims.session, policies=claims.policies, tags=claims.tags, console_user=claims.console_user)
     if claims.kind is not PrincipalKind.ROLE:  # Tokens of the console and of earlier releases name only the parent.
-        source = replace(source_of(parent), administrator_id=session.source.administrator_id)
+        source = replace(
+            source_of(parent),
+            administrator_id=session.source.administrator_id,
+            administrator_secret_version=session.source.administrator_secret_version,
+        )
         session = replace(session, source=source)
     principal = replace(within_session(parent, session), access_key=claims.access_key, kind=claims.kind)
     return Credential(claims.access_key, claims.secret_key, principal)

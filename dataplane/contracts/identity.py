@@ -63,6 +63,11 @@ class SessionSource:
     """The time beyond which role chaining cannot extend the session."""
     administrator_id: int = 0
     """The console administrator who acts as the app or role. Work that they request stops when they lose access."""
+    administrator_secret_version: str = ""
+    """The version of their password. A new one ends the session, but not the work that it requested.
+
+    It is separate from the user's stamp, which nodes of 0.4.0 must be able to compute.
+    """
     has_narrow_trust: bool = False
     """Whether the web identity was admitted by a statement that excludes strangers. Releases up to 0.4.0 omit it."""
 

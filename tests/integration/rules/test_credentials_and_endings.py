@@ -79,9 +79,7 @@ ENDINGS = (
     Ending("app deleted", ("app", "local member"), rest("DELETE", "apps/{app_id}/")),
     Ending("tenant disabled", ("local member", "local tenant admin"), rest("PATCH", "tenants/{name}/", OFF)),
     Ending("new password", ("local member",), set_password, lambda credential: credential not in CONSOLE),
-    Ending(
-        "new password", ("local super admin",), set_password, lambda credential: credential in {"share link", *JOBS}
-    ),
+    Ending("new password", ("local super admin",), set_password, lambda credential: credential in JOBS),
     Ending("demoted", ("local tenant admin",), demote, lambda credential: credential == "cookie"),
     Ending("user deactivated", MIXED, rest("PATCH", "users/{name}/", {"is_active": False})),
     Ending("user deleted", MIXED, rest("DELETE", "users/{name}/")),
