@@ -3,8 +3,8 @@
 #     git archive HEAD | docker build -t anvil - && docker run -p 50051:50051 -v anvil-data:/data anvil
 #
 # `git archive` records the commit for `anvil --version`. `docker build .` works too, but reports the commit as unknown.
-# `--target slim` builds an image with only S3, the console and the cluster: see docs/start/install.md.
-# `--target minio` builds a replacement for MinIO's image: see docs/start/in-place-of-minio.md.
+# `--target slim` builds an image with only S3, the console and the cluster: see docs/start/quickstart.md.
+# `--target minio` builds a replacement for MinIO's image: see docs/start/minio.md.
 
 FROM python:3.14-slim-bookworm AS core-packages
 RUN apt-get update && apt-get install --yes --no-install-recommends gcc libc6-dev libldap-dev libsasl2-dev \
@@ -48,7 +48,7 @@ RUN /opt/anvil/.venv/bin/python -m pip install --no-cache-dir --no-deps --no-bui
     && sed -i '/^import re$/d; /= re\.sub(/d' /installed/opt/anvil/.venv/bin/anvil
 
 # Debian 13 has etcd 3.5, and `bookworm` has 3.4. Upgrades of etcd cannot skip a minor version or be undone, so read
-# docs/operate/cluster-database.md#etcd before you change the release.
+# docs/operate/nodes.md before you change the release.
 FROM python:3.14-slim-bookworm AS etcd
 ARG ETCD_FROM_DEBIAN=trixie
 COPY deploy/unpack-etcd.sh /

@@ -38,179 +38,68 @@ nav:
   - Get started:
       - start/introduction.md
       - start/quickstart.md
-      - start/install.md
-      - start/console.md
-      - start/in-place-of-minio.md
-      - start/minio-volume.md
-      - start/from-minio.md
+      - start/minio.md
+      - start/minio-tools.md
   - Use:
       - use/clients.md
       - use/anvil-command.md
-      - use/python-client.md
-      - use/pytest.md
-      - use/rest.md
-      - use/object-browser.md
-      - use/bucket-settings.md
-      - use/versioning.md
-      - use/object-lock.md
+      - use/console.md
+      - use/objects.md
       - use/replication.md
-      - use/notifications.md
-      - use/minio-events.md
-      - use/access-logs.md
-      - use/websites.md
-      - use/compression.md
+      - use/events.md
       - use/storage-classes.md
-      - use/select.md
       - use/iceberg.md
-      - use/rename.md
   - Extensions:
       - extensions/search.md
-      - extensions/vectors.md
-      - extensions/watches.md
       - extensions/relations.md
       - extensions/personaldb.md
-      - extensions/personaldb-merges.md
-      - extensions/personaldb-migrations.md
       - extensions/native-api.md
-      - extensions/coordination.md
-      - extensions/append-streams.md
-      - extensions/links.md
   - Deploy:
-      - deploy/sizing.md
-      - deploy/network.md
-      - deploy/configure.md
-      - deploy/run.md
-      - deploy/production-cluster.md
-      - deploy/debian.md
-      - deploy/compose.md
-      - deploy/kubernetes.md
-      - deploy/tls.md
-      - deploy/reverse-proxy.md
+      - deploy/one-node.md
       - deploy/cluster.md
-      - deploy/postgresql-programs.md
-      - deploy/postgresql.md
-      - deploy/regions.md
+      - deploy/containers.md
+      - deploy/own-postgresql.md
+      - deploy/tls.md
+      - deploy/sizing.md
+      - deploy/reverse-proxy.md
   - Operate:
       - operate/protect-your-data.md
-      - operate/apply.md
       - operate/monitor.md
-      - operate/minio-monitoring.md
-      - operate/speedtest.md
       - operate/drives.md
       - operate/nodes.md
-      - operate/tolerance.md
-      - operate/packs.md
-      - operate/tiers.md
-      - operate/repair.md
-      - operate/quotas.md
-      - operate/limits.md
       - operate/back-up.md
-      - operate/export.md
-      - operate/cluster-database.md
-      - operate/cluster-certificates.md
       - operate/recover.md
-      - operate/older-database.md
-      - operate/cluster-secret.md
+      - operate/automate.md
       - operate/upgrade.md
-      - operate/upgrade-postgresql.md
-      - operate/release-notes.md
-      - operate/old-releases.md
+      - operate/upgrade-steps.md
       - operate/troubleshoot.md
   - Security:
-      - security/give-access.md
-      - security/end-access.md
       - security/access.md
-      - security/identity.md
-      - security/minio-admin.md
       - security/sign-in.md
-      - security/single-sign-on.md
-      - security/ldap.md
-      - security/encryption.md
-      - security/server-key.md
-      - security/vault.md
-      - security/audit-trail.md
+      - security/keys.md
       - security/threat-model.md
-      - security/hostile-input.md
   - Design:
       - design/architecture.md
-      - design/request-paths.md
-      - design/data-model.md
       - design/durability.md
       - design/cluster.md
-      - design/cluster-failover.md
-      - design/database-failover.md
-      - design/crash-recovery.md
-      - design/background-work.md
-      - Decisions:
-          - decisions/README.md
-          - decisions/shards.md
-          - decisions/metadata.md
-          - decisions/access.md
-          - decisions/libraries.md
-          - decisions/deployment-files.md
-          - decisions/backup-ownership.md
-          - decisions/database-mirrors.md
-          - decisions/major-upgrades.md
-          - decisions/metadata-snapshots.md
-          - decisions/past-states.md
-          - decisions/one-write-path.md
-          - decisions/row-identity.md
-          - decisions/second-factor.md
-          - decisions/identity-providers.md
-          - decisions/schema-changes.md
-          - decisions/minio-events.md
-          - decisions/text-passages.md
-          - decisions/vault-keys.md
-          - decisions/server-key-rotation.md
-          - decisions/minio-admin.md
-          - decisions/http-server.md
-          - decisions/tls.md
-          - decisions/cluster-enrollment.md
-          - decisions/kubernetes.md
-          - decisions/cluster-database.md
-          - decisions/cluster-secret.md
-          - decisions/direct-statements.md
-          - decisions/commit-functions.md
-          - decisions/native-modules.md
-          - decisions/large-transfers.md
-          - decisions/fair-scheduling.md
-          - decisions/drives-and-memory.md
-          - decisions/wide-stripes.md
-          - decisions/compression.md
-          - decisions/packs.md
-          - decisions/tiers.md
-          - decisions/iceberg.md
-          - decisions/cli-transport.md
-          - decisions/launcher.md
-          - decisions/fast-start.md
-          - decisions/impaired-machines.md
-          - decisions/minio-start.md
-          - decisions/moving-in-and-out.md
-          - decisions/package-boundaries.md
+      - design/decisions.md
   - Reference:
-      - reference/options.md
-      - reference/commands.md
-      - reference/s3-compatibility.md
-      - reference/minio-differences.md
       - reference/minio-import.md
-      - reference/minio-volumes.md
-      - reference/iam.md
+      - benchmarks.md
+      - reference/commands.md
       - reference/errors.md
-      - reference/limits.md
-      - reference/metrics.md
+      - reference/exemptions.md
       - reference/filters.md
+      - reference/formats.md
+      - reference/iam.md
       - reference/interfaces.md
       - reference/jobs.md
-      - reference/exemptions.md
-      - reference/formats.md
-      - reference/peer-protocol.md
+      - reference/limits.md
+      - reference/metrics.md
+      - reference/minio-differences.md
+      - reference/options.md
+      - reference/s3-compatibility.md
       - reference/s3-tests.md
-      - reference/glossary.md
-      - benchmarks.md
   - Develop:
       - develop/layout.md
       - develop/testing.md
-      - develop/model-test.md
-      - develop/measurements.md
-      - develop/releasing.md
-      - develop/adding-an-operation.md

@@ -1,4 +1,4 @@
-# Builds and tries the artifacts of a tag, and attaches them to the workflow run. See docs/develop/releasing.md.
+# Builds and tries the artifacts of a tag, and attaches them to the workflow run. See docs/develop/layout.md.
 name: Release
 
 on:

@@ -11,7 +11,7 @@ from dataplane.errors import EncryptionKeyMissing
 
 _TEXT: Final = b"anvil"
 _RESTART_ADVICE: Final = (
-    "To replace the key of a new, empty node, start it once with --accept-data-loss (docs/security/server-key.md)."
+    "To replace the key of a new, empty node, start it once with --accept-data-loss (docs/security/keys.md)."
 )
 
 

@@ -19,7 +19,7 @@ MAJOR_VERSION = 18
 SUPPORTED_VERSIONS = range(16, MAJOR_VERSION + 1)
 OPTION = "EMBEDDED_DATABASE_BINARIES"
 OLD_OPTION = "EMBEDDED_DATABASE_OLD_BINARIES"
-UPGRADE_MANUAL = "docs/operate/upgrade-postgresql.md"
+UPGRADE_MANUAL = "docs/operate/upgrade.md"
 PROGRAMS = (
     *("postgres", "initdb", "pg_controldata", "pg_waldump", "pg_basebackup", "pg_receivewal"),
     *("pg_ctl", "pg_isready", "pg_rewind"),  # Patroni runs these.

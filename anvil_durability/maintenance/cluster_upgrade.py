@@ -1,4 +1,4 @@
-"""Coordinates a major upgrade between the database nodes. See docs/decisions/major-upgrades.md.
+"""Coordinates a major upgrade between the database nodes. See docs/design/decisions.md.
 
 A node whose programs do not match its copy is *on hold*: its agent answers queries, but runs no database. The command
 converts the newest copy while all other database nodes are on hold. Before it commits, it *fences* them, which keeps

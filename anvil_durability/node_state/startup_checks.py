@@ -115,7 +115,7 @@ def refuse_lost_membership(survey: StorageSurvey) -> None:
         raise StorageError(
             "The stores belong to a cluster member, but its file cluster/membership.json is missing. Mount any drive "
             "that is absent, and start the node with `anvil serve` to restore the file. If that fails, replace the "
-            "node: see docs/operate/cluster-database.md."
+            "node: see docs/operate/nodes.md."
         )
 
 

@@ -125,7 +125,7 @@ def _refuse_outdated_database(stores: Sequence[StorePath], regional: Connection)
             f"The regional database is an older copy, from before {moment}. Data that was deleted or moved until then "
             "has left the stores, so even objects that nobody changed may be unreadable with it. Use a later copy, "
             "`anvil recover` or a backup. To start on this one, run `anvil serve --accept-data-loss` once. In future, "
-            "RECOVERY_WINDOW_SECONDS can keep such copies usable (docs/operate/older-database.md)."
+            "RECOVERY_WINDOW_SECONDS can keep such copies usable (docs/operate/recover.md)."
         )
 
 

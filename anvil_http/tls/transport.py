@@ -1,7 +1,7 @@
 """Connects an `ssl.SSLObject` to a TCP transport, so that protocols can treat both kinds of connection alike.
 
 Unlike the event loop's TLS transport, it holds no data of its own. Flow control, stall detection, half-closing and
-closing therefore remain those of the TCP transport. See docs/decisions/tls.md.
+closing therefore remain those of the TCP transport. See docs/design/decisions.md.
 """
 
 from __future__ import annotations

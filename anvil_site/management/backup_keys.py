@@ -22,7 +22,7 @@ from anvil_site.node.cluster.member_stores import variables_for_command
 from anvil_site.node.state.recorded_options import SERVER_KEY, RecordedOptions, read_recorded_options
 from dataplane.errors import DomainError
 
-_GUIDE: Final = "docs/security/server-key.md"
+_GUIDE: Final = "docs/security/keys.md"
 _MALFORMED_KEY: Final = re.compile(r"ANVIL_SECRET_ENCRYPTION_\w+:")
 _NEW_BACKUP: Final = f"Make a new backup with the node's options now ({_GUIDE})."
 

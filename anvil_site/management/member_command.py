@@ -152,7 +152,7 @@ class MemberCommand(ServeCommand, ABC):
         if not options.embedded_database:
             raise ClusterError(
                 "GLOBAL_DATABASE_URL is set, but this command is for a cluster that runs its own database. Unset the "
-                "database URLs, or start the node with `anvil serve` as described in docs/deploy/cluster.md."
+                "database URLs, or start the node with `anvil serve` as described in docs/deploy/own-postgresql.md."
             )
         select_binaries(options.embedded_database_binaries)
         if options.embedded_database_binaries is not None:

@@ -272,5 +272,5 @@ def require_space(stores: Sequence[Path], count: int, size: int, *, has_database
             raise StorageError(
                 f"The import needs {readable_size(wanted)} on the drive of {place}, which has {readable_size(free)} "
                 "free, because MinIO's files stay until you remove them. Free that space, or start Anvil on another "
-                "volume and run `anvil import minio DIR` (docs/start/minio-volume.md)."
+                "volume and run `anvil import minio DIR` (docs/start/minio.md)."
             )

@@ -1,4 +1,4 @@
-"""The columns of a console user's second factor. See docs/decisions/second-factor.md."""
+"""The columns of a console user's second factor. See docs/design/decisions.md."""
 
 from __future__ import annotations
 

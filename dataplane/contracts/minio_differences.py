@@ -33,49 +33,49 @@ class MinioDifference(enum.Enum):
         ("mc admin service", "service_restart", "service_stop"),
         "Anvil is not restarted, stopped or updated through its API.",
         "Use the node's service manager. Changes made with mc need no restart.",
-        "deploy/run.md",
+        "deploy/one-node.md",
         ("service", "update"),
     )
     CONFIGURATION = Refusal(
         ("mc admin config", "config_*"),
         "Anvil's configuration is not available through its API.",
         "Set environment variables, such as `MINIO_NOTIFY_*` for event targets. `anvil config` shows the result.",
-        "deploy/configure.md",
+        "deploy/one-node.md",
         ("config", *(f"{verb}-config" for verb in ("get", "set", "del", "help", "list", "clear", "restore"))),
     )
     IDENTITY_PROVIDERS = Refusal(
         ("mc idp", "*_ldap", "list_access_keys_ldap_bulk"),
         "Anvil does not manage identity providers through MinIO's API.",
         "Configure LDAP and OpenID Connect with environment variables, which also map groups to roles.",
-        "security/ldap.md",
+        "security/sign-in.md",
         ("idp-config", "idp/ldap", "idp/openid"),
     )
     SESSIONS = Refusal(
         ("mc admin user sts", "mc admin accesskey sts-revoke"),
         "Anvil does not store temporary credentials.",
         "To revoke a user's temporary credentials, change the user's secret with `mc admin user add`.",
-        "security/end-access.md",
+        "security/sign-in.md",
         ("temporary-account-info", "revoke-tokens"),
     )
     ACCOUNT_INFO = Refusal(
         ("account_info",),
         "Anvil has no combined report on an account.",
         "Use `mc ls` for its buckets, `mc admin user info` for its policies and `mc stat` for a bucket's usage.",
-        "security/minio-admin.md",
+        "start/minio-tools.md",
         ("accountinfo",),
     )
     KMS = Refusal(
         ("mc admin kms", "kms_key_*"),
         "Anvil does not manage encryption keys through MinIO's API.",
         "Use `anvil admin encryption-keys create` and `anvil admin encryption-keys list`.",
-        "security/encryption.md",
+        "security/keys.md",
         ("kms/",),
     )
     EXPORT = Refusal(
         ("mc admin cluster",),
         "Anvil does not export or import MinIO's metadata archives through its API.",
         "Use `anvil import minio` to move from MinIO, and `anvil backup create` for backups.",
-        "start/from-minio.md",
+        "start/minio.md",
         ("export-", "import-"),
     )
     REPLICATION_RULES = Refusal(
@@ -118,7 +118,7 @@ class MinioDifference(enum.Enum):
         ("mc admin heal --force", "mc admin heal --recursive"),
         "Anvil repairs automatically, and cannot heal one bucket on request.",
         "`mc admin heal ALIAS` shows the status, and `anvil repair run` starts a scan.",
-        "operate/repair.md",
+        "operate/drives.md",
         ("heal", "background-heal"),
     )
     TRACING = Refusal(
@@ -132,7 +132,7 @@ class MinioDifference(enum.Enum):
         ("mc admin scanner status",),
         "Anvil has only MinIO's metrics for health, capacity, usage, requests, drives and processes.",
         "Scrape `/metrics` for the rest, and use `anvil repair status` for background scans.",
-        "operate/minio-monitoring.md",
+        "start/minio-tools.md",
         ("metrics", "v2/metrics", "prometheus/metrics"),
     )
     DIAGNOSTICS = Refusal(
@@ -146,7 +146,7 @@ class MinioDifference(enum.Enum):
         ("mc ilm tier add azure", "mc ilm tier add gcs", "mc ilm tier add s3 --use-aws-role"),
         "Anvil's tiers use the S3 API with an access key.",
         "Add a tier of the type s3 with --access-key and --secret-key.",
-        "operate/tiers.md",
+        "use/storage-classes.md",
     )
     ZIP = Refusal(
         ("mc ls --zip", "mc cat --zip", "mc head --zip", "mc cp --zip"),
@@ -158,13 +158,13 @@ class MinioDifference(enum.Enum):
         ("mc rm --purge",),
         "Anvil does not delete a folder or all versions of an object in one request.",
         "Use `mc rm --recursive --versions --force`.",
-        "use/versioning.md",
+        "use/objects.md",
     )
     VERSIONING_EXCLUSIONS = Refusal(
         ("mc version enable --excluded-prefixes", "mc version enable --exclude-folders"),
         "Anvil cannot exclude prefixes or folders from versioning.",
         "Version the whole bucket, and run `mc ilm rule add --prefix PREFIX --noncurrent-expire-days 1`.",
-        "use/versioning.md",
+        "use/objects.md",
     )
     APPEND = Refusal(
         ("append_object",),
@@ -176,13 +176,13 @@ class MinioDifference(enum.Enum):
         ("mc stat", "get_bucket_encryption"),
         "Buckets and objects report SSE-S3 even if it was not requested.",
         "Nothing is needed. `ENCRYPT_AT_REST=false` turns the encryption off.",
-        "security/encryption.md",
+        "security/keys.md",
     )
     DEFAULT_ENCRYPTION = Difference(
         ("mc encrypt info",),
         "The command succeeds for a bucket without an encryption setting, and shows SSE-S3.",
         "Check the algorithm in the output instead of the exit status.",
-        "security/encryption.md",
+        "security/keys.md",
     )
     CHECKSUMS = Difference(
         ("mc stat",),
@@ -195,39 +195,39 @@ class MinioDifference(enum.Enum):
         "The ETags of such objects can have 64 digits. A key is reported by its full ARN, and reads omit the "
         "encryption context.",
         "Treat ETags as opaque. Requests can still use the key's name or `arn:aws:kms:NAME`.",
-        "security/encryption.md",
+        "security/keys.md",
     )
     REGION = Difference(
         ("mc mb --region",),
         "`anvil serve` refuses a request that is signed for an unknown region. Like MinIO, `anvil server` accepts "
         "every region unless one is configured.",
         "Start the node with `anvil server`, or sign for its region or for `us-east-1`.",
-        "start/in-place-of-minio.md",
+        "start/minio.md",
     )
     VERSION_IDS = Difference(
         ("mc mb", "mc cp", "mc rm"),
         "Folder objects are versioned like other objects. While versioning is suspended, responses have the version "
         "ID `null`.",
         "Remove the versions of a folder object with `mc rm --versions`.",
-        "use/versioning.md",
+        "use/objects.md",
     )
     LOCK_ERRORS = Difference(
         ("mc rm --version-id", "mc retention set", "remove_object"),
         "A request that object lock forbids fails with 403 `AccessDenied` instead of 400 `InvalidRequest`.",
         "Handle `AccessDenied`, as for AWS.",
-        "use/object-lock.md",
+        "use/objects.md",
     )
     UNKNOWN_TIER = Difference(
         ("mc ilm rule add --transition-tier",),
         "A rule for a tier that does not exist fails with `MalformedXML` instead of `InvalidStorageClass`.",
         "Add the tier first.",
-        "operate/tiers.md",
+        "use/storage-classes.md",
     )
     QUOTA_ERROR = Difference(
         ("mc cp",),
         "An upload beyond a quota fails with `QuotaExceeded` instead of `XMinioAdminBucketQuotaExceeded`.",
         "Handle `QuotaExceeded`.",
-        "operate/quotas.md",
+        "operate/monitor.md",
     )
     FORM_TYPE = Difference(
         ("presigned_post_policy",),
@@ -239,46 +239,46 @@ class MinioDifference(enum.Enum):
         ("mc watch", "listen_bucket_notification"),
         "Records have AWS's format, without the client's address or the object's type and metadata.",
         "Read the metadata with `mc stat`, or use an event target, which receives MinIO's format.",
-        "use/minio-events.md",
+        "use/events.md",
     )
     LISTED_OWNERS = Difference(
         ("list_objects",),
         "The owner is the tenant's name, and delete markers have no size, ETag or storage class.",
         "Check `is_delete_marker` before you use these fields.",
-        "use/versioning.md",
+        "use/objects.md",
     )
     SETTING_DETAILS = Difference(
         ("mc anonymous get-json", "mc event list", "mc ilm rule export", "bucket_quota_get"),
         "Policies keep an empty `Sid`, event rules get an ID, lifecycle rules have no `updatedAt`, and quotas have "
         "both `size` and `quota`.",
         "Ignore these fields when you compare settings.",
-        "use/bucket-settings.md",
+        "use/console.md",
     )
     KEY_POLICY = Difference(
         ("mc admin user svcacct info",),
         "A service account keeps its policy when it is edited, disabled or enabled without one. MinIO removes the "
         "policy.",
         "To remove it, set a policy without statements.",
-        "security/minio-admin.md",
+        "start/minio-tools.md",
     )
     IDENTITY_DETAILS = Difference(
         ("mc admin accesskey list", "user_list"),
         "Keys are listed with their name, status and user. The `updatedAt` of a user is its creation time.",
         "The audit trail has the times of changes.",
-        "security/audit-trail.md",
+        "security/threat-model.md",
     )
     LISTED_SESSIONS = Difference(
         ("mc admin accesskey list --temp-only",),
         "Temporary credentials are not listed.",
         "The audit trail records the STS calls.",
-        "security/audit-trail.md",
+        "security/threat-model.md",
     )
     SERVER_INFO = Difference(
         ("mc admin info", "mc ready", "info", "get_data_usage_info"),
         "They show the region as one erasure set, and the tenant's usage, without quorums or histograms. Each version "
         "counts as an object.",
         "Use `anvil cluster status` for the failures that the cluster tolerates.",
-        "operate/minio-monitoring.md",
+        "start/minio-tools.md",
     )
     S3_REPLICATION = Difference(
         ("set_bucket_replication", "delete_bucket_replication", "mc replicate export", "mc replicate remove --all"),

@@ -1,4 +1,4 @@
-"""The sizes that decide which objects are packed, and when. docs/decisions/packs.md gives the reasons."""
+"""The sizes that decide which objects are packed, and when. docs/design/decisions.md gives the reasons."""
 
 from __future__ import annotations
 

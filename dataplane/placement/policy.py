@@ -1,7 +1,7 @@
 """Chooses the stripe of new blobs from a region's stores and the failures that it should survive.
 
 A cluster whose nodes have several stores uses *wide stripes*, which put more than one shard on a node. A single node,
-and a cluster with one store per node, use the profile ladder. docs/decisions/wide-stripes.md gives the reasons.
+and a cluster with one store per node, use the profile ladder. docs/design/decisions.md gives the reasons.
 """
 
 from __future__ import annotations

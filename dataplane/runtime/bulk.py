@@ -1,7 +1,7 @@
 """Schedules the work of large transfers so that small requests do not wait for it.
 
 Computation runs in threads of low priority. Steps that remain on the event loop, such as socket I/O, take turns.
-See docs/decisions/large-transfers.md.
+See docs/design/decisions.md.
 """
 
 from __future__ import annotations

@@ -1,1 +1,1 @@
-"""Stores the content of blobs in other S3 stores. docs/decisions/tiers.md gives the reasons for the design."""
+"""Stores the content of blobs in other S3 stores. docs/design/decisions.md gives the reasons for the design."""

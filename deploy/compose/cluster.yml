@@ -9,7 +9,7 @@
 #     docker compose -f cluster.yml up -d
 #
 # Keep .env: without its ANVIL_SECRET_ENCRYPTION_KEY no object can be decrypted. The first tenant and app are made
-# by commands (docs/deploy/cluster.md):  docker compose -f cluster.yml exec anvil1 anvil admin tenants create --name acme
+# by commands (docs/deploy/own-postgresql.md):  docker compose -f cluster.yml exec anvil1 anvil admin tenants create --name acme
 x-node: &node
   build: ../..
   image: anvil

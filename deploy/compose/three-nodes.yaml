@@ -1,4 +1,4 @@
-# Three nodes that replicate their own database. docs/deploy/compose.md explains how to start them.
+# Three nodes that replicate their own database. docs/deploy/containers.md explains how to start them.
 #
 # The project name keeps the containers and volumes apart from those of the other files in this folder.
 name: anvil-cluster

@@ -14,16 +14,15 @@ from docs.generator.markdown import code, page, table
 from s3gateway.http.errors import ERRORS
 
 ADVICE: Final[Mapping[str, str]] = {
-    "AccessDenied": "Run [`anvil policy explain`](../security/access.md#why-was-a-request-refused) to find the missing "
+    "AccessDenied": "Run [`anvil policy explain`](../security/access.md) to find the missing "
     "permission. The message `Request has expired` means that the presigned URL is too old.",
-    "AccessForbidden": "A browser reports this as a CORS error. Check the bucket's "
-    "[CORS rules](../use/clients.md#uploads-from-a-browser-cors-and-post-forms).",
+    "AccessForbidden": "A browser reports this as a CORS error. Check the bucket's [CORS rules](../use/clients.md).",
     "AuthorizationHeaderMalformed": "Set the client's region to the one in the message.",
-    "InsufficientStorage": "A [disk is full](../operate/drives.md#disk-full), or deleted data has not been freed yet.",
+    "InsufficientStorage": "A [disk is full](../operate/drives.md), or deleted data has not been freed yet.",
     "InternalError": "This is a bug. The node's log has the traceback.",
-    "InvalidObjectState": "[Restore the object](../use/storage-classes.md#restores) first.",
-    "PermanentRedirect": "The bucket is in [another region](../deploy/regions.md).",
-    "QuotaExceeded": "Check the [quota](../operate/quotas.md) of the bucket and of its tenant.",
+    "InvalidObjectState": "[Restore the object](../use/storage-classes.md) first.",
+    "PermanentRedirect": "The bucket is in [another region](../deploy/own-postgresql.md).",
+    "QuotaExceeded": "Check the [quota](../operate/monitor.md) of the bucket and of its tenant.",
     "RequestTimeTooSkewed": "The client's clock differs from the node's by more than 15 minutes.",
     "RequestTimeout": "The client stopped sending, or sent too slowly. Check the client and its network.",
     "ServiceUnavailable": "A store, shard, database or Vault is unavailable, or an encryption key is missing from "
@@ -31,7 +30,7 @@ ADVICE: Final[Mapping[str, str]] = {
     "SignatureDoesNotMatch": "The secret key is wrong, or a [proxy](../deploy/reverse-proxy.md) changes the path, "
     "`Host` or header names.",
     "SlowDown": "The node is overloaded, or a rate limit applies. "
-    "Metrics show [which limit](../operate/limits.md#what-to-watch) was reached.",
+    "Metrics show [which limit](../operate/monitor.md) was reached.",
 }
 """Advice for the errors whose message alone does not say what to do."""
 
@@ -111,11 +110,11 @@ def errors_page() -> str:
         table(("code", "status", "usual message"), s3_rows),
         "## Malformed requests",
         "Anvil rejects the following requests without changing any data. See also the other [protections against "
-        "hostile input](../security/hostile-input.md).",
+        "hostile input](../security/threat-model.md).",
         table(("request", "answer"), MALFORMED),
         "## Native API and REST",
         "This table maps each error to its gRPC status in the native API, its HTTP status in the REST API, and the "
         "exception that the Python client raises. REST errors are `application/problem+json` documents whose "
         "`detail` field explains the problem and how to correct it.",
-        table(("error", "gRPC", "REST", "[Python client](../use/python-client.md)"), domain_rows),
+        table(("error", "gRPC", "REST", "[Python client](../extensions/native-api.md)"), domain_rows),
     )

@@ -10,7 +10,7 @@ def exemptions_page() -> str:
     return page(
         "Exemptions from the rules of access",
         "The same access rules apply to S3 requests, native API calls and [background "
-        "work](../design/background-work.md#work-on-somebodys-behalf). This table lists all exceptions.",
+        "work](../design/architecture.md). This table lists all exceptions.",
         table(
             ("work", "is exempt from", "reason"),
             [(row.work, ", ".join(row.rules), row.reason) for row in EXEMPTIONS],

@@ -35,7 +35,7 @@ def filters_page() -> str:
     return page(
         "Search filters",
         "A filter is a JSON object that restricts an [object search](../extensions/search.md) or a "
-        "[vector search](../extensions/vectors.md). For example: "
+        "[vector search](../extensions/search.md). For example: "
         '`{"team": "blue", "size": {"$gt": 1024}}`',
         table(
             ("operator", "matches if the value"), [(code(operator), MEANINGS[operator]) for operator in FilterOperator]

@@ -46,8 +46,8 @@ def formats_page() -> str:
         table(("offset", "bytes", "header"), _header()),
         table(("property of a frame", "description"), _frame()),
         "## Packs",
-        "A [pack](../operate/packs.md) is an unencrypted blob that consists of bodies without separators. Each body is "
-        "encrypted as one chunk with its own data key. Its row in `object_version` holds that key, the offset, and "
+        "A [pack](../operate/drives.md) is an unencrypted blob that consists of bodies without separators. Each body "
+        "is encrypted as one chunk with its own data key. Its row in `object_version` holds that key, the offset, and "
         "the XXH3-64 of the stored bytes. Versions before 0.2.0 cannot read packs.",
         "## Objects on a tier",
         f"A blob's segments are concatenated and cut into blocks of {tier_layout.BLOCK_BYTES >> 10} KiB. Each block is "
@@ -63,7 +63,7 @@ def formats_page() -> str:
         "does not write to it.",
         "## The node's state in its stores",
         f"The format version is {record.FORMAT}. A node refuses to start on a record of a later version. "
-        "[Durability](../design/durability.md#mirrors-of-the-embedded-database) explains how these files are used.",
+        "[Durability](../design/durability.md) explains how these files are used.",
         table(("path", "content"), _node_state()),
         "## Files of a backup",
         f"[`anvil backup`](../operate/back-up.md) writes the following files, in format version {manifest.FORMAT}.",

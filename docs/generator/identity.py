@@ -30,18 +30,18 @@ def identity_page() -> str:
         for name, row in STS.items()
     ]
     sts.append((WEB_IDENTITY, _NOBODYS_RIGHT))
-    sts.append((LDAP_IDENTITY, "none: the person's [LDAP groups](../security/ldap.md#s3-credentials) decide"))
+    sts.append((LDAP_IDENTITY, "none: the person's [LDAP groups](../security/sign-in.md) decide"))
     return page(
         "IAM and STS",
         f"Anvil serves {len(iam)} IAM operations and {len(sts)} STS operations on the S3 port. Other operations "
         "return 400 `InvalidAction`. In the tables, *right* is the permission that the caller needs, and *on* is the "
-        "type of resource that it applies to. The [identity guide](../security/identity.md) explains how to use "
+        "type of resource that it applies to. The [identity guide](../security/access.md) explains how to use "
         "them.",
         table(("IAM", "right", "on"), iam),
         table(("STS", "right"), sorted(sts)),
         "The following AWS managed policies are available: " + ", ".join(map(code, AWS_POLICIES)) + ".",
         "## Grants",
-        "A [grant](../security/access.md#grants) allows one of the actions below. The wildcards `bucket:*`, "
+        "A [grant](../security/access.md) allows one of the actions below. The wildcards `bucket:*`, "
         "`object:*` and `relation:*` match all actions with that prefix, and `*` matches every action. [S3 "
         "operations](s3-compatibility.md) lists the action that each operation needs.",
         table(("action", "allows to"), [(code(action), meaning) for action, meaning in DESCRIPTIONS.items()]),
@@ -52,5 +52,5 @@ def identity_page() -> str:
         "The following keys refer to features that Anvil lacks. Policies may use them, but no request sets them: "
         + ", ".join(map(code, ABSENT_KEYS))
         + ". The same holds for the keys of other AWS services, such as `kms:ViaService`.",
-        "A policy with [any other key](../security/access.md#conditions) is refused.",
+        "A policy with [any other key](../security/access.md) is refused.",
     )

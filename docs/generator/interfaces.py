@@ -62,7 +62,10 @@ THINGS: Final = (
     ManagedResource("Search", "use the object browser", ("search",), ("search",)),
     ManagedResource("Text indexes", ("indexes",), ("index",), _BY_S3),
     ManagedResource(
-        "Changes as they happen", "intended for programs; see [watches](../extensions/watches.md)", ("watch",), _BY_S3
+        "Changes as they happen",
+        "intended for programs; see [watches](../extensions/native-api.md)",
+        ("watch",),
+        _BY_S3,
     ),
     ManagedResource("PersonalDB: shared SQLite files", ("personaldbgrouprow",), ("personaldb",), ("personaldb",)),
     ManagedResource("Buckets, quotas", ("bucket",), ("buckets",), ("buckets",)),

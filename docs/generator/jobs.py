@@ -39,30 +39,30 @@ from docs.generator.markdown import code, page, table
 TASKS: Final[Mapping[TaskKind, tuple[str, str]]] = {
     TaskKind.DELETE_OBJECT: (
         "a delete, overwrite or replaced part",
-        "removes the shards after `DELETE_GRACE_SECONDS` and the [recovery window](../operate/older-database.md), "
-        "and not while a download, a backup or a [metadata snapshot](../operate/recover.md#deleted-content) "
+        "removes the shards after `DELETE_GRACE_SECONDS` and the [recovery window](../operate/recover.md), "
+        "and not while a download, a backup or a [metadata snapshot](../operate/recover.md) "
         "needs them",
     ),
     TaskKind.DELETE_BUCKET: ("deleting a bucket", "aborts its multipart uploads"),
     TaskKind.APPLY_LIFECYCLE: (
-        "[lifecycle rules](../use/versioning.md#when-rules-run) that may be due",
+        "[lifecycle rules](../use/objects.md) that may be due",
         "applies them to a bucket, or to a range of its keys",
     ),
     TaskKind.PLACE_BLOB: (
         "a write, transition or restore of an object outside the `STANDARD` class",
-        "moves its data to the drives or the [tier](../operate/tiers.md) of its class",
+        "moves its data to the drives or the [tier](../use/storage-classes.md) of its class",
     ),
     TaskKind.REPORT_MOVE: (
         "an object that moves to a tier, or a restore from one",
-        "waits for the move, and then causes its [event](../use/notifications.md#events)",
+        "waits for the move, and then causes its [event](../use/events.md)",
     ),
     TaskKind.DELETE_TIER_COPY: ("data leaving a tier, or an interrupted upload", "deletes the data from the tier"),
     TaskKind.NOTIFY_WEBHOOK: (
-        "[event notifications](../use/notifications.md)",
+        "[event notifications](../use/events.md)",
         "posts up to 100 events to a webhook",
     ),
     TaskKind.PUBLISH_EVENTS: (
-        "[events in MinIO's format](../use/minio-events.md)",
+        "[events in MinIO's format](../use/events.md)",
         "sends up to 100 events to a webhook or message broker",
     ),
     TaskKind.REPAIR_BLOB: (
@@ -84,61 +84,61 @@ TASKS: Final[Mapping[TaskKind, tuple[str, str]]] = {
         "deletes the objects in the table's folder, with the permissions of the caller who dropped it",
     ),
     TaskKind.EMBED_DOCUMENTS: (
-        "a [text index](../extensions/search.md#words), with `EMBEDDINGS_URL` or `EMBEDDINGS_FOLDER`",
+        "a [text index](../extensions/search.md), with `EMBEDDINGS_URL` or `EMBEDDINGS_FOLDER`",
         "obtains embeddings for up to 256 documents",
     ),
 }
 
 LEASES: Final = (
     ((BACKUP, RESTORE_LEASE), "[backups](../operate/back-up.md)"),
-    ((DEPLOYMENT_LEASE,), "stores the [deployment's id](../operate/back-up.md#one-deployment-per-place)"),
+    ((DEPLOYMENT_LEASE,), "stores the [deployment's id](../operate/back-up.md)"),
     (
         (LOCATION,),
-        "stores where the deployment runs, to [recognize a copy](../operate/back-up.md#a-copy-starts-paused)",
+        "stores where the deployment runs, to [recognize a copy](../operate/back-up.md)",
     ),
-    ((REMOVALS,), "dates the database, so that a node can [refuse an older copy](../operate/older-database.md)"),
-    ((METADATA_SNAPSHOT,), "writes and checks [metadata snapshots](../operate/recover.md#metadata-snapshots)"),
+    ((REMOVALS,), "dates the database, so that a node can [refuse an older copy](../operate/recover.md)"),
+    ((METADATA_SNAPSHOT,), "writes and checks [metadata snapshots](../operate/recover.md)"),
     (("journal",), "deletes old entries from the change journal (`JOURNAL_RETENTION_SECONDS`)"),
     ((USAGE,), "adds up the usage of buckets"),
     (("forget-uploads",), "deletes the records of completed uploads (`COMPLETED_UPLOAD_SECONDS`)"),
     (("abandoned-uploads",), "aborts abandoned multipart uploads (`ABANDONED_UPLOAD_SECONDS`)"),
     ((INHERITED_STATUS,), "clears the status `REPLICA` of objects that overwrote a replica before release 0.5.0, once"),
-    ((LIFECYCLE,), "[lifecycle rules](../use/versioning.md#expire-objects-and-old-versions), each hour"),
+    ((LIFECYCLE,), "[lifecycle rules](../use/objects.md), each hour"),
     ((LIFECYCLE_COUNTS,), "stores the counts of the lifecycle pass in progress; no process holds this lease"),
     (
         (NOTIFICATIONS, MINIO_NAME, "access-logs", REPLICATION),
-        "[event notifications](../use/notifications.md), [access logs](../use/access-logs.md), "
+        "[event notifications](../use/events.md), [access logs](../use/events.md), "
         "[replication](../use/replication.md)",
     ),
-    (("scrub/N", "orphans/N", LOSSES), "[scan the stores](../operate/repair.md) for bit rot, orphans, missing shards"),
-    ((RECHECK,), "verifies the objects again that [`anvil verify`](../operate/repair.md#verify) has found lost"),
+    (("scrub/N", "orphans/N", LOSSES), "[scan the stores](../operate/drives.md) for bit rot, orphans, missing shards"),
+    ((RECHECK,), "verifies the objects again that [`anvil verify`](../operate/drives.md) has found lost"),
     (("storage-classes",), "finds the existing objects of a class that has got drives or a tier"),
-    (("tier-scrub",), "checks that the [tiers](../operate/tiers.md) still have their data"),
+    (("tier-scrub",), "checks that the [tiers](../use/storage-classes.md) still have their data"),
     (
         ("packing/N", "compaction", "compaction/N"),
-        "[pack small objects](../operate/packs.md), and return the space of deleted ones",
+        "[pack small objects](../operate/drives.md), and return the space of deleted ones",
     ),
     ((MOVES, REBALANCE), "move shards off stores that are being removed, and onto new ones"),
     (
         (TEXT_INDEXES, VECTORS),
-        "[text indexes](../extensions/search.md#words); graphs of large [vector indexes](../extensions/vectors.md)",
+        "[text indexes](../extensions/search.md); graphs of large [vector indexes](../extensions/search.md)",
     ),
     ((INDEXER,), "builds text indexes; its holder also keeps `text-indexes`, the lease for indexes of format 1"),
     (("content-encryption",), "encrypts PersonalDB entries and vector metadata that were stored in plain text"),
     (("personaldb-projections",), "[projections](../extensions/personaldb.md) of shared files"),
     (
         (CLIENT_LOAD,),
-        "is renewed while clients are active, and [slows repairs down](../operate/repair.md#repair-speed)",
+        "is renewed while clients are active, and [slows repairs down](../operate/drives.md)",
     ),
-    ((SERVER_KEY,), "keeps the server key below its [usage limit](../security/server-key.md#usage-limit)"),
+    ((SERVER_KEY,), "keeps the server key below its [usage limit](../security/keys.md)"),
     (
         (KEY_REWRAP,),
-        "[rewraps](../security/server-key.md#rewrapping) keys and secrets after the server key is replaced",
+        "[rewraps](../security/keys.md) keys and secrets after the server key is replaced",
     ),
     (("restore/N",), "is held while a single bucket is restored"),
     (
         (HELD_SHARDS, REPAIR_RATE, HEALING_TALLY, CLOCK_OFFSETS, LOST_VERSIONS, PAUSED_COPY, SKIPPED_SETTINGS),
-        "store figures for the [cluster status](../operate/nodes.md#status); no process holds these leases",
+        "store figures for the [cluster status](../operate/nodes.md); no process holds these leases",
     ),
 )
 
@@ -146,7 +146,7 @@ LEASES: Final = (
 def jobs_page() -> str:
     return page(
         "Tasks and leases",
-        "A task is a queued unit of [background work](../design/background-work.md). A lease is a lock with an "
+        "A task is a queued unit of [background work](../design/architecture.md). A lease is a lock with an "
         "expiry time, which lets one process at a time run a job. These tables explain the names that `anvil admin "
         "tasks list` and `anvil admin leases list` show.",
         table(("task", "created by", "purpose"), [(code(kind), *TASKS[kind]) for kind in TaskKind]),

@@ -68,7 +68,7 @@ def limits_page() -> str:
         "Limits",
         "This page lists the limits that a node enforces. Worker limits apply separately to each of its `WORKERS` "
         "processes. A value followed by the name of an [option](options.md) is a default that you can change. Where "
-        "a row covers several limits, semicolons separate them. The [operations guide](../operate/limits.md) "
+        "a row covers several limits, semicolons separate them. The [operations guide](../operate/monitor.md) "
         "explains how to monitor them.",
         "## S3",
         "These limits follow those of AWS. Errors have HTTP status 400 unless another is shown, and a rejected "
@@ -118,7 +118,7 @@ def _s3() -> Rows:
             "InvalidTag",
         ),
         (
-            "an archive to [unpack](../use/clients.md#many-small-files-in-one-archive)",
+            "an archive to [unpack](../use/clients.md)",
             f"{_size(S3.max_put_bytes)}, packed and unpacked; {MAX_ENTRIES:,} entries",
             "EntityTooLarge; InvalidRequest",
         ),
@@ -198,7 +198,7 @@ def _connections() -> Rows:
         ("connections waiting to be accepted", f"{BACKLOG:,}", "the kernel refuses"),
         ("S3 requests in progress", f"{_option('MAX_REQUESTS')}; one tenant may use 7/8", "503 SlowDown"),
         (
-            "open [watches](../extensions/watches.md)",
+            "open [watches](../extensions/native-api.md)",
             f"{_option('MAX_WATCHES')}; one tenant may use {1 / TENANT_SHARE:.0%}",
             "503 SlowDown",
         ),
@@ -270,11 +270,11 @@ def _inside() -> Rows:
             "the drive counts as failed",
         ),
         ("log lines waiting to be written", f"{QUEUE_LIMIT_LINES:,}", "dropped and counted"),
-        ("[webhooks](../use/notifications.md) of a tenant", str(WEBHOOKS_PER_TENANT_LIMIT), "refused"),
+        ("[webhooks](../use/events.md) of a tenant", str(WEBHOOKS_PER_TENANT_LIMIT), "refused"),
         ("[remote endpoints](../use/replication.md) of a tenant", str(REMOTES_PER_TENANT_LIMIT), "refused"),
         ("messages kept for a webhook", f"{UNSENT_LIMIT:,}", "later events wait in the journal"),
         (
-            "a file whose text is [searched](../extensions/search.md#files)",
+            "a file whose text is [searched](../extensions/search.md)",
             f"{_size(MAX_FILE_BYTES)}; unpacked, {_size(MAX_UNPACKED_BYTES)} in {MAX_MEMBERS:,} parts",
             "a text file or mailbox is indexed up to the limit and listed as `incomplete`; others are `too-large`",
         ),

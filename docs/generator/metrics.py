@@ -24,8 +24,7 @@ QUESTIONS: Final = (
     ),
     (
         "bottlenecks",
-        "[database, CPU, drives](../operate/troubleshoot.md#requests-are-slow); "
-        "[limits reached](../operate/limits.md#what-to-watch)",
+        "[database, CPU, drives](../operate/troubleshoot.md); [limits reached](../operate/monitor.md)",
     ),
     ("memory", "`anvil_process_resident_memory_bytes` by `process`, which should level off"),
     ("stored bytes", "`anvil_bucket_bytes`, `anvil_tenant_bytes`, up to half a minute old"),
@@ -58,7 +57,7 @@ def metrics_page() -> str:
         "## All",
         table(("name", "kind", "labels", "meaning"), rows),
         "## MinIO's names",
-        "[MinIO's metrics paths](../operate/minio-monitoring.md) serve these series.",
+        "[MinIO's metrics paths](../start/minio-tools.md) serve these series.",
         table(
             ("version 2", "version 3", "meaning"),
             [

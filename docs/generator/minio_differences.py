@@ -8,7 +8,7 @@ from docs.generator.minio_variables import variables_section
 
 _INTRODUCTION = """\
 This page lists what `mc` and minio-py find different when Anvil runs
-[in place of MinIO](../start/in-place-of-minio.md). Names without `mc` are methods of minio-py.
+[in place of MinIO](../start/minio.md). Names without `mc` are methods of minio-py.
 
 A test runs the commands and flags in the help of `mc` 2025-08-13, and minio-py's methods, against a single node of
 Anvil and of MinIO 2025-01-20. It compares their results and the stored objects, apart from generated IDs, times of day

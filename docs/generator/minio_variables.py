@@ -24,9 +24,9 @@ def variables_section() -> str:
         "These tables cover the variables of MinIO's release of 2025-01-20, except for the internal ones that begin "
         "with an underscore. A `*` stands for all matching names that have no row of their own.",
         "### Variables that apply",
-        "`anvil server` translates these variables to [options](options.md). Those for [LDAP](../security/ldap.md) and "
-        "[single sign-on](../security/single-sign-on.md) apply once a group has a role. The settings of "
-        "[event targets](../use/minio-events.md#keep-minios-variables) have their own table.",
+        "`anvil server` translates these variables to [options](options.md). Those for "
+        "[LDAP and single sign-on](../security/sign-in.md) apply once a group has a role. The settings of "
+        "[event targets](../use/events.md) have their own table.",
         table(("MinIO", "Anvil's option", "Notes"), applied),
         "### Protections that do not apply",
         "**These variables restrict access or protect data in MinIO, but not in Anvil.** The first start of "

@@ -116,7 +116,7 @@ def s3_compatibility_page() -> str:
         "S3 operations",
         f"Anvil serves {served} of the {len(by_name)} operations below. The others return 501 `NotImplemented` with "
         "the operation's name. The *right* column shows the action that an app's "
-        "[grants](../security/access.md#grants) must allow on the bucket or key.",
+        "[grants](../security/access.md) must allow on the bucket or key.",
         table(("operation", "state", "request", "right"), rows),
         "## Where answers differ from AWS's",
         table(("request", "AWS", "here"), DIFFERENCES),

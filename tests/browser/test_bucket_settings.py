@@ -127,7 +127,7 @@ def test_changes_are_in_the_audit_trail(admin: ConsolePerson) -> None:
 
 
 def test_json_from_the_manual_is_accepted(admin: ConsolePerson, s3: Any) -> None:
-    lifecycle = shell_block("use/versioning.md", "put-bucket-lifecycle-configuration").split("'")[1]
+    lifecycle = shell_block("use/objects.md", "put-bucket-lifecycle-configuration").split("'")[1]
     cors = shell_block("use/clients.md", "put-bucket-cors").split("'")[1]
     assert save(admin, "lifecycle", what="document", document=lifecycle)[0] == 302
     assert save(admin, "cors", what="document", document=cors)[0] == 302

@@ -1,4 +1,4 @@
-"""The procedures of docs/operate/cluster-certificates.md, on three database nodes that serve clients."""
+"""The procedures of docs/security/keys.md, on three database nodes that serve clients."""
 
 from __future__ import annotations
 
@@ -96,7 +96,7 @@ def test_a_removed_node_is_refused_and_the_authority_is_replaced_under_load(clus
         eventually(lambda: "was removed from its cluster" in removed.run("cluster", "status").stdout, "the reason")
         removed.stop()
 
-    rotate, primary = shell_block("operate/cluster-certificates.md", "rotate-ca").strip(), first.status.primary
+    rotate, primary = shell_block("security/keys.md", "rotate-ca").strip(), first.status.primary
     with repeating({node.name: partial(write_and_read, cluster.s3(node), node.name, 300_000) for node in nodes[:2]}):
         assert "repeat the command" in second.command(f"{rotate} --wait 0", 1)
         assert AuthorityState.load(files_of(first)).phase == Phase.TRUST_BOTH

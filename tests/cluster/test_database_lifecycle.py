@@ -1,4 +1,4 @@
-"""The procedures of docs/operate/cluster-database.md. Network faults are in proof_of_production_cluster.py."""
+"""The procedures of docs/operate/nodes.md. Network faults are in proof_of_production_cluster.py."""
 
 from __future__ import annotations
 
@@ -168,7 +168,7 @@ def test_a_single_node_survives_drive_loss_after_a_second_joins_and_leaves(clust
             cluster.s3(first).put_object(Bucket="photos", Key="alone", Body=b"small")
     cluster.read(first)
     cluster.s3(first).delete_object(Bucket="photos", Key="alone")
-    first.command(shell_block("operate/cluster-database.md", "remove node3", {"node3": "node2"}))
+    first.command(shell_block("operate/nodes.md", "remove node3", {"node3": "node2"}))
     eventually(first.has_mirror, "the database has a mirror again")
     cluster.check(first)
     assert "was removed from its cluster" in second.command("anvil serve", 1)
@@ -183,7 +183,7 @@ def test_roles_move_and_the_cluster_recovers_from_the_loss_of_its_majority(clust
     first, second, third, fourth = cluster.nodes
     cluster.form()
     check_renewal(second)
-    move = shell_block("operate/cluster-database.md", "move-database node1")
+    move = shell_block("operate/nodes.md", "move-database node1")
     assert "must be a running storage node" in second.run(*shlex.split(move)[1:]).stderr
     cluster.join(fourth)
     cluster.check(fourth)
@@ -195,7 +195,7 @@ def test_roles_move_and_the_cluster_recovers_from_the_loss_of_its_majority(clust
     cluster.check(first)
 
     eventually(lambda: all(each.lag_bytes == 0 for each in first.status.standbys), "the standbys are current")
-    recover = shell_block("operate/cluster-database.md", "recover --accept-data-loss")
+    recover = shell_block("operate/nodes.md", "recover --accept-data-loss")
     fourth.stop()
     assert "node1" in fourth.command("anvil cluster remove unknown", 2), "commands work on a stopped node"
     assert "needs no recovery" in fourth.command(recover, 1)
@@ -274,7 +274,7 @@ def test_data_survives_a_restore_restarts_and_the_removal_of_a_running_node(clus
     third.start("serve")
     cluster.join(fourth)
     cluster.settle(*cluster.nodes)
-    assert "Stop the node node2" in first.command(shell_block("operate/cluster-database.md", "remove node2"))
+    assert "Stop the node node2" in first.command(shell_block("operate/nodes.md", "remove node2"))
     second.kill()
     cluster.settle(first, third, fourth)
     cluster.check(fourth)
@@ -295,7 +295,7 @@ def test_a_snapshot_replaces_the_database_when_every_copy_is_lost(cluster: Clust
     first.start("serve")
     eventually(lambda: "no primary" in "".join(first.status.problems), "the founder waits")
     assert "add --from-snapshot" in second.command("anvil cluster recover --accept-data-loss", 1)
-    second.command(shell_block("operate/cluster-database.md", "--from-snapshot"))
+    second.command(shell_block("operate/nodes.md", "--from-snapshot"))
     assert not (first.stores[0] / "postgres" / "data").exists(), "the founder creates no empty database"
     first.kill()
     second.start("serve")

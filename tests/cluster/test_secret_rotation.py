@@ -1,4 +1,4 @@
-"""The procedures of docs/operate/cluster-secret.md on real nodes."""
+"""The procedures of docs/security/keys.md on real nodes."""
 
 from __future__ import annotations
 
@@ -97,7 +97,7 @@ def running_client(clients: Sequence[Any]) -> Iterator[None]:
 
 def test_the_secret_is_replaced_under_load_and_while_a_node_is_down(cluster: Cluster) -> None:
     first, second, third, _ = cluster.nodes
-    nodes, command = cluster.nodes[:3], shell_block("operate/cluster-secret.md", "rotate-secret", {})
+    nodes, command = cluster.nodes[:3], shell_block("security/keys.md", "rotate-secret", {})
     cluster.form()
     for node in nodes:
         cluster.check(node, 1 << 20)

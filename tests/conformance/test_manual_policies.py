@@ -60,9 +60,9 @@ def test_keys_are_written_once(s3_node: S3Node, s3: Any, bucket: str) -> None:
 def test_a_role_trusts_only_the_named_subject_or_group(s3_node: S3Node) -> None:
     issuer, iam = s3_node.open_id, s3_node.other.client("iam")
     printed, address = "id.example.com/realms/staff", issuer.url.removeprefix("http://")
-    by_subject = printed_policy("security/identity.md", "Federated", {"acme": "other", printed: address})
+    by_subject = printed_policy("security/access.md", "Federated", {"acme": "other", printed: address})
     condition = inline_command(
-        "security/identity.md", '{"ForAnyValue:StringEquals": {"id.example.com/realms/staff:groups": "analysts"}}'
+        "security/access.md", '{"ForAnyValue:StringEquals": {"id.example.com/realms/staff:groups": "analysts"}}'
     )
     [statement] = json.loads(by_subject)["Statement"]
     by_group = document(statement | {"Condition": json.loads(condition.replace(printed, address))})
@@ -88,7 +88,7 @@ def test_a_target_accepts_only_the_logs_of_one_bucket_in_one_folder(
 ) -> None:
     owner, logs = s3_node.other.s3(), name("logs")
     owner.create_bucket(Bucket=logs)
-    policy = printed_policy("use/access-logs.md", "logging.s3", {":::logs": f":::{logs}", ":::photos": f":::{bucket}"})
+    policy = printed_policy("use/events.md", "logging.s3", {":::logs": f":::{logs}", ":::photos": f":::{bucket}"})
     owner.put_bucket_policy(Bucket=logs, Policy=policy)
     settles(s3_node.other, "GET", f"/{logs}", 200, "policy")
     log_into(s3_node.main, bucket, logs, prefix="photos/")

@@ -206,7 +206,7 @@ def test_invalid_requests_are_rejected_and_change_nothing(s3_node: S3Node, entit
 
 
 def test_the_manual_lists_the_rights_of_every_route() -> None:
-    lines = (ROOT / "docs/security/minio-admin.md").read_text().splitlines()
+    lines = (ROOT / "docs/start/minio-tools.md").read_text().splitlines()
     for path, route in BY_PATH.items():
         [row] = [line for line in lines if line.startswith(f"| `{route.method} {path}`")]
         assert row.split("`")[3::2] == [each.removeprefix("admin:") for each in (*route.actions, *route.iam_operations)]

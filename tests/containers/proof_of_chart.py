@@ -116,7 +116,7 @@ def test_one_pod_without_values_becomes_a_cluster(release: Release) -> None:
     client.fill()
     release.uninstall()
     [values] = (
-        yaml.safe_load(block) for block in code_blocks("deploy/kubernetes.md", "yaml") if "configuration" in block
+        yaml.safe_load(block) for block in code_blocks("deploy/containers.md", "yaml") if "configuration" in block
     )
     release.kubectl("create", "secret", "generic", "gallery", "--from-literal=secret=a-secret-of-my-own")
     release.helm("install", **values)

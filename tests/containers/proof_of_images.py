@@ -179,7 +179,7 @@ def checkout(sandbox: Sandbox, docker: None, tmp_path: Path) -> Iterator[Path]:
 
 
 def test_one_node_with_compose(sandbox: Sandbox, checkout: Path) -> None:
-    block = shell_block("deploy/compose.md", "small.yaml up")
+    block = shell_block("deploy/containers.md", "small.yaml up")
     sandbox.run("bash", "-ec", block, cwd=checkout)
     [secret] = re.findall(r"SECRET=(\S+)", block)
     [found] = json.loads(sandbox.run("podman", "inspect", *sandbox.run("podman", "ps", "--quiet").split()))
@@ -191,7 +191,7 @@ def test_one_node_with_compose(sandbox: Sandbox, checkout: Path) -> None:
 
 
 def test_three_nodes_with_compose(sandbox: Sandbox, checkout: Path) -> None:
-    sandbox.run("bash", "-ec", shell_block("deploy/compose.md", "three-nodes.yaml up"), cwd=checkout)
+    sandbox.run("bash", "-ec", shell_block("deploy/containers.md", "three-nodes.yaml up"), cwd=checkout)
     folder = checkout / "deploy/compose"
     keys = dict(line.split("=") for line in (folder / ".env").read_text().split())
     client = Client(sandbox, "http://127.0.0.1:50071", keys["ROOT_USER"], keys["ROOT_PASSWORD"])
@@ -225,7 +225,7 @@ def test_a_compose_file_of_minio_keeps_its_data(sandbox: Sandbox, checkout: Path
     with sandbox.network():
         assert answers(anvil) == expected
     assert file_states(checkout / "data") == before
-    sandbox.run("bash", "-ec", shell_block("start/minio-volume.md", "remove-minio"), cwd=checkout)
+    sandbox.run("bash", "-ec", shell_block("start/minio.md", "remove-minio"), cwd=checkout)
     assert [path.name for path in (checkout / "data").iterdir()] == [".anvil"]
     for command in (["down"], ["up", "--no-build", "--wait"]):
         sandbox.run(*compose, *command, cwd=checkout)

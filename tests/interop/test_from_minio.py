@@ -1,4 +1,4 @@
-"""`anvil import s3` from a real MinIO, and the commands of docs/start/from-minio.md."""
+"""`anvil import s3` from a real MinIO, and the commands of docs/start/minio.md."""
 
 from __future__ import annotations
 
@@ -80,9 +80,7 @@ def test_the_commands_of_the_page(clients: Clients, minio: OtherStore, old: Any,
     old.put_object(Bucket=bucket, Key="whole/", Body=b"")
 
     account = f"{minio.url} {minio.access_key} {minio.secret_key}"
-    commands = shell_block(
-        "start/from-minio.md", "anvil import s3", {"http://minio.example.com:9000 minioadmin": account}
-    )
+    commands = shell_block("start/minio.md", "anvil import s3", {"http://minio.example.com:9000 minioadmin": account})
     told = clients.shell(ANVIL + commands.replace("s3 minio:", f"s3 minio:{bucket}"))
     assert f"{bucket}: 9 copied, 0 were there, 0 failed\n" in told
     assert history(new, bucket) == history(old, bucket)

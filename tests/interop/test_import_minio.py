@@ -159,7 +159,7 @@ def test_an_application_keeps_its_key_and_its_rights(migration: Migration) -> No
         f"AWS_ACCESS_KEY_ID={new.app.access_key}\nAWS_SECRET_ACCESS_KEY={new.app.secret_key}\n"
     )
     alias = {"http://minio.example.com:9000 minioadmin": f"{old.app.url} {old.app.access_key} {old.app.secret_key}"}
-    commands = shell_block("start/from-minio.md", "anvil import minio", alias).rstrip()
+    commands = shell_block("start/minio.md", "anvil import minio minio:", alias).rstrip()
     told = Clients(home / "env", home).shell(f"{ANVIL}{commands} 2>&1 || echo exit $?")
     assert "importing bucket 1 of 1" in told and "identities: 0 copied, 12 were there, 0 failed" in told
     assert "Left out:\n  root key: the target does not accept it" in told and "1 left out.\n" in told

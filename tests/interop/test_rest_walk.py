@@ -11,7 +11,7 @@ from tests.support.programs.clients import Clients
 
 
 def test_every_line_does_what_it_says(clients: Clients, tmp_path: Path) -> None:
-    lines = "\n".join(code_blocks("use/rest.md", "sh"))
+    lines = "\n".join(code_blocks("operate/automate.md", "sh"))
     (tmp_path / "anvil-data").mkdir()
     shutil.copy(clients.credentials_file, tmp_path / "anvil-data")
     (tmp_path / "cat.jpg").write_bytes(b"a cat")

@@ -3,7 +3,7 @@
 https://etcd.io/docs/latest/learning/api_guarantees/#watch-apis
 
 A history is transactions that begin, wait for keys, write and end in any order, and clients that are cut off and come
-back to another node. docs/extensions/watches.md says where etcd guarantees more.
+back to another node. docs/extensions/native-api.md says where etcd guarantees more.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Creates the first tenant and app in external databases, using the commands from docs/deploy/configure.md."""
+"""Creates the first tenant and app in external databases, using the commands from docs/deploy/one-node.md."""
 
 from __future__ import annotations
 

@@ -92,7 +92,7 @@ def rules() -> list[dict[str, Any]]:
 def test_runbooks_exist() -> None:
     for rule in rules():
         page, _, anchor = rule["annotations"]["runbook"].partition("#")
-        assert anchor in anchors(Path(page)), rule["alert"]
+        assert anchor in {"", *anchors(Path(page))}, rule["alert"]
 
 
 def test_series_are_those_of_a_node() -> None:

@@ -36,7 +36,7 @@ VARIABLE = re.compile(r"\b[A-Z][A-Z0-9]*(?:_[A-Z0-9]+)+\b")
 ASSIGNED = re.compile(r"^(?:ENV |Environment=|\s+)?([A-Z][A-Z0-9]*(?:_[A-Z0-9]+)+)[=:]", re.MULTILINE)
 BEHIND_VALUE = re.compile(r"^\s*(?:Environment=)?[A-Z][A-Z0-9_]+=\S*[ \t]+#.*", re.MULTILINE)
 
-NODE_VARIABLES = {
+NODE_VARIABLES = {"ANVIL_ENV_FILE", *(f"ANVIL_{variable}" for option in OPTIONS for variable in option.variables)} | {
     name for option in OPTIONS for variable in option.variables for name in (variable, f"{variable}_FILE")
 }
 COMPOSE_FILES = ("deploy/compose/small.yaml", "deploy/compose/cluster.yml", "deploy/compose/three-nodes.yaml")
@@ -47,7 +47,7 @@ CREDENTIALS = {
 }  # fmt: skip
 OF_OTHER_PROGRAMS = re.compile(
     r"ICEBERG_OPENAPI|INTEROP_TLS|TEST_SEED|NODE_EXTRA_CA_CERTS|RCLONE_CA_CERT|VAULT_SKIP_VERIFY|VAULT_TOKEN|"
-    r"STRICT_SKIPS|XDG_CACHE_HOME|"
+    r"STRICT_SKIPS|XDG_CACHE_HOME|HTTPS_PROXY|SSL_CERT_FILE|"
     r"STORAGE_PATHS|"  # The manual shows the warning for this misspelling.
     r"ETCD_FROM_DEBIAN|"  # This is an argument of the image's build.
     r"GALLERY_SECRET|"  # The examples of `anvil apply` read this variable.
@@ -71,7 +71,7 @@ def is_known(variable: str) -> bool:
 def test_variables_in_documents_exist(path: Path) -> None:
     text = re.sub(r"`[A-Z_]+_\*`|`CLUSTER_\*`|`NAME_FILE`", "", repository.text(path))
     named = set(VARIABLE.findall(text))
-    if path.name == "minio-events.md":  # This page lists the suffixes of MINIO_NOTIFY_* variables.
+    if path.name == "events.md":  # This page lists the suffixes of MINIO_NOTIFY_* variables.
         source = repository.text(Path("dataplane/notifications/minio_variables.py")).upper()
         named -= {"CERTIFICATE_VERIFY_FAILED", *VARIABLE.findall(source)}
     assert not {variable for variable in named if not is_known(variable)}

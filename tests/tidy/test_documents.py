@@ -20,7 +20,7 @@ VERSION_HISTORY = re.compile(
     r"|\b(?:old|previous)\s+versions?\s+of\s+Anvil\b|\bAnvil\s+\d+\.\d+\.\d+",
     re.IGNORECASE,
 )
-PAGES_ABOUT_VERSIONS = re.compile(r"release|operate/upgrade\.md|develop/testing\.md")
+PAGES_ABOUT_VERSIONS = re.compile(r"operate/upgrade|develop/")
 
 
 def documents() -> list[Path]:
@@ -62,23 +62,28 @@ def test_make_targets_are_documented_and_exist() -> None:
 
 def words_in_code(path: str, heading: str) -> set[str]:
     """Return the single lower-case words that a section sets in code font, which is how it names proofs."""
-    section = repository.text(Path(path)).partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
+    section = repository.text(Path(path)).partition(f"## {heading}\n")[2].partition("\n## ")[0]
     return set(re.findall(r"`([a-z][a-z0-9-]*)`", section))
 
 
 def test_the_release_checklist_has_every_proof_that_the_readme_cites() -> None:
     cited = words_in_code("README.md", "What has been tested")
-    listed = words_in_code("docs/develop/releasing.md", "Make a release")
+    listed = words_in_code("docs/develop/layout.md", "Make a release")
     assert cited, "The README's section on tests names no proof, or has another heading."
     assert not cited - PROOFS.keys(), "The README cites proofs that tests/proofs.py does not have."
     cited |= PROOFS.keys() & set(re.findall(r"`(?:make proof NAME=)?([\w-]+)`", repository.text(Path("README.md"))))
-    assert not cited - listed, "Add these proofs to the checklist in docs/develop/releasing.md."
+    assert not cited - listed, "Add these proofs to the checklist in docs/develop/layout.md."
 
 
-def test_every_decision_record_is_in_the_table_of_the_index() -> None:
-    index = Path("docs/decisions/README.md")
-    records = {path.name for path in documents() if path.parent == index.parent and path != index}
-    assert records == set(re.findall(r"^\| \[[^\]]+\]\(([\w-]+\.md)\)", repository.text(index), re.MULTILINE))
+def test_pages_that_the_source_names_exist() -> None:
+    missing = {
+        f"{path}: {page}"
+        for path in repository.files()
+        if path.suffix in (".py", ".yml", ".yaml", ".html", ".toml", ".conf") and not repository.is_test(path)
+        for page in re.findall(r"(?<![\w/])docs/[\w/-]+\.md", repository.text(path))
+        if not (repository.ROOT / page).exists()
+    }
+    assert not missing
 
 
 def test_every_document_is_reachable_from_the_index() -> None:

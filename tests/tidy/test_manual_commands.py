@@ -11,17 +11,17 @@ from tests.tidy import repository
 
 SECTIONS = ("start", "deploy", "operate")
 NOT_RUN = {
-    ("start/install.md", "docker build"): "It needs a Docker daemon.",
-    ("operate/cluster-database.md", "docker build"): "It needs a Docker daemon.",
-    ("deploy/kubernetes.md", "create secret"): "It needs a Kubernetes cluster.",
-    ("deploy/kubernetes.md", "helm install"): "It needs a Kubernetes cluster.",
-    ("deploy/debian.md", "make deb"): "It installs system packages. `make try-deb` tests the package.",
-    ("deploy/run.md", "useradd"): "It creates a system account and installs a systemd service.",
+    ("start/quickstart.md", "docker build"): "It needs a Docker daemon.",
+    ("operate/nodes.md", "docker build"): "It needs a Docker daemon.",
+    ("deploy/containers.md", "create secret"): "It needs a Kubernetes cluster.",
+    ("deploy/containers.md", "helm install"): "It needs a Kubernetes cluster.",
+    ("deploy/one-node.md", "make deb"): "It installs system packages. `make try-deb` tests the package.",
+    ("deploy/one-node.md", "useradd"): "It creates a system account and installs a systemd service.",
     ("operate/back-up.md", "systemctl stop"): "It stops and starts a systemd service.",
-    ("deploy/configure.md", "https_proxy="): "It has no command, and affects only requests to other hosts.",
-    ("operate/export.md", "/mnt/backups"): "It needs mounts. tests/interop/test_export.py runs it with other paths.",
-    ("operate/export.md", "/mnt/node1"): "It needs mounts. The model test runs it with other paths.",
-    ("start/minio-volume.md", "/mnt/disk"): "It needs mounts. test_minio_volumes.py runs it with other paths.",
+    ("deploy/one-node.md", "https_proxy="): "It has no command, and affects only requests to other hosts.",
+    ("operate/back-up.md", "export /mnt/backups"): "It needs mounts. test_export.py runs it with other paths.",
+    ("operate/back-up.md", "/mnt/node1"): "It needs mounts. The model test runs it with other paths.",
+    ("start/minio.md", "/mnt/disk"): "It needs mounts. test_minio_volumes.py runs it with other paths.",
 }
 """The reason for each block, which is identified by its page and a text that only this block contains."""
 

@@ -32,7 +32,7 @@ def old() -> dict[str, str]:
 
 
 def launch(node: DriveNode, *arguments: str, **options: str) -> subprocess.Popen[str]:
-    words = arguments or shlex.split(shell_block("operate/upgrade-postgresql.md", "database upgrade"))[1:]
+    words = arguments or shlex.split(shell_block("operate/upgrade.md", "database upgrade"))[1:]
     environ = node_environment() | {"STORAGE_PATH": ",".join(map(str, node.paths))} | options
     return subprocess.Popen(
         PRESENT.command(*words), env=environ, text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT

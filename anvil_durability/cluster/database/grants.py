@@ -1,4 +1,4 @@
-"""The serving grant in etcd, and the decisions that follow from it. docs/design/cluster-failover.md has the rules."""
+"""The serving grant in etcd, and the decisions that follow from it. docs/design/cluster.md has the rules."""
 
 from __future__ import annotations
 

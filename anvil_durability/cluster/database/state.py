@@ -15,7 +15,7 @@ from anvil_durability.databases.postgres import EmbeddedPostgres, socket_url
 from anvil_durability.durable_files import write_private
 from anvil_durability.storage_layout import StorageError, StorageLayout
 
-MANUAL = "docs/operate/cluster-database.md"
+MANUAL = "docs/operate/nodes.md"
 SERVER_PORT = 5432
 AGENT_PORT = 6434
 STANDBY_PORT = 6433

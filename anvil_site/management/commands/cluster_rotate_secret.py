@@ -50,7 +50,7 @@ class Command(ControlCommand):
         if load_membership(layout) is None:
             raise CommandError(
                 f"The node on {layout.root} is not in a self-managed cluster. With your own PostgreSQL, follow "
-                "docs/operate/cluster-secret.md.",
+                "docs/security/keys.md.",
                 returncode=EXIT_FAILURE,
             )
         if reason := _refusal({member.name: member for member in secret_rotation.participants()}, given["skip"]):

@@ -118,7 +118,7 @@ def layout_for_new_cluster(survey: StorageSurvey) -> StorageLayout:
         raise ClusterError(
             "The storage paths hold data but no embedded database, so nothing was changed. If a drive has failed, "
             "first start the node with `anvil serve`. A node with its own PostgreSQL needs no `anvil cluster init`: "
-            "see docs/deploy/cluster.md."
+            "see docs/deploy/own-postgresql.md."
         )
     return StorageLayout(primary)
 

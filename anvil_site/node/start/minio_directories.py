@@ -68,7 +68,7 @@ def inspect_volumes(paths: Sequence[Path], import_minio: str) -> VolumeState:
         raise StorageError(
             f"{with_minio[0]} {state}. Nothing was changed. Set IMPORT_MINIO=true to import that data at the start, "
             "which leaves MinIO's files as they are. Or start Anvil on an empty directory, and run `anvil import "
-            "minio` (docs/start/minio-volume.md)."
+            "minio` (docs/start/minio.md)."
         )
     return VolumeState(stores, ImportStep.IMPORT, marker)
 

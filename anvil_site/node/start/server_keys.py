@@ -18,7 +18,7 @@ from control.services.provisioning import lock_provisioning
 
 logger = logging.getLogger("anvil_site.node.start.server_keys")
 
-_GUIDE: Final = "docs/security/server-key.md"
+_GUIDE: Final = "docs/security/keys.md"
 
 
 def refuse_wrong_keys(layout: StorageLayout, node_id: str, options: Options, *, accept_loss: bool) -> None:

@@ -33,7 +33,7 @@ def refuse_missing_key(layout: StorageLayout) -> None:
         raise StorageError(
             f"ANVIL_SECRET_ENCRYPTION_KEY is not set and {layout.secret_encryption_key} is missing, but no object can "
             f"be decrypted without the server key. {describe_key_source(layout)} If the key is lost, see "
-            "docs/security/server-key.md."
+            "docs/security/keys.md."
         )
 
 

@@ -14,7 +14,7 @@ from dataplane.telemetry import metrics
 INTERVAL_SECONDS = 300.0
 MAX_AGE = 1_000_000_000
 """About half of the age at which PostgreSQL stops writes. The alert `AnvilDatabaseWraparound` has the same limit."""
-_MANUAL = "docs/operate/monitor.md#wraparound-and-damaged-pages"
+_MANUAL = "docs/operate/monitor.md"
 # The oldest database of a server stops the writes to all of them.
 _HEALTH = f"""
     SELECT max(age(datfrozenxid)), max(mxid_age(datminmxid)),

@@ -2,7 +2,7 @@
 
 One thread per server probes it, so a dead server delays nothing. A writable server may be used only while it holds a
 lease. The lease is much shorter than a failover, so it has expired when a frozen or partitioned primary returns.
-docs/design/database-failover.md explains the rules.
+docs/design/cluster.md explains the rules.
 """
 
 from __future__ import annotations

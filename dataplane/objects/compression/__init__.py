@@ -1,1 +1,1 @@
-"""Compresses bodies above the blob layer. docs/decisions/compression.md gives the reasons."""
+"""Compresses bodies above the blob layer. docs/design/decisions.md gives the reasons."""

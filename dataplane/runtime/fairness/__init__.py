@@ -1,1 +1,1 @@
-"""Lets tenants and their apps take turns for the resources of a worker. See docs/decisions/fair-scheduling.md."""
+"""Lets tenants and their apps take turns for the resources of a worker. See docs/design/decisions.md."""

@@ -1,4 +1,4 @@
-# docs/deploy/kubernetes.md explains how to install and upgrade the chart.
+# docs/deploy/containers.md explains how to install and upgrade the chart.
 
 # No image is published: build the Dockerfile, and push it to your registry or load it into your cluster as "anvil".
 image: anvil
@@ -38,7 +38,7 @@ cloudNativePG:
   # Merged over the Cluster's spec, for example: {postgresql: {parameters: {shared_buffers: 2GB}}}
   spec: {}
 
-# The content of a file for `anvil apply` (docs/operate/apply.md), as values or as text. A Job applies it after every
+# The content of a file for `anvil apply` (docs/operate/automate.md), as values or as text. A Job applies it after every
 # installation and upgrade. Its secrets come from extraEnv and extraVolumes.
 configuration: null
 

@@ -38,7 +38,9 @@ def machines(databases: Databases) -> Iterator[list[Machine]]:
                 "/dns4/anvil2/udp/7443": f"/ip4/127.0.0.1/udp/{machine.cluster_port}",
                 "rack-1": f"rack-{number}",
             }
-            machine.configure(shell_block("deploy/cluster.md", "CLUSTER_SECRET=", values), STORAGE_PATH="/mnt/d1")
+            machine.configure(
+                shell_block("deploy/own-postgresql.md", "CLUSTER_SECRET=", values), STORAGE_PATH="/mnt/d1"
+            )
         yield created
 
 

@@ -39,7 +39,7 @@ def test_configure_and_rotate_the_server_key(machine: Machine, postgres_cluster:
         app = create_first_app(machine)
         upload_photo(app)
     keys = {"<new>": secrets.token_hex(32), "<old>": SERVER_KEY}
-    machine.configure(shell_block("deploy/configure.md", "PREVIOUS_KEYS=", keys))
+    machine.configure(shell_block("deploy/one-node.md", "PREVIOUS_KEYS=", keys))
     with machine.serve():
         assert has_photo(machine, app)
 
@@ -61,14 +61,14 @@ def test_move_from_the_embedded_database(machine: Machine, postgres_cluster: Clu
         upload_photo(app)
         regional = EmbeddedPostgres(store / "postgres").url(REGIONAL_DATABASE)
         wait_until(lambda: not has_initial_partitions(regional), "the journal is set up")
-        machine.run(shell_block("deploy/postgresql.md", "pg_dump", {"db.example.com/anvil_": f"{host}/moved_"}))
+        machine.run(shell_block("deploy/own-postgresql.md", "pg_dump", {"db.example.com/anvil_": f"{host}/moved_"}))
     shutil.copytree(store / "secrets", machine.root / "etc/anvil")
     for name in ("postgres", "secrets"):
         shutil.rmtree(store / name)
     stopped = urllib.parse.quote(str(machine.root), safe="")
     servers = {"db1:5432,db2:5432/anvil_": f"{stopped}:5432,{host}:5432/moved_"}
-    machine.configure(shell_block("deploy/postgresql.md", "target_session_attrs", servers))
-    machine.configure(shell_block("deploy/postgresql.md", "JWT_SECRET_FILE="))
+    machine.configure(shell_block("deploy/own-postgresql.md", "target_session_attrs", servers))
+    machine.configure(shell_block("deploy/own-postgresql.md", "JWT_SECRET_FILE="))
     with machine.serve():
         assert has_photo(machine, app)
 
@@ -83,7 +83,7 @@ def test_add_a_region(machine: Machine, databases: Databases, postgres_cluster: 
             "postgresql://.../europe": postgres_cluster.create("manual_europe"),
             "https://s3.eu.example.com": europe.url,
         }
-        europe.configure(shell_block("deploy/regions.md", "REGION=europe", addresses))
+        europe.configure(shell_block("deploy/own-postgresql.md", "REGION=europe", addresses))
         with europe.serve():
             upload_photo(App(europe.url, "europe", app.access_key, app.secret_key))
             response = app.raw("GET", f"/photos/{PHOTO_KEY}")

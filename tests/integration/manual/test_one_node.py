@@ -37,7 +37,7 @@ def node(traces: Receiver) -> Iterator[Machine]:
     with temporary_machine() as machine:
         give_database(machine.root / PRIMARY_STORE)
         spare_store = {"/mnt/hdd3": "/mnt/hdd3,/mnt/hdd4"}
-        machine.configure(shell_block("deploy/configure.md", "EMBEDDED_DATABASE_MIRRORS=", spare_store))
+        machine.configure(shell_block("deploy/one-node.md", "EMBEDDED_DATABASE_MIRRORS=", spare_store))
         with machine.serve(shell_block("operate/monitor.md", "OTEL_EXPORTER", {"4318": traces.port})):
             upload_photo(machine.app(PRIMARY_STORE))
             machine.repeat("anvil cluster status")
@@ -50,13 +50,13 @@ def app(node: Machine) -> App:
 
 
 def test_the_configure_page_commands_work(node: Machine) -> None:
-    assert "mnt/hdd3" in node.run(inline_command("deploy/configure.md", "anvil config"))
+    assert "mnt/hdd3" in node.run(inline_command("deploy/one-node.md", "anvil config"))
     assert sorted(path.parent.name for path in node.root.glob("mnt/*/mirror")) == ["ssd2", "ssd3"]
 
 
 def test_the_run_page_commands_work(node: Machine) -> None:
-    node.run(inline_command("deploy/run.md", "anvil healthcheck"))
-    assert " pass " in node.run(shell_block("deploy/run.md", "anvil smoke"))
+    node.run(inline_command("deploy/one-node.md", "anvil healthcheck"))
+    assert " pass " in node.run(shell_block("deploy/one-node.md", "anvil smoke"))
 
 
 def test_the_reverse_proxy_page_commands_work(node: Machine, app: App, machine: Machine) -> None:
@@ -110,23 +110,23 @@ def test_the_monitor_page_commands_work(node: Machine, app: App, traces: Receive
 
 def test_the_quotas_page_commands_work(node: Machine) -> None:
     node.run("anvil admin tenants create --name acme")
-    bucket, tenant, removed = node.run_lines(shell_block("operate/quotas.md", "set-quota"))
+    bucket, tenant, removed = node.run_lines(shell_block("operate/monitor.md", "set-quota"))
     assert str(10 << 30) in bucket
     assert str(1 << 40) in tenant
     assert str(1 << 40) not in removed
-    _, rates = node.run_lines(shell_block("operate/quotas.md", "set-rates"))
+    _, rates = node.run_lines(shell_block("operate/monitor.md", "set-rates"))
     assert {"500", "2000", "100", str(100 << 20), str(200 << 20)} <= set(rates.split())
 
 
 def test_the_repair_page_commands_work(node: Machine) -> None:
-    status = inline_command("operate/repair.md", "anvil repair status")
-    verify = shell_block("operate/repair.md", "anvil verify")
+    status = inline_command("operate/drives.md", "anvil repair status")
+    verify = shell_block("operate/drives.md", "anvil verify")
     for shard in node.root.glob("mnt/hdd[12]/shards/*/*/*"):
         shard.unlink(missing_ok=True)
-    node.run(inline_command("operate/repair.md", "anvil repair run --wait"))
+    node.run(inline_command("operate/drives.md", "anvil repair run --wait"))
     for output in node.run_lines(verify):
         assert "4+2" in output
-    pause, resume = shell_block("operate/repair.md", "repair pause").splitlines()
+    pause, resume = shell_block("operate/drives.md", "repair pause").splitlines()
     node.run(pause)
     assert "replacing the switch" in node.run(status)
     node.run(resume)

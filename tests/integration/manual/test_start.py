@@ -53,8 +53,8 @@ def test_the_quickstart_page_commands_work(checkout: Machine) -> None:
 def test_install_from_a_checkout_and_keep_minios_root_key(checkout: Machine) -> None:
     store, secret = checkout.root / "var/lib/anvil", secrets.token_hex(12)
     give_database(store)
-    (store / "credentials.env").write_text(shell_block("start/from-minio.md", "AWS_ACCESS_KEY_ID=", {"...": secret}))
-    with checkout.serve(shell_block("start/install.md", "make install")):
+    (store / "credentials.env").write_text(shell_block("start/minio.md", "AWS_ACCESS_KEY_ID=", {"...": secret}))
+    with checkout.serve(shell_block("start/quickstart.md", "make install")):
         app = App(checkout.url, "us-east-1", "myminioadmin", secret)
         upload_photo(app)
         assert has_photo(checkout, app)
@@ -62,7 +62,7 @@ def test_install_from_a_checkout_and_keep_minios_root_key(checkout: Machine) -> 
 
 def test_install_with_pip(machine: Machine) -> None:
     """Install the last commit, with dependencies from the package index that pip is configured to use."""
-    *install, serve = shell_block("start/install.md", "-m venv", {"/path/to/checkout": ROOT}).splitlines()
+    *install, serve = shell_block("start/quickstart.md", "-m venv", {"/path/to/checkout": ROOT}).splitlines()
     del machine.environment["PYTHONPYCACHEPREFIX"]
     isolated = machine.environment
     machine.environment = {**os.environ, "PATH": isolated["PATH"], "PYTHONPYCACHEPREFIX": ""}

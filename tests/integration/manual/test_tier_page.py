@@ -32,10 +32,12 @@ def test_an_object_goes_to_a_tier_and_comes_back(machine: Machine, minio: OtherS
             "TIER_URL": minio.url,
         }
         values = {"https://s3.example.com": "$TIER_URL", "KEY": minio.access_key}
-        machine.run(shell_block("operate/tiers.md", "tiers create", values))
-        machine.run(shell_block("operate/tiers.md", "rule add"))
-        machine.repeat(inline_command("operate/tiers.md", "anvil admin tiers list"), until=r"COLD.* 1 +1 ")
-        assert "photos" in machine.run(inline_command("operate/tiers.md", "anvil admin tiers delete COLD"), status=1)
-        machine.run(shell_block("operate/tiers.md", "aws s3 cp"))
+        machine.run(shell_block("use/storage-classes.md", "tiers create", values))
+        machine.run(shell_block("use/storage-classes.md", "rule add"))
+        machine.repeat(inline_command("use/storage-classes.md", "anvil admin tiers list"), until=r"COLD.* 1 +1 ")
+        assert "photos" in machine.run(
+            inline_command("use/storage-classes.md", "anvil admin tiers delete COLD"), status=1
+        )
+        machine.run(shell_block("use/storage-classes.md", "aws s3 cp"))
         wait_until(lambda: not remote.list_objects_v2(Bucket="archive")["KeyCount"], "the tier is empty")
         assert app.raw("GET", "/photos/2019.tar").body == body

@@ -287,7 +287,7 @@ def test_lines_that_do_less_or_more_than_they_seem_to_get_a_warning(operator: Op
 
 def test_the_example_of_the_manual(operator: Operator) -> None:
     (operator.directory / "hook.secret").write_text(HOOK_SECRET)
-    [text] = code_blocks("operate/apply.md", "yaml")
+    [text] = code_blocks("operate/automate.md", "yaml")
     operator.apply(
         text.replace("https://thumbnails.example.com/events", operator.receiver.url), GALLERY_SECRET=WEB_SECRET
     )

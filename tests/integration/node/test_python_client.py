@@ -42,7 +42,7 @@ def client(module_node: Node) -> Iterator[Client]:
 
 
 def test_the_examples_of_the_manual(module_node: Node, tmp_path: Path) -> None:
-    examples = code_blocks("use/python-client.md", "python")
+    examples = code_blocks("extensions/native-api.md", "python")
     whole = [example for example in examples if "import" in example]
     assert len(whole) == 3
     environment = {**os.environ, **module_node.credentials, "PYTHONPATH": str(ROOT / "client")}

@@ -1,6 +1,6 @@
 """Every kind of credential against every way of ending access, with real LDAP and OpenID Connect servers.
 
-`docs/security/end-access.md` describes the same matrix.
+`docs/security/sign-in.md` describes the same matrix.
 """
 
 from __future__ import annotations

@@ -71,7 +71,7 @@ class Cluster:
             self.members.remove(member)
 
     def make_first_app(self) -> None:
-        """The commands of docs/deploy/configure.md, on the first node."""
+        """The commands of docs/deploy/one-node.md, on the first node."""
         admin = self.members[0].anvil
         admin("tenants_create", "--name", TENANT)
         issued = self.new_app("main")

@@ -179,7 +179,7 @@ class ProductionCluster:
             self.authority.issue(machine.root / "etc/anvil/tls", machine.host.address)
         # Patroni's account cannot write the bytecode cache, and would compile these modules at every start.
         first.run("python -c 'import patroni.api, patroni.config, patroni.dcs.etcd3, patroni.ha'")
-        first.start(shell_block("deploy/production-cluster.md", "cluster init"))
+        first.start(shell_block("deploy/cluster.md", "cluster init"))
 
         def tokens() -> list[str]:
             first.require_running()
@@ -189,12 +189,12 @@ class ProductionCluster:
         for machine, token in zip(others, tokens(), strict=True):
             self.join(machine, token)
         self.wait_until_complete()
-        status = others[0].run(shell_block("deploy/production-cluster.md", "cluster status"), check=False)
+        status = others[0].run(shell_block("deploy/cluster.md", "cluster status"), check=False)
         assert "The database tolerates the failure of 1 node." in status.stdout, status
         self.credentials = read_credentials(first.layout.root / "credentials.env")
 
     def join(self, machine: ClusterMachine, token: str) -> None:
-        machine.start(shell_block("deploy/production-cluster.md", "cluster join", {"TOKEN": token}))
+        machine.start(shell_block("deploy/cluster.md", "cluster join", {"TOKEN": token}))
 
     def app(self, machine: ClusterMachine, timeout_seconds: float = 60.0) -> App:
         keys = (self.credentials.get(name, "") for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"))

@@ -37,7 +37,7 @@ class VaultServer:
         self._unseal()
         self.call("sys/mounts/transit", type="transit")
         self.call("sys/auth/approle", type="approle")
-        [policy] = re.findall(r"```hcl\n(.*?)```", (ROOT / "docs/security/vault.md").read_text(), re.DOTALL)
+        [policy] = re.findall(r"```hcl\n(.*?)```", (ROOT / "docs/security/keys.md").read_text(), re.DOTALL)
         self.call("sys/policies/acl/anvil", policy=policy)
 
     def call(self, path: str, method: str = "POST", **body: Any) -> Any:

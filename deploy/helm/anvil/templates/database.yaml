@@ -2,7 +2,7 @@
 {{- $database := .Values.cloudNativePG -}}
 {{- $domain := include "anvil.failureDomain" . -}}
 {{- $nodes := include "anvil.maxReplicas" . | int -}}
-{{- /* The formula of docs/deploy/postgresql.md, plus 50 for commands and the operator. WORKERS=auto is at most 8. */ -}}
+{{- /* The formula of docs/deploy/own-postgresql.md, plus 50 for commands and the operator. WORKERS=auto is at most 8. */ -}}
 {{- $workers := .Values.options.WORKERS | int | default 8 -}}
 {{- $perWorker := add 24 (.Values.options.DATABASE_POOL_SIZE | int | default 8) -}}
 instances: {{ $database.instances }}

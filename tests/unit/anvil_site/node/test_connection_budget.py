@@ -1,4 +1,4 @@
-"""The figures of docs/deploy/postgresql.md cover the pools of a node."""
+"""The figures of docs/deploy/own-postgresql.md cover the pools of a node."""
 
 from __future__ import annotations
 
