@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping
 from io import BytesIO
 from typing import Any
@@ -10,6 +9,7 @@ from typing import Any
 from rest_framework.exceptions import ParseError
 from rest_framework.parsers import JSONParser
 
+from anvil.s3.text_files import unicode_encoding
 from control.json_input import TOO_DEEP, is_too_deep
 
 
@@ -19,7 +19,7 @@ class AnyEncodingJSONParser(JSONParser):
     def parse(self, stream: Any, media_type: str | None = None, parser_context: Mapping[str, Any] | None = None) -> Any:
         data = stream.read()
         context = dict(parser_context or {})
-        if (encoding := json.detect_encoding(data)) != "utf-8":
+        if (encoding := unicode_encoding(data)) != "utf-8":
             try:
                 data = data.decode(encoding).encode()
             except UnicodeError as error:

@@ -23,6 +23,7 @@ from typing import Any, Final
 from urllib.parse import urlsplit
 
 from anvil.s3.proxies import proxy_url_for
+from anvil.s3.text_files import unicode_encoding
 from dataplane.crypto.vault_rejections import REJECTION_FILE, Rejection, RejectionRecord
 from dataplane.errors import InvalidArgument, VaultUnavailable
 from dataplane.runtime.extras import install_advice
@@ -305,7 +306,7 @@ def _read_credential(path: Path) -> str:
     except OSError as error:
         message = f"The credential for Vault in {path} cannot be read: {error.strerror}."
         raise VaultUnavailable(message, is_transient=isinstance(error, FileNotFoundError)) from None
-    text = content.decode(json.detect_encoding(content), "replace").strip()
+    text = content.decode(unicode_encoding(content), "replace").strip()
     if not re.fullmatch(r"[!-~]+", text):
         message = f"The file {path} must hold the credential for Vault, on one line, and nothing else."
         raise VaultUnavailable(message, is_transient=not text)

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-import json
 from functools import partial
 
+from anvil.s3.text_files import unicode_encoding
 from dataplane.access.policy.minio_syntax import rewrite_bucket_policy
 from dataplane.access.policy.parse import MAX_TEXT_BYTES
 from dataplane.access.public_status import public_sources
@@ -37,7 +37,7 @@ async def put_bucket_policy(call: SettingsCall) -> Response:
     _require_own_tenant(call)
     document = await call.body.read_all(MAX_TEXT_BYTES)
     try:
-        text = document.decode(json.detect_encoding(document))
+        text = document.decode(unicode_encoding(document))
     except UnicodeDecodeError:
         raise MalformedPolicy("This policy contains invalid Json") from None
     parse = partial(parse_policy_async, bucket=call.bucket.name, accountless=bool(call.settings.accountless_tenant))

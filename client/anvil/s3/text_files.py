@@ -5,7 +5,7 @@ It is in this package because the client, the file commands and the server all n
 
 from __future__ import annotations
 
-import json
+import codecs
 import sys
 from pathlib import Path
 from typing import Final
@@ -53,21 +53,26 @@ def unquote_shell_value(text: str) -> str:
 def read_secret_line() -> str:
     """Return the first line of standard input without its line ending. It does not wait for the end of the input."""
     data = sys.stdin.buffer.readline(MAX_BYTES)
-    if json.detect_encoding(data) not in ("utf-8", "utf-8-sig"):  # In UTF-16, the byte 0x0A does not end a line.
+    if unicode_encoding(data).startswith("utf-16"):  # In UTF-16, the byte 0x0A does not end a line.
         data += sys.stdin.buffer.read(MAX_BYTES)
     return decode_text(data, "standard input", secret=True).partition("\n")[0].rstrip("\r")
 
 
-def decode_text(data: bytes, name: str, *, secret: bool = False) -> str:
-    """Decode UTF-8, UTF-16 or UTF-32, with or without a byte-order mark, or else Windows-1252. Lines end with LF.
+def unicode_encoding(data: bytes) -> str:
+    """Return the codec for UTF-8 or UTF-16 text. Without a byte-order mark, UTF-16 must begin with ASCII."""
+    if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        return "utf-16"
+    if b"\0" in data[:2]:
+        return "utf-16-le" if data[0] else "utf-16-be"
+    return "utf-8-sig" if data.startswith(codecs.BOM_UTF8) else "utf-8"
 
-    A `secret` must be Unicode and keeps its line endings, because nobody would see that it had been misread.
-    `name` identifies the file in the message of `UnreadableText`.
+
+def decode_text(data: bytes, name: str, *, secret: bool = False) -> str:
+    """Decode UTF-8 or UTF-16. Lines end with LF, except in a `secret`. Errors call the file `name`.
+
+    Other encodings are refused, because after a wrong guess the prefix in a policy's Deny would match nothing.
     """
-    encoding: str = json.detect_encoding(data)
-    # Valid multibyte sequences among invalid bytes indicate damaged UTF-8, not Windows-1252.
-    if encoding == "utf-8" and not secret and data.decode("utf-8", "ignore").isascii():
-        encoding = "cp1252"
+    encoding = unicode_encoding(data)
     try:
         text = data.decode(encoding).lstrip("\ufeff")
     except UnicodeDecodeError as error:

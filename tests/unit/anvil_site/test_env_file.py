@@ -62,7 +62,6 @@ def test_a_line_that_could_mean_two_things_is_refused_without_its_value(line: st
     "data",
     [
         TEXT.encode(),
-        TEXT.encode("cp1252"),
         TEXT.encode("utf-8-sig"),
         TEXT.encode("utf-16"),
         TEXT.encode("utf-16-le"),
@@ -80,10 +79,11 @@ def test_a_secret_of_a_file_has_no_byte_order_mark(tmp_path: Path) -> None:
     assert load_options({"JWT_SECRET_FILE": str(tmp_path / "jwt")}).jwt_secret == "hunter2hunter2hunter2"
 
 
-def test_a_secret_file_in_another_encoding_is_refused(tmp_path: Path) -> None:
+@pytest.mark.parametrize("variable", ["ENV_FILE", "JWT_SECRET_FILE"])
+def test_a_file_in_another_encoding_is_refused(variable: str, tmp_path: Path) -> None:
     (tmp_path / "env").write_bytes(TEXT.encode("cp1252"))
     with pytest.raises(InvalidOptions, match="neither UTF-8 nor UTF-16"):
-        load_options({"JWT_SECRET_FILE": str(tmp_path / "env")})
+        load_options({variable: str(tmp_path / "env")})
 
 
 def test_comments_that_others_pass_on_are_noticed() -> None:

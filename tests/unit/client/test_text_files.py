@@ -10,10 +10,10 @@ import pytest
 
 from anvil.s3.text_files import MAX_BYTES, UnreadableText, decode_text, read_secret_line, read_text_file
 
-UNICODE = ("utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32")
+UNICODE = ("utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be")
 
 
-@pytest.mark.parametrize("encoding", [*UNICODE, "cp1252"])
+@pytest.mark.parametrize("encoding", UNICODE)
 def test_random_text_survives_every_encoding_and_line_ending(encoding: str) -> None:
     chance = random.Random(1)
     for _ in range(200):
@@ -32,8 +32,11 @@ def test_a_password_is_the_first_line_of_standard_input(encoding: str, monkeypat
     ("data", "secret", "reason"),
     [
         ("hunter2\nü".encode("cp1252"), True, "line 2"),
+        ('hunter2\n"Resource": "docs/Зарплата/*"'.encode("cp1251"), False, r"cannot read file: .* \(line 2\)"),
+        ("hunter2 Größe".encode("cp1252"), False, "save it as UTF-8"),
+        ("hunter2".encode("utf-32"), False, "save it as UTF-8"),
         ("hunter2 ü\n\n".encode() + b"\xfc", False, "line 3"),
-        (b"hunter2\n" + "appended".encode("utf-16"), False, "mixes encodings"),
+        (b"hunter2\n" + "appended".encode("utf-16-le"), False, "mixes encodings"),
         ("hunter2".encode("utf-16")[:-1], False, "save it as UTF-8"),
     ],
 )

@@ -47,7 +47,7 @@ def validate(folder: Path, text: str, encoding: str = "utf-8") -> Any:
     return json.loads(output.getvalue())
 
 
-@pytest.mark.parametrize("encoding", ["utf-16", "cp1252"])
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-8-sig"])
 def test_a_valid_file(tmp_path: Path, encoding: str) -> None:
     counts = {"relationships": 4, "assertions": 3, "expected_subject_lists": 2}
     assert validate(tmp_path, FILE, encoding) == {"definitions": ["document", "user"], **counts}
