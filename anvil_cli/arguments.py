@@ -10,10 +10,10 @@ from typing import Any, Final
 
 from anvil_cli import COMMANDS
 from anvil_cli.patterns import FilterRule
+from dataplane.runtime.durations import parse_duration
+from dataplane.runtime.sizes import parse_size
 
 _LOCATION_HELP: Final = "s3://BUCKET/KEY or ALIAS:BUCKET/KEY"
-_UNITS: Final = {"": 1, "k": 1 << 10, "m": 1 << 20, "g": 1 << 30, "t": 1 << 40}
-_SECONDS: Final = {"s": 1, "m": 60, "h": 3600, "d": 86400, "w": 604800}
 _MAX_SHARED_SECONDS: Final = 604800
 
 
@@ -241,23 +241,28 @@ class _AddRule(argparse.Action):
 
 
 def size(text: str) -> int:
-    if not (found := re.fullmatch(r"(\d{1,15})([kmgt]?)(i?b)?", text.lower())):
-        raise argparse.ArgumentTypeError(f"{text!r} is no size: write a number, or one as 10K, 10M, 10G")
-    return int(found[1]) * _UNITS[found[2]]
+    try:
+        return parse_size(text)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(f"{text!r} {error}") from None
 
 
 def duration(text: str) -> int:
-    if not (found := re.fullmatch(r"(\d{1,9})([smhdw]?)", text)):
-        raise argparse.ArgumentTypeError(f"{text!r} is no time: write 30m, 12h or 7d")
-    return int(found[1]) * _SECONDS[found[2] or "s"]
+    """Parse a duration into whole seconds, which are also the default unit."""
+    try:
+        return round(parse_duration(f"{text}s" if text.isdecimal() else text))
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(f"{text!r} {error}") from None
 
 
 def past_time(text: str) -> datetime:
     """Parse an age or an ISO 8601 time into a whole second. The default zone is the local one, in which `ls` prints."""
     now = datetime.now(UTC)
     try:
-        is_age = re.fullmatch(r"\d{1,9}[smhdw]", text)
-        moment = now - timedelta(seconds=duration(text)) if is_age else datetime.fromisoformat(text).astimezone(UTC)
+        if text[-1:].islower():
+            moment = now - timedelta(seconds=parse_duration(text))
+        else:
+            moment = datetime.fromisoformat(text).astimezone(UTC)
     except (ValueError, OverflowError, OSError):
         raise argparse.ArgumentTypeError(
             f"{text!r} is not a time: write 30m, 2h, 7d, 2026-01-31T12:00 or 2026-01-31T11:00Z"

@@ -17,7 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from benchmarks.backup_cost import Step, run_measured
-from control.sizes import parse_size
+from dataplane.runtime.sizes import parse_size
 from tests.support.node_process import PRESENT, RunningNode, running_node
 from tests.support.programs.minio_volumes import Volume
 from tests.support.programs.other_stores import program

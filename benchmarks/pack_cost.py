@@ -25,8 +25,8 @@ from benchmarks.bench.peers import Peer, running_peer, start_minio
 from benchmarks.bench.started import target_of
 from benchmarks.bench.target import Target
 from benchmarks.idle_cost import use_by_role
-from control.sizes import parse_size
 from dataplane.contracts.packs import PACK_BYTES
+from dataplane.runtime.sizes import parse_size
 from tests.support.node_process import RunningNode, running_node
 from tests.support.snapshots import object_files
 from tests.support.waiting import wait_until

@@ -27,7 +27,7 @@ from benchmarks.bench.peers import Peer, running_peer, start_minio
 from benchmarks.healing_speed import cpu_now, idle_share
 from benchmarks.pack_cost import IS_SETTLED
 from benchmarks.pack_cost import OPTIONS as PACKING
-from control.sizes import parse_size
+from dataplane.runtime.sizes import parse_size
 from tests.support.cluster.cluster import Cluster, empty_cluster
 from tests.support.metadata import rows
 from tests.support.snapshots import object_files

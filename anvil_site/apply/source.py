@@ -16,7 +16,7 @@ from typing import Any, Final
 import yaml
 
 from anvil.s3.text_files import UnreadableText, read_text_file
-from control.sizes import parse_size
+from dataplane.runtime.sizes import parse_size
 
 _MAX_NODES: Final = 1_000_000
 _MAX_DEPTH: Final = 40

@@ -14,9 +14,8 @@ from anvil_site.configuration.minio_variables import ON, VARIABLES, Handling
 from anvil_site.configuration.option_sources import is_option_set, load_options, option_text
 from anvil_site.configuration.options import OPTIONS, Options
 from dataplane.erasure.profile import choose_profile
+from dataplane.runtime.durations import parse_duration
 
-_UNIT_SECONDS: Final = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600, "d": 86400}
-_DURATION_PART: Final = rf"(\d+(?:\.\d*)?|\.\d+)({'|'.join(_UNIT_SECONDS)})"
 _MONTH_SECONDS: Final = 30 * 86400
 _MAX_STRIPE: Final = 16
 """The size of MinIO's largest erasure set."""
@@ -52,15 +51,8 @@ def convert_settings(environ: Mapping[str, str], inherited: InheritedOptions, wa
     return converted
 
 
-def parse_go_duration(text: str) -> float:
-    """Return the seconds of a duration in the notation of Go. Raises `ValueError`."""
-    if not re.fullmatch(f"(?:{_DURATION_PART})+", text):
-        raise ValueError("is not a duration such as 90s or 1h30m")
-    return sum(float(number) * _UNIT_SECONDS[unit] for number, unit in re.findall(_DURATION_PART, text))
-
-
 def _duration(text: str, _: Options) -> str:
-    return str(parse_go_duration(text))
+    return str(parse_duration(text))
 
 
 def _metrics_access(text: str, _: Options) -> str:

@@ -16,9 +16,9 @@ from anvil_durability.databases.database_urls import django_database
 from anvil_durability.databases.postgres import TUNABLE_SETTINGS
 from anvil_site.configuration.env_file import has_comment
 from anvil_site.configuration.storage_paths import split_storage_paths
-from control.sizes import parse_size
 from dataplane.contracts.objects import STORAGE_CLASSES
 from dataplane.contracts.storage import DriveType, ErasureProfile
+from dataplane.runtime.sizes import parse_size
 from gossip.addresses import parse_cluster_address
 
 OptionParser = Callable[[str], Any]

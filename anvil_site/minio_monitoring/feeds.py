@@ -13,7 +13,6 @@ from typing import Any, Final
 
 from django.db.models import Q
 
-from anvil_site.configuration.minio_settings import parse_go_duration
 from anvil_site.minio_monitoring.series import API_NAMES
 from control.deployment import get_deployment
 from control.iam.minio.cluster import region_nodes, server_names
@@ -24,6 +23,7 @@ from control.statistics.tracing import poll_trace, start_trace, stop_trace
 from dataplane.contracts.minio_admin import unsupported_route
 from dataplane.errors import AccessDenied, InvalidArgument
 from dataplane.metadata.models.trace import LogLineRow
+from dataplane.runtime.durations import parse_duration
 from dataplane.telemetry.live_trace import TraceFilter
 
 MAX_LOG_LINES: Final = 1000
@@ -147,7 +147,7 @@ def _headers(values: Mapping[str, str | None]) -> dict[str, list[str]]:
 
 def _parse_milliseconds(duration: str) -> int:
     try:
-        return round(1000 * parse_go_duration(duration))
+        return round(1000 * parse_duration(duration))
     except ValueError:
         raise InvalidArgument("threshold", duration, "give a duration such as 500ms.") from None
 

@@ -39,21 +39,13 @@ from benchmarks.bench.peers import HELP as PEERS_HELP
 from benchmarks.bench.peers import PeerMissing, parse_peers
 from benchmarks.bench.started import NodeSpec, node_names, started
 from benchmarks.bench.target import HELP, Target, TargetRefused, parse_target
+from dataplane.runtime.sizes import parse_size
 from tests.support.crashes.termination import termination_as_interrupt
 from tests.support.node_process import PRESENT, ROOT, NodeFailed, Software
 
 BESIDE_PEERS = {"stores": "1,6", "sizes": "1k,64k,1m,16m,256m", "operations": "put,get", "seconds": 3.0}
 """The default options for a run with `--peers`."""
 QUICK = {"sizes": "1k,64k,1m,16m", "seconds": 1.5, "most_requests": 10_000}
-SIZE_UNITS = {"k": 1 << 10, "m": 1 << 20, "g": 1 << 30}
-
-
-def parse_size(text: str) -> int:
-    unit = SIZE_UNITS.get(text[-1:].lower())
-    digits = text[:-1] if unit else text
-    if not digits.isdigit():
-        raise argparse.ArgumentTypeError(f"{text!r} is not a size; write 1k, 64k, 1m or a number of bytes")
-    return int(digits) * (unit or 1)
 
 
 def parse_sizes(text: str) -> list[int]:

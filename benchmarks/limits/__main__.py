@@ -26,13 +26,13 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from benchmarks.bench.__main__ import parse_size
 from benchmarks.bench.loadgen import Driver, Outcome, Request, binary
 from benchmarks.bench.signing import Signer
 from benchmarks.bench.target import Target
 from benchmarks.limits.crowd import crowd
 from benchmarks.limits.memory import NodeMemory, table
 from benchmarks.limits.transfers import Job, Transfers
+from dataplane.runtime.sizes import parse_size
 from tests.support.crashes.halfway import AllKinds, content
 from tests.support.node_process import ROOT, RunningNode, running_node
 

@@ -32,7 +32,6 @@ from typing import NamedTuple, Protocol
 import boto3
 
 from anvil_http.http2.grpc_wire import frame_message, message_prefix
-from benchmarks.bench.__main__ import parse_size
 from benchmarks.bench.process_cost import settle
 from benchmarks.bench.report import show_number, show_size
 from benchmarks.bench.signing import Signer
@@ -42,6 +41,7 @@ from benchmarks.native_speed.clients import Connections, Http1Connection, Http2C
 from benchmarks.native_speed.empty_server import EmptyNode, empty_server
 from dataplane.native.v1.objects_pb2 import GetObjectRequest, PutObjectHeader, PutObjectRequest
 from dataplane.native.zero_copy import zero_copy_message
+from dataplane.runtime.sizes import parse_size
 from tests.support.node_process import ROOT, RunningNode, running_node
 
 MIB = 1 << 20

@@ -21,7 +21,7 @@ from operator import itemgetter
 from pathlib import Path
 from statistics import quantiles
 
-from benchmarks.bench.__main__ import parse_size, ram
+from benchmarks.bench.__main__ import ram
 from benchmarks.bench.cells import Bench, Body, Limits, Sample
 from benchmarks.bench.loadgen import Driver, binary
 from benchmarks.bench.process_cost import by_process, settle
@@ -31,6 +31,7 @@ from benchmarks.bench.started import target_of
 from benchmarks.bench.target import Target
 from benchmarks.profile import native
 from benchmarks.profile.samples import injected, loop_waits, sampling
+from dataplane.runtime.sizes import parse_size
 from tests.support.node_process import PRESENT, ROOT, NodeFailed, running_node
 
 OPERATIONS = ("put", "get", "list", "delete")

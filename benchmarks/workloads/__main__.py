@@ -18,13 +18,14 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from statistics import median
 
-from benchmarks.bench.__main__ import parse_size, parse_sizes, ram
+from benchmarks.bench.__main__ import parse_sizes, ram
 from benchmarks.bench.cells import UNHURRIED_SECONDS, Body
 from benchmarks.bench.loadgen import Driver, Request, binary
 from benchmarks.bench.process_cost import settle
 from benchmarks.bench.report import show_number, show_size
 from benchmarks.workloads import large, requests
 from benchmarks.workloads.versions import Figures, Version, running_versions
+from dataplane.runtime.sizes import parse_size
 from tests.support.node_process import ROOT
 
 GIB = 1 << 30

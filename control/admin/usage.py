@@ -14,9 +14,10 @@ from unfold.widgets import UnfoldAdminTextInputWidget
 from control.admin.base import count_label
 from control.deployment import get_deployment
 from control.models import Tenant
-from control.sizes import format_exact_size, in_units, parse_size
+from control.sizes import format_exact_size, in_units
 from control.statistics.bucket_usage import USAGE_UNAVAILABLE, attach_usage, usage_of, usage_rows
 from dataplane.metadata.models import VectorIndexRow
+from dataplane.runtime.sizes import parse_size
 
 __all__ = ["SizeField", "attach_usage", "format_tenant_usage", "format_with_quota", "usage_of"]
 

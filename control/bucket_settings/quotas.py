@@ -7,7 +7,8 @@ from typing import Final
 from xml.etree.ElementTree import Element, SubElement
 
 from control.bucket_settings.elements import UnreadableDocument
-from control.sizes import format_exact_size, parse_size
+from control.sizes import format_exact_size
+from dataplane.runtime.sizes import parse_size
 
 BYTES: Final = "quota_bytes"
 OBJECTS: Final = "quota_objects"

@@ -11,8 +11,8 @@ from django.core.management.base import CommandError
 
 from anvil.s3.text_files import read_text_file
 from control.management.output import EXIT_USAGE, MAX_LIST_LIMIT
-from control.sizes import parse_size
 from dataplane.errors import InvalidArgument
+from dataplane.runtime.sizes import parse_size
 
 if TYPE_CHECKING:
     from control.models import App, EncryptionKey, Node, Store, Webhook

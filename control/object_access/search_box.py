@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from dataplane.errors import InvalidArgument
+from dataplane.runtime.sizes import parse_size
 from dataplane.search.model.query_tree import QUOTES
 
 _TOKEN: Final = re.compile(r'-?"[^"]*(?:"|$)|(?:[^\s"]|"[^"]*(?:"|$))+')
@@ -26,8 +27,6 @@ _OPPOSITES: Final[Mapping[str, str]] = {
     "$eq": "$ne", "$ne": "$eq", "$gt": "$lte", "$gte": "$lt", "$lt": "$gte", "$lte": "$gt",
 }  # fmt: skip
 _NUMBER: Final = re.compile(r"-?[0-9]{1,15}(\.[0-9]{1,15})?")
-_SIZE: Final = re.compile(r"(?P<number>[0-9]{1,15}(\.[0-9]{1,15})?) ?(?P<unit>[kmgt]?)i?b?", re.IGNORECASE)
-_UNITS: Final = "kmgt"
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,8 +84,7 @@ def _condition(found: re.Match[str]) -> dict[str, Any]:
 
 
 def _parse_size(value: str) -> int:
-    found = _SIZE.fullmatch(value)
-    if found is None:
-        raise InvalidArgument("size", value[:64], "it must be a number with or without a unit, as 1024, 20kb or 1.5gb")
-    power = _UNITS.index(found["unit"].lower()) + 1 if found["unit"] else 0
-    return round(float(found["number"]) * (1 << 10 * power))
+    try:
+        return parse_size(value)
+    except ValueError as error:
+        raise InvalidArgument("size", value[:64], f"it {error}") from None

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 from argparse import ArgumentParser, ArgumentTypeError
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -15,15 +14,14 @@ from anvil_site.management.backup_command import BackupCommand, add_adopt_argume
 from control.backup_destination import BackupDestination
 from control.management.arguments import limit
 from control.management.output import EXIT_USAGE
+from dataplane.runtime.durations import parse_duration
 
 if TYPE_CHECKING:
     from anvil_site.configuration.options import Options
 
 _COLUMNS: Final = ("place", "node", "every_seconds", "keep", "due", "last_backup", "last_error", "verified", "paused")
-_PERIOD: Final = re.compile(r"(\d{1,6})([mhd])")
 _MAX_DAYS: Final = 24_000
 """The maximum period, which must fit in 31 bits when stored in seconds."""
-_UNIT_SECONDS: Final = {"m": 60, "h": 3600, "d": 86400}
 
 
 class Command(BackupCommand):
@@ -157,11 +155,11 @@ def _row(schedule: Any) -> dict[str, Any]:
 
 def _period(text: str) -> int:
     """Parse a period such as 30m, 6h or 1d into seconds."""
-    match = _PERIOD.fullmatch(text)
-    if match is None:
-        raise ArgumentTypeError(f"{text!r} is not a time as 30m, 6h or 1d")
-    seconds = int(match[1]) * _UNIT_SECONDS[match[2]]
-    if not 0 < seconds <= _MAX_DAYS * _UNIT_SECONDS["d"]:
+    try:
+        seconds = round(parse_duration(text))
+    except ValueError as error:
+        raise ArgumentTypeError(f"{text!r} {error}") from None
+    if not 60 <= seconds <= _MAX_DAYS * 86400:
         raise ArgumentTypeError(f"{text!r} is not between 1m and {_MAX_DAYS}d")
     return seconds
 

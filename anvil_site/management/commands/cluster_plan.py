@@ -10,7 +10,7 @@ from django.core.management.base import CommandError
 
 from anvil_durability.databases.mirrors.placement import tolerated_losses
 from control.management.output import EXIT_USAGE, ControlCommand
-from control.sizes import in_units, parse_size
+from control.sizes import in_units
 from control.statistics.number_format import format_duration
 from dataplane.contracts.storage import ErasureProfile, StoreRecord
 from dataplane.placement.policy import StripePolicy
@@ -24,6 +24,7 @@ from dataplane.placement.sizing import (
 )
 from dataplane.placement.survival import Survival
 from dataplane.placement.tolerance import Tolerance
+from dataplane.runtime.sizes import parse_size
 
 MAX_MACHINES = 100
 MAX_DRIVES = 128
@@ -123,7 +124,7 @@ def _parse_group(text: str) -> list[list[int]]:
     """Return the drive sizes of each machine in a group."""
     if (match := _GROUP.fullmatch(text.strip())) is None:
         raise ArgumentTypeError(f"{text!r} is not machines x drives x size in GB, TB, GiB or TiB, such as 3x4x16TB")
-    machines, drives, size = int(match[1]), int(match[2]), round(float(match[3]) * parse_size(f"1{match[4]}"))
+    machines, drives, size = int(match[1]), int(match[2]), parse_size(match[3] + match[4])
     if not (0 < machines <= MAX_MACHINES and 0 < drives <= MAX_DRIVES and size):
         raise ArgumentTypeError(
             f"{text!r} needs 1 to {MAX_MACHINES} machines, 1 to {MAX_DRIVES} drives and a size above 0"

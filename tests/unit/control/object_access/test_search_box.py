@@ -24,7 +24,7 @@ MEGABYTE = 1024**2
         ("tag:size:XL größe:groß", "", [{"tag:size": {"$eq": "XL"}}, {"größe": {"$eq": "groß"}}]),
         ("content_type:image/*", "", [{"content_type": {"$startsWith": "image/"}}]),
         ("pages>=10 x-amz-meta-pages<7.5", "", [{"pages": {"$gte": 10}}, {"x-amz-meta-pages": {"$lt": 7.5}}]),
-        ("size>1mb size<=2.5GB", "", [{"size": {"$gt": MEGABYTE}}, {"size": {"$lte": 2560 * MEGABYTE}}]),
+        ("size>1mib size<=2.5GB", "", [{"size": {"$gt": MEGABYTE}}, {"size": {"$lte": 2_500_000_000}}]),
         ("size:0 -size>20", "", [{"size": {"$eq": 0}}, {"size": {"$lte": 20}}]),
         ("modified:2026-12 modified<=2026", "", [{"modified": {"$eq": "2026-12"}}, {"modified": {"$lte": "2026"}}]),
         ("cat OR dog “due at:noon”", "cat OR dog \"due at:noon\"", []),
