@@ -10,6 +10,7 @@ import asyncio
 import re
 import secrets
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any, cast
 
 from starlette.responses import RedirectResponse, Response
@@ -18,6 +19,7 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 from anvil_http.http2.grpc_wire import UNIMPLEMENTED, is_call, status_trailers
 from anvil_site.observability import logs
 from anvil_site.web.health import HEALTH_PATHS, MINIO_HEALTH_PATHS
+from anvil_site.web.shared_origin import isolate_from_console
 from anvil_site.web.tls_required import api_refusal, require_tls
 from dataplane.telemetry import tracing
 
@@ -27,6 +29,9 @@ _VALID_REQUEST_ID = re.compile(rb"[A-Za-z0-9._:-]{1,64}")
 _S3_QUERY_PARAMETERS = (b"X-Amz-", b"AWSAccessKeyId=", b"x-id=", b"Action=")
 """Query parameters that identify a request for a health path as an S3 or STS request."""
 _GRPC_ADVICE = "gRPC needs HTTP/2 up to the node, and this call came by HTTP/1.1. In nginx use grpc_pass for it."
+
+_ConsoleParts = tuple[Any, ASGIApp, Callable[[str], str]]
+"""The static files, the views, and the function that adds the console's path prefix."""
 
 
 def api_application(
@@ -45,6 +50,7 @@ def api_application(
     only the health endpoints answer plain HTTP.
     """
     suffixes = tuple(f".{domain}".encode() for domain in bucket_domains)
+    gateway = isolate_from_console(gateway, suffixes)
     if tracing.tracer.is_on:
         gateway = _traced(gateway)
     grpc_refusal: ASGIApp = _grpc_refusal()
@@ -128,13 +134,14 @@ class ConsoleApplication:
 
     def __init__(self) -> None:
         self._lock = asyncio.Lock()
-        self._parts: tuple[Any, ASGIApp] | None = None
+        self._parts: _ConsoleParts | None = None
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] == "lifespan":
             await _acknowledge_lifespan(receive, send)
             return
-        static_files, django = self._parts or await self._load()
+        static_files, django, with_prefix = self._parts or await self._load()
+        scope["path"] = with_prefix(scope["path"])
         if static_files.serves(scope["path"]):
             await static_files(scope, receive, send)
             return
@@ -144,7 +151,7 @@ class ConsoleApplication:
         finally:
             logs.request_id.reset(token)
 
-    async def _load(self) -> tuple[Any, ASGIApp]:
+    async def _load(self) -> _ConsoleParts:
         async with self._lock:
             if self._parts is None:
                 self._parts = await asyncio.to_thread(_load_console)
@@ -162,13 +169,17 @@ def _ensure_request_id(scope: Scope) -> str:
     return generated
 
 
-def _load_console() -> tuple[Any, ASGIApp]:
+def _load_console() -> _ConsoleParts:
+    from django import setup  # noqa: PLC0415
     from django.conf import settings  # noqa: PLC0415
-    from django.core.asgi import get_asgi_application  # noqa: PLC0415
 
+    from anvil_site.web.console_proxy import ConsoleHandler, ConsoleProxyMiddleware, public_path  # noqa: PLC0415
     from anvil_site.web.console_tls import ConsoleTlsMiddleware  # noqa: PLC0415
     from anvil_site.web.request_bodies import BoundedBodies  # noqa: PLC0415
     from anvil_site.web.static_files import StaticFiles  # noqa: PLC0415
 
-    django = BoundedBodies(cast("ASGIApp", get_asgi_application()), settings.DATA_UPLOAD_MAX_MEMORY_SIZE)
-    return StaticFiles(), ConsoleTlsMiddleware(django, settings.CSRF_TRUSTED_ORIGINS)
+    setup(set_prefix=False)
+    django, origins = cast("ASGIApp", ConsoleHandler()), settings.CSRF_TRUSTED_ORIGINS
+    django = BoundedBodies(django, settings.DATA_UPLOAD_MAX_MEMORY_SIZE)
+    views = ConsoleProxyMiddleware(ConsoleTlsMiddleware(django, origins), origins)
+    return StaticFiles(), views, partial(public_path, prefix=settings.FORCE_SCRIPT_NAME or "")

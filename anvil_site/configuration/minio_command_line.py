@@ -155,8 +155,6 @@ def _with_equivalents(environ: dict[str, str], flags: Mapping[str, Any], warning
             continue
         if name.endswith("_PORT_NUMBER"):
             text = f":{text}"
-        elif variable == "ADMIN_TRUSTED_ORIGINS":
-            text = "/".join(text.split("/")[:3])
         try:
             environ = _with_option(environ, variable, text, name)
         except InvalidOptions as error:

@@ -81,7 +81,7 @@ VARIABLES: Final = (
     MinioVariable("BROWSER", Handling.COMMAND_LINE, note="With `off`, the console listens on `127.0.0.1:50052`."),
     _copied("ADDRESS API_PORT_NUMBER", "API_LISTEN_ADDR"),
     _copied("CONSOLE_ADDRESS CONSOLE_PORT_NUMBER", "ADMIN_LISTEN_ADDR"),
-    _copied("BROWSER_REDIRECT_URL", "ADMIN_TRUSTED_ORIGINS", "Its path is ignored."),
+    _copied("BROWSER_REDIRECT_URL", "ADMIN_TRUSTED_ORIGINS", "It may have a path."),
     _copied("DEFAULT_BUCKETS", "DEFAULT_BUCKETS"),
     _copied("DOMAIN", "S3_DOMAINS"),
     _copied("SERVER_URL", "PUBLIC_API_ADDR"),

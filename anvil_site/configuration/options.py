@@ -69,7 +69,7 @@ class Options(SignInOptions):
         "ADMIN_TRUSTED_ORIGINS",
         kinds.list_of(kinds.TEXT),
         "",
-        "Origins (https://console.example.com) at which a TLS proxy serves the console.",
+        "URLs (https://console.example.com) at which a proxy serves the console. The first one may have a path.",
     )
     django_secret_key: str | None = _option(
         "DJANGO_SECRET_KEY",

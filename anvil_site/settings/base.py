@@ -78,4 +78,3 @@ USE_TZ = True
 FORMAT_MODULE_PATH = ["anvil_site.formats"]
 
 # static_files.py serves these from the installed packages, so collectstatic is not needed.
-STATIC_URL = "/static/"

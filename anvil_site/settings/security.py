@@ -1,4 +1,4 @@
-"""Settings for the secret key, allowed hosts, cookies and password validation."""
+"""Settings for the secret key, the console's address, cookies and password validation."""
 
 from __future__ import annotations
 
@@ -32,7 +32,12 @@ SECRET_KEY = _secret_key()
 DEBUG = False
 
 ALLOWED_HOSTS = _list("ADMIN_ALLOWED_HOSTS")
-CSRF_TRUSTED_ORIGINS = _list("ADMIN_TRUSTED_ORIGINS")
+_CONSOLE_URLS = [url.rstrip("/").split("/") for url in _list("ADMIN_TRUSTED_ORIGINS")]
+CSRF_TRUSTED_ORIGINS = ["/".join(parts[:3]) for parts in _CONSOLE_URLS]
+# The path of the first URL, below which a proxy serves the console. See `anvil_site.web.console_proxy`.
+FORCE_SCRIPT_NAME = "".join(f"/{part}" for parts in _CONSOLE_URLS[:1] for part in parts[3:] if part)
+STATIC_URL = f"{FORCE_SCRIPT_NAME}/static/"
+SESSION_COOKIE_PATH = CSRF_COOKIE_PATH = f"{FORCE_SCRIPT_NAME}/"
 
 SECURE_CONTENT_TYPE_NOSNIFF = True
 SECURE_REFERRER_POLICY = "same-origin"

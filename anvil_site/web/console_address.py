@@ -23,7 +23,7 @@ class ConsoleAddress:
     allowed_hosts: Sequence[str]
     """The host names that the console accepts."""
     origins: Sequence[str] = ()
-    """The origins at which a proxy serves the console (ADMIN_TRUSTED_ORIGINS)."""
+    """The URLs at which a proxy serves the console (ADMIN_TRUSTED_ORIGINS)."""
     scheme: str = "http"
     """The scheme of both listeners."""
 
@@ -32,7 +32,9 @@ class ConsoleAddress:
         headers = dict(scope["headers"])
         if scope["method"] != "GET" or b"text/html" not in headers.get(b"accept", b""):
             return ""
-        return self._same_host_url(scope, headers) or next((f"{origin}/admin/" for origin in self.origins), "")
+        return self._same_host_url(scope, headers) or next(
+            (f"{origin.rstrip('/')}/admin/" for origin in self.origins), ""
+        )
 
     def _same_host_url(self, scope: Mapping[str, Any], headers: Mapping[bytes, bytes]) -> str:
         """Return the console URL on the host that the browser used for the S3 port.

@@ -91,6 +91,14 @@ def test_conditions_and_customer_keys_hold_for_every_client(cached: App, s3_node
         assert get(f"{cached.url}/{bucket}/{name}").status_code == status
 
 
+def test_responses_of_the_rest_api_are_not_shared(cached: App, s3_node: S3Node) -> None:
+    given, url = s3_node.process.credentials, f"{cached.url}/admin-port/api/v1"
+    who = {"username": given["ANVIL_ADMIN_USER"], "password": given["ANVIL_ADMIN_PASSWORD"]}
+    token = requests.post(f"{url}/token/", json=who, timeout=120).json()["token"]
+    assert get(f"{url}/tenants/", Authorization=f"Token {token}").status_code == 200
+    assert get(f"{url}/tenants/").status_code == 401
+
+
 def test_head_works_although_the_cache_sends_get(cached: App, s3: Any, bucket: str) -> None:
     s3.put_object(Bucket=bucket, Key="k", Body=b"private")
     client = cached.s3()

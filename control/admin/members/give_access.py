@@ -121,7 +121,7 @@ class GiveAccessView(View):
     def _secrets(self, given: GivenAccess, name: str) -> list[tuple[str, str, str]]:
         """Return what the recipient needs, each as element ID, label and value."""
         if given.invitation_path:
-            return [("invitation-link", "Invitation link", self.request.build_absolute_uri(given.invitation_path))]
+            return [("invitation-link", "Invitation link", self.request.build_absolute_uri(given.invitation_location))]
         return [
             ("console-address", "Console", self.request.build_absolute_uri(reverse("admin:index"))),
             ("new-username", "User name", name),

@@ -63,7 +63,7 @@ class AccessViewSet(mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[Buck
             level=AccessLevel(values["access"]),
             origin=origin_of(request),
         )
-        link = request.build_absolute_uri(given.invitation_path) if given.invitation_path else None
+        link = request.build_absolute_uri(given.invitation_location) if given.invitation_path else None
         body = bucket_access.describe(given.entry) | {"password": given.password or None, "invitation_url": link}
         return Response(body, status=status.HTTP_201_CREATED)
 

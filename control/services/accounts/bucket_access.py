@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from django.db import transaction
 from django.db.models import QuerySet
+from django.urls import get_script_prefix
 from django.utils import timezone
 
 from control.models import AccessLevel, AdminUser, Bucket, BucketAccess, BucketPhase, Role, Tenant
@@ -49,6 +50,12 @@ class GivenAccess:
     entry: BucketAccess
     password: str = field(default="", repr=False)
     invitation_path: str = field(default="", repr=False)
+
+    @property
+    def invitation_location(self) -> str:
+        """The invitation's path on the console's host, which a proxy may serve below a prefix."""
+        return get_script_prefix() + self.invitation_path.removeprefix("/")
+
     """The invitation link, relative to the console's origin."""
 
 

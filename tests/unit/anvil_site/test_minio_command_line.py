@@ -52,7 +52,7 @@ def translate(line: str, environ: dict[str, str]) -> dict[str, str]:
         ("/d --console-address :9001", {"MINIO_BROWSER": "off"}, "admin_listen", "127.0.0.1:50052"),
         ("/d", {"MINIO_API_PORT_NUMBER": "9100"}, "api_listen", "0.0.0.0:9100"),
         ("/d", {"MINIO_REGION": "eu", "REGION": "us-east-1"}, "region", "us-east-1"),
-        ("/d", {"MINIO_BROWSER_REDIRECT_URL": "https://a.test/ui"}, "admin_trusted_origins", "https://a.test"),
+        ("/d", {"MINIO_BROWSER_REDIRECT_URL": "https://a.test/ui"}, "admin_trusted_origins", "https://a.test/ui"),
         ("/d", {"MINIO_DEFAULT_BUCKETS": "one;two:public, one"}, "default_buckets", "one,two:public"),
         ("/d", OLD_ROOT, "root_password", "old-secret"),
         ("/d", ROOT | {"MINIO_ROOT_PASSWORD_FILE": "/nonexistent"}, "root_password", "hunter22"),
