@@ -47,6 +47,7 @@ NO_WAYS: Final[Mapping[str, tuple[str, ...]]] = {
     "It stores a time that the database has reached, and no job holds it.": ("lease removals",),
     "It clears a status and queues the key, whose replication is a way of its own.": ("lease inherited-status",),
     "It replaces wrapped keys, and neither shows nor changes an object.": ("lease server-key-rewrap",),
+    "It encrypts rows of PersonalDB and vectors, and reads no object.": ("lease content-encryption",),
     "They work on shards, and neither show nor change an object.": (
         "task DeleteObject",
         "task RepairBlob",
