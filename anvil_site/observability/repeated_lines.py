@@ -13,13 +13,15 @@ from collections.abc import Callable, Hashable
 from dataclasses import dataclass
 from typing import Final
 
+from dataplane.runtime.sized_cache import SizedCache
+
 SAME_LINES: Final = 3
 """How often the same line is logged before its repetitions are only counted."""
 SIMILAR_LINES: Final = 100
 """How many different lines one statement in the source may log in a minute."""
 QUIET_SECONDS: Final = 60.0
 MAX_INTERVAL_SECONDS: Final = 3600.0
-_MAX_TRACKED: Final = 4096
+_TRACKED_BYTES: Final = 2 << 20
 _STANDARD_FIELDS: Final = frozenset({*vars(logging.makeLogRecord({})), "message", "asctime", "repeats"})
 _REQUEST_FIELDS: Final = frozenset({"request_id", "shard", "segment", "attempt", "operation"})
 _OBJECT_FIELDS: Final = frozenset({"blob", "key", "version", "upload"})
@@ -42,7 +44,7 @@ class RepeatFilter(logging.Filter):
         super().__init__()
         self._clock = clock
         self._lock = threading.Lock()
-        self._histories: dict[Hashable, _History] = {}
+        self._histories: SizedCache[_History] = SizedCache(_TRACKED_BYTES)
 
     def filter(self, record: logging.LogRecord) -> bool:
         if record.levelno < logging.WARNING:
@@ -68,13 +70,11 @@ class RepeatFilter(logging.Filter):
             return True
 
     def _history(self, key: Hashable, allowed: int, now: float) -> _History:
-        history = self._histories.pop(key, None)
+        history = self._histories.get(key)
         if history is None or now - history.seen_at > QUIET_SECONDS:
             history = _History(allowed, QUIET_SECONDS, now + QUIET_SECONDS, now, history.left_out if history else 0)
+            self._histories.put(key, history)
         history.seen_at = now
-        self._histories[key] = history
-        if len(self._histories) > _MAX_TRACKED:
-            del self._histories[next(iter(self._histories))]
         return history
 
 

@@ -8,7 +8,6 @@ batch is deferred, and then gets its own statement.
 from __future__ import annotations
 
 import asyncio
-from collections import OrderedDict
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 from functools import partial
@@ -31,9 +30,10 @@ from dataplane.metadata.versions.refusals import DEFERRED, NO_UPLOAD, TOKEN_USED
 from dataplane.metadata.versions.removal import Delete
 from dataplane.runtime.budget import ByteBudget
 from dataplane.runtime.failpoints import hit
+from dataplane.runtime.sized_cache import SizedCache
 from dataplane.telemetry.metrics import DATABASE_DELETE
 
-VERSIONED_CACHE_SIZE = 50_000
+VERSIONED_CACHE_BYTES = 16 << 20
 """The size of the cache of buckets known to be versioned. A miss costs one wasted statement."""
 
 DELETE_CONCURRENCY = 256
@@ -54,7 +54,7 @@ class VersionWriter:
         self._slots = slots
         self._queue_seconds = limits.queue_seconds
         self._key_slots: WeakValueDictionary[tuple[int, str], asyncio.Semaphore] = WeakValueDictionary()
-        self._versioned_buckets: OrderedDict[int, None] = OrderedDict()
+        self._versioned_buckets: SizedCache[bool] = SizedCache(VERSIONED_CACHE_BYTES)
         self._bulk_deletes = ByteBudget("keys to be deleted", 4 * DELETE_CONCURRENCY)
         self._delete_versions = partial(removal.delete_versions, partial(pool.fetch, timed_as=DATABASE_DELETE))
         self._plain_puts: Batcher[NewVersion, CommitResult | None] = Batcher(
@@ -86,7 +86,7 @@ class VersionWriter:
         self, bucket: BucketRecord, new: NewVersion, conditions: WriteConditions, upload_id: str | None = None
     ) -> CommitResult:
         """Commit a version. With `upload_id`, its parts are taken from that multipart upload."""
-        is_plain = not conditions and upload_id is None and bucket.id not in self._versioned_buckets
+        is_plain = not conditions and upload_id is None and not self._versioned_buckets.get(bucket.id)
         if is_plain and put_batch.is_batchable(new) and (result := await self._plain_puts.submit(new)) is not None:
             return result
         put = Put(new, conditions, upload_id)
@@ -144,7 +144,7 @@ class VersionWriter:
         for place, item in items.items():
             if "\0" in item.key or "\0" in (item.version_id or ""):
                 outcomes[place] = DeleteResult(item.version_id, existed=False)
-            elif bucket.id not in self._versioned_buckets and delete_batch.is_batchable(item):
+            elif not self._versioned_buckets.get(bucket.id) and delete_batch.is_batchable(item):
                 plain.append(delete(place, item))
         await asyncio.gather(*plain)
         return outcomes
@@ -190,10 +190,8 @@ class VersionWriter:
 
     def _note_versioning(self, bucket: BucketRecord, decision: Decision) -> None:
         """Let later changes of a versioned bucket skip the fast path. A bucket never becomes unversioned again."""
-        if decision.versioning:
-            self._versioned_buckets[bucket.id] = None
-            if len(self._versioned_buckets) > VERSIONED_CACHE_SIZE:
-                self._versioned_buckets.popitem(last=False)
+        if decision.versioning and not self._versioned_buckets.get(bucket.id):
+            self._versioned_buckets.put(bucket.id, True)
 
 
 def _deferring(

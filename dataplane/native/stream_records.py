@@ -7,7 +7,6 @@ key with `If-None-Match` and the other retries. An empty record marks the end of
 from __future__ import annotations
 
 import re
-from collections import OrderedDict
 from dataclasses import dataclass
 from typing import Final
 
@@ -15,6 +14,7 @@ from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.pages import ListedObject
 from dataplane.errors import InvalidKey, QuotaExceeded
 from dataplane.ports import ObjectLister
+from dataplane.runtime.sized_cache import SizedCache
 
 MAX_STREAM_BYTES: Final = 1 << 30
 MAX_RECORDS: Final = 100_000
@@ -22,7 +22,7 @@ FOLDER: Final = ".records/"
 _NAME: Final = re.compile(r"([0-9]{10})-([0-9]{6})")
 _PAGE_SIZE: Final = 100
 """The page size of the listings that search for the last record."""
-_CACHE_SIZE: Final = 4096
+_CACHE_BYTES: Final = 4 << 20
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -71,7 +71,7 @@ class RecordLister:
 
     def __init__(self, objects: ObjectLister) -> None:
         self._objects = objects
-        self._ends: OrderedDict[tuple[int, str], RecordPosition] = OrderedDict()
+        self._ends: SizedCache[RecordPosition] = SizedCache(_CACHE_BYTES)
 
     async def page(self, bucket: BucketRecord, stream: str, offset: int, limit: int) -> list[StoredRecord]:
         """Return up to `limit` records from `offset` onward. Raises `InvalidKey` if another object is among them."""
@@ -81,17 +81,16 @@ class RecordLister:
 
     async def last(self, bucket: BucketRecord, stream: str) -> StoredRecord | None:
         name = bucket.id, stream
-        known = self._ends.pop(name, START)
+        known = self._ends.get(name) or START
         found = await self.page(bucket, stream, known.offset, _PAGE_SIZE)
         if not found or found[0].position != known:
             found = await self.page(bucket, stream, 0, _PAGE_SIZE)
         if len(found) == _PAGE_SIZE:
             found = await self._search(bucket, stream, found)
         if not found:
+            self._ends.remove(name)
             return None
-        self._ends[name] = found[-1].position
-        while len(self._ends) > _CACHE_SIZE:
-            self._ends.popitem(last=False)
+        self._ends.put(name, found[-1].position)
         return found[-1]
 
     async def _search(self, bucket: BucketRecord, stream: str, found: list[StoredRecord]) -> list[StoredRecord]:

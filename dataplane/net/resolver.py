@@ -7,16 +7,17 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from collections import OrderedDict
 from concurrent.futures import Executor, ThreadPoolExecutor
 
 from aiohttp.abc import AbstractResolver, ResolveResult
+
+from dataplane.runtime.sized_cache import SizedCache
 
 FALLBACK_SECONDS = 1.0
 """The time after which a cached result is used. The lookup continues and updates the cache."""
 MAX_SECONDS = 16.0
 """The timeout if there is no cached result. Two dead name servers take 10 s."""
-MAX_NAMES = 4096
+CACHE_BYTES = 4 << 20
 
 MAX_LOOKUPS = 16
 """The maximum number of concurrent lookups. They have their own threads, so that they cannot block other work."""
@@ -58,7 +59,7 @@ class CachingResolver(AbstractResolver):
 
     def __init__(self, resolver: AbstractResolver | None = None) -> None:
         self._resolver = resolver or SystemResolver()
-        self._found: OrderedDict[_Key, list[ResolveResult]] = OrderedDict()
+        self._found: SizedCache[list[ResolveResult]] = SizedCache(CACHE_BYTES)
         self._running: dict[_Key, asyncio.Task[list[ResolveResult]]] = {}
 
     async def resolve(
@@ -96,7 +97,4 @@ class CachingResolver(AbstractResolver):
         del self._running[key]
         if task.cancelled() or task.exception() is not None:
             return
-        self._found[key] = task.result()
-        self._found.move_to_end(key)
-        if len(self._found) > MAX_NAMES:
-            self._found.popitem(last=False)
+        self._found.put(key, task.result())

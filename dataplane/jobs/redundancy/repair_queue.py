@@ -18,12 +18,14 @@ from uuid import UUID
 from dataplane.contracts.storage import RepairReason
 from dataplane.erasure.profile import MAX_SHARDS
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
+from dataplane.runtime.sized_cache import SizedCache
 from dataplane.telemetry import metrics
 
 logger = logging.getLogger("dataplane.jobs.redundancy.repair_queue")
 
 MAX_BLOBS = 10_000
 """The maximum number of buffered blobs, which take about 4 MiB."""
+_REPORT_BYTES = 512
 BATCH_BLOBS = 500
 BATCH_DELAY_SECONDS = 0.1
 """The time that the first report waits for more, since a read often finds several bad shards in one blob."""
@@ -78,7 +80,7 @@ class RepairQueue:
         self._retry_seconds = retry_seconds
         self._clock = clock
         self._pending: OrderedDict[UUID, _Pending] = OrderedDict()
-        self._reported: OrderedDict[tuple[UUID, int], float] = OrderedDict()
+        self._reported: SizedCache[float] = SizedCache(max_blobs * _REPORT_BYTES)
         self._sending = asyncio.Lock()
         self._sender: asyncio.Task[None] | None = None
         self._closed = False
@@ -150,7 +152,7 @@ class RepairQueue:
 
     def _spares(self, blob_id: UUID, reported: _Pending) -> int:
         """Return how many more shards the blob can lose, counting both buffered and recent reports."""
-        lost = sum(index in reported.shards or (blob_id, index) in self._reported for index in range(MAX_SHARDS))
+        lost = sum(index in reported.shards or self._recently_reported(blob_id, index) for index in range(MAX_SHARDS))
         return max(0, reported.parity - lost)
 
     def _requeue(self, batch: Sequence[tuple[UUID, _Pending]]) -> None:
@@ -167,11 +169,4 @@ class RepairQueue:
     def _record_report(self, blob_id: UUID, index: int) -> None:
         if self._dedup_seconds <= 0:
             return
-        now = self._clock.monotonic()
-        self._reported[blob_id, index] = now + self._dedup_seconds
-        self._reported.move_to_end((blob_id, index))
-        while self._reported:
-            oldest, until = next(iter(self._reported.items()))
-            if until > now and len(self._reported) <= self._max_blobs:
-                return
-            del self._reported[oldest]
+        self._reported.put((blob_id, index), self._clock.monotonic() + self._dedup_seconds)

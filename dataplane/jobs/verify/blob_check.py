@@ -6,7 +6,6 @@ The blob's row is reloaded before any damage is reported, because blobs can be d
 from __future__ import annotations
 
 import asyncio
-from collections import OrderedDict
 from collections.abc import Mapping, Sequence
 from concurrent.futures import Executor
 from typing import Protocol
@@ -24,6 +23,7 @@ from dataplane.jobs.verify.tier_check import TierCheck, tier_verdict
 from dataplane.jobs.verify.verdicts import HEALTHY, BadShard, Redundancy, VerifyDepth, VerifyResult, VerifyTotals
 from dataplane.objects.digests import ContentHash, DigestFeed
 from dataplane.ports import Digest
+from dataplane.runtime.sized_cache import SizedCache
 from dataplane.shards.maintenance.inspect import (
     ShardFinding,
     ShardState,
@@ -42,7 +42,7 @@ MAX_ATTEMPTS = 5
 SHARD_CONCURRENCY = 12
 """The number of shards inspected concurrently. Each uses about 1 MiB of memory."""
 
-VERIFIED_CACHE_SIZE = 65_536
+VERIFIED_CACHE_BYTES = 32 << 20
 """The size of the cache of verified blobs, which avoids rereading packs and the blobs that copies share."""
 
 
@@ -82,7 +82,7 @@ class BlobVerifier:
         self._depth = depth
         self._pace = pace
         self._slots = asyncio.Semaphore(SHARD_CONCURRENCY)
-        self._verified: OrderedDict[tuple[UUID, tuple[int, ...]], VerifyResult] = OrderedDict()
+        self._verified: SizedCache[VerifyResult] = SizedCache(VERIFIED_CACHE_BYTES)
         self._reader = ShardReader(transport, envelope, tiers=tiers)
         self._tier_check = TierCheck(self._reader, digest_pool, totals, depth, pace)
         self._pack_lock = asyncio.Lock()
@@ -94,7 +94,7 @@ class BlobVerifier:
         """
         async with self._pack_lock:
             verdict = self._verified.get(body.pack.places) or await self.prove(body.pack)
-            self._remember(body.pack, verdict)
+            self._verified.put(body.pack.places, verdict)
         if verdict.state is Redundancy.UNREACHABLE or (self._depth is not VerifyDepth.READ and verdict.is_readable):
             return verdict, None
         if self._pace is not None:
@@ -129,7 +129,7 @@ class BlobVerifier:
             has_shards = not blob.is_remote and verdict.is_readable
             verdict = VerifyResult(Redundancy.SHORT if has_shards else copy.state, verdict.shards, detail=copy.detail)
         if verdict.state is Redundancy.FULL:
-            self._remember(blob, verdict)
+            self._verified.put(blob.places, verdict)
         return verdict
 
     async def _prove_shards(self, blob: BlobRecord, digests: Sequence[Digest]) -> VerifyResult:
@@ -170,12 +170,6 @@ class BlobVerifier:
             self._totals.shards[finding.state] += 1
             self._totals.bytes_read += finding.bytes_read
         return {index: found for index, found in enumerate(findings) if found.state is not ShardState.GOOD}
-
-    def _remember(self, blob: BlobRecord, verdict: VerifyResult) -> None:
-        self._verified[blob.places] = verdict
-        self._verified.move_to_end(blob.places)
-        if len(self._verified) > VERIFIED_CACHE_SIZE:
-            self._verified.popitem(last=False)
 
 
 def _verdict(blob: BlobRecord, bad: Mapping[int, ShardFinding], detail: str) -> VerifyResult:

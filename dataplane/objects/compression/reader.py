@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections import OrderedDict, deque
+from collections import deque
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
-from uuid import UUID
 
 from dataplane.contracts.storage import BlobRecord
 from dataplane.objects.compression.blocks import (
@@ -19,9 +18,10 @@ from dataplane.objects.compression.blocks import (
     index_bytes,
 )
 from dataplane.runtime.bulk import bulk_threads, bulk_turn
+from dataplane.runtime.sized_cache import SizedCache
 from dataplane.shards.reading.reader import ShardReader
 
-CACHED_INDEXES = 128
+INDEX_CACHE_BYTES = 5 << 20
 """The index of the largest blob, 5 GiB, has 40 KiB."""
 THREADS = 2
 LONG_BLOCKS = 3
@@ -34,7 +34,7 @@ class DecompressingReader:
     def __init__(self, shards: ShardReader) -> None:
         self._shards = shards
         self._threads = bulk_threads(THREADS, "decompress")
-        self._indexes: OrderedDict[UUID, bytes] = OrderedDict()
+        self._indexes: SizedCache[bytes] = SizedCache(INDEX_CACHE_BYTES)
         self._long_reads = 0
 
     async def read(self, blob: BlobRecord, start: int, stop: int) -> AsyncGenerator[bytes | memoryview, None]:
@@ -92,9 +92,7 @@ class DecompressingReader:
             raise DamagedBlockError("the sizes of the compressed blob contradict each other")
         if number in (0, block_count(blob.logical_size)):
             return index_start if number else 0
-        if (index := self._indexes.pop(blob.id, None)) is None:
+        if (index := self._indexes.get(blob.id)) is None:
             index = b"".join([piece async for piece in self._shards.read(blob, index_start, blob.size)])
-        self._indexes[blob.id] = index
-        if len(self._indexes) > CACHED_INDEXES:
-            self._indexes.popitem(last=False)
+            self._indexes.put(blob.id, index)
         return int(INDEX_ENTRY.unpack_from(index, (number - 1) * INDEX_ENTRY.size)[0])

@@ -12,14 +12,14 @@ import contextlib
 import errno
 import os
 import stat
-import threading
-from collections import OrderedDict, defaultdict
+from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from uuid import UUID
 
 from dataplane.erasure.stripes import SHARD_HEADER_BYTES
 from dataplane.runtime.failpoints import any_armed, hit
+from dataplane.runtime.sized_cache import SizedCache
 from dataplane.runtime.tracebacks import drop_tracebacks
 from dataplane.shards.native_publish import MAX_BUFFERS, PublishStep, WholeShard, native_directory_sync, native_publish
 from dataplane.shards.native_read import cached_open, cached_read
@@ -61,7 +61,7 @@ _HEADROOM_BYTES = 32 << 20
 WRITEBACK_BYTES = 2 << 20
 """The number of bytes after which writeback of a growing shard is started, to shorten its final sync."""
 
-MAX_KNOWN_DIRECTORIES = 4096
+KNOWN_DIRECTORIES_BYTES = 3 << 20
 
 _PUBLISH_FAILPOINTS = frozenset(
     {"shards.opened", "shards.appended", "shards.synced", "shards.renamed", "shards.published"}
@@ -102,8 +102,7 @@ class StoreDirectory:
         self.is_nearly_full = False
         """Whether the last probe found few free bytes or inodes."""
         self._sync = DirectorySync()
-        self._known: OrderedDict[str, None] = OrderedDict()
-        self._known_lock = threading.Lock()
+        self._known: SizedCache[bool] = SizedCache(KNOWN_DIRECTORIES_BYTES)
 
     @property
     def number(self) -> int:
@@ -307,10 +306,8 @@ class StoreDirectory:
 
     def ensure_directory(self, leaf: str) -> None:
         """Create a leaf directory and its parent if needed, and ensure that both are durable."""
-        with self._known_lock:
-            if leaf in self._known:
-                self._known.move_to_end(leaf)
-                return
+        if self._known.get(leaf):
+            return
         parent = os.path.dirname(leaf)
         for directory in (parent, leaf):
             above, name = os.path.split(directory)
@@ -319,10 +316,7 @@ class StoreDirectory:
                     os.mkdir(name, 0o700, dir_fd=change.descriptor)
                 hit("shards.directory_made")
                 self._sync_new(directory, change)
-        with self._known_lock:
-            self._known[leaf] = None
-            if len(self._known) > MAX_KNOWN_DIRECTORIES:
-                self._known.popitem(last=False)
+        self._known.put(leaf, True)
 
     @staticmethod
     def _sync_new(directory: str, change: DirectoryChange) -> None:
@@ -336,8 +330,7 @@ class StoreDirectory:
 
     def _invalidate_directory(self, leaf: str) -> None:
         self._sync.forget(leaf)
-        with self._known_lock:
-            self._known.pop(leaf, None)
+        self._known.remove(leaf)
 
     @contextlib.contextmanager
     def _verify_store_if_missing(self) -> Iterator[None]:
