@@ -1,4 +1,4 @@
-# Everything a developer or a CI machine runs. `make` alone prints this list.
+# Everything a developer or a CI machine runs. `make` alone lists the main targets, which have a `##` comment.
 #
 # Needs Python 3.11 (or newer) and make; the benchmark also needs a C compiler. All else is installed below into .venv
 # and .venv-interop, from the hashed files under requirements/, and into tests/interop/node_modules from the lock file
@@ -41,9 +41,11 @@ PROTOS := $(wildcard dataplane/native/v1/*.proto)
 CLIENT_PROTOS := auth.proto buckets.proto leases.proto links.proto objects.proto search.proto streams.proto uploads.proto watch.proto
 CLIENT_PROTOCOL := client/anvil/client/protocol
 
+# Print the main targets
 .PHONY: help
-help: ## Print this list
+help:
 	@awk 'BEGIN {FS = ":.*## "} /^[a-z][a-z-]*:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(firstword $(MAKEFILE_LIST))
+	@echo "The Makefile describes the rarer targets, such as clean, coverage and requirements."
 
 # --- Environments -------------------------------------------------------------------------------------------------
 
@@ -103,8 +105,9 @@ $(NPM_STAMP): | system-packages
 .PHONY: install
 install: $(SERVE_STAMP) ## Make .venv with what a node needs, and the `anvil` command in it
 
+# Make .venv with everything that checks and tests need
 .PHONY: install-dev
-install-dev: $(DEV_STAMP) ## The same, with everything that checks and tests need
+install-dev: $(DEV_STAMP)
 
 # --- Running ------------------------------------------------------------------------------------------------------
 
@@ -135,6 +138,7 @@ format: $(DEV_STAMP) ## Format the code and fix what the linter can fix
 	$(BIN)/ruff format .
 	$(BIN)/ruff check --fix .
 
+# Install the Debian packages that the slow tests need
 .PHONY: system-packages
 system-packages:
 	@.ci/system-packages
@@ -175,8 +179,9 @@ $(POSTGRES_STAMP):
 		echo "micromamba is not installed: tests skip other builds of PostgreSQL unless DISTRIBUTION_POSTGRES names one." >&2; \
 	fi
 
+# Install MinIO, SeaweedFS, Garage and Vault from conda-forge for the tests (needs micromamba)
 .PHONY: other-stores
-other-stores: $(OTHER_STORES_STAMP) ## Install MinIO, SeaweedFS, Garage and Vault from conda-forge for the tests (needs micromamba)
+other-stores: $(OTHER_STORES_STAMP)
 
 # A file's tests stay together, and the files keep their order. Both suites end with short files, so no process idles long.
 BY_FILE := --dist loadfile --no-loadscope-reorder
@@ -198,8 +203,9 @@ else
 	$(BIN)/pytest $(IN_PARALLEL) -m "not slow" --durations=20 --durations-min=2 $(filter-out tests/tidy,$(QUICK_TIERS))
 endif
 
+# Install the clients and programs that the slow tests need
 .PHONY: test-tools
-test-tools: $(SLOW_TEST_TOOLS) ## Install the clients and programs that the slow tests need
+test-tools: $(SLOW_TEST_TOOLS)
 
 # `make proof` runs the proofs. Their tests that are marked `long` also run with the long tests.
 WITH_PROOFS := -o "python_files=test_*.py proof_of_*.py"
@@ -224,8 +230,9 @@ test-long: $(DEV_STAMP) test-tools ## Run all long tests and short proofs, or on
 COVERAGE := .cache/coverage
 
 # Each Python process that inherits COVERAGE_PROCESS_START measures itself. The report is written after a failure too.
+# Report branch coverage, subprocesses included, and overlap of test files: ARGS=tests/conformance
 .PHONY: coverage
-coverage: $(DEV_STAMP) test-tools ## Report branch coverage, subprocesses included, and overlap of test files: ARGS=tests/conformance
+coverage: $(DEV_STAMP) test-tools
 	rm -rf $(COVERAGE) && mkdir -p $(COVERAGE)
 	export COVERAGE_ROOT=$(CURDIR); status=0; \
 	COVERAGE_PROCESS_START=$(CURDIR)/pyproject.toml $(BIN)/pytest -p tests.support.coverage_contexts \
@@ -235,15 +242,6 @@ coverage: $(DEV_STAMP) test-tools ## Report branch coverage, subprocesses includ
 	$(BIN)/python -m tests.coverage_overlap $(COVERAGE)/data; \
 	$(BIN)/coverage html; \
 	exit $$status
-
-.PHONY: test-manual
-test-manual: $(DEV_STAMP) test-tools ## Run the commands of the start, deploy and operate pages as they are printed
-	$(BIN)/pytest tests/tidy/test_manual_commands.py tests/integration/manual tests/faults/test_restore.py \
-		tests/interop/test_from_minio.py::test_the_commands_of_the_page $(ARGS)
-
-.PHONY: interop
-interop: $(DEV_STAMP) $(SLOW_TEST_TOOLS) ## Move 1 GiB and 2,000 files with each S3 client
-	INTEROP_SIZE=large $(BIN)/pytest -q tests/interop $(ARGS)
 
 # Atheris needs nothing of ours and nothing of ours needs it: a directory of its own, only on the path of `make fuzz`.
 FUZZ_PACKAGES := .cache/fuzz-packages-$(call checksum,requirements/fuzz.txt)
@@ -262,50 +260,17 @@ REST_FUZZ_VENV := .cache/rest-fuzz-$(call checksum,requirements/rest-fuzz.txt)
 $(REST_FUZZ_VENV):
 	@$(PYTHON) -m venv $@ && $@/bin/python $(PIP_INSTALL) -r requirements/rest-fuzz.txt || { rm -rf $@; exit 1; }
 
-.PHONY: rest-fuzz
-rest-fuzz: $(DEV_STAMP) $(REST_FUZZ_VENV) ## Ask a fresh node all that its OpenAPI document allows: ARGS="--examples 100"
-	$(BIN)/python -m tests.fuzz.rest_api --program $(CURDIR)/$(REST_FUZZ_VENV)/bin/st $(ARGS)
-
 # Other servers to start and measure in turns with ours: make bench PEERS=minio,juicefs=/path/to/juicefs,seaweedfs
 PEERS ?=
 
+# Some systems put the host's name into the environment as NAME.
+BENCHMARK := $(or $(if $(filter command line,$(origin NAME)),$(NAME)),bench)
+BENCH_STAMP := $(if $(filter bench limits list profile,$(BENCHMARK)),$(SERVE_STAMP),$(DEV_STAMP))
+BENCH_TOOLS := $(if $(filter compression-cost iceberg-speed move-cost pack-cost rebuild-speed,$(BENCHMARK)),other-stores)
+
 .PHONY: bench
-bench: $(SERVE_STAMP) ## Measure a fresh node, beside others with PEERS=minio,minio-encrypted,garage,seaweedfs: ARGS="--help"
-	$(BIN)/python -m benchmarks.bench $(if $(PEERS),--peers $(PEERS)) $(ARGS)
-
-.PHONY: profile
-profile: $(SERVE_STAMP) ## Show where the CPU time of a request goes: ARGS="--operation get --size 1k --clients 16"
-	@$(BIN)/python -m benchmarks.profile $(ARGS)
-
-.PHONY: request-cost
-request-cost: $(DEV_STAMP) ## Count calls and SQL statements of requests; ARGS=--update records them for make test-slow
-	@$(BIN)/python -m benchmarks.request_cost $(ARGS)
-
-COST_TARGETS := backup-cost move-cost mirror-cost compression-cost pack-cost tunnel-cost
-.PHONY: $(COST_TARGETS)
-backup-cost: $(DEV_STAMP) ## Check that backups of ten times the data take ten times as long and no more memory: ARGS="--help"
-move-cost: $(DEV_STAMP) other-stores ## Measure the import of MinIO's volume and the export, beside copies through S3
-mirror-cost: $(DEV_STAMP) ## Measure what the database's mirrors cost, and the time of a recovery: ARGS="--help"
-compression-cost: $(DEV_STAMP) other-stores ## Measure the saving, speed and CPU time of compression beside MinIO
-pack-cost: $(DEV_STAMP) other-stores ## Measure the speed and space of small objects beside MinIO: ARGS="--size 100KiB"
-tunnel-cost: $(DEV_STAMP) ## Measure how many statements a second the database tunnel can carry
-$(COST_TARGETS):
-	$(BIN)/python -m benchmarks.$(subst -,_,$@) $(ARGS)
-
-.PHONY: limits
-limits: $(SERVE_STAMP) ## Load fresh nodes to their bounds and check memory, latencies and drains: ARGS="--help"
-	$(BIN)/python -m benchmarks.limits $(ARGS)
-
-.PHONY: conformance
-conformance: $(DEV_STAMP) ## Run a checkout of ceph/s3-tests against a fresh node: make conformance S3TESTS=DIR
-	@test -n "$(S3TESTS)" || { echo "Name a checkout of https://github.com/ceph/s3-tests: make conformance S3TESTS=DIR" >&2; exit 2; }
-	$(BIN)/python -m tests.conformance.s3tests --checkout "$(S3TESTS)" $(ARGS)
-
-SEEDS ?= 20
-NODES ?= 100
-.PHONY: simulation
-simulation: $(DEV_STAMP) ## Play clusters that lose datagrams and members: make simulation SEEDS=500 NODES=100, ARGS="--help"
-	$(BIN)/python -m tests.simulation --seeds $(SEEDS) --nodes $(NODES) $(ARGS)
+bench: $(BENCH_STAMP) $(BENCH_TOOLS) ## Measure a fresh node (PEERS=minio adds others), or run the benchmark NAME; NAME=list lists them
+	@$(BIN)/python -m benchmarks "$(BENCHMARK)" $(if $(PEERS),--peers $(PEERS)) $(ARGS)
 
 # A commit, tag or branch; by default `upgrade` takes all of tests/upgrade/releases.txt, and the others the latest.
 FROM ?=
@@ -314,18 +279,11 @@ upgrade: $(DEV_STAMP) other-postgres other-stores system-packages ## Fill a node
 	for release in $(or $(FROM),$$(awk '/^[0-9a-f]/ {print $$1}' tests/upgrade/releases.txt)); do \
 		STRICT_SKIPS=1 UPGRADE_FROM=$$release UPGRADE_STORES=6,1 $(BIN)/pytest -q tests/upgrade $(ARGS); done
 
-.PHONY: rolling-upgrade
-rolling-upgrade: $(DEV_STAMP) system-packages ## Upgrade three nodes of a released version under load, one after the other
-	@UPGRADE_FROM=$(FROM) $(BIN)/pytest -q -s tests/upgrade/proof_of_rolling_upgrade.py $(ARGS)
-
+# Install conda-forge's PostgreSQL for the upgrade tests (needs micromamba)
 .PHONY: other-postgres
-other-postgres: $(POSTGRES_STAMP) ## Install conda-forge's PostgreSQL for the upgrade tests (needs micromamba)
+other-postgres: $(POSTGRES_STAMP)
 	@test -d "$${DISTRIBUTION_POSTGRES:-.cache/postgresql/bin}" \
 		|| { echo "Install micromamba, or name PostgreSQL's bin directory in DISTRIBUTION_POSTGRES." >&2; exit 2; }
-
-.PHONY: postgres-builds
-postgres-builds: $(DEV_STAMP) other-postgres ## Move a node's data between the wheel's PostgreSQL and conda-forge's (needs micromamba)
-	$(BIN)/pytest -q tests/upgrade/test_postgres_builds.py $(ARGS)
 
 # A virtual environment with Wagtail, made where there is none.
 WAGTAIL ?= .cache/wagtail-$(call checksum,tests/upgrade/wagtail.txt)
@@ -342,21 +300,26 @@ $(CONTAINER_TOOLS):
 		coredns docker-compose etcd kubernetes-client kubernetes-helm kubernetes-node kubernetes-server
 
 # Debian's packages register services and emulators with the system, so installing them is left to the user.
+# Install Kubernetes, Helm and Compose for the container proofs (needs micromamba)
 .PHONY: container-tools
-container-tools: $(CONTAINER_TOOLS) ## Install Kubernetes, Helm and Compose for the container proofs (needs micromamba)
+container-tools: $(CONTAINER_TOOLS)
 	@dpkg --status $(CONTAINER_PACKAGES) >/dev/null 2>&1 \
 		|| { echo "Run: apt-get install --no-install-recommends $(CONTAINER_PACKAGES)" >&2; exit 1; }
 
 # A mistyped name must not install anything.
 KNOWN_PROOF := $(if $(NAME),$(filter $(NAME),$(shell $(PYTHON) -c 'from tests.proofs import PROOFS; print(*PROOFS)')))
+# What a proof needs besides the Python packages, unless that is `test-tools`.
+TOOLS_OF_arm64 := container-tools
+TOOLS_OF_containers := container-tools
+TOOLS_OF_media := test-tools $(WAGTAIL)
+TOOLS_OF_postgres-builds := other-postgres
+TOOLS_OF_rest-fuzz := $(REST_FUZZ_VENV)
+TOOLS_OF_rolling-upgrade := system-packages
+PROOF_TOOLS := $(or $(TOOLS_OF_$(KNOWN_PROOF)),$(if $(filter-out conformance php pythons ruby simulation,$(KNOWN_PROOF)),test-tools))
 
 .PHONY: proof
-proof: $(DEV_STAMP) $(if $(filter-out containers arm64 pythons ruby php,$(KNOWN_PROOF)),test-tools) $(if $(filter media,$(NAME)),$(WAGTAIL)) $(if $(filter containers arm64,$(NAME)),container-tools) ## Run a proof: make proof NAME=model; without NAME, list them
-	@UPGRADE_FROM=$(FROM) WAGTAIL=$(WAGTAIL) $(BIN)/python -m tests.proofs "$(NAME)" $(ARGS)
-
-.PHONY: soak
-soak: $(DEV_STAMP) ## Load a node for long and see that nothing grows: make soak MINUTES=30, ARGS="--help"
-	$(BIN)/python -m benchmarks.soak --minutes $(or $(MINUTES),30) $(ARGS)
+proof: $(DEV_STAMP) $(PROOF_TOOLS) ## Run a proof: make proof NAME=model; without NAME, list them
+	@UPGRADE_FROM=$(FROM) WAGTAIL=$(WAGTAIL) SCHEMATHESIS=$(REST_FUZZ_VENV)/bin/st $(BIN)/python -m tests.proofs "$(NAME)" $(ARGS)
 
 # --- Packages -----------------------------------------------------------------------------------------------------
 
@@ -368,42 +331,53 @@ release: $(DEV_STAMP) ## Build all artifacts into dist/ with checksums, and try 
 deb: ## Build a Debian package of the node in dist/, for the Debian or Ubuntu that this runs on
 	deploy/debian/build
 
+# Install the newest package of dist/ in a layer above this system, use its node, remove it (as root)
 .PHONY: try-deb
-try-deb: ## Install the newest package of dist/ in a layer above this system, use its node, remove it (as root)
+try-deb:
 	deploy/debian/try "$$(ls -t dist/anvil_*.deb | head -1)"
 
 # --- Generating ---------------------------------------------------------------------------------------------------
 
+.PHONY: generate
+generate: version docs openapi schema blocking-client proto ## Update the generated files; or one kind: make docs, openapi, schema, proto, blocking-client, version
+
+# Copy the version in anvil_site/__init__.py to the client and the Helm chart
 .PHONY: version
-version: $(DEV_STAMP) ## Copy the version in anvil_site/__init__.py to the client and the Helm chart
+version: $(DEV_STAMP)
 	$(BIN)/python -m deploy.release.versions
 
+# Generate the reference pages from the tables in the code
 .PHONY: docs
-docs: $(DEV_STAMP) ## Write the reference pages anew from the tables in the code
+docs: $(DEV_STAMP)
 	PYTHONPATH=client $(BIN)/python -m docs.generator
 
 .PHONY: manual
 manual: $(DEV_STAMP) ## Serve the manual, with navigation and search, at http://127.0.0.1:8000
 	$(BIN)/mkdocs serve $(ARGS)
 
+# Retake the console screenshots in docs/images with Chromium
 .PHONY: screenshots
-screenshots: $(DEV_STAMP) system-packages ## Retake the console screenshots in docs/images with Chromium
+screenshots: $(DEV_STAMP) system-packages
 	$(BIN)/pytest -q tests/browser/screenshots.py
 
+# Generate docs/reference/openapi.yaml from the REST views
 .PHONY: openapi
-openapi: $(DEV_STAMP) ## Write docs/reference/openapi.yaml anew from the REST views
+openapi: $(DEV_STAMP)
 	$(BIN)/python manage.py spectacular --validate --fail-on-warn --file docs/reference/openapi.yaml
 
+# Regenerate the SQL that a first start loads instead of running every migration
 .PHONY: schema
-schema: $(DEV_STAMP) ## Regenerate the SQL that a first start loads instead of running every migration
+schema: $(DEV_STAMP)
 	$(BIN)/python -m anvil_site.generate_schema
 
+# Generate the blocking Python client from the asyncio client
 .PHONY: blocking-client
-blocking-client: $(DEV_STAMP) ## Generate the blocking Python client from the asyncio client
+blocking-client: $(DEV_STAMP)
 	$(BIN)/python client/generate_blocking.py
 
+# Compile the native API's .proto files, for the node and for the client
 .PHONY: proto
-proto: $(DEV_STAMP) ## Compile the native API's .proto files, for the node and for the client
+proto: $(DEV_STAMP)
 	$(BIN)/python -m grpc_tools.protoc -I . --python_out=. --pyi_out=. --grpc_python_out=. $(PROTOS)
 	mkdir -p .cache/proto
 	for name in $(CLIENT_PROTOS); do \
@@ -413,8 +387,9 @@ proto: $(DEV_STAMP) ## Compile the native API's .proto files, for the node and f
 
 UV_COMPILE := $(BIN)/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes
 
+# Compile requirements/*.in and npm's lock file; ARGS="--upgrade" takes newer versions
 .PHONY: requirements
-requirements: $(DEV_STAMP) ## Compile requirements/*.in and npm's lock file; ARGS="--upgrade" takes newer versions
+requirements: $(DEV_STAMP)
 	$(UV_COMPILE) $(ARGS) -o requirements/build.txt requirements/build.in
 	$(UV_COMPILE) $(ARGS) -o requirements/base.txt requirements/base.in
 	for name in embedded relations select extract personaldb redis ldap vault cluster kafka amqp nats mqtt; do \
@@ -429,7 +404,8 @@ requirements: $(DEV_STAMP) ## Compile requirements/*.in and npm's lock file; ARG
 	$(UV_COMPILE) $(ARGS) -o tests/upgrade/wagtail.txt tests/upgrade/wagtail.in
 	cd tests/interop && npm $(if $(findstring --upgrade,$(ARGS)),update,install) --package-lock-only
 
+# Remove what the tools made; keeps .venv, data and every anvil-data directory
 .PHONY: clean
-clean: ## Remove what the tools made; keeps .venv, data and every anvil-data directory
+clean:
 	rm -rf build client/build .pytest_cache .mypy_cache .ruff_cache .import_linter_cache .hypothesis .cache ./*.egg-info client/*.egg-info
 	find . -name __pycache__ -type d -not -path './.venv*' -prune -exec rm -rf {} +

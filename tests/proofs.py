@@ -26,6 +26,35 @@ def _pytest(*names: str, stop_early: bool = False) -> str:
 
 PROOFS = {
     "model": Proof("Run random steps of all kinds against a reference model", "-m tests.model", {"MINUTES": "0"}),
+    "manual": Proof(
+        "Run the commands of the start, deploy and operate pages as they are printed",
+        "-m pytest tests/tidy/test_manual_commands.py tests/integration/manual tests/faults/test_restore.py "
+        "tests/interop/test_from_minio.py::test_the_commands_of_the_page",
+    ),
+    "interop": Proof(
+        "Move 1 GiB and 2,000 files with each S3 client", "-m pytest -q tests/interop", {"INTEROP_SIZE": "large"}
+    ),
+    "conformance": Proof(
+        "Run a checkout of ceph/s3-tests against a fresh node",
+        "-m tests.conformance.s3tests --checkout $S3TESTS",
+        {"S3TESTS": "../s3-tests"},
+    ),
+    "rest-fuzz": Proof(
+        "Send a fresh node the requests that its OpenAPI document allows",
+        "-m tests.fuzz.rest_api --program $SCHEMATHESIS",
+    ),
+    "simulation": Proof(
+        "Simulate clusters that lose datagrams and members",
+        "-m tests.simulation --seeds $SEEDS --nodes $NODES",
+        {"SEEDS": "20", "NODES": "100"},
+    ),
+    "rolling-upgrade": Proof(
+        "Upgrade three nodes of the last release, or of FROM, in turn under load", _pytest("upgrade/rolling_upgrade")
+    ),
+    "postgres-builds": Proof(
+        "Move a node's data between the wheel's PostgreSQL and conda-forge's",
+        "-m pytest -q tests/upgrade/test_postgres_builds.py",
+    ),
     "power-loss": Proof(
         "Cut a node's power at each fail point, on ext4 and XFS",
         _pytest("model/power_loss", "model/database_conversions", stop_early=True),

@@ -1,8 +1,8 @@
 """Checks a node's memory and latency limits under full load, and exits with 1 if any is exceeded.
 
-    make limits
-    make limits ARGS="--size 128m --parts memory"
-    make limits ARGS="--stores 6 --workers 1 --directory /mnt/fast"
+    make bench NAME=limits
+    make bench NAME=limits ARGS="--size 128m --parts memory"
+    make bench NAME=limits ARGS="--stores 6 --workers 1 --directory /mnt/fast"
 
 memory  Measures each process's peak RSS during parallel PUTs and GETs of large objects.
 crowd   Compares small-request latency with and without thousands of idle and hundreds of stalled connections.
@@ -226,7 +226,9 @@ MEASURES: dict[str, Callable[[Run], None]] = {
 
 def arguments() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
-        prog="make limits ARGS=...", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+        prog="make bench NAME=limits ARGS=...",
+        description=__doc__,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("--parts", default=",".join(PARTS), help="which, comma separated")
     parser.add_argument("--stores", default="1,6", help="one node for each of these numbers of stores")

@@ -1,9 +1,9 @@
 """Profiles the CPU time of requests by process, Anvil function and native library.
 
-    make profile                                                      # PUT of 1 MiB, one client, one store
-    make profile ARGS="--operation get --size 1k --clients 16"
-    make profile ARGS="--stores 6 --size 16m --seconds 20"
-    make profile ARGS="--production --size 16m --clients 16"
+    make bench NAME=profile                                                      # PUT of 1 MiB, one client, one store
+    make bench NAME=profile ARGS="--operation get --size 1k --clients 16"
+    make bench NAME=profile ARGS="--stores 6 --size 16m --seconds 20"
+    make bench NAME=profile ARGS="--production --size 16m --clients 16"
 
 The tables of stages and native symbols require `perf`. The others need no external profiler.
 """
@@ -39,7 +39,9 @@ OPERATIONS = ("put", "get", "list", "delete")
 
 def arguments() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
-        prog="make profile ARGS=...", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+        prog="make bench NAME=profile ARGS=...",
+        description=__doc__,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("--operation", choices=OPERATIONS, default="put", help="default: put")
     parser.add_argument("--size", type=parse_size, default="1m", help="of an object (default 1m)")

@@ -1,7 +1,7 @@
 """Compares the calls and SQL statements per request with the baseline in `recorded.json`. `--update` rewrites it.
 
-make request-cost
-make request-cost ARGS=--update
+make bench NAME=request-cost
+make bench NAME=request-cost ARGS=--update
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ import django
 
 def main() -> None:
     parser = argparse.ArgumentParser(
-        prog="make request-cost", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+        prog="make bench NAME=request-cost", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("--update", action="store_true", help="write today's costs to recorded.json")
     options = parser.parse_args()

@@ -1,4 +1,4 @@
-"""Runs a soak test (`make soak MINUTES=30`): a steady mixed load on a node with six stores and two workers.
+"""Runs a soak test (`make bench NAME=soak`): a steady mixed load on a node with six stores and two workers.
 
 Grace periods and intervals are shortened, so that daily and weekly jobs run many times. The exit status is 0 if every
 response was correct, no data was left behind, and all monitored resource usage levelled out.
@@ -23,7 +23,7 @@ DEFAULT_RECORD = ROOT / ".cache" / "soak" / "samples.jsonl"
 
 def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
-        prog="make soak", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+        prog="make bench NAME=soak", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
     parser.add_argument("--minutes", type=float, default=30, help="of load (default 30)")
     parser.add_argument("--users", type=int, default=8, help="at once (default 8)")

@@ -1,4 +1,4 @@
-"""schemathesis over the OpenAPI document of a node that this starts: `make rest-fuzz`.
+"""schemathesis over the OpenAPI document of a node that this starts: `make proof NAME=rest-fuzz`.
 
 Every reply must be one that the document has for the operation, none an error of the server's, and nothing may be seen
 without a token. Not asked: that all is accepted which fits a schema, since names must exist and be free; and that all

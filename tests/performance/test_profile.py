@@ -1,4 +1,4 @@
-"""`make profile` finds the functions that take the time, in processes that know nothing of it."""
+"""`make bench NAME=profile` finds the functions that take the time, in processes that know nothing of it."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """No request runs more SQL statements than it did when `recorded.json` was written.
 
-Function calls are not limited. `make request-cost` reports them.
+Function calls are not limited. `make bench NAME=request-cost` reports them.
 """
 
 from __future__ import annotations
@@ -17,7 +17,8 @@ async def test_requests_cost_no_more_than_before(databases: Databases, tmp_path:
     now = await measure(databases.regional_url, tmp_path)
     grown = recorded.growth(before, now)
     assert not grown, (
-        "\n".join(grown) + "\nMake it cheaper, or, where it is worth that, run make request-cost ARGS=--update"
+        "\n".join(grown)
+        + "\nMake it cheaper, or, where it is worth that, run make bench NAME=request-cost ARGS=--update"
     )
 
 

@@ -1,4 +1,4 @@
-"""`make simulation SEEDS=500 NODES=100`: one simulated cluster for each seed, as many at a time as there are cores.
+"""Simulates one cluster for each seed, on all cores: `make proof NAME=simulation SEEDS=500 NODES=100`.
 
 Ends with status 1 where a rule was broken, and prints the command that shows it again.
 """
@@ -16,7 +16,7 @@ from tests.simulation.story import Outcome, Story
 
 
 def replay(seed: int, nodes: int, loss: float) -> str:
-    return f'make simulation SEEDS=1 NODES={nodes} ARGS="--first {seed} --loss {loss}"'
+    return f'make proof NAME=simulation SEEDS=1 NODES={nodes} ARGS="--first {seed} --loss {loss}"'
 
 
 def run(seed: int, nodes: int, loss: float) -> tuple[int, Outcome | str, float]:
@@ -66,7 +66,7 @@ def _summary(outcomes: list[Outcome], seconds: float) -> str:
 
 def _options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(
-        prog="make simulation", description=__doc__.partition("\n\n")[0] if __doc__ else ""
+        prog="make proof NAME=simulation", description=__doc__.partition("\n\n")[0] if __doc__ else ""
     )
     parser.add_argument("--seeds", type=int, default=20, help="how many (default 20)")
     parser.add_argument("--first", type=int, default=0, help="the first of them (default 0)")

@@ -1,4 +1,4 @@
-"""A few simulated clusters, small ones mostly: `make simulation` does the same with many large ones."""
+"""A few simulated clusters, small ones mostly: `make proof NAME=simulation` does the same with many large ones."""
 
 from __future__ import annotations
 

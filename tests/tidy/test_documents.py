@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
+from benchmarks.__main__ import benchmarks
 from tests.proofs import PROOFS
 from tests.tidy import repository
 
@@ -12,9 +13,10 @@ LINK = re.compile(r"\[[^\]]*\]\(([^)\s]+)\)")
 HEADING = re.compile(r"^#{1,6} +(.*?) *$", re.MULTILINE)
 MAKE_CALL = re.compile(r"(?:`|^ {4}|\$ )make ([a-z][a-z-]*)", re.MULTILINE)
 MAKE_TARGET = re.compile(r"^([a-z][a-z-]*):", re.MULTILINE)
-DOCUMENTED_TARGET = re.compile(r"^([a-z][a-z-]*):.*## \S", re.MULTILINE)
+LISTED_TARGET = re.compile(r"^([a-z][a-z-]*):.*## \S", re.MULTILINE)
+COMMENTED_TARGET = re.compile(r"^# .+\n\.PHONY: (\S+)", re.MULTILINE)
+NAMED_CALL = re.compile(r"make (bench|proof) NAME=([a-z][a-z0-9-]*)")
 TABLE_HEADER = re.compile(r"^ *(\|.*\|)\n *\|[-:| ]+\|$", re.MULTILINE)
-INTERNAL_TARGETS = {"system-packages"}
 VERSION_HISTORY = re.compile(
     r"\b(?:earlier|older)\s+(?:version|release|node|device|chart)s?\b|\bprevious\s+(?:release|chart)s?\b"
     r"|\b(?:old|previous)\s+versions?\s+of\s+Anvil\b|\bAnvil\s+\d+\.\d+\.\d+",
@@ -54,10 +56,24 @@ def test_relative_links_and_anchors_resolve() -> None:
 def test_make_targets_are_documented_and_exist() -> None:
     makefile = repository.text(Path("Makefile"))
     targets = set(MAKE_TARGET.findall(makefile))
-    assert targets - set(DOCUMENTED_TARGET.findall(makefile)) == INTERNAL_TARGETS
+    listed = set(LISTED_TARGET.findall(makefile))
+    assert len(listed) <= 16, "Keep `make help` short: add a proof or a benchmark, or put the comment above the target."
+    assert not targets - listed - set(COMMENTED_TARGET.findall(makefile))
     for path in documents():
         unknown = set(MAKE_CALL.findall(repository.text(path))) - targets
         assert not unknown, f"{path} calls make {sorted(unknown)}"
+
+
+def test_the_proofs_and_benchmarks_that_are_named_exist() -> None:
+    known = {"proof": {*PROOFS}, "bench": {*benchmarks(), "list"}}
+    unknown = [
+        f"{path}: {call[0]}"
+        for path in repository.files()
+        if path.suffix in {".md", ".py"}
+        for call in NAMED_CALL.finditer(repository.text(path))
+        if call[2] not in known[call[1]]
+    ]
+    assert not unknown
 
 
 def words_in_code(path: str, heading: str) -> set[str]:

@@ -1,7 +1,7 @@
 """Three nodes of the released version under load get this version, one after the other, and one goes back.
 
 No acknowledged write is lost, and no read fails that a client tries again as SDKs do. Takes minutes:
-`make rolling-upgrade`, not `make test`.
+`make proof NAME=rolling-upgrade`, not `make test`.
 """
 
 from __future__ import annotations

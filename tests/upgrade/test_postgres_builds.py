@@ -1,6 +1,6 @@
 """Data that an earlier wheel's PostgreSQL wrote moves to the current wheel, to a distribution's build, and back.
 
-DISTRIBUTION_POSTGRES names the bin directory of another build than the one that `make postgres-builds` installs.
+DISTRIBUTION_POSTGRES names the bin directory of another build than the one that `make other-postgres` installs.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ def programs_in_use(node: DriveNode) -> set[Path]:
     return {path.parent for path in programs}
 
 
-@pytest.mark.skipif(not DISTRIBUTION.exists(), reason="run `make postgres-builds`, which needs micromamba")
+@pytest.mark.skipif(not DISTRIBUTION.exists(), reason="run `make proof NAME=postgres-builds`, which needs micromamba")
 def test_each_build_reads_and_recovers_what_the_previous_one_wrote(tmp_path: Path) -> None:
     option, count = {"EMBEDDED_DATABASE_BINARIES": str(DISTRIBUTION)}, 10_500
     with drive_node(tmp_path, 6) as node:

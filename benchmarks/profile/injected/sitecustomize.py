@@ -1,4 +1,4 @@
-"""A sampling profiler that `make profile` loads into a node's processes through PYTHONPATH.
+"""A sampling profiler that `make bench NAME=profile` loads into a node's processes through PYTHONPATH.
 
 While the file `sampling` exists in PROFILE_FOLDER, a sample is taken every few milliseconds of CPU time. Each thread's
 CPU time since the previous sample is attributed to its current function, and native code to its caller. Every process

@@ -1,4 +1,4 @@
-"""`make conformance S3TESTS=DIR`: runs a checkout of ceph/s3-tests against a fresh node and writes what came out.
+"""Runs a checkout of ceph/s3-tests against a fresh node and records the results: `make proof NAME=conformance`.
 
 The checkout is not part of this repository. Its requirements go into a virtual environment of its own; the users it
 wants are tenants and apps made with our commands; the summary goes to docs/reference/s3-tests.md unless told otherwise.
@@ -219,10 +219,11 @@ def document(cases: list[Case], commit: str, select: str) -> str:
         "**the whole suite**": cases,
     }
     rows = [(name, *counts(Counter(case.outcome for case in group))) for name, group in groups.items()]
+    arguments = f' ARGS="--select {shlex.quote(select)}"' if select else ""
     lines = dedent(f"""\
         # Conformance: ceph/s3-tests
 
-            make conformance S3TESTS=/path/to/s3-tests{f' ARGS="--select {shlex.quote(select)}"' if select else ""}
+            make proof NAME=conformance S3TESTS=/path/to/s3-tests{arguments}
 
         Results of [ceph/s3-tests](https://github.com/ceph/s3-tests), commit {commit}, against a fresh node with default
         options, except that a day of a lifecycle rule lasts ten seconds. A second node holds its remote tiers.
@@ -246,7 +247,7 @@ def document(cases: list[Case], commit: str, select: str) -> str:
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="make conformance", description=__doc__)
+    parser = argparse.ArgumentParser(prog="make proof NAME=conformance", description=__doc__)
     parser.add_argument("--checkout", type=Path, required=True, help="a checkout of ceph/s3-tests")
     parser.add_argument("--select", default="", help="only cases that match (pytest's -k)")
     parser.add_argument("--output", type=Path, default=ROOT / "docs" / "reference" / "s3-tests.md")
