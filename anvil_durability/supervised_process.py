@@ -11,8 +11,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import IO, Protocol
 
+from anvil.s3.backoff import Backoff
 from anvil_durability.child_process import UnixAccount, make_preexec_fn
-from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.system_limits.shortages import shortage_of
 
 logger = logging.getLogger("anvil_durability.supervised_process")

@@ -21,11 +21,11 @@ from typing import Any, Final, Protocol
 import psycopg
 from psycopg import sql
 
+from anvil.s3.backoff import Backoff
 from control.directory.lookup_cache import uptime
 from control.directory.orm_threads import replace_connections
 from control.services.invalidations import CHANNEL
 from dataplane.metadata.database.failover_connection import AsyncFailoverConnection
-from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.clock import seconds_to_next_multiple
 from dataplane.tasks.changes import SNAPSHOT, CommitWatcher
 

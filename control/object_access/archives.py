@@ -15,11 +15,11 @@ from http import HTTPStatus
 from tempfile import SpooledTemporaryFile
 from typing import Final, NamedTuple
 
+from anvil.s3.backoff import Backoff
 from control.object_access.client import DELIMITER, BucketClient, DamagedObjectError, GatewayError
 from control.object_access.listings import Entry
 from control.object_access.zip_format import EntryNames, ZipWriter, read_spool
 from control.store_access import StoreResponse, StoreResponseAborted, StoreTimeout
-from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.system_limits.scratch_space import temporary_directory
 
 REPORT_NAME: Final = "MISSING-FILES.txt"

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from anvil.s3 import protocol
-from anvil.s3.backoff import backoff_seconds
+from anvil.s3.backoff import Backoff
 from anvil.s3.bucket_requests import BucketResponse
 from anvil.s3.errors import S3ResponseError
 from anvil.s3.protocol import ObjectPage, VersionPage
@@ -114,7 +114,7 @@ class BucketClient:
             except GatewayError as error:
                 if error.status != 503 or error.code not in ("SlowDown", "") or retries == _THROTTLED_RETRIES:
                     raise S3ResponseError(error.status, error.code, str(error)) from None
-            time.sleep(backoff_seconds(retries, 0.05, 2))
+            time.sleep(Backoff(first_seconds=0.05, factor=2.0, max_seconds=2.0).delay_seconds(retries + 1))
             retries += 1
 
     def url(

@@ -21,13 +21,13 @@ from django.db.models import (
 )
 from django.db.models.functions import Least, Now
 
+from anvil.s3.backoff import Backoff
 from control.backup_destination import BackupDestination
 from control.models import BackupSchedule, Region
 from control.services import audit
 from control.services.origin import AuditOrigin
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidArgument, NoSuchResource
-from dataplane.runtime.backoff import Backoff
 
 MIN_INTERVAL_SECONDS = 300
 RETRY_SECONDS = 3600

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol
 from urllib.parse import urlsplit
 
+from anvil.s3.backoff import Backoff
 from dataplane.metadata.tasks.kinds import TaskKind as Kind
 from dataplane.net.http_client import CallPool, HttpCall, ServerUnreachableError
 from dataplane.notifications.brokers.address import (
@@ -22,7 +23,6 @@ from dataplane.notifications.brokers.address import (
 from dataplane.notifications.brokers.connections import BrokerConnections
 from dataplane.notifications.brokers.publisher import BrokerError, BrokerMessage
 from dataplane.notifications.messages import SIGNATURE_HEADER, message_body, signature
-from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.circuit_breaker import CircuitBreaker
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.tasks.registry import FailedWithPriority, TaskDefinition, TaskPayload

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 
+from anvil.s3.backoff import Backoff
 from dataplane.metadata.journal.event_rows import EventRows
 from dataplane.metadata.tasks.kinds import JournalEvent, JournalKind
 from dataplane.metadata.tasks.kinds import TaskKind as Kind
@@ -21,7 +22,6 @@ from dataplane.replication.bucket_context import BucketContext, ReplicationDepen
 from dataplane.replication.key_task import PAUSED_PRIORITY
 from dataplane.replication.rows import ReplicationRows
 from dataplane.replication.rules import read_replication
-from dataplane.runtime.backoff import Backoff
 from dataplane.tasks.journal_tasks import JournalTaskProducer
 from dataplane.tasks.leased import LeaseManager
 from dataplane.tasks.registry import PeriodicJob, TaskBatching, TaskDefinition, TaskPayload, TaskPostponed

@@ -8,12 +8,12 @@ import time
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Final, TypeVar
 
+from anvil.s3.backoff import Backoff
 from anvil.s3.errors import MalformedResponse
 from anvil.s3.protocol import content_md5, is_unsupported
 from dataplane.errors import DomainError
 from dataplane.replication.attempt import DestinationDownError, ReplicationError, redact_key
 from dataplane.replication.rules import ReplicationRule
-from dataplane.runtime.backoff import Backoff
 from dataplane.transport.remote_s3 import (
     BodyLengthError,
     BodyStream,

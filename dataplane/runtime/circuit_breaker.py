@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable
 
-from dataplane.runtime.backoff import Backoff
+from anvil.s3.backoff import Backoff
 
 INITIAL_SECONDS = 1.0
 MAX_SECONDS = 30.0

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from dataplane.runtime.backoff import Backoff
+from anvil.s3.backoff import Backoff
 
 MAX_PERMANENT_ERROR_ATTEMPTS = 10
 """The maximum number of attempts for a task whose error a retry cannot fix."""

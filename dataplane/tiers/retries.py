@@ -12,7 +12,7 @@ import time
 from dataclasses import dataclass
 from typing import Final
 
-from dataplane.runtime.backoff import Backoff
+from anvil.s3.backoff import Backoff
 
 TIMEOUT_SECONDS = 10.0
 """The longest wait for a response without a body, or for the next bytes of a download."""

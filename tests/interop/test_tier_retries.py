@@ -12,9 +12,9 @@ from uuid import uuid4
 
 import pytest
 
+from anvil.s3.backoff import Backoff
 from dataplane.errors import TierCopyDamaged, TierUnavailable
 from dataplane.metadata.models import TierRow
-from dataplane.runtime.backoff import Backoff
 from dataplane.tiers import outage, retries
 from dataplane.tiers.bucket import TierBucket
 from dataplane.tiers.layout import BLOCK_BYTES, CopyLayout

@@ -10,10 +10,10 @@ import sys
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from anvil.s3.backoff import Backoff
 from anvil_durability.child_process import can_traverse, unprivileged_account
 from anvil_durability.databases.binaries import find_binaries, program_environment
 from anvil_durability.supervised_process import SupervisedProcess, start_process
-from dataplane.runtime.backoff import Backoff
 
 logger = logging.getLogger("anvil_durability.cluster.database.program")
 

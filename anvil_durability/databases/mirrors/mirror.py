@@ -16,6 +16,7 @@ from pathlib import Path
 
 import psycopg
 
+from anvil.s3.backoff import Backoff
 from anvil_durability.child_process import UnixAccount, account_of
 from anvil_durability.databases import wal
 from anvil_durability.databases.mirrors.directory import BaseBackup, MirrorDamaged, MirrorDirectory
@@ -23,7 +24,6 @@ from anvil_durability.databases.mirrors.primary import PrimaryServer, SlotProgre
 from anvil_durability.databases.mirrors.status import MirrorState, MirrorStatus
 from anvil_durability.databases.programs import PostgresProgram, ProgramFailed
 from anvil_durability.drive_calls import DriveTimeout, call_on_drive, describe_os_error
-from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.drive_thread import start_drive_call
 
 MIN_WAL_BYTES = 128 << 20

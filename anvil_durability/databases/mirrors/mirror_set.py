@@ -18,6 +18,7 @@ from typing import Protocol
 
 import psycopg
 
+from anvil.s3.backoff import Backoff
 from anvil_durability.databases.mirrors.directory import MirrorDirectory
 from anvil_durability.databases.mirrors.mirror import MIN_WAL_BYTES, Mirror, MirrorLost
 from anvil_durability.databases.mirrors.placement import MirrorPlacement
@@ -27,7 +28,6 @@ from anvil_durability.databases.mirrors.status import DatabaseStatus
 from anvil_durability.databases.wal_activity import WalActivity
 from anvil_durability.drive_calls import call_on_drive, describe_os_error
 from anvil_durability.storage_layout import StorageLayout
-from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.drive_thread import start_drive_call
 from dataplane.runtime.failpoints import hit
 from dataplane.runtime.periodic_thread import PeriodicThread, RunOutcome

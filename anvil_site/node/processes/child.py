@@ -10,9 +10,9 @@ import threading
 import time
 from collections.abc import Mapping, Sequence
 
+from anvil.s3.backoff import Backoff
 from anvil_durability.supervised_process import ProcessHandle, SupervisedProcess, start_process
 from anvil_site.observability.process_statistics import zombie_status
-from dataplane.runtime.backoff import Backoff
 
 _RESTART_BACKOFF = Backoff(first_seconds=0.1, factor=2.0, max_seconds=10.0)
 _HEALTHY_AFTER_SECONDS = 60.0

@@ -8,11 +8,11 @@ import math
 import time
 from urllib.parse import urlsplit
 
+from anvil.s3.backoff import Backoff
 from anvil_site.configuration.option_kinds import ListenAddress
 from anvil_site.configuration.options import Options
 from dataplane.crypto.vault import MISSING_CLIENT
 from dataplane.errors import VaultUnavailable
-from dataplane.runtime.backoff import Backoff
 
 logger = logging.getLogger("anvil_site.node.start.vault_keys")
 

@@ -10,7 +10,7 @@ from botocore.exceptions import HTTPClientError
 from botocore.model import OperationModel, ServiceModel
 from botocore.retries import standard
 
-from anvil.s3.backoff import backoff_seconds
+from anvil.s3.backoff import Backoff
 from anvil.s3.errors import S3ResponseError, is_transient
 
 _OPERATION: Final = OperationModel({}, ServiceModel({}, "s3"))
@@ -35,4 +35,4 @@ def retry_delay(error: Exception, attempt: int, max_attempts: int) -> float | No
         return None
     throttling = standard.ThrottlingErrorDetector(standard.RetryEventAdapter())
     first_seconds = _FIRST_THROTTLED_SECONDS if throttling.is_throttling_error_from_context(context) else _FIRST_SECONDS
-    return random.random() * backoff_seconds(attempt - 1, first_seconds, _MAX_SECONDS)  # noqa: S311 - only jitter
+    return random.random() * Backoff(first_seconds, 2.0, _MAX_SECONDS).delay_seconds(attempt)  # noqa: S311 - only jitter

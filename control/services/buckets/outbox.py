@@ -12,11 +12,11 @@ from datetime import timedelta
 from django.db import transaction
 from django.db.models.functions import Now
 
+from anvil.s3.backoff import Backoff
 from control.deployment import RegionalServices
 from control.models import OutboxEntry, OutboxKind
 from control.services.buckets import bucket_phases
 from dataplane.errors import OperationAborted
-from dataplane.runtime.backoff import Backoff
 
 logger = logging.getLogger("control.services.buckets.outbox")
 

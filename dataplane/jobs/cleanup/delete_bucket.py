@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from dataplane.runtime.backoff import Backoff
+from anvil.s3.backoff import Backoff
 from dataplane.tasks.registry import TaskDefinition, TaskPayload, TaskPostponed
 from dataplane.tasks.rules import RetryPolicy
 

@@ -11,12 +11,12 @@ from collections.abc import Awaitable, Callable, Collection, Sequence
 from itertools import islice
 from uuid import UUID
 
+from anvil.s3.backoff import Backoff
 from dataplane.contracts.storage import BlobRecord
 from dataplane.jobs.cleanup.recovery_window import RecoveryWindow
 from dataplane.jobs.cleanup.snapshot_holds import Lifetime, SnapshotHolds
 from dataplane.jobs.redundancy.repair_throttle import DRIVE_SHARE
 from dataplane.objects.metadata_port import ReleasedBlobs
-from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.failpoints import hit
 from dataplane.tasks.registry import TaskBatching, TaskDefinition, TaskPayload, TaskPostponed
 from dataplane.tasks.rules import RetryPolicy

@@ -15,12 +15,12 @@ from dataclasses import replace
 from typing import Protocol
 from uuid import UUID
 
+from anvil.s3.backoff import Backoff
 from dataplane.contracts.storage import BlobRecord, RepairReason, StoreCondition
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.jobs.redundancy.repair_batch import BatchRepair
 from dataplane.jobs.redundancy.repair_plan import RepairFailureReason, RepairPlan, plan_repair
 from dataplane.jobs.redundancy.repair_throttle import RepairThrottle
-from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.maintenance.inspect import ShardFinding, ShardState, inspect_shard
 from dataplane.shards.maintenance.rebuild import rebuild_shards

@@ -12,6 +12,7 @@ from contextlib import aclosing, asynccontextmanager
 from dataclasses import replace
 from uuid import UUID
 
+from anvil.s3.backoff import Backoff
 from dataplane.contracts.storage import BlobRecord
 from dataplane.erasure.stripes import StripeLayout
 from dataplane.errors import TierCopyDamaged, TierUnavailable
@@ -19,7 +20,6 @@ from dataplane.jobs.shard_replacement import replace_shards
 from dataplane.metadata.redundancy.recode_rows import RecodeRows
 from dataplane.metadata.tasks.kinds import TaskKind
 from dataplane.metadata.tiers.copy_rows import TierCopyRows
-from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.failpoints import hit
 from dataplane.shards.blob_ids import new_blob_id, recoded_id
 from dataplane.shards.maintenance.coded_content import write_content

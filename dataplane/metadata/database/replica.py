@@ -17,12 +17,12 @@ from django.db.models import QuerySet
 from prometheus_client import Histogram
 from psycopg.rows import TupleRow
 
+from anvil.s3.backoff import Backoff
 from dataplane.errors import DomainError
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.database.primary_monitor import WAL_REFUSALS
 from dataplane.metadata.database.tables import statement
 from dataplane.metadata.database.timeout_connection import TimeoutConnection
-from dataplane.runtime.backoff import Backoff
 from dataplane.telemetry import metrics
 
 logger = logging.getLogger("dataplane.metadata.database.replica")

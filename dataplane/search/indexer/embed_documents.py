@@ -12,13 +12,13 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from datetime import datetime
 from typing import Final
 
+from anvil.s3.backoff import Backoff
 from dataplane.crypto.content_keys import WITHOUT_KEYS, ContentKeys
 from dataplane.errors import Unavailable
 from dataplane.metadata.database.pool import MetadataPool
 from dataplane.metadata.tasks.kinds import TaskKind as Kind
 from dataplane.metadata.tasks.task_enqueue import NewTask
 from dataplane.metadata.tasks.task_rows import TaskRows
-from dataplane.runtime.backoff import Backoff
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
 from dataplane.search.document_vectors import DocumentVectors, object_write_time, vector_metadata
 from dataplane.search.embeddings import (

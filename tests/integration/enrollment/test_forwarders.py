@@ -9,11 +9,11 @@ from contextlib import ExitStack, suppress
 import psycopg
 import pytest
 
+from anvil.s3.backoff import Backoff
 from anvil_durability.cluster.database.routing import forwarders
 from anvil_durability.cluster.membership import ClusterFiles
 from anvil_durability.cluster.revocations import RemovedMember, Revocations
 from anvil_durability.storage_layout import StorageLayout
-from dataplane.runtime.backoff import Backoff
 from tests.support.cluster.tunnel import TunnelEnd, forwarded_tunnel
 from tests.support.waiting import wait_until
 

@@ -14,10 +14,10 @@ import time
 from collections import deque
 from collections.abc import Callable
 
+from anvil.s3.backoff import Backoff
 from anvil_durability.child_process import python_environment
 from anvil_durability.cluster.database.routing import forwarder
 from anvil_durability.cluster.database.routing.sessions import Entrance, Routes
-from dataplane.runtime.backoff import Backoff
 
 logger = logging.getLogger("anvil_durability.cluster.database.routing.forwarders")
 

@@ -16,14 +16,13 @@ from anvil.client.operations.put import put
 from anvil.client.operations.requests import fence
 from anvil.client.operations.session import ClientSession
 from anvil.client.values import Lease, ObjectInfo, Written
-from anvil.s3.backoff import backoff_seconds
+from anvil.s3.backoff import Backoff
 
 ManifestUpdate: TypeAlias = Callable[[bytes | None], bytes]
 AsyncManifestUpdate: TypeAlias = Callable[[bytes | None], bytes | Awaitable[bytes]]
 
 MAX_BYTES: Final = 1 << 20
-_INITIAL_BACKOFF_SECONDS: Final = 0.01
-_MAX_BACKOFF_SECONDS: Final = 1.0
+_BACKOFF: Final = Backoff(first_seconds=0.01, factor=2.0, max_seconds=1.0)
 
 
 async def update(
@@ -56,7 +55,7 @@ async def update(
         except LeaseLost:
             raise
         except PreconditionFailed:
-            backoff = backoff_seconds(retries, _INITIAL_BACKOFF_SECONDS, _MAX_BACKOFF_SECONDS)
+            backoff = _BACKOFF.delay_seconds(retries + 1)
             pause = random.uniform(0, backoff)  # noqa: S311 - spreads clients, hides nothing
             if time.monotonic() + pause >= deadline:
                 raise

@@ -15,7 +15,7 @@ from anvil.client.connection.loop_thread import run_in_loop
 from anvil.client.connection.methods import Method
 from anvil.client.connection.transport import GrpcTransport
 from anvil.client.errors import AnvilError, PermissionDenied, TimedOut, Unauthenticated
-from anvil.s3.backoff import backoff_seconds
+from anvil.s3.backoff import Backoff
 
 logger = logging.getLogger("anvil.client")
 
@@ -23,8 +23,7 @@ T = TypeVar("T")
 Q = TypeVar("Q", bound=Message)
 R = TypeVar("R", bound=Message)
 
-INITIAL_BACKOFF_SECONDS: Final = 0.1
-MAX_BACKOFF_SECONDS: Final = 5.0
+_BACKOFF: Final = Backoff(first_seconds=0.1, factor=2.0, max_seconds=5.0)
 _WARN_BACKOFF_SECONDS: Final = 1.0
 """The backoff from which retries are logged as warnings, because users may notice the delay."""
 
@@ -159,7 +158,7 @@ class RetryState:
         now = time.monotonic()
         if self._deadline is None:
             self._deadline = now + self._session.timeout
-        backoff = backoff_seconds(self._failures, INITIAL_BACKOFF_SECONDS, MAX_BACKOFF_SECONDS)
+        backoff = _BACKOFF.delay_seconds(self._failures + 1)
         pause = backoff * random.uniform(0.5, 1.0)  # noqa: S311 - spreads clients, hides nothing
         if now + pause >= self._deadline and not endless:
             raise error

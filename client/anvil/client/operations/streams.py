@@ -13,13 +13,12 @@ from anvil.client.errors import AnvilError
 from anvil.client.operations.conversions import record, write_result
 from anvil.client.operations.session import ClientSession, RetryState
 from anvil.client.values import Lease, Record, Written
-from anvil.s3.backoff import backoff_seconds
+from anvil.s3.backoff import Backoff
 
 SEAL_SECONDS: Final = 900.0
 """The minimum timeout for sealing, which may have to rewrite a gigabyte of data."""
 _PAGE_SIZE: Final = 1000
-_MIN_POLL_SECONDS: Final = 0.05
-_MAX_POLL_SECONDS: Final = 1.0
+_POLL_BACKOFF: Final = Backoff(first_seconds=0.05, factor=2.0, max_seconds=1.0)
 
 
 async def append(
@@ -63,7 +62,7 @@ async def records(session: ClientSession, bucket: str, stream: str, offset: int,
         if not follow:
             return
         empty_polls = 0 if received else empty_polls + 1
-        pause = backoff_seconds(empty_polls, _MIN_POLL_SECONDS, _MAX_POLL_SECONDS)
+        pause = _POLL_BACKOFF.delay_seconds(empty_polls + 1)
         await session.waits.network(asyncio.sleep(pause))
 
 

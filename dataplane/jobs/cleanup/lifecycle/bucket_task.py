@@ -10,12 +10,12 @@ import hashlib
 from dataclasses import asdict, replace
 from uuid import uuid4
 
+from anvil.s3.backoff import Backoff
 from dataplane.errors import NoSuchBucket
 from dataplane.jobs.cleanup.lifecycle.scan import LifecycleDependencies, LifecycleScan, ScanPosition, readable_rules
 from dataplane.metadata.database.deadline_guard import DeadlinePassedError
 from dataplane.metadata.tasks.kinds import TaskKind
 from dataplane.metadata.tasks.task_enqueue import NewTask
-from dataplane.runtime.backoff import Backoff
 from dataplane.tasks.registry import TaskDefinition, TaskPayload
 from dataplane.tasks.rules import RetryPolicy
 

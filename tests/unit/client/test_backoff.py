@@ -1,10 +1,10 @@
-"""Tests the delays of the server's exponential backoff."""
+"""Tests the delays of the exponential backoff."""
 
 from __future__ import annotations
 
 import pytest
 
-from dataplane.runtime.backoff import Backoff
+from anvil.s3.backoff import Backoff
 
 BACKOFF = Backoff(first_seconds=1.0, factor=3.0, max_seconds=20.0)
 
