@@ -29,7 +29,8 @@ logger = logging.getLogger("anvil_durability.cluster.protocol")
 Message = Mapping[str, Any]
 VERSION = 1
 _MAX_MESSAGE_BYTES = 64 << 10
-_MAX_CONNECTIONS = 16
+_MAX_CONNECTIONS = 32
+_MAX_CONNECTIONS_PER_HOST = 16
 _SERVER_TIMEOUT_SECONDS = 10.0
 _CONNECT_TIMEOUT_SECONDS = 3.0
 _SIGNATURE_WINDOW_SECONDS = 300.0
@@ -111,7 +112,8 @@ class EnrollmentServer(socketserver.ThreadingTCPServer):
         self.address_family = socket.AF_INET6 if ":" in endpoint[0] else socket.AF_INET
         self._files = files
         self._respond = respond
-        self._slots = threading.BoundedSemaphore(_MAX_CONNECTIONS)
+        self._hosts: list[str] = []
+        """The address of each open connection. Only the accepting thread adds to it."""
         super().__init__(endpoint, socketserver.BaseRequestHandler)
         threading.Thread(target=self.serve_forever, args=(None,), name="enrollment", daemon=True).start()
 
@@ -122,7 +124,10 @@ class EnrollmentServer(socketserver.ThreadingTCPServer):
         self.server_close()
 
     def verify_request(self, request: Any, client_address: Any) -> bool:
-        return self._slots.acquire(blocking=False)
+        if len(self._hosts) >= _MAX_CONNECTIONS or self._hosts.count(client_address[0]) >= _MAX_CONNECTIONS_PER_HOST:
+            return False
+        self._hosts.append(client_address[0])
+        return True
 
     def finish_request(self, request: Any, client_address: Any) -> None:
         try:
@@ -134,7 +139,7 @@ class EnrollmentServer(socketserver.ThreadingTCPServer):
                 with context.wrap_socket(request, server_side=True) as connection:
                     _send(connection, self._response(_receive(connection, _SERVER_TIMEOUT_SECONDS), client_address[0]))
         finally:
-            self._slots.release()
+            self._hosts.remove(client_address[0])
 
     def handle_error(self, request: Any, client_address: Any) -> None:
         logger.error("An enrollment request failed", extra={"client": client_address[0]}, exc_info=True)  # noqa: LOG014

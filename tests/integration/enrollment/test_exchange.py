@@ -11,6 +11,7 @@ import threading
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
@@ -370,6 +371,15 @@ def test_no_secret_is_sent_despite_clock_skew_or_a_wrong_server_certificate(
     finally:
         mock.stop()
     assert received == ["identify"]
+
+
+def test_one_host_cannot_keep_others_from_joining(machines: Machines) -> None:
+    machines.init()
+    token = machines.token()
+    with ExitStack() as stack:
+        for _ in range(40):
+            stack.enter_context(socket.create_connection(token.endpoints[0], source_address=("127.9.9.9", 0)))
+        assert machines.join(1, token).node.name
 
 
 def test_a_member_follows_changes_in_one_round_even_after_losing_its_connection(machines: Machines) -> None:
