@@ -71,7 +71,6 @@ nav:
       - operate/recover.md
       - operate/automate.md
       - operate/upgrade.md
-      - operate/upgrade-steps.md
       - operate/troubleshoot.md
   - Security:
       - security/access.md

@@ -47,8 +47,8 @@ def check_preconditions(steps: Sequence[str], tag: str | None) -> None:
     check_checkout(ROOT, __version__, tag)
     if outdated := outdated_copies():
         raise ReleaseError(f"The version in {', '.join(outdated)} is not {__version__}. Run `make version`.")
-    if f"## {__version__}" not in (ROOT / "docs/operate/upgrade-steps.md").read_text().splitlines():
-        raise ReleaseError(f"docs/operate/upgrade-steps.md has no section for {__version__}. Add it.")
+    if f"## {__version__}" not in (ROOT / "CHANGELOG.md").read_text().splitlines():
+        raise ReleaseError(f"CHANGELOG.md has no section for {__version__}. Add it.")
     if DIST.exists() and any(DIST.iterdir()):
         raise ReleaseError(f"{DIST} is not empty. Move or remove its files.")
     if not steps:

@@ -19,7 +19,7 @@ from tests.support.git_repository import create_repository, git
 def checkout(tmp_path: Path) -> Path:
     root = tmp_path / "checkout"
     shutil.copytree(ROOT / "deploy/release", root / "deploy/release")
-    for name in (".gitignore", "anvil_site/__init__.py", "docs/operate/upgrade-steps.md", *COPIES):
+    for name in (".gitignore", "anvil_site/__init__.py", "CHANGELOG.md", *COPIES):
         (root / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(ROOT / name, root / name)
     create_repository(root)
