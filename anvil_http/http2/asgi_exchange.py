@@ -8,10 +8,9 @@ from collections.abc import Iterable
 from typing import Any
 from urllib.parse import unquote_to_bytes
 
-from h2.errors import ErrorCodes
 from starlette.types import ASGIApp, Message, Scope
 
-from anvil_http.errors import ClientGone
+from anvil_http.errors import ClientGone, ErrorCodes
 from anvil_http.http2.streams import Http2Stream
 from dataplane.contracts.connection import ResponseAbandoned
 

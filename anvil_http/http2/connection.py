@@ -16,10 +16,9 @@ import struct
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
-from h2.errors import ErrorCodes
 from hpack.exceptions import HPACKError, OversizedHeaderListError
 
-from anvil_http.errors import FrameError
+from anvil_http.errors import ErrorCodes, FrameError
 from anvil_http.http2.frames import (
     ACK,
     CONTINUATION,

@@ -6,9 +6,7 @@ reset (CVE-2023-44487) and the SETTINGS, PING and empty-frame floods (CVE-2019-9
 
 from __future__ import annotations
 
-from h2.errors import ErrorCodes
-
-from anvil_http.errors import FrameError
+from anvil_http.errors import ErrorCodes, FrameError
 from anvil_http.limits import KIB, ListenerLimits
 from dataplane.runtime.token_bucket import TokenBucket
 

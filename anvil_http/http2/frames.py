@@ -9,9 +9,7 @@ from __future__ import annotations
 import struct
 from collections.abc import Iterator
 
-from h2.errors import ErrorCodes
-
-from anvil_http.errors import FrameError
+from anvil_http.errors import ErrorCodes, FrameError
 from anvil_http.limits import ListenerLimits
 
 DATA, HEADERS, PRIORITY, RST_STREAM, SETTINGS, PUSH_PROMISE, PING, GOAWAY, WINDOW_UPDATE, CONTINUATION = range(10)

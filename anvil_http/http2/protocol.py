@@ -11,7 +11,6 @@ import contextvars
 import logging
 from typing import Any, Protocol
 
-from h2.errors import ErrorCodes
 from starlette.types import ASGIApp
 from uvicorn.config import Config
 from uvicorn.protocols.http.flow_control import service_unavailable
@@ -20,7 +19,7 @@ from uvicorn.server import ServerState
 
 from anvil_http.abort import abort_connection
 from anvil_http.connection_stats import ConnectionStats
-from anvil_http.errors import FrameError
+from anvil_http.errors import ErrorCodes, FrameError
 from anvil_http.http2.asgi_exchange import AsgiExchange, request_scope
 from anvil_http.http2.connection import (
     LAST_STREAM_UNKNOWN,

@@ -10,9 +10,7 @@ import asyncio
 from collections.abc import Callable, Sequence
 from typing import Protocol
 
-from h2.errors import ErrorCodes
-
-from anvil_http.errors import ClientGone
+from anvil_http.errors import ClientGone, ErrorCodes
 from anvil_http.http2.connection import ServerConnection
 from anvil_http.http2.receive_buffer import StreamReceiveBuffer
 from anvil_http.http2.request_head import RequestHead
