@@ -1,6 +1,7 @@
 """Prints command output as text or JSON, and shows transfer progress on a terminal.
 
-Results go to standard output and everything else to standard error.
+Results go to standard output and everything else to standard error. The progress bar is one formatted line, which
+does not justify the start-up time of a library.
 """
 
 from __future__ import annotations

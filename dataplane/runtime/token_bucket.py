@@ -1,7 +1,7 @@
 """A token bucket rate limiter. The caller passes in the time and does any waiting.
 
 `take` can overdraw the bucket and returns the time until the debt is repaid, so a request may exceed the bucket's
-capacity. `try_take` takes nothing if there are too few tokens.
+capacity. `try_take` takes nothing if there are too few tokens. aiolimiter can do neither, and needs an event loop.
 """
 
 from __future__ import annotations

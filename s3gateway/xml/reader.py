@@ -2,6 +2,7 @@
 
 The parser uses expat directly and rejects a DOCTYPE as soon as it starts, so no entity is ever declared or fetched.
 Namespaces are dropped, because clients send the S3 namespace, an old one or none.
+The trees of defusedxml have no positions for error messages, and no limits on depth or elements.
 """
 
 from __future__ import annotations

@@ -1,4 +1,5 @@
-/* Parses CSV as spreadsheets save it, detecting the separator and any title lines above the header. */
+/* Parses CSV as spreadsheets save it, detecting the separator and any title lines above the header.
+   It only feeds the preview, which does not justify bundling a library. The server uses Python's `csv`. */
 
 const SEPARATORS = ['\t', ';', ',', '|']; // In order of preference. Commas are also decimal marks.
 const SAMPLE_ROWS = 50;
