@@ -1,4 +1,8 @@
-"""Distinguishes text from binary data, and decodes text in its own character encoding."""
+"""Distinguishes text from binary data, and decodes text in its own character encoding.
+
+chardet detects undeclared legacy encodings. It is reliable from a few lines on, and often wrong for a word or two.
+charset-normalizer and uchardet misread even long texts in Windows-1252 as similar code pages.
+"""
 
 from __future__ import annotations
 
@@ -25,6 +29,10 @@ _DECLARATION: Final = re.compile(
     rb"""(?:<meta\s[^<>]*?charset|<\?xml\s[^<>]*?encoding|-\*- coding)\s*+[=:]\s*+["']?([\w.:-]{1,40})""", re.IGNORECASE
 )
 _NON_ASCII: Final = re.compile(rb"[\x80-\xff]")
+_PASSAGE: Final = re.compile(rb"[\x00-\x7f]{0,12}(?:[\x80-\xff]+[\x00-\x7f]{0,12})+")
+_EXCERPT_BYTES: Final = 2 << 10
+_WESTERN_BONUS: Final = 0.05
+"""Lets Windows-1252 win close calls. A list of names from several Western languages fits none of them well."""
 _CHARACTER_SETS: Final = frozenset(
     name
     for name in (*aliases.aliases.values(), "koi8_u", "cp874")
@@ -108,15 +116,20 @@ def _declared_legacy(data: bytes, content_type: str) -> list[str]:
 
 def _declared(head: bytes, content_type: str) -> Iterator[str]:
     for label in (*_PARAMETER.findall(content_type)[:1], *map(bytes.decode, _DECLARATION.findall(head)[:1])):
-        name = normalize_encoding(label.lower().removeprefix("x-"))
-        name = aliases.aliases.get(name, name)
-        if (name := _ENCODING_OVERRIDES.get(name, name)) in _CHARACTER_SETS:
+        if name := _codec(label):
             yield name
+
+
+def _codec(label: str) -> str | None:
+    name = normalize_encoding(label.lower().removeprefix("x-"))
+    name = aliases.aliases.get(name, name)
+    name = _ENCODING_OVERRIDES.get(name, name)
+    return name if name in _CHARACTER_SETS else None
 
 
 def _detect(data: bytes, content_type: str) -> str:
     """Return the most likely encoding of data that is valid neither in UTF-8 nor in a declared encoding."""
-    from dataplane.search.extraction.charset_detection import detect_encoding  # noqa: PLC0415 - rarely needed
+    from chardet import EncodingEra, detect_all  # noqa: PLC0415 - rarely needed
 
     first = _NON_ASCII.search(data)
     start = max(0, first.start() - 256) if first else 0
@@ -126,4 +139,13 @@ def _detect(data: bytes, content_type: str) -> str:
         errors = text.count("\ufffd")
         if len(text) - len(text.encode("ascii", "ignore")) - errors >= valid_per_error * errors:
             return encoding
-    return detect_encoding(sample.translate(None, _CONTROLS))
+    # Much ASCII, as in a table, would outweigh the few words that tell the encodings apart.
+    excerpt = b" ".join(_PASSAGE.findall(sample.translate(None, _CONTROLS)))[:_EXCERPT_BYTES]
+    eras = EncodingEra.MODERN_WEB | EncodingEra.LEGACY_ISO
+    # Renaming would turn ISO-8859-2 into Windows-1250, which has some of its letters in other places.
+    ranked = [
+        (codec, found["confidence"] + _WESTERN_BONUS * (codec == "cp1252"))
+        for found in detect_all(excerpt, should_rename_legacy=False, encoding_era=eras)
+        if (codec := _codec(found["encoding"] or "")) and not codec.startswith("utf")
+    ]
+    return max(ranked, key=lambda each: each[1])[0] if ranked else "cp1252"

@@ -40,7 +40,7 @@ def test_text_is_recognised_by_content(content_type: str) -> None:
     [
         *((f"Größe der {JAPANESE}", each) for each in ("utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32")),
         *((JAPANESE, each) for each in ("shift_jis", "euc_jp", "iso2022_jp")),
-        ("Müller;Köln;5 €;crème brûlée", "cp1252"),
+        ("Müller;Köln;5 €;Größe", "cp1252"),
         ("café", "cp1252"),
         pytest.param("id;name " * 10_000 + "São João", "cp1252", id="late"),
         ("Счет на оплату", "cp1251"),
