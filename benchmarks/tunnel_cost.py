@@ -4,6 +4,9 @@
 
 pgbench sends short prepared statements from another node. A small machine is saturated before the tunnel is, so the cap
 is calculated: the rate at which the primary's busiest tunnel process would use a whole core.
+
+In one run with 32 connections on two cores, one forwarder carried 10,500 statements a second at 60 µs each, a cap of
+16,700. Four carried 9,700 at 95 µs each, a cap of 35,800.
 """
 
 from __future__ import annotations

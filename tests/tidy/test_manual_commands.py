@@ -12,7 +12,6 @@ from tests.tidy import repository
 SECTIONS = ("start", "deploy", "operate")
 NOT_RUN = {
     ("start/quickstart.md", "docker build"): "It needs a Docker daemon.",
-    ("operate/nodes.md", "docker build"): "It needs a Docker daemon.",
     ("deploy/containers.md", "create secret"): "It needs a Kubernetes cluster.",
     ("deploy/containers.md", "helm install"): "It needs a Kubernetes cluster.",
     ("deploy/one-node.md", "make deb"): "It installs system packages. `make try-deb` tests the package.",
