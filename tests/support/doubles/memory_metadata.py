@@ -1,7 +1,7 @@
 """An in-memory implementation of `dataplane.objects.metadata_port`, for tests of the engine and the APIs above it.
 
 Each key has a list of versions, newest first. Blobs are reference counted, and `released` lists the unreferenced ones.
-Preconditions and Object Lock are evaluated by the functions that the PostgreSQL implementation uses.
+tests/integration/metadata/test_commit_rules.py runs the same tests against it and against PostgreSQL.
 """
 
 from __future__ import annotations
@@ -146,6 +146,9 @@ class MemoryMetadata:
         if new.blob is not None and new.owed_shards:
             self.owed[new.blob.id] = new.owed_shards
         version = self._version(new)
+        if (default := self._state(bucket).default_retention) and version.retain_until is None:
+            until = datetime.now(UTC) + timedelta(days=default.days + 365 * default.years)
+            version = replace(version, retain_until=until, lock_mode=default.mode.value)
         version_id = self._push(bucket, version)
         if token is not None:
             recorded = RecordedPut(version_id, new.etag, new.size, version.last_modified, new.key)
@@ -170,7 +173,6 @@ class MemoryMetadata:
         return self._renames.get((bucket.id, token)) == request
 
     async def delete(self, bucket: BucketRecord, items: Sequence[DeleteItem]) -> list[DeleteResult | DomainError]:
-        self._state(bucket)
         outcomes: list[DeleteResult | DomainError] = []
         for item in items:
             try:
