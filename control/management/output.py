@@ -110,6 +110,7 @@ class ControlCommand(AnvilCommand, ABC):
         self.stdout.write(json.dumps(value, default=_json_value, ensure_ascii=False))
 
     def _write_table(self, header: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
+        """Write left-aligned columns, which is too little to justify a dependency such as tabulate."""
         lines = [[name.upper().replace("_", " ") for name in header], *rows]
         widths = [max(len(line[index]) for line in lines) for index in range(len(header))]
         for line in lines:
