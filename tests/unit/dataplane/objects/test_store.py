@@ -326,7 +326,7 @@ async def test_tags_and_bucket_state(tmp_path: Path, metadata: MemoryMetadata) -
 async def test_locks(tmp_path: Path, metadata: MemoryMetadata) -> None:
     bucket = metadata.bucket(versioning=Versioning.ENABLED)
     retention = Retention(LockMode.GOVERNANCE, datetime(2099, 1, 1, tzinfo=UTC))
-    default = DefaultRetention(LockMode.COMPLIANCE, days=1)
+    default = DefaultRetention(LockMode.GOVERNANCE, days=1)
     async with running_engine(tmp_path, metadata) as engine:
         await engine.objects.set_object_lock(bucket, default)
         state = await engine.objects.bucket_state(bucket)
