@@ -69,3 +69,13 @@ BEGIN RETURN QUERY
     ) AS fact ON true;
 END
 $_$;
+
+-- Returns a value that changes with each failover. Aurora refuses the WAL functions unless `wal_level` is `logical`.
+CREATE FUNCTION control_relationchange_timeline() RETURNS text
+    LANGUAGE plpgsql
+    AS $$
+BEGIN
+    RETURN (SELECT timeline_id FROM pg_control_checkpoint());
+EXCEPTION WHEN OTHERS THEN
+    RETURN extract(epoch FROM pg_postmaster_start_time());
+END $$;
