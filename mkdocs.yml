@@ -61,7 +61,6 @@ nav:
       - deploy/own-postgresql.md
       - deploy/tls.md
       - deploy/sizing.md
-      - deploy/reverse-proxy.md
   - Operate:
       - operate/protect-your-data.md
       - operate/monitor.md

@@ -1,6 +1,22 @@
 """Three machines work around one that is half dead: `make proof NAME=impairments`.
 
 All selected scenarios share one cluster and one load, whose complete history is checked at the end.
+
+The table has one run of each fault, at a standby and at the primary, with machines of four drives on two shared cores.
+Clients use the other two machines, or both ends of a cut link. The slowdown is that of the median PUT and GET of 2 MiB
+from 20 s after the fault began. Ten minutes of 5 % loss on all links, or of full links, impaired nothing.
+
+| Fault | Pause: standby | primary | Slowdown: standby | primary |
+|---|--:|--:|--:|--:|
+| Packets over 1,400 bytes are dropped | 6 s | 12 s | 0.7 | 0.6 |
+| 15 % of packets are lost | 0 s | 6 s | 1.4 | 1.4 |
+| The machine sends 2 Mbit/s | 1 s | 6 s | 1.3 | 1.1 |
+| Round trips take 150 ms | 0 s | 4 s | 1.3 | 1.1 |
+| One link is cut | 5 s | 12 s | 1.1 | 1.0 |
+| One link is cut in one direction | 6 s | 12 s | 1.7 | 1.2 |
+| The database's drive needs 0.2 s for each request | 5 s | 14 s | 0.9 | 0.9 |
+| The database's drive hangs | | 10 s | | |
+| The machine has a twentieth of a core | 4 s | 12 s | 0.7 | 0.5 |
 """
 
 from __future__ import annotations

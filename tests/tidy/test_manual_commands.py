@@ -16,6 +16,8 @@ NOT_RUN = {
     ("deploy/containers.md", "helm install"): "It needs a Kubernetes cluster.",
     ("deploy/one-node.md", "make deb"): "It installs system packages. `make try-deb` tests the package.",
     ("deploy/one-node.md", "useradd"): "It creates a system account and installs a systemd service.",
+    ("operate/automate.md", "rest tenants/"): "tests/interop/test_rest_walk.py runs all shell blocks of this page.",
+    ("operate/automate.md", "rest onboarding/"): "The same test runs it.",
     ("operate/back-up.md", "systemctl stop"): "It stops and starts a systemd service.",
     ("deploy/one-node.md", "https_proxy="): "It has no command, and affects only requests to other hosts.",
     ("operate/back-up.md", "export /mnt/backups"): "It needs mounts. test_export.py runs it with other paths.",

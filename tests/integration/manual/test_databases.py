@@ -39,7 +39,7 @@ def test_configure_and_rotate_the_server_key(machine: Machine, postgres_cluster:
         app = create_first_app(machine)
         upload_photo(app)
     keys = {"<new>": secrets.token_hex(32), "<old>": SERVER_KEY}
-    machine.configure(shell_block("deploy/one-node.md", "PREVIOUS_KEYS=", keys))
+    machine.configure(shell_block("security/keys.md", "PREVIOUS_KEYS=", keys))
     with machine.serve():
         assert has_photo(machine, app)
 

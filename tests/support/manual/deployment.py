@@ -36,11 +36,11 @@ def use_databases(machine: Machine, databases: Databases) -> None:
         "JWT_SECRET=...": f"JWT_SECRET={JWT_SECRET}",
         "KEY=...": f"KEY={SERVER_KEY}",
     }
-    machine.configure(shell_block("deploy/one-node.md", "GLOBAL_DATABASE_URL=", substitutions))
+    machine.configure(shell_block("deploy/own-postgresql.md", "JWT_SECRET=...", substitutions))
 
 
 def create_first_app(machine: Machine) -> App:
-    block = shell_block("deploy/one-node.md", "tenants create")
+    block = shell_block("deploy/own-postgresql.md", "tenants create")
     _, app, _, user = machine.run_lines(block, stdin=secrets.token_hex(12) + "\n")
     assert "SuperAdmin" in user
     issued, _ = json.JSONDecoder().raw_decode(app, app.index("{"))
