@@ -194,7 +194,7 @@ def require_membership(layout: StorageLayout) -> MembershipRecord:
     if (record := load_membership(layout)) is None:
         raise ClusterError(
             f"The node on {layout.root} was not set up by `anvil cluster init` or `anvil cluster join`. See "
-            "docs/deploy/production-cluster.md."
+            "docs/deploy/cluster.md."
         )
     return record
 

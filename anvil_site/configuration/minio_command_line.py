@@ -130,7 +130,7 @@ def _with_directories(environ: dict[str, str], directories: Sequence[str]) -> di
         if re.match(r"https?://", directory, re.IGNORECASE):
             advice = (
                 "Anvil does not form a cluster from a list of URLs. Run `anvil cluster init` on the first machine and "
-                "`anvil cluster join` on the others (docs/deploy/production-cluster.md). For one node, give only "
+                "`anvil cluster join` on the others (docs/deploy/cluster.md). For one node, give only "
                 "its directories"
             )
             raise InvalidOptions([f"DIR: {directory!r} belongs to a distributed MinIO. {advice}"])

@@ -287,7 +287,7 @@ def require_vault(vault: VaultTransit | None) -> VaultTransit:
     if vault is None:
         raise VaultUnavailable(
             "This key needs Vault, which is not configured. Set ANVIL_VAULT_AUTH and VAULT_ADDR for all nodes and "
-            "commands (docs/security/vault.md)."
+            "commands (docs/security/keys.md)."
         )
     return vault
 

@@ -1,5 +1,5 @@
 # Three nodes on three machines with your own PostgreSQL, as the Helm chart renders them with failureDomain: machine.
-# Create the Secret as docs/deploy/kubernetes.md describes, edit the lines marked CHANGE, and apply this file.
+# Create the Secret as docs/deploy/containers.md describes, edit the lines marked CHANGE, and apply this file.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

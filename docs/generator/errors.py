@@ -27,7 +27,7 @@ ADVICE: Final[Mapping[str, str]] = {
     "RequestTimeout": "The client stopped sending, or sent too slowly. Check the client and its network.",
     "ServiceUnavailable": "A store, shard, database or Vault is unavailable, or an encryption key is missing from "
     "`ANVIL_SECRET_ENCRYPTION_PREVIOUS_KEYS`. The message and the `reason` field in the log say which.",
-    "SignatureDoesNotMatch": "The secret key is wrong, or a [proxy](../deploy/reverse-proxy.md) changes the path, "
+    "SignatureDoesNotMatch": "The secret key is wrong, or a [proxy](../deploy/tls.md) changes the path, "
     "`Host` or header names.",
     "SlowDown": "The node is overloaded, or a rate limit applies. "
     "Metrics show [which limit](../operate/monitor.md) was reached.",

@@ -84,7 +84,7 @@ def production() -> Documents:
             "anvil admin grants create --tenant-name acme --app-name main --action '*' --resource '*'",
         ],
     }
-    for block in code_blocks("deploy/kubernetes.md", "yaml"):
+    for block in code_blocks("deploy/containers.md", "yaml"):
         if "globalDatabaseUrl" not in block:
             values |= yaml.safe_load(block)
     return render_chart(CHART, values)

@@ -66,7 +66,7 @@ def test_the_reverse_proxy_page_commands_work(node: Machine, app: App, machine: 
     caddyfile.write_text(caddyfile.read_text().replace("\n{\n", "\n{\n\tdefault_bind 127.0.0.1\n", 1))
     machine.environment |= {"ANVIL_HTTP_PORT": str(http_port), "ANVIL_CADDY_ADMIN": "off"}
     addresses = {"anvil.example.com": site, "127.0.0.1:50051": node.address}
-    with machine.start(shell_block("deploy/reverse-proxy.md", "caddy run", addresses)) as caddy:
+    with machine.start(shell_block("deploy/tls.md", "caddy run", addresses)) as caddy:
         caddy.wait_for("certificate obtained successfully")
         machine.environment |= {"AWS_ACCESS_KEY_ID": app.access_key, "AWS_SECRET_ACCESS_KEY": app.secret_key}
         [authority] = machine.root.rglob("root.crt")
