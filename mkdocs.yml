@@ -54,6 +54,7 @@ nav:
       - extensions/relations.md
       - extensions/personaldb.md
       - extensions/native-api.md
+      - extensions/coordination.md
   - Deploy:
       - deploy/one-node.md
       - deploy/cluster.md

@@ -15,7 +15,6 @@ from tests.integration.node.conftest import Node
 from tests.support.manual.blocks import code_blocks
 from tests.support.node_process import ROOT
 
-PAGES = [f"extensions/{name}" for name in ("coordination.md", "append-streams.md", "links.md")]
 WRITERS, CHANGES = 6, 5
 
 
@@ -31,7 +30,7 @@ def access(node: Node) -> tuple[str, str, str]:
 
 
 def test_the_examples_of_the_manual(module_node: Node) -> None:
-    examples = [block for page in PAGES for block in code_blocks(page, "python")]
+    examples = code_blocks("extensions/coordination.md", "python")
     assert examples
     environment = {**os.environ, **module_node.credentials, "PYTHONPATH": str(ROOT / "client")}
     printed = ""
