@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import argparse
-from collections.abc import Container, Iterator
+from collections import Counter
+from collections.abc import Container, Iterable, Iterator
+from dataclasses import dataclass
 
 from django.core.management import get_commands, load_command_class
 from django.core.management.base import BaseCommand, DjangoHelpFormatter
@@ -15,6 +17,30 @@ from docs.generator.markdown import code, page, table
 
 OWN_APPS = ("anvil_site", "control", "dataplane")
 DJANGO_OPTIONS = DjangoHelpFormatter.show_last | {"--help"}
+NODE_FLAGS = {flag for option in OPTIONS for flag in (option.flag, f"{option.flag}-file")}
+MIN_SHARING = 5
+"""The number of commands from which a flag is described only once."""
+
+
+@dataclass(frozen=True)
+class Argument:
+    names: tuple[str, ...]
+    choices: tuple[str, ...]
+    is_required: bool
+    help: str
+
+    def row(self) -> tuple[str, str]:
+        names = ", ".join(map(code, self.names)) + (f" ({', '.join(self.choices)})" if self.choices else "")
+        return names, "; ".join(filter(None, ("required" if self.is_required else "", self.help)))
+
+
+@dataclass(frozen=True)
+class Command:
+    name: str
+    spelling: str
+    summary: str
+    arguments: list[Argument]
+    takes_node_options: bool = False
 
 
 def own_commands() -> Iterator[tuple[str, BaseCommand]]:
@@ -24,62 +50,78 @@ def own_commands() -> Iterator[tuple[str, BaseCommand]]:
             yield name, load_command_class(label, name)
 
 
-def _arguments(command: BaseCommand, name: str) -> Iterator[tuple[str, str]]:
-    node_options: set[str] = set()
-    if name in ("anvil_serve", "server"):  # the page says of it that it takes them all
-        node_options = {flag for option in OPTIONS for flag in (option.flag, f"{option.flag}-file")}
-    return _rows(command.create_parser("anvil", name), DJANGO_OPTIONS | node_options)
-
-
-def _rows(parser: argparse.ArgumentParser, left_out: Container[str]) -> Iterator[tuple[str, str]]:
-    for action in parser._actions:
-        if any(option in left_out for option in action.option_strings) or action.help == argparse.SUPPRESS:
-            continue
-        shown = ", ".join(map(code, action.option_strings)) or code(str(action.metavar or action.dest))
-        if isinstance(action.choices, tuple | list):
-            shown += f" ({', '.join(map(str, action.choices))})"
-        yield (
-            shown,
-            ("required" if action.required else "")
-            + ("; " if action.required and action.help else "")
-            + (action.help or ""),
+def _arguments(parser: argparse.ArgumentParser, left_out: Container[str]) -> list[Argument]:
+    return [
+        Argument(
+            tuple(action.option_strings) or (str(action.metavar or action.dest),),
+            tuple(map(str, action.choices)) if isinstance(action.choices, tuple | list) else (),
+            action.required,
+            action.help or "",
         )
+        for action in parser._actions
+        if action.help != argparse.SUPPRESS and not any(flag in left_out for flag in action.option_strings)
+    ]
 
 
-def _for_users() -> Iterator[str]:
-    """Of `anvil_cli`, whose parsers hold further ones: `alias` has `alias set`."""
-    open_parsers = [("", parser())]
-    while open_parsers:
-        name, one = open_parsers.pop(0)
-        below = [action for action in one._actions if isinstance(action, argparse._SubParsersAction)]
-        for action in below:
-            open_parsers[:0] = [(f"{name} {word}".strip(), own) for word, own in action.choices.items()]
-        if not below:
-            yield f"## {name}"
-            yield f"`anvil {name}`, for any S3 store\n\n{one.description}"
-            if rows := list(_rows(one, {"--help"})):
-                yield table(("argument", "meaning"), rows)
+def _client_commands(parent: argparse.ArgumentParser, name: str = "") -> Iterator[Command]:
+    groups = [action for action in parent._actions if isinstance(action, argparse._SubParsersAction)]
+    if not groups:
+        yield Command(name, f"anvil {name}", parent.description or "", _arguments(parent, {"--help"}))
+    for group in groups:
+        for word, child in group.choices.items():
+            yield from _client_commands(child, f"{name} {word}".strip())
+
+
+def _administration_commands() -> Iterator[Command]:
+    for name, command in own_commands():
+        own_parser = command.create_parser("anvil", name)
+        is_node = all(option.flag in own_parser._option_string_actions for option in OPTIONS)
+        arguments = _arguments(own_parser, DJANGO_OPTIONS | NODE_FLAGS if is_node else DJANGO_OPTIONS)
+        yield Command(name, cli_name(name), command.help, arguments, is_node)
+
+
+def _shared_flags(commands: Iterable[Command]) -> list[Argument]:
+    """Return the optional flags that many commands describe alike. Of several meanings, the most common is shared."""
+    counts = Counter(argument for command in commands for argument in command.arguments)
+    shared: dict[str, Argument] = {}
+    for argument, count in counts.most_common():
+        if count >= MIN_SHARING and argument.help and not argument.is_required and argument.names[0].startswith("-"):
+            shared.setdefault(argument.names[-1], argument)
+    return [shared[flag] for flag in sorted(shared)]
+
+
+def _table(arguments: Iterable[Argument]) -> str:
+    return table(("argument", "meaning"), map(Argument.row, arguments))
+
+
+def _section(command: Command, shared: Container[Argument]) -> Iterator[str]:
+    yield f"## {command.name}"
+    yield f"{code(command.spelling)}: {command.summary}"
+    if command.takes_node_options:
+        yield "This command accepts every [node option](options.md) as a flag."
+    if own := [argument for argument in command.arguments if argument not in shared]:
+        yield _table(own)
+    if flags := [code(argument.names[-1]) for argument in command.arguments if argument in shared]:
+        yield f"[Shared](#shared-flags): {', '.join(flags)}"
 
 
 def commands_page() -> str:
-    blocks = list(_for_users())
-    for name, command in own_commands():
-        blocks.append(f"## {name}")
-        blocks.append(f"`manage.py {name}` = `{cli_name(name)}`\n\n{command.help}")
-        if name in ("anvil_serve", "server"):
-            blocks.append("This command accepts every [node option](options.md) as a flag.")
-        rows = list(_arguments(command, name))
-        if rows:
-            blocks.append(table(("argument", "meaning"), rows))
+    clients = list(_client_commands(parser()))
+    commands = [*clients, *_administration_commands()]
+    shared = _shared_flags(commands)
     return page(
         "Commands",
-        "This page lists every command and its arguments. The [client commands](../use/anvil-command.md) come first. "
-        "They are followed by the administration commands, which you can run through either `anvil` or "
-        "`manage.py`.\n\nCommands write data to standard output and errors to standard error. The exit status is 0 "
-        "on success, 1 if the operation was refused or failed, and 2 for a usage error.\n\nAdministration commands "
+        f"The [client commands](../use/anvil-command.md), from `{clients[0].name}` to `{clients[-1].name}`, work "
+        "with any S3 store. The administration commands follow. Their headings are their names for `manage.py`, as "
+        "in `manage.py buckets_list`.\n\nCommands write data to standard output and errors to standard error. The "
+        "exit status is 0 on success, 1 if the operation was refused or failed, and 2 for a usage error.\n\n"
+        "Administration commands "
         "find the database through the database URLs or `STORAGE_PATH`. If no node is running the embedded database, "
         "the command starts it temporarily. Only `anvil serve` and `anvil migrate` create a new database. You can "
         "give the name of the resource as the first argument instead of as an option, as in `anvil admin buckets "
         "show photos`.",
-        *blocks,
+        "## Shared flags",
+        'A command accepts those that it lists after "Shared".',
+        _table(shared),
+        *(block for command in commands for block in _section(command, shared)),
     )

@@ -16,7 +16,7 @@ def _meaning(option: Option) -> str:
     if option.unit and option.unit not in {"seconds", "bytes"}:
         notes.append(f"Unit: {option.unit}.")
     if option.secret:
-        notes.append(f"Secret: give it as {code(option.variable + '_FILE')} to keep it out of the environment.")
+        notes.append("Secret.")
     if option.reloadable:
         notes.append("Reloaded on SIGHUP.")
     return " ".join(notes)
@@ -40,5 +40,7 @@ def options_page() -> str:
         "over the environment, which takes precedence over the file named by `ENV_FILE`. To read the option `NAME` "
         "from a file, set `NAME_FILE` to its path. If a value is invalid or a required one is missing, the node "
         "lists all such options and exits with status 2 before it opens a port.",
+        "Give the options that are marked as secret in a file, with `NAME_FILE` or `--name-file`, so that other users "
+        "cannot see them in the environment or on the command line. The names under *also accepted* work as flags too.",
         table(("variable", "flag", "kind", "default", "meaning", "also accepted"), rows),
     )

@@ -72,7 +72,7 @@ IGNORED = (
 )
 """The headers and elements of S3 that have no effect, each with the reason why that does no harm. A test checks it."""
 REFUSALS = """\
-Anvil refuses what it does not understand, so that a request never seems to do more than it does.
+Anvil refuses what it does not understand, with the exceptions below.
 
 - An unknown or repeated XML element gets 400 `MalformedXML`. An element or header of a missing feature, such as an
   event hold, gets 501.
@@ -81,6 +81,8 @@ Anvil refuses what it does not understand, so that a request never seems to do m
   `x-id=PutObject`, are ignored. GetObject and HeadObject ignore all unknown parameters.
 - `TargetGrants` of access logs get 501, unless they name only the target bucket's owner, who has full access anyway.
 - A replication rule's `Role`, `Account`, `Metrics` and `ReplicationTime` are stored and returned, but have no effect.
+  So are the configurations that the first table marks as *stored, not acted upon*, such as inventories.
+- A notification rule may also name [events that are never sent](../use/events.md), such as those of reads.
 
 These are accepted and ignored:"""
 

@@ -46,6 +46,11 @@ def test_nothing_is_left_out(page: str, names: set[str]) -> None:
     assert not names - written
 
 
+def test_the_generated_pages_stay_short() -> None:
+    words = sum(len(text.replace("|", " ").split()) for text in pages().values())
+    assert words <= 35_000, "Describe what is shared only once, or shorten the help texts."
+
+
 def test_commands_are_found_where_django_finds_them() -> None:
     own = {name for name, _ in own_commands()}
     assert {"anvil_serve", "regions_create", "apps_create", "policies_grant"} <= own <= set(get_commands())

@@ -12,6 +12,11 @@ from dataclasses import dataclass
 _CELL_BORDER = re.compile(r"(?<!\\)\|")
 _CODE = re.compile(r"`([^`]+)`")
 _CHOICES = re.compile(r"\(([^)]*)\)$")
+_LINK = re.compile(r"\[([^\]]*)\]\([^)]*\)")
+_SHARED_HEADING = "Shared flags"
+_SHARED_LINE = re.compile(r"^\[Shared\].*", re.MULTILINE)
+_NODE_OPTIONS = "accepts every [node option]"
+_NODE_FLAG_HELP = re.compile(r".*\[[A-Z0-9_]+\]$|File that contains [A-Z0-9_]+;")
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,7 +24,7 @@ class Row:
     heading: str
     """The one that the table stands under, "" at the top."""
     cells: Mapping[str, str]
-    """By the title of the column."""
+    """By the title of the column. Links are reduced to their text, because pages move."""
 
     @property
     def first(self) -> str:
@@ -34,15 +39,15 @@ def rows(page: str) -> Iterator[Row]:
         if not line.startswith("|"):
             titles = []
             continue
-        cells = [cell.strip().replace("\\|", "|") for cell in _CELL_BORDER.split(line)[1:-1]]
+        cells = [cell.strip().replace("\\|", "|") for cell in _CELL_BORDER.split(_LINK.sub(r"\1", line))[1:-1]]
         if not titles:
             titles = cells
-        elif set(line) > set("|-"):
+        elif set(line) - set("|-"):
             yield Row(heading, dict(zip(titles, cells, strict=True)))
 
 
-def headings(page: str) -> list[str]:
-    return [line.removeprefix("## ") for line in page.splitlines() if line.startswith("## ")]
+def _sections(page: str) -> dict[str, str]:
+    return dict(section.partition("\n")[::2] for section in page.split("\n## ")[1:])
 
 
 def codes(cell: str) -> frozenset[str]:
@@ -70,11 +75,18 @@ def options(old: str, new: str) -> Iterator[str]:
 
 def commands(old: str, new: str) -> Iterator[str]:
     """Names, arguments and their choices; an old command line must go on being complete."""
-    for name in headings(old):
-        if name not in headings(new):
+    old_sections, new_sections = _sections(old), _sections(new)
+    for name in old_sections:
+        if name == _SHARED_HEADING:
+            continue
+        if name not in new_sections:
             yield f"command {name} is gone"
             continue
-        before, after = _arguments(old, name), _arguments(new, name)
+        before, after = _arguments(old_sections, name), _arguments(new_sections, name)
+        if _NODE_OPTIONS in new_sections[name]:  # `options` compares their flags.
+            before = {flag: row for flag, row in before.items() if not _NODE_FLAG_HELP.match(row.cells["meaning"])}
+        elif _NODE_OPTIONS in old_sections[name]:
+            yield f"{name} does not take the node's options any more"
         for flag, row in before.items():
             if flag not in after:
                 yield f"{name} does not take {flag} any more"
@@ -90,8 +102,10 @@ def _is_required(argument: Row) -> bool:
     return argument.cells["meaning"].startswith("required")
 
 
-def _arguments(page: str, command: str) -> dict[str, Row]:
-    return {flag: row for row in rows(page) if row.heading == command for flag in codes(row.first)}
+def _arguments(sections: Mapping[str, str], command: str) -> dict[str, Row]:
+    listed = codes("".join(_SHARED_LINE.findall(sections[command])))
+    shared = [row for row in rows(sections.get(_SHARED_HEADING, "")) if codes(row.first) & listed]
+    return {flag: row for row in (*shared, *rows(sections[command])) for flag in codes(row.first)}
 
 
 def _choices(row: Row) -> set[str]:
