@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import runpy
+import sys
 from pathlib import Path
 
 from setuptools import Extension, find_namespace_packages, find_packages, setup
@@ -70,7 +71,8 @@ native = [
 setup(
     cmdclass={"build_py": BuildWithCommit, "sdist": SdistWithCommit},
     ext_modules=native,
-    options={"bdist_wheel": {"py_limited_api": "cp311"}},
+    # Modules that were compiled with newer headers fail on an older Python, although they use only its stable ABI.
+    options={"bdist_wheel": {"py_limited_api": f"cp3{sys.version_info.minor}"}},
     packages=["anvil_store", *(f"anvil_store.{name}" for name in found)],
     package_dir={
         "anvil_store": LAUNCHER.replace(".", "/"),
