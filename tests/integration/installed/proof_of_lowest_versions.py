@@ -24,7 +24,9 @@ pytestmark = pytest.mark.timeout(3600)
 _PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
 _DYNAMIC = _PROJECT["tool"]["setuptools"]["dynamic"]
 _EXTRAS = _DYNAMIC["optional-dependencies"]
-_TEST_TOOLS = "boto3 httpx hypothesis minio pytest pytest-asyncio pytest-django pytest-timeout pytest-xdist trustme"
+_TEST_TOOLS = """
+    boto3 grpcio-tools httpx hypothesis minio pytest pytest-asyncio pytest-django pytest-timeout pytest-xdist trustme
+"""
 
 
 def lowest_versions() -> dict[str, Version]:
@@ -58,7 +60,7 @@ def test_a_node_serves(python: Path, tmp_path: Path) -> None:
     (tmp_path / "manage.py").write_text("from anvil_store import main\nmain()\n")
     assert (installed / "anvil_site").is_dir()
     with running_node(tmp_path / "node", software=Software(tmp_path, str(python))) as node:
-        environment = {**node.credentials, "PATH": os.defpath}
+        environment = {**node.credentials, "PATH": os.defpath, "STORAGE_PATH": str(tmp_path / "node" / "d1")}
         subprocess.run([python.with_name("anvil"), "smoke"], env=environment, cwd=tmp_path, check=True)
 
 
