@@ -41,6 +41,19 @@ class Download:
     """An async iterator over the bytes [start, stop) of a version. Close it with `aclose`.
 
     The consumer must send each piece, and drop it, before it asks for the next.
+
+        start() --> READING --returns a piece--> WAITING --the client is slow, or--> SUSPENDED
+                     ^   ^                          |       others need memory           |
+                     |   +--------next piece--------+                                    |
+                     +-----------------next piece, once memory is free-------------------+
+
+    - READING (`_read`) holds the reservation, and calls `GetService.read` for one window of the range at a time. Each
+      window is `WINDOW_GROWTH` times the last. After its turn, a download queues for the memory again.
+    - WAITING keeps the read open while the consumer sends the piece. `TransferMemory` decides when to suspend.
+    - SUSPENDED (`_suspend`) has closed the read, and the next window starts small. It has released the reservation,
+      unless it is pinned, which means that the connection may still hold a large piece.
+
+    `aclose` ends any state. Until then, `long_reads` protects the shards from deletion.
     """
 
     def __init__(

@@ -1,4 +1,8 @@
-"""The read-only part of the storage engine, which is all that background jobs can access directly."""
+"""The read-only part of the storage engine, which is all that background jobs can access directly.
+
+Many methods here and in `ObjectStore` only forward a call. They define what a caller may do: one that held the
+metadata store itself could also write, and would bypass the checks of space and quotas.
+"""
 
 from __future__ import annotations
 
