@@ -1,7 +1,7 @@
 """The protocols through which the engine uses the layers around it.
 
 `control/directory/lookups.py` implements `Directory` with Django, and `tests/support/doubles/memory_directory.py` in
-memory. `s3gateway/body/reader.py` implements `Body`. `anvil_site/node/` connects them.
+memory. `s3gateway/body/request_body.py` implements `Body`. `anvil_site/node/` connects them.
 """
 
 from __future__ import annotations

@@ -17,7 +17,7 @@ from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import DecryptionError
 from dataplane.errors import InvalidArgument, MarkerNotAllowed, NoSuchKey, NoSuchVersion, ObjectDamaged, ReadTimedOut
 from dataplane.objects.compression.blocks import DamagedBlockError, decode_block
-from dataplane.objects.compression.reader import DecompressingReader
+from dataplane.objects.compression.decompression import DecompressingReader
 from dataplane.objects.long_reads import LongReadTracker
 from dataplane.objects.metadata_port import MetadataPort
 from dataplane.objects.sse import require_object_key

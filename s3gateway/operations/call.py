@@ -19,7 +19,7 @@ from s3gateway.admission.memory import copy_memory, response_memory
 from s3gateway.authorization.bucket_lookup import find_bucket
 from s3gateway.authorization.context import RequestContext
 from s3gateway.authorization.stages import Authorization
-from s3gateway.body.reader import RequestBody, open_body
+from s3gateway.body.request_body import RequestBody, open_body
 from s3gateway.error_map import delete_marker_error
 from s3gateway.http.client_address import origin_of
 from s3gateway.http.errors import S3Error

@@ -19,7 +19,7 @@ from s3gateway.body.checksums import (
     parse_object_checksum,
     upload_checksum,
 )
-from s3gateway.body.reader import open_body
+from s3gateway.body.request_body import open_body
 from s3gateway.http.client_address import client_scheme
 from s3gateway.http.errors import S3Error, invalid_argument, not_implemented
 from s3gateway.http.preconditions import write_conditions

@@ -23,7 +23,7 @@ from s3gateway.authorization.condition_values import ExtraValues
 from s3gateway.authorization.policy_actions import required_actions
 from s3gateway.authorization.stages import ResourceAccess
 from s3gateway.body.form import UploadForm, form_boundary
-from s3gateway.body.reader import open_file
+from s3gateway.body.request_body import open_file
 from s3gateway.http.client_address import client_scheme
 from s3gateway.http.errors import S3Error, invalid_argument
 from s3gateway.http.preconditions import write_conditions

@@ -13,7 +13,7 @@ from dataplane.contracts.buckets import BucketRecord, BucketState, DefaultRetent
 from dataplane.ports import Directory, WebhookRegistry
 from s3gateway.authorization.context import RequestContext
 from s3gateway.authorization.stages import Authorization
-from s3gateway.body.reader import RequestBody
+from s3gateway.body.request_body import RequestBody
 from s3gateway.http.request import S3Request
 from s3gateway.http.response import Response
 from s3gateway.settings import GatewaySettings

@@ -19,7 +19,7 @@ from dataplane.runtime.transfer_memory import Suspend, TransferMemory
 from dataplane.tasks.waiting import cancel_and_wait
 from s3gateway.body.checksums import CHECKSUM_HEADER_PREFIX
 from s3gateway.body.decompression import DecompressingSource
-from s3gateway.body.reader import RequestBody, open_file
+from s3gateway.body.request_body import RequestBody, open_file
 from s3gateway.body.tar_headers import entry_headers
 from s3gateway.body.tar_reader import TarEntry, TarReader
 from s3gateway.error_map import to_s3_error

@@ -11,7 +11,7 @@ from dataplane.errors import DomainError
 from s3gateway.auth.chunk_signature import ChunkSigner
 from s3gateway.auth.payload import UNSIGNED, UNSIGNED_TRAILER, PayloadAuthentication, PayloadKind
 from s3gateway.body.aws_chunked import MAX_LINE_BYTES, ChunkedDecoder, ChunkSignatures
-from s3gateway.body.reader import open_body
+from s3gateway.body.request_body import open_body
 from s3gateway.body.tar_reader import TarReader
 from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request

@@ -10,7 +10,7 @@ import pytest
 from dataplane.contracts.checksums import Checksum, ChecksumAlgorithm
 from s3gateway.auth.chunk_signature import ChunkSigner
 from s3gateway.auth.payload import UNSIGNED, PayloadAuthentication, PayloadKind
-from s3gateway.body.reader import RequestBody, open_body
+from s3gateway.body.request_body import RequestBody, open_body
 from s3gateway.http.errors import S3Error
 from s3gateway.http.request import S3Request
 from s3gateway.http.stream import RequestStream
