@@ -202,6 +202,7 @@ WRAPPED_TABLES: Final = (
         [
             _secret("sealed_secret", "key_id", webhooks.secret_context),
             _secret("sealed_credential", "credential_key_id", webhooks.credential_context),
+            _secret("sealed_url", "url_key_id", webhooks.url_context),
         ],
         ["tenant_id", "name"],
     ),

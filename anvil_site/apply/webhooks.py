@@ -54,7 +54,8 @@ def apply_webhook(run: Run, tenant: Tenant, name: str, entry: Entry) -> None:
 def _apply_destination(
     run: Run, webhook: Webhook, fields: dict[str, Entry], url: str | None, credential: str | None
 ) -> None:
-    key_ring, has_new_url = get_deployment().key_ring, url not in (None, webhook.url)
+    key_ring = get_deployment().key_ring
+    has_new_url = url not in (None, webhooks.readable_url(webhook, key_ring=key_ring))
     if has_new_url or credential not in (None, webhooks.decrypt_credential(webhook, key_ring=key_ring)):
         updated = webhooks.update(webhook, url=url, credential=credential, key_ring=key_ring, origin=run.origin)
         if has_new_url:
@@ -74,7 +75,8 @@ def _apply_secret(run: Run, webhook: Webhook, entry: Entry, secret: str, action:
 
 
 def describe_webhook(webhook: Webhook) -> dict[str, Any]:
-    url = webhook.url if webhook.url == webhook.redacted_url else {"env": _url_variable(webhook)}
+    is_public = webhook.sealed_url is None and webhook.url == webhook.redacted_url
+    url = webhook.url if is_public else {"env": _url_variable(webhook)}
     return {"url": url} | ({} if webhook.enabled else {"enabled": False})
 
 

@@ -89,5 +89,7 @@ def open_webhook(webhook_id: int, key_ring: KeyRing) -> delivery.WebhookEndpoint
     postpone_if_undefined(row)
     postpone_if_paused(row)
     return delivery.WebhookEndpoint(
-        row.url, webhooks.decrypt_secret(row, key_ring=key_ring), webhooks.decrypt_credential(row, key_ring=key_ring)
+        webhooks.decrypt_url(row, key_ring=key_ring),
+        webhooks.decrypt_secret(row, key_ring=key_ring),
+        webhooks.decrypt_credential(row, key_ring=key_ring),
     )

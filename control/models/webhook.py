@@ -23,6 +23,9 @@ class Webhook(models.Model):
     tenant = models.ForeignKey(Tenant, on_delete=models.CASCADE, related_name="webhooks")
     name = models.CharField(max_length=63, db_collation="C")
     url = models.CharField(max_length=URL_LIMIT_CHARACTERS)
+    """The URL, or its redacted form if `sealed_url` holds it. Use `webhooks.decrypt_url` for the complete one."""
+    sealed_url = models.BinaryField(null=True, editable=False)
+    url_key_id = models.CharField(max_length=64, default="", db_default="", editable=False)
     sealed_secret = models.BinaryField(editable=False)
     key_id = models.CharField(max_length=64, editable=False)
     sealed_credential = models.BinaryField(null=True, editable=False)
@@ -51,7 +54,7 @@ class Webhook(models.Model):
     def redacted_url(self) -> str:
         """The URL without the parts that may hold a token: an HTTP endpoint's path and query, and a broker's user."""
         without_user = re.sub(r"^([^:]+://)[^/?]*@", r"\1***@", self.url)
-        return re.sub(r"(?i)^(https?://[^/?]*)[/?].+", r"\1/***", without_user)
+        return re.sub(r"(?i)^(https?://[^/?]*)[/?].+", r"\1/***", without_user)[:URL_LIMIT_CHARACTERS]
 
     @property
     def minio_arn(self) -> str:

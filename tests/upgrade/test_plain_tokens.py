@@ -1,4 +1,4 @@
-"""The plain REST tokens and sessions of earlier releases keep working, but leave the drives with mirrors."""
+"""The plain REST tokens, sessions and webhook URLs of earlier releases keep working, but leave the mirrors."""
 
 from __future__ import annotations
 
@@ -37,12 +37,17 @@ def test_no_mirror_keeps_a_token_or_session_after_the_upgrade(tmp_path: Path) ->
         node.start(software=software_or_skip(WITH_PLAIN_TOKENS))
         mirrors, console = node.wait_mirrored(2), node.credentials["ANVIL_ADMIN_URL"].removesuffix("/admin/")
         old = sign_in(console, node.credentials)
-        assert all(files_with(secret, mirrors) for secret in old)
+        hook = {"tenant": "default", "name": "hook", "url": "http://127.0.0.1/token-of-a-third-party"}
+        hooks, header = f"{console}/api/v1/webhooks/", {"Authorization": f"Token {old[0]}"}
+        assert requests.post(hooks, json=hook, headers=header, timeout=60).ok
+        plain = (*old, hook["url"])
+        wait_until(lambda: all(files_with(each, mirrors) for each in plain), "mirrors hold the plain values")
         node.stop()
 
         node.start()
         new = sign_in(console, node.credentials)
-        wait_until(lambda: not any(files_with(each, mirrors) for each in old), "mirrors are renewed", pause_seconds=2)
+        wait_until(lambda: not any(files_with(each, mirrors) for each in plain), "mirrors are renewed", pause_seconds=2)
+        assert requests.get(hooks, headers=header, timeout=60).json()["results"][0]["url"] == hook["url"]
         assert not any(files_with(secret, [tmp_path]) for secret in new)
         for token, cookie in (old, new):
             for proof in ({"Authorization": f"Token {token}"}, {"Cookie": f"anvil_session={cookie}"}):

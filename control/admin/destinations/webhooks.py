@@ -60,6 +60,11 @@ class WebhookChangeForm(ServiceForm):
             "paused": "Nothing is sent, and events are queued. A restore pauses all webhooks.",
         }
 
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        super().__init__(*arguments, **options)
+        if "url" in self.fields:
+            self.initial["url"] = webhooks.readable_url(self.instance, key_ring=get_deployment().key_ring)
+
     def change(self, row: Webhook, given: dict[str, Any], origin: AuditOrigin) -> Webhook:
         return webhooks.update(
             row,

@@ -48,7 +48,17 @@ class IssuedWebhookSerializer(serializers.Serializer[Any]):
     secret = serializers.CharField(help_text="Key of the signature in X-Anvil-Signature.")
 
 
-class WebhookSerializer(StrictFieldsMixin, serializers.ModelSerializer[Webhook]):
+class _BaseSerializer(StrictFieldsMixin, serializers.ModelSerializer[Webhook]):
+    def to_representation(self, instance: Webhook) -> dict[str, Any]:
+        """Show the whole URL, which may contain a token, only to users who may change it."""
+        may_change = scope_of(self.context["request"]) is TokenScope.ADMIN
+        url = (
+            webhooks.readable_url(instance, key_ring=get_deployment().key_ring) if may_change else instance.redacted_url
+        )
+        return super().to_representation(instance) | {"url": url}
+
+
+class WebhookSerializer(_BaseSerializer):
     tenant = serializers.SlugRelatedField(slug_field="name", queryset=Tenant.objects.all())
     name = serializers.CharField(max_length=63)
     url = serializers.CharField(max_length=URL_LIMIT_CHARACTERS)
@@ -60,14 +70,8 @@ class WebhookSerializer(StrictFieldsMixin, serializers.ModelSerializer[Webhook])
         read_only_fields = ["enabled", "paused"]
         validators: list[Any] = []  # The service reports a duplicate name as 409.
 
-    def to_representation(self, instance: Webhook) -> dict[str, Any]:
-        """Show the whole URL, which may contain a token, only to users who may change it."""
-        shown = super().to_representation(instance)
-        may_change = scope_of(self.context["request"]) is TokenScope.ADMIN
-        return shown if may_change else shown | {"url": instance.redacted_url}
 
-
-class WebhookChangeSerializer(StrictFieldsMixin, serializers.ModelSerializer[Webhook]):
+class WebhookChangeSerializer(_BaseSerializer):
     tenant = serializers.SlugRelatedField[Tenant](slug_field="name", read_only=True)
     url = serializers.CharField(max_length=URL_LIMIT_CHARACTERS, required=False)
     paused = serializers.BooleanField(required=False, help_text="Nothing is sent, and events are queued.")

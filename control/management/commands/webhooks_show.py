@@ -16,7 +16,9 @@ class Command(ControlCommand):
         add_webhook(parser)
 
     def run(self, **options: Any) -> None:
+        from control.deployment import get_deployment
         from control.management.rows import webhook_row
+        from control.services.accounts import webhooks
 
         webhook = webhook_of(options)
-        self.show(webhook_row(webhook) | {"url": webhook.url})
+        self.show(webhook_row(webhook) | {"url": webhooks.readable_url(webhook, key_ring=get_deployment().key_ring)})

@@ -1,6 +1,7 @@
 """Creates, updates and deletes tenants' webhooks, and decrypts their signing secrets.
 
-A new secret is returned once in plaintext. After that it is decrypted only to sign messages.
+A new secret is returned once in plaintext. After that it is decrypted only to sign messages. A URL that may
+contain a token is encrypted too, unless a node before 0.5 still has to read it.
 """
 
 from __future__ import annotations
@@ -10,21 +11,22 @@ import re
 from dataclasses import dataclass, field
 from urllib.parse import urlsplit
 
-from django.db import IntegrityError, transaction
+from django.db import IntegrityError, connection, transaction
 
 from anvil.s3.endpoints import redact_url
-from control.models import AuditEntry, DisabledBy, Tenant, Webhook
+from control.models import AuditEntry, DisabledBy, Region, Tenant, Webhook
 from control.models.webhook import URL_LIMIT_CHARACTERS
 from control.naming import validate_name
 from control.services import audit
 from control.services.accounts import revoked_secrets
 from control.services.accounts.credentials import new_secret_key
 from control.services.accounts.destination_pause import wake_on_commit
+from control.services.accounts.rest_tokens import has_nodes_before_0_5
 from control.services.constraints import violated_constraint
 from control.services.origin import AuditOrigin
 from dataplane.access.key_rules import validate_secret_key
-from dataplane.crypto.keys import KeyRing
-from dataplane.errors import AlreadyExists, InvalidArgument, NoSuchResource, QuotaExceeded
+from dataplane.crypto.keys import DecryptionError, KeyRing
+from dataplane.errors import AlreadyExists, EncryptionKeyMissing, InvalidArgument, NoSuchResource, QuotaExceeded
 from dataplane.metadata.journal.journal_reader import BRANCH_SEPARATOR
 from dataplane.metadata.models import JournalCursorRow
 from dataplane.notifications.brokers.address import (
@@ -43,6 +45,11 @@ CREDENTIAL_LIMIT_CHARACTERS = 8000
 _AUDITED = ("name", "enabled", "paused", "lacks_variables", "key_id", "has_credential")
 _TRUST_OPTIONS = ("tls_verify", "ca_file", "advertised", "sasl")
 """The options of a broker that affect who can obtain its password."""
+_URL_FIELDS = ("url", "sealed_url", "url_key_id")
+_CREDENTIAL_OF_OTHER_SERVER = (
+    "the stored credential is for another server, or for other security settings. Supply the credential "
+    "together with the new URL (--credential-file on the command line), or remove it (--no-credential)."
+)
 _INVALID_URL_CHARACTER = re.compile(r"[^\x21-\x7e]")
 
 
@@ -72,7 +79,8 @@ def ensure(tenant: Tenant, name: str, url: str, credential: str, *, key_ring: Ke
         row = tenant.webhooks.filter(name=name).first()
         if row is None:
             return _create(tenant, name, url, credential, key_ring=key_ring, origin=origin).webhook
-        changed = None if (row.url, decrypt_credential(row, key_ring=key_ring)) == (url, credential) else credential
+        stored = readable_url(row, key_ring=key_ring), decrypt_credential(row, key_ring=key_ring)
+        changed = None if stored == (url, credential) else credential
         return update(row, url=url, enabled=True, credential=changed, key_ring=key_ring, origin=origin)
 
 
@@ -88,7 +96,8 @@ def _create(
                 raise NoSuchResource("tenant", tenant.name)
             if owner.webhooks.count() >= WEBHOOKS_PER_TENANT_LIMIT:
                 raise QuotaExceeded("The number of webhooks of a tenant", WEBHOOKS_PER_TENANT_LIMIT)
-            webhook = Webhook(tenant=owner, name=name, url=url)
+            webhook = Webhook(tenant=owner, name=name)
+            _set_url(webhook, url, key_ring)
             webhook.key_id, webhook.sealed_secret = key_ring.seal(secret.encode(), secret_context(webhook))
             _seal_credential(webhook, credential, key_ring)
             _require_user(webhook)
@@ -113,24 +122,24 @@ def update(
 ) -> Webhook:
     """Set the given fields. Waiting messages go to the new URL; disabling discards them, and pausing keeps them.
 
-    `credential` needs `key_ring`. An empty credential removes the stored one. A stored credential is never sent to
-    another server, so such a change of the URL needs `credential` too.
+    `url` and `credential` need `key_ring`. An empty credential removes the stored one. A stored credential is never
+    sent to another server, so such a change of the URL needs `credential` too.
     """
     if url is not None:
-        _validate_destination(url, is_new=url != webhook.url)
+        assert key_ring is not None
+        _validate_destination(url, is_new=url != readable_url(webhook, key_ring=key_ring))
         if destination_kind(url) != destination_kind(webhook.url):
             reason = f"rules refer to this destination as {webhook.minio_arn}; create a new one for another protocol."
             raise _invalid_url(url, reason)
     with transaction.atomic():
         row = _locked(webhook)
         before = _snapshot(row)
-        former_url, row.url = row.url, row.url if url is None else url
-        if row.has_credential and credential is None and not is_same_server(former_url, row.url):
-            raise _invalid_url(
-                row.url,
-                "the stored credential is for another server, or for other security settings. Supply the credential "
-                "together with the new URL (--credential-file on the command line), or remove it (--no-credential).",
-            )
+        has_new_url = False
+        if url is not None and key_ring is not None and url != (former_url := readable_url(row, key_ring=key_ring)):
+            if row.has_credential and credential is None and not is_same_server(former_url, url):
+                raise _invalid_url(url, _CREDENTIAL_OF_OTHER_SERVER)
+            _set_url(row, url, key_ring)
+            has_new_url = True
         if enabled is not None and enabled != row.enabled:
             row.enabled, row.disabled_by = enabled, DisabledBy.ADMINISTRATOR
         if (row.paused and paused is False) or (row.lacks_variables and enabled is not None):
@@ -142,11 +151,11 @@ def update(
             _seal_credential(row, credential, key_ring)
         _require_user(row)
         after = _snapshot(row) | ({"credential_replaced": True} if credential else {})
-        if row.url != former_url:
+        if has_new_url:
             after["url_changed"] = True  # The redacted URLs may be equal.
         if after != before:
             states = ["enabled", "disabled_by", "paused", "lacks_variables"]
-            row.save(update_fields=["url", "credential_key_id", "sealed_credential", *states])
+            row.save(update_fields=[*_URL_FIELDS, "credential_key_id", "sealed_credential", *states])
             _record(origin, "webhook.update", row, before=before, after=after)
     return row
 
@@ -193,6 +202,55 @@ def decrypt_credential(webhook: Webhook, *, key_ring: KeyRing) -> str:
     return key_ring.open(webhook.credential_key_id, sealed, credential_context(webhook)).decode()
 
 
+def decrypt_url(webhook: Webhook, *, key_ring: KeyRing) -> str:
+    """Return the complete URL. Raises `EncryptionKeyMissing` or `DecryptionError`."""
+    if webhook.sealed_url is None:
+        return webhook.url
+    return key_ring.open(webhook.url_key_id, bytes(webhook.sealed_url), url_context(webhook)).decode()
+
+
+def readable_url(webhook: Webhook, *, key_ring: KeyRing) -> str:
+    """Return the complete URL, or the redacted one if its key is lost, so that it can still be shown and replaced."""
+    try:
+        return decrypt_url(webhook, key_ring=key_ring)
+    except (EncryptionKeyMissing, DecryptionError):
+        return webhook.url
+
+
+def seal_plain_urls(key_ring: KeyRing) -> bool:
+    """Encrypt the URLs that were stored for nodes before 0.5, and return whether there were any.
+
+    Raises `OperationalError` if the table is in use, because a running backup would keep the plain rows alive.
+    """
+    plain = Webhook.objects.filter(sealed_url=None)
+    if all(row.url == row.redacted_url for row in plain.only("url").order_by()) or not _may_seal_urls():
+        return False
+    with transaction.atomic(), connection.cursor() as cursor:
+        cursor.execute("LOCK TABLE control_webhook NOWAIT")
+        for row in (each for each in plain if each.url != each.redacted_url):
+            _set_url(row, row.url, key_ring)
+            row.save(update_fields=_URL_FIELDS)
+    return True
+
+
+def _set_url(webhook: Webhook, url: str, key_ring: KeyRing) -> None:
+    webhook.url, webhook.url_key_id, webhook.sealed_url = url, "", None
+    if url != webhook.redacted_url and _may_seal_urls():
+        webhook.url_key_id, webhook.sealed_url = key_ring.seal(url.encode(), url_context(webhook))
+        webhook.url = webhook.redacted_url
+
+
+def _may_seal_urls() -> bool:
+    """Return whether no node before 0.5 remains, and then keep them out: they would send events to the redacted URL."""
+    with transaction.atomic():
+        # The lock makes the registration of such a node wait, and then fail.
+        regions = list(Region.objects.select_for_update(no_key=True).filter(has_encrypted_content=False).order_by("pk"))
+        if has_nodes_before_0_5():
+            return False
+        Region.objects.filter(pk__in=[region.pk for region in regions]).update(has_encrypted_content=True)
+    return True
+
+
 def is_same_server(url: str, other: str) -> bool:
     """Return whether two valid URLs reach the same server with the same protection, and may thus share a secret."""
     return url == other or _server_identity(url) == _server_identity(other)
@@ -230,6 +288,10 @@ def _require_user(webhook: Webhook) -> None:
 
 def credential_context(webhook: Webhook) -> str:
     return f"{secret_context(webhook)}/credential"
+
+
+def url_context(webhook: Webhook) -> str:
+    return f"{secret_context(webhook)}/url"
 
 
 def secret_context(webhook: Webhook) -> str:

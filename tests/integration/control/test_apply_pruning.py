@@ -13,7 +13,7 @@ from anvil_site.apply.at_start import apply_at_start
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.node.start.default_buckets import create_default_bucket
 from control.models import App, Bucket, BucketDocument, Credential, Grant, Node, NodeState, Region, Tenant, Webhook
-from control.services.accounts import credentials, grants, tenants
+from control.services.accounts import credentials, grants, tenants, webhooks
 from control.services.buckets import bucket_documents
 from control.services.origin import AuditOrigin
 from dataplane.contracts.buckets import DocumentKind
@@ -153,7 +153,8 @@ def test_a_token_in_a_url_is_neither_described_nor_listed(file: SettingsFile, mo
     assert "hook.test" in listed.getvalue() and "T0KEN" not in described + listed.getvalue()
     monkeypatch.setenv("WEBHOOK_URL_TEAM_HOOK", "https://hook.test/new")
     file.apply()
-    assert Webhook.objects.get().url == "https://hook.test/new"
+    assert webhooks.decrypt_url(Webhook.objects.get(), key_ring=KEYS) == "https://hook.test/new"
+    file.apply("--check")
     with pytest.raises(CommandError, match="fragment") as refusal:
         file.write({"webhooks": {"hook": {"url": "https://hook.test/T0KEN#T0KEN"}}}).apply()
     assert "T0KEN" not in str(refusal.value)

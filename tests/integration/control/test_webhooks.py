@@ -12,9 +12,11 @@ from typing import Any
 
 import pytest
 from django.core.management import CommandError, call_command
-from django.db import connection
+from django.db import DatabaseError, connection, transaction
 
+from anvil_durability.server_keys.wrapped_columns import WRAPPED_TABLES
 from anvil_site.configuration.minio_variables import SERVER_MODE_VARIABLE
+from anvil_site.node.features.access.rest_tokens import clean_up
 from anvil_site.node.features.buckets.minio_targets import provision_targets, record_targets
 from control import deployment
 from control.deployment import Deployment, RegionalServices
@@ -101,8 +103,8 @@ def test_a_stored_long_routing_key_does_not_prevent_a_start(
 ) -> None:
     url = "amqp://user@mq/?routing_key=" + "a" * 256
     webhooks.create(tenant, "hook", url[:-1], key_ring=key_ring, origin=origin)
-    Webhook.objects.update(url=url)
-    assert webhooks.ensure(tenant, "hook", url, "password", key_ring=key_ring, origin=origin).url == url
+    Webhook.objects.update(url=url, sealed_url=None, url_key_id="")
+    assert webhooks.ensure(tenant, "hook", url, "password", key_ring=key_ring, origin=origin).has_credential
 
 
 def test_names_are_a_tenants_own(tenant: Tenant, key_ring: KeyRing, origin: AuditOrigin) -> None:
@@ -167,7 +169,7 @@ def test_a_credential_does_not_follow_the_url_to_another_server(
     for other in others:
         with pytest.raises(CommandError, match=r"another server.*--credential-file"):
             run("set_url", named, "--url", other)
-    assert Webhook.objects.get().url == url
+    assert run("show", named)["url"] == url
     assert run("set_url", named, "--url", same)["has_credential"]
     file.write_text("second")
     run("set_url", named, "--url", others[0], f"--credential-file={file}")
@@ -257,6 +259,43 @@ def test_a_node_of_an_older_release_may_define_any_target(cluster: Cluster, is_r
     assert enabled() == ["A:webhook"]
     cluster.start("old", {})
     assert enabled() == []
+
+
+@pytest.mark.parametrize("url", ["https://a.test/T0KEN", "https://a.test?key=T0KEN", "nats://T0KEN@broker/events"])
+def test_a_token_in_a_url_is_stored_in_plain_text_only_for_older_nodes(cluster: Cluster, url: str) -> None:
+    def stored() -> str:
+        return str([*Webhook.objects.values(), *AuditEntry.objects.values()])
+
+    old = cluster.register("old", "0.4.0")
+    run("create", "--webhook-name=first", "--url", url)
+    clean_up(is_embedded=False)
+    assert Webhook.objects.get().url == url
+    cluster.register(old.node_id)
+    run("create", "--webhook-name=second", "--url", url)
+    assert stored().count("T0KEN") == 1
+    clean_up(is_embedded=False)
+    assert "T0KEN" not in stored()
+    for row in Webhook.objects.all():
+        opened = open_webhook(row.pk, cluster.key_ring)
+        assert opened is not None and opened.url == url == run("show", f"--webhook-name={row.name}")["url"]
+    with pytest.raises(DatabaseError, match="cannot read the data"), transaction.atomic():
+        cluster.register(old.node_id, "0.4.0")
+
+
+def test_a_url_opens_without_the_previous_server_key(tenant: Tenant, origin: AuditOrigin) -> None:
+    old, new = {"old": b"1" * 32}, {"new": b"2" * 32}
+    hook = webhooks.create(tenant, "hook", URL, key_ring=KeyRing("old", old), origin=origin).webhook
+    [table] = (each for each in WRAPPED_TABLES if each.model is Webhook)
+    table.rewrap_page(KeyRing("new", old | new), None, 10)
+    opened = open_webhook(hook.pk, KeyRing("new", new))
+    assert opened is not None and opened.url == URL
+
+
+def test_a_url_whose_key_is_lost_can_be_replaced(tenant: Tenant, key_ring: KeyRing, origin: AuditOrigin) -> None:
+    webhooks.create(tenant, "hook", URL, key_ring=KeyRing("lost", {"lost": b"0" * 32}), origin=origin)
+    assert run("show", "--webhook-name=hook")["url"] == "https://example.com/***"
+    run("set_url", "--webhook-name=hook", "--url", URL)
+    assert webhooks.decrypt_url(Webhook.objects.get(), key_ring=key_ring) == URL
 
 
 def test_targets_follow_the_environment(

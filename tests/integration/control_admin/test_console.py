@@ -147,9 +147,10 @@ def test_new_webhook_shows_its_secret_once(client: Client, issued: IssuedCredent
     assert b"is for another server" in client.post(page("webhook_change", hook.pk), {"url": "http://10.0.0.1/"}).content
     client.post(page("webhook_change", hook.pk), {"url": "https://example.com/moved"})
     hook.refresh_from_db()
-    assert (hook.url, hook.enabled) == ("https://example.com/moved", False)
+    assert not hook.enabled
+    assert b'value="https://example.com/moved"' in client.get(page("webhook_change", hook.pk)).content
     assert hook.has_credential
-    client.post(page("webhook_change", hook.pk), {"url": hook.url, "remove_credential": "on"})
+    client.post(page("webhook_change", hook.pk), {"url": "https://example.com/moved", "remove_credential": "on"})
     assert not tenant.webhooks.get().has_credential
 
 

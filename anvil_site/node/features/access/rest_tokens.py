@@ -1,4 +1,4 @@
-"""The job that deletes ended REST tokens, and hashes the tokens and sessions of earlier releases.
+"""The job that deletes ended REST tokens, and protects the tokens, sessions and webhook URLs of earlier releases.
 
 It is not a migration, because nodes of those releases need the plain values until the last of them is upgraded. It
 also converts the tokens that the restore of an older backup brings.
@@ -16,7 +16,8 @@ from psycopg.errors import LockNotAvailable
 from anvil_durability.databases import wal
 from anvil_durability.databases.in_thread import in_thread
 from anvil_durability.databases.mirrors.mirror import MIN_WAL_BYTES
-from control.services.accounts import console_sessions, rest_tokens
+from control.deployment import get_deployment
+from control.services.accounts import console_sessions, rest_tokens, webhooks
 from dataplane.tasks.registry import LONG_IDLE_INTERVAL_SECONDS, PeriodicJob
 
 logger = logging.getLogger("anvil_site.node.features.access.rest_tokens")
@@ -34,14 +35,15 @@ def clean_up(*, is_embedded: bool) -> None:
     if rest_tokens.has_nodes_before_0_5():
         return
     has_converted = False
-    for convert in (rest_tokens.hash_plain_tokens, console_sessions.hash_plain_sessions):
+    seal_urls = partial(webhooks.seal_plain_urls, get_deployment().key_ring)
+    for convert in (rest_tokens.hash_plain_tokens, console_sessions.hash_plain_sessions, seal_urls):
         try:
             has_converted |= convert()
         except OperationalError as error:
             if not isinstance(error.__cause__, LockNotAvailable):  # Otherwise the next run tries again.
                 raise
     if has_converted:
-        logger.info("Replaced the REST tokens and console sessions of an earlier release by their hashes")
+        logger.info("Hashed or encrypted the REST tokens, console sessions and webhook URLs of an earlier release")
         if is_embedded:
             _renew_mirrors()
 
@@ -52,6 +54,7 @@ def _renew_mirrors() -> None:
     Mirrors of a larger database do so later, once the WAL exceeds its size.
     """
     with connection.cursor() as cursor:
+        cursor.execute("VACUUM (FULL, SKIP_LOCKED) control_webhook")  # The replaced rows would be copied otherwise.
         for _ in range(MIN_WAL_BYTES // wal.SEGMENT_BYTES + 1):
             cursor.execute("SELECT pg_current_xact_id()")  # A switch has no effect on an empty segment.
             cursor.execute("SELECT pg_switch_wal()")
