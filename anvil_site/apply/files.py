@@ -59,13 +59,14 @@ def apply_file(
         tenants, names, is_certain = _read(path, name, prune=prune, is_start=origin.is_node)
     except Mistake as mistake:
         raise InvalidFile(label, [mistake]) from None
+    guesses_path = not (prune or origin.is_node) and _location(path) in names
     gateway, secrets = SettingsGateway(options, origin.actor), SecretGuard()
 
     def attempt(withheld: frozenset[str]) -> Run:
         run = Run(origin, gateway, path.parent, secrets, prunes=bool(names) and prune is not False, withheld=withheld)
         with both_databases():
             lock_provisioning()
-            review = AccessReview(run, tenants, names, is_certain=is_certain)
+            review = AccessReview(run, tenants, names, is_certain=is_certain, guesses_path=guesses_path)
             if is_unattended:
                 run.applied_earlier = review.earlier_settings
             apply_tenants(run, tenants)
@@ -96,6 +97,11 @@ def apply_file(
     return run
 
 
+def _location(path: Path) -> str:
+    """The file's own link is not followed, because that of a Kubernetes ConfigMap changes with every update."""
+    return str(path.parent.resolve() / path.name)
+
+
 def _read(path: Path, alias: str, *, prune: bool | None, is_start: bool) -> tuple[Entry, list[str], bool]:
     """Return the file's tenants, the names under which its earlier runs may be recorded, and whether they are its."""
     root = parse(read_text_file(path))
@@ -110,8 +116,7 @@ def _read(path: Path, alias: str, *, prune: bool | None, is_start: bool) -> tupl
     tenants.mapping()
     is_certain = bool(names or prune)
     if not (alias or _DESCRIPTOR.fullmatch(str(path))):
-        # The file's own link is not followed, because that of a Kubernetes ConfigMap changes with every update.
-        location = str(path.parent.resolve() / path.name)
+        location = _location(path)
         if prune is not None or is_start or not is_unrelated(location, tenants):
             names.append(location)
         elif not names:

@@ -28,14 +28,31 @@ def is_unrelated(path: str, tenants: Entry) -> bool:
     return bool(tenants.mapping()) and earlier.exists() and not earlier.filter(name__in=list(tenants.mapping()))
 
 
+def tenants_of_other_files(path: str, tenants: Entry) -> set[str]:
+    """Return the IDs of the tenants that may be recorded under this path only because other files have used it.
+
+    Runs that did not prune, as under 0.4.0, have accumulated them. Only the tenants of the last run have wordings.
+    """
+    record = AppliedFile.objects.filter(region=get_deployment().regional.region, name=path).first()
+    if record is None:
+        return set()
+    recorded = record.access.keys() - {_SETTINGS}
+    last = {key for key in recorded if any(name.count(":") == 1 for name in record.access[key])}
+    own = {str(pk) for pk in Tenant.objects.filter(name__in=list(tenants.mapping())).values_list("pk", flat=True)}
+    return recorded - own - (last if own & last or not tenants.mapping() else set())
+
+
 class AccessReview:
     """Reviews the tenants that a file has or had. Create it before the file is applied, and call `finish` afterwards.
 
     The record is stored under the first name, and takes over those of the others. Without a name, none is kept.
     `is_certain` says that the runs under these names were of the same file, even if nodes have applied different ones.
+    With `guesses_path`, the last name is a path that other files may have used. Their tenants stay in its record.
     """
 
-    def __init__(self, run: Run, tenants: Entry, file_names: Sequence[str], *, is_certain: bool) -> None:
+    def __init__(
+        self, run: Run, tenants: Entry, file_names: Sequence[str], *, is_certain: bool, guesses_path: bool
+    ) -> None:
         self._run, self._tenants, self._names = run, tenants, file_names
         self._nodes, self._is_certain = node_claims.OtherNodes(run.origin, node_claims.FILE), is_certain
         self._has_left_to_nodes = False
@@ -44,6 +61,10 @@ class AccessReview:
         self._region = get_deployment().regional.region
         self._files = AppliedFile.objects.filter(region=self._region)
         self._records = list(self._files.filter(name__in=file_names))
+        self._stored = {file.name: dict(file.access) for file in self._records}
+        self._foreign: dict[str, list[str]] = {}
+        for file in (each for each in self._records if guesses_path and each.name == file_names[-1]):
+            self._foreign = {key: file.access.pop(key) for key in tenants_of_other_files(file.name, tenants)}
         self._earlier = {each for file in self._records for each in chain(*file.access.values())}
         self._other_files: dict[str, set[AppliedFile]] = defaultdict(set)
         for file in AppliedFile.objects.exclude(region=self._region, name__in=file_names):  # Regions share their apps.
@@ -67,9 +88,24 @@ class AccessReview:
         # A setting that was skipped, or is in another node's file, must not look new to the next run.
         keeps_earlier = self._run.mistakes or self._has_left_to_nodes
         given[_SETTINGS] = sorted({*self._run.applied, *(self.earlier_settings if keeps_earlier else ())})
-        if self._names and [(file.name, file.access) for file in self._records] != [(self._names[0], given)]:
+        records = {self._names[0]: given} if self._names else {}
+        if foreign := self._review_foreign():
+            records[self._names[-1]] = foreign | records.get(self._names[-1], {})
+        if records != self._stored:
             self._files.filter(name__in=self._names).delete()
-            AppliedFile.objects.create(region=self._region, name=self._names[0], access=given)
+            for name, recorded in records.items():
+                AppliedFile.objects.create(region=self._region, name=name, access=recorded)
+
+    def _review_foreign(self) -> dict[str, list[str]]:
+        """Report the access that other files may have given under this path, and return its identifiers by tenant."""
+        kept: dict[str, list[str]] = {}
+        for tenant in Tenant.objects.filter(pk__in=list(self._foreign)):
+            recorded = set(self._foreign[str(tenant.pk)])
+            for access in access_of(tenant, self._region, self._run.origin):
+                if access.identifier in recorded:
+                    kept.setdefault(str(tenant.pk), []).append(access.identifier)
+                    self._report("prunable", access, " (perhaps given by another file at this path)")
+        return kept
 
     def _review(self, access: Access) -> tuple[str, ...]:
         """Return the names under which the access stays in the record."""

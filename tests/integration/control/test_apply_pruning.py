@@ -119,6 +119,23 @@ def test_another_file_under_the_same_path_ends_nothing(file: SettingsFile) -> No
     assert working_keys() == {"second"}
 
 
+@pytest.mark.parametrize("adds_names", [False, True])
+def test_files_that_shared_a_path_without_pruning_end_only_their_own_access(
+    file: SettingsFile, adds_names: bool
+) -> None:
+    file.write({})
+    for tenant in "abc":
+        file.path.write_text(json.dumps({"tenants": {tenant: keys(f"{tenant}-kept", f"{tenant}-gone")}}))
+        file.apply("--no-prune")
+    expected = working_keys()
+    for tenant in "acb":
+        name = {"name": tenant} if adds_names else {}
+        file.path.write_text(json.dumps(name | {"tenants": {tenant: keys(f"{tenant}-kept")}}))
+        file.apply()
+        expected.remove(f"{tenant}-gone")
+        assert working_keys() == expected
+
+
 def test_a_policy_that_leaves_default_buckets_ends(file: SettingsFile) -> None:
     def public() -> dict[str, bool]:
         policies = BucketDocument.objects.filter(kind=DocumentKind.POLICY)
