@@ -41,9 +41,8 @@ PIPE_CLOSED = 128 + signal.SIGPIPE
 _OWN_WORDS = {name: info.spelling.split() for name, info in sorted(COMMAND_TABLE.items()) if info.own}
 _GROUPS = {words[0] for words in _OWN_WORDS.values() if len(words) > 1} - {"policy"}
 """The first words that print a list of their subcommands."""
-_ALIASES = {info.alias: name for name, info in COMMAND_TABLE.items() if info.alias}
-_ADMIN_NOUNS = {name.partition("_")[0]: words[1] for name, words in _OWN_WORDS.items() if words[0] == "admin"}
-"""The current spelling of each noun in a command's name, such as `grants` for `policies`."""
+_BY_SPELLING = {COMMAND_TABLE[name].spelling: name for name in _OWN_WORDS}
+_ADMIN_NOUNS = {words[1] for words in _OWN_WORDS.values() if words[0] == "admin"}
 _SYNONYMS = {"start": "anvil_serve", "status": "cluster_status", "list": "ls", "mirror": "sync", "presign": "share"}
 """Words from other tools, and the command to suggest for each."""
 _LEADING_FLAGS = {
@@ -281,41 +280,34 @@ def _completions() -> Mapping[str, Sequence[str]]:
 def translate(arguments: Sequence[str]) -> list[str]:
     """Translate a command line into a Django command name and its arguments.
 
-    `admin NOUN VERB` becomes `NOUN_VERB`, `repair VERB` becomes `repair_VERB`, and aliases are resolved. An incomplete
-    command becomes a call of `help`.
+    A spelling of the command table, such as `admin apps list`, becomes its name. An incomplete command becomes a call
+    of `help`.
     """
     match list(arguments):
         case ["help", group, *_] as asked if group in _GROUPS:
             command = translate([*asked[1:], "--help"])
             return command if command[0] != "help" else asked
-        case ["admin", noun, verb, *rest] if (name := _name(noun, verb)) in _OWN_WORDS:
+        case ["admin", noun, verb, *rest] if name := _name("admin", noun, verb):
             return [name, *rest]
-        case [noun, verb, *rest] if noun in _GROUPS and (name := _name(noun, verb)) in _OWN_WORDS:
-            return [name, *rest]
-        case ["policy", verb, *rest] if (name := _name("policy", verb)) in _OWN_WORDS:
+        case [noun, verb, *rest] if name := _name(noun, verb):
             return [name, *rest]
         case [group, *_] as asked if group in _GROUPS:
             return ["help", *(word for word in asked if word not in ("--help", "-h"))]
         case [first, *rest]:
-            return [_ALIASES.get(first, first), *rest]
+            return [_name(first) or first, *rest]
         case _:
             return []
 
 
-def _name(noun: str, verb: str) -> str:
-    name = f"{noun}_{verb}".replace("-", "_")
-    if name in _ALIASES or name in COMMAND_TABLE:
-        return _ALIASES.get(name, name)
-    # A renamed noun also accepts its former verbs, as in `grants revoke`.
-    former = (f"{old}_{verb}" for old, current in _ADMIN_NOUNS.items() if current == noun)
-    return next((each for each in former if _OWN_WORDS.get(each, [])[:2] == ["admin", noun]), name)
+def _name(*words: str) -> str | None:
+    return _BY_SPELLING.get(" ".join(words).replace("_", "-"))
 
 
 def _suggestion(name: str) -> str:
     """Return a sentence that names the closest of Anvil's own commands, or an empty string."""
     candidates = {each: cli_name(each) for each in (*_OWN_WORDS, *COMMANDS, *_GROUPS, MIGRATE)}
-    candidates |= {alias: cli_name(command) for alias, command in _ALIASES.items()}
-    candidates |= {noun: f"anvil admin {noun}" for noun in _ADMIN_NOUNS.values()}
+    candidates |= {spelling: cli_name(command) for spelling, command in _BY_SPELLING.items()}
+    candidates |= {noun: f"anvil admin {noun}" for noun in _ADMIN_NOUNS}
     candidates |= {word: cli_name(command) for word, command in _SYNONYMS.items()}
     close = difflib.get_close_matches(name, candidates, n=1)
     return f" Did you mean `{candidates[close[0]]}`?" if close else ""
@@ -356,7 +348,6 @@ def _verbs(group: str, noun: str = "") -> str:
 def _show_group_help(group: str, words: Sequence[str]) -> NoReturn:
     """Print the subcommands of a command group and exit. Unknown words are reported as a usage error."""
     noun = next(iter(words), "") if group == "admin" else ""
-    noun = _ADMIN_NOUNS.get(noun, noun)
     known = _verbs(group, f" {noun}" if noun else "")
     is_invalid = len(words) > (1 if group == "admin" else 0) or not known
     if is_invalid:
@@ -417,8 +408,24 @@ def _connect(command: str) -> None:
         from anvil_durability.databases.migrate import migrate  # noqa: PLC0415
 
         migrate(urls_by_alias(options))
+    if command == MIGRATE and (is_served or not given.embedded_database):
+        _refuse_old_nodes(urls_by_alias(options)["default"])
     if command in _KEY_COMMANDS:
         _require_server_keys(command)
+
+
+def _refuse_old_nodes(global_url: str) -> None:
+    import psycopg  # noqa: PLC0415
+
+    from anvil_durability.databases.old_nodes import refuse_old_nodes  # noqa: PLC0415
+    from dataplane.errors import Conflict  # noqa: PLC0415
+
+    try:
+        refuse_old_nodes(global_url)
+    except Conflict as error:
+        _exit(FAILED, error)
+    except psycopg.OperationalError as error:
+        _exit(FAILED, f"The database is unreachable: {error}".strip())
 
 
 def _command_key_ring() -> KeyRing:

@@ -77,6 +77,8 @@ class Deployment:
     """Returns the state of the embedded database and its mirrors, or None unless a node with one runs here."""
     cluster_database: Callable[[], ClusterDatabase | None] = _no_database
     """Returns the state of the replicated database, or None unless the cluster manages its own."""
+    global_report: Callable[[Any], list[Any]] | None = None
+    """A function that returns the rows of a read-only query from the global database's replica, if there is one."""
     sign_in: SignInConfig = field(default_factory=SignInConfig)
     vault: VaultTransit | None = None
     min_profile: ErasureProfile | None = None

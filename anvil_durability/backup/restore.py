@@ -58,13 +58,13 @@ from control.services.buckets import bucket_phases, regional_states
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
 from control.services.topology import node_lifecycle
-from control.services.topology.node_versions import ALL_FORMATS, FORMATS_OF_0_2, StoredFormats, exclude_old_nodes
+from control.services.topology.node_versions import exclude_last_release
 from dataplane.contracts.storage import BlobRecord, Encryption, ErasureProfile
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.erasure.profile import parse_profile
 from dataplane.jobs.verify.verdicts import VerifyDepth
-from dataplane.metadata.database.tables import BLOB, LEASE, OBJECT_VERSION, PACK, UPLOAD, VECTOR_BUCKET, VECTOR_ITEM
+from dataplane.metadata.database.tables import BLOB, LEASE, OBJECT_VERSION, UPLOAD, VECTOR_BUCKET, VECTOR_ITEM
 from dataplane.metadata.packs.entries import PackEntries
 from dataplane.metadata.tasks.lease_rows import LeaseRows
 from dataplane.search.vectors.item_rows import VectorsUnavailable
@@ -145,8 +145,7 @@ async def restore(
             # Background jobs have worked on the loaded rows since, so loading them again would miscount references.
             losses = RestoreLosses(**cursor["losses"])
         else:
-            for formats in await asyncio.to_thread(steps.new_formats):
-                await in_thread(require_format_support, options.region, formats)
+            await in_thread(steps.require_format_support)
             await _save_cursor(leases, lease, cursor)
             if request.region_only:
                 await in_thread(_drain_former_nodes, options.region, request.origin)
@@ -209,15 +208,6 @@ def require_compatible(options: DurabilityOptions, manifest: Manifest) -> None:
         raise BackupFailed(
             f"the backup is of the region {manifest.region!r} and REGION is {options.region!r}: start the nodes with "
             f"REGION={manifest.region}"
-        )
-
-
-def require_format_support(region: str, formats: StoredFormats = FORMATS_OF_0_2) -> None:
-    """Raise `BackupFailed` if a node of the region cannot read the formats."""
-    if nodes := exclude_old_nodes(region, formats):
-        raise BackupFailed(
-            f"The backup holds data that needs Anvil {formats.release}. "
-            f"Upgrade or remove these nodes first: {', '.join(nodes)}."
         )
 
 
@@ -291,16 +281,14 @@ class _Restore:
         self._urls = urls_by_alias(self._options)
         self._settings = destination.write_settings
 
-    def new_formats(self) -> list[StoredFormats]:
-        """Return the formats that the backup may hold, newest first. Its region excluded old nodes before using one."""
-        tables = SavedTables(self._target, self._manifest, self._envelope)
-        regions = list(tables.rows("control_region", name=self._manifest.region))
-        has_packs = any(table["rows"] for table in self._manifest.tables if table["table"] == PACK)
-        return [
-            formats
-            for formats in ALL_FORMATS
-            if "t" in [row.get(formats.region_field) for row in regions] or (has_packs and formats is FORMATS_OF_0_2)
-        ]
+    def require_format_support(self) -> None:
+        """Raise `BackupFailed` if the backup may hold data that a node of the region cannot read."""
+        region, tables = self._manifest.region, SavedTables(self._target, self._manifest, self._envelope)
+        is_needed = any(row.get("has_encrypted_content") == "t" for row in tables.rows("control_region", name=region))
+        if is_needed and (nodes := exclude_last_release(region)):
+            raise BackupFailed(
+                f"The backup holds data that needs Anvil 0.5. Upgrade or remove these nodes first: {', '.join(nodes)}."
+            )
 
     def check_preconditions(self, aliases: Sequence[str]) -> None:
         self._require_no_client_data()

@@ -16,9 +16,15 @@ from anvil_durability.cluster.addresses import format_endpoint
 from anvil_durability.cluster.authority import AuthorityState, files_lock
 from anvil_durability.cluster.certificates import LIFETIME, key_fingerprint, load_key, remaining_validity
 from anvil_durability.cluster.database.state import DatabaseState, PendingStep
-from anvil_durability.cluster.database.upkeep.etcd_versions import guard_against_old_images
 from anvil_durability.cluster.issuer import Issuer, describe_members, record_certificate
-from anvil_durability.cluster.membership import ClusterError, ClusterFiles, MembershipRecord, Role, require_membership
+from anvil_durability.cluster.membership import (
+    ClusterError,
+    ClusterFiles,
+    MembershipRecord,
+    Role,
+    convert_membership,
+    require_membership,
+)
 from anvil_durability.cluster.protocol import EnrollmentServer, MemberRemoved
 from anvil_durability.cluster.revocations import RemovedMember, Revocations
 from anvil_durability.cluster.secret_sync import synchronize_secrets
@@ -41,9 +47,8 @@ _REFRESH_SECONDS = 20.0
 class MemberAgent:
     """The background work of a cluster member. Other parts of the node notice its changes by reading the files."""
 
-    def __init__(self, layout: StorageLayout, policy: JoinPolicy, node_id: str, *, is_in_image: bool = False) -> None:
+    def __init__(self, layout: StorageLayout, policy: JoinPolicy, node_id: str) -> None:
         self._layout = layout
-        self._is_in_image = is_in_image
         self._files = ClusterFiles(layout)
         self._policy = policy
         self._node_id = node_id
@@ -67,6 +72,7 @@ class MemberAgent:
     def start(self) -> None:
         """Register the member and start the threads. Raises `ClusterError`, OSError or a database error."""
         record = require_membership(self._layout)
+        convert_membership(self._layout)
         revocations = Revocations.load(self._files)
         self._register(record, revocations)
         self._restore_removals(revocations)
@@ -141,8 +147,6 @@ class MemberAgent:
         return versions
 
     def _round(self) -> RunOutcome:
-        if self._is_in_image:  # Elsewhere, a rollback of Anvil leaves etcd as it is.
-            guard_against_old_images(self._layout)
         try:
             members = self._follow_database()
         except Error:

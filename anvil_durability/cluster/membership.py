@@ -17,9 +17,8 @@ from typing import Any
 from anvil_durability.durable_files import make_private_directory, write_private
 from anvil_durability.storage_layout import StorageError, StorageLayout
 
-FORMAT = 1
-_NEW_ETCD_FORMAT = "2 (for etcd 3.5 or later)"
-"""The format of a record with `needs_new_etcd`. Earlier releases quote it when they refuse to start."""
+FORMAT = "2 (for etcd 3.5 or later)"
+"""Format 1 has the same fields. The releases that know only that one would damage a newer etcd, and refuse this."""
 PORT_COUNT = 6
 """The number of consecutive ports that a member uses, starting with its cluster port."""
 
@@ -84,8 +83,6 @@ class MembershipRecord:
     """The number of members that have started at least once and have not been removed."""
     options: Mapping[str, str] = dataclasses.field(default_factory=dict)
     """The flags of `anvil cluster init` or `join`, by variable. They are defaults for later starts."""
-    needs_new_etcd: bool = False
-    """Whether the node runs in the image, and its etcd cluster is too new for the images of 0.3.0 and before."""
 
     @property
     def role(self) -> Role:
@@ -203,12 +200,11 @@ def decode_membership(content: bytes, path: Path) -> MembershipRecord:
     """Parse a record. Raises `StorageError` if it is damaged or has the format of a later version."""
     try:
         document: dict[str, Any] = json.loads(content)
-        if (found := document.pop("format")) not in (FORMAT, _NEW_ETCD_FORMAT):
+        if (found := document.pop("format")) not in (1, FORMAT):
             raise StorageError(
                 f"{path} has the format {found}, and this version of Anvil reads the formats 1 and 2. Start the "
                 "version that wrote it."
             )
-        document["needs_new_etcd"] = found == _NEW_ETCD_FORMAT
         members = tuple(Member(**member) for member in document.pop("database_members"))
         return MembershipRecord(node=Member(**document.pop("node")), database_members=members, **document)
     except (ValueError, KeyError, TypeError, AttributeError) as error:
@@ -218,10 +214,15 @@ def decode_membership(content: bytes, path: Path) -> MembershipRecord:
         ) from error
 
 
+def convert_membership(layout: StorageLayout) -> None:
+    """Rewrite a record of format 1. Call this after the migration, which ends the way back to its release."""
+    if json.loads(ClusterFiles(layout).record.read_bytes())["format"] != FORMAT:
+        save_membership(layout, require_membership(layout))
+
+
 def save_membership(layout: StorageLayout, record: MembershipRecord) -> None:
     """Replace the record atomically. Raises OSError."""
     files = ClusterFiles(layout)
     make_private_directory(files.directory)
-    fields = dataclasses.asdict(record)
-    document = {"format": _NEW_ETCD_FORMAT if fields.pop("needs_new_etcd") else FORMAT, **fields}
+    document = {"format": FORMAT, **dataclasses.asdict(record)}
     write_private(files.record, json.dumps(document, indent=1).encode() + b"\n", inherit_owner=True)

@@ -33,7 +33,7 @@ def inherited_primary() -> PinnedDirectory | None:
 def _pin(path: str, fingerprint: str | None) -> PinnedDirectory:
     with contextlib.suppress(OSError):
         directory = PinnedDirectory(Path(path))
-        if fingerprint in (None, directory.fingerprint):  # A supervisor of an earlier release passes none.
+        if fingerprint == directory.fingerprint:
             return directory
     raise StorageError(f"The primary store {path} has been unmounted, moved or replaced since the node opened it.")
 

@@ -18,7 +18,6 @@ from django.utils import timezone
 
 from control.models import Lease, Node
 from control.models.node import NodeState
-from control.services.topology.node_versions import is_old_version
 from dataplane.crypto.fingerprints import fingerprint_of
 
 logger = logging.getLogger("anvil_durability.server_keys.node_keys")
@@ -89,8 +88,7 @@ class DeploymentKeys:
 def record_node_keys(node_id: str, current_id: str, keys: Mapping[str, bytes]) -> None:
     """Record the keys of a starting node. Call this after `KeyCheck` has accepted them."""
     own = NodeKeys.of(current_id, keys)
-    was_old = any(map(is_old_version, Node.objects.filter(node_id=node_id).values_list("version", flat=True)))
-    if was_old or not Lease.objects.filter(name=_EPOCH, cursor__key=own.current).exists():
+    if not Lease.objects.filter(name=_EPOCH, cursor__key=own.current).exists():
         _store(_EPOCH, {"key": own.current, "epoch": secrets.token_hex(8)})
     _store(_NODE_PREFIX + node_id, asdict(own))
     for key_id, fingerprint in own.fingerprints.items():
@@ -115,9 +113,8 @@ def read_deployment_keys() -> DeploymentKeys:
         return DeploymentKeys({}, "", {})
     stored = dict(Lease.objects.filter(name__startswith="server-key").values_list("name", "cursor"))
     nodes, removed = {}, []
-    for node_id, version, state in Node.objects.values_list("node_id", "version", "state"):
-        # A node that was rolled back to version 0.1 leaves an outdated record behind.
-        keys = NodeKeys() if is_old_version(version) else NodeKeys(**stored.get(_NODE_PREFIX + node_id) or {})
+    for node_id, state in Node.objects.values_list("node_id", "state"):
+        keys = NodeKeys(**stored.get(_NODE_PREFIX + node_id) or {})
         if state == NodeState.REMOVED:
             removed.append(keys.current)
         else:

@@ -14,7 +14,6 @@ from django.db import connections
 from anvil_durability.databases.db_router import GLOBAL_ALIAS
 from anvil_durability.databases.in_thread import in_thread
 from control.models import Lease, Region
-from control.services.topology.node_versions import exclude_old_nodes
 from dataplane.crypto.keys import WRITE_FORMAT
 from dataplane.tasks.registry import PeriodicJob
 
@@ -58,15 +57,8 @@ def enforce_usage_limit(region_writes: int) -> None:
     row = Lease.objects.filter(name=_NAME).first()
     if row is not None and row.cursor is not None:
         return
-    regions = list(Region.objects.values_list("name", flat=True))
-    uses = max(region_writes * len(regions), row.token if row else 0)
+    uses = max(region_writes * Region.objects.count(), row.token if row else 0)
     if uses < SWITCH_USES:
-        return
-    if old_nodes := [node for region in regions for node in exclude_old_nodes(region)]:
-        logger.warning(
-            "The server key is approaching its usage limit: upgrade or remove the nodes that run version 0.1",
-            extra={"uses": uses, "nodes": old_nodes},
-        )
         return
     _add_uses(0)  # This creates the row if no process has reported yet.
     Lease.objects.filter(name=_NAME).update(cursor={"format": "salted"})

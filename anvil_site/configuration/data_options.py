@@ -48,14 +48,6 @@ class DataOptions:
     encrypt_at_rest: bool = _option(
         "ENCRYPT_AT_REST", kinds.BOOLEAN, "true", "Encryption at rest: encrypt new objects with AES-256-GCM."
     )
-    encrypt_in_chunks: bool = _option(
-        "ENCRYPT_IN_CHUNKS",
-        kinds.BOOLEAN,
-        "true",
-        "Once all nodes run version 0.3 or later, encrypt new objects in chunks of 64 KiB, so that a range reads only "
-        "its own bytes. Versions before 0.3 cannot start after that: set false on all nodes to keep a rollback "
-        "possible.",
-    )
     archives_need_restore: bool = _option(
         "ARCHIVES_NEED_RESTORE",
         kinds.BOOLEAN,
@@ -88,7 +80,8 @@ class DataOptions:
         "GLOBAL_DATABASE_REPLICA_URL",
         kinds.DATABASE_URL,
         "",
-        "Has no effect: reads go to GLOBAL_DATABASE_URL, which may name a standby as a second host.",
+        "A replica of the global database for searches of the audit trail by `anvil admin audit list` and the REST "
+        "API. While it is behind or away, GLOBAL_DATABASE_URL answers. Access decisions never use it.",
         secret=True,
     )
     regional_database_replica_url: str | None = _option(
@@ -141,7 +134,6 @@ class DataOptions:
         kinds.list_of(PREVIOUS_KEY),
         "",
         "Earlier server keys as ID:KEY, comma separated, for decrypting what they encrypted (key rotation).",
-        aliases=("ANVIL_SECRET_ENCRYPTION_KEY_PREVIOUS_KEYS",),
         secret=True,
     )
     cluster_secret: str | None = _option(
@@ -149,7 +141,6 @@ class DataOptions:
         kinds.TEXT,
         "",
         "Shared secret with which the nodes of a cluster authenticate to each other. Without one a node runs alone.",
-        aliases=("ANVIL_CLUSTER_SECRET",),
         secret=True,
     )
     cluster_secret_previous: str | None = _option(

@@ -32,6 +32,8 @@ def ignored_option_warnings(environ: Mapping[str, str], options: Options, *, emb
         for name in ("STORAGE_PATHS", "storage_path")
         if environ.get(name)
     ]
+    if environ.get("ENCRYPT_IN_CHUNKS"):  # In ENV_FILE, it is reported as an unknown name.
+        found.append("ENCRYPT_IN_CHUNKS is ignored: large objects are always encrypted in chunks. Remove it")
     found += minio_warnings(environ, options)
     if options.tls_directory is not None:
         with suppress(TlsFileError):  # An unreadable directory stops the start with its own message.
@@ -46,11 +48,6 @@ def ignored_option_warnings(environ: Mapping[str, str], options: Options, *, emb
         found.append(
             f"DATABASE_URL is ignored: this node {used}. A node has two databases; set GLOBAL_DATABASE_URL and "
             "REGIONAL_DATABASE_URL"
-        )
-    if options.global_database_replica_url is not None:
-        found.append(
-            "GLOBAL_DATABASE_REPLICA_URL has no effect: workers keep what they read of this database in memory. Remove "
-            "it. For failover, name the replica as a second host of GLOBAL_DATABASE_URL"
         )
     return found
 

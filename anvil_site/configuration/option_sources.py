@@ -1,6 +1,6 @@
 """Loads option values from flags, the environment, ENV_FILE and the defaults, in that order of precedence.
 
-A variable may use the option's name or an older alias. `NAME_FILE` names a file that contains the value.
+A variable may use the option's name or an alias. `NAME_FILE` names a file that contains the value.
 """
 
 from __future__ import annotations
@@ -25,7 +25,18 @@ from anvil_site.configuration.vault_options import without_vault_cli_variables
 SECRETS_OPTIONAL_VARIABLE = "ANVIL_INTERNAL_SECRETS_OPTIONAL"
 """The variable with which a command that may not need the node's secrets accepts database URLs without them."""
 _ADMIN_PORT = 50052
-_NAMES = frozenset(name for option in OPTIONS for name in option.names)
+RENAMED = {
+    f"{old}{suffix}": f"{new}{suffix}"
+    for old, new in (
+        ("ANVIL_CLUSTER_SECRET", "CLUSTER_SECRET"),
+        ("ANVIL_SECRET_ENCRYPTION_KEY_PREVIOUS_KEYS", "ANVIL_SECRET_ENCRYPTION_PREVIOUS_KEYS"),
+        ("HTTP_BIND_ADDR", "API_LISTEN_ADDR"),
+        ("PUBLIC_GRPC_ADDR", "PUBLIC_API_ADDR"),
+    )
+    for suffix in ("", "_FILE")
+}
+"""Former names. Ignoring one would leave a node alone, without its old keys, or listening on every interface."""
+_NAMES = frozenset(name for option in OPTIONS for name in option.names).union(RENAMED)
 
 
 def load_options(environ: Mapping[str, str], argv: Sequence[str] = ()) -> Options:
@@ -67,6 +78,7 @@ def options_from(environ: Mapping[str, str], flags: Mapping[str, Any]) -> Option
     sources = [environment_with_flags(environ, flags)]
     sources.append(_env_file(sources[0], problems))
     problems += misspelled_options(sources[1], _NAMES, {*sources[0], *sources[1]})
+    problems += _renamed_options(sources)
     sources[0] = without_vault_cli_variables(sources[0], sources[1])
     sources = apply_minio_switches(sources)
     values: dict[str, Any] = {}
@@ -169,6 +181,15 @@ def format_option_value(value: Any) -> str:
 def option_file_warnings(environ: Mapping[str, str]) -> list[str]:
     """Return the warnings about ENV_FILE, such as unknown names."""
     return env_file_warnings(_env_file_text(environ, []), _NAMES, environ)
+
+
+def _renamed_options(sources: Sequence[Mapping[str, str]]) -> list[str]:
+    return [
+        f"{prefix}{old}: this name is no longer read. Rename it to {prefix}{new}"
+        for old, new in RENAMED.items()
+        for prefix in ("", "ANVIL_")
+        if any(source.get(prefix + old, "").strip() for source in sources)
+    ]
 
 
 def _env_file_text(environ: Mapping[str, str], problems: list[str]) -> str:

@@ -29,14 +29,13 @@ class Options(SignInOptions):
         kinds.ADDRESS,
         "0.0.0.0:50051",
         "Listen address of S3 and gRPC, on one port.",
-        aliases=("GRPC_BIND_ADDR", "HTTP_BIND_ADDR"),
+        aliases=("GRPC_BIND_ADDR",),
     )
     public_api: str | None = _option(
         "PUBLIC_API_ADDR",
         kinds.PUBLIC_ADDRESS,
         "",
         "Address at which clients and peers reach the API; by default that of API_LISTEN_ADDR.",
-        aliases=("PUBLIC_GRPC_ADDR",),
     )
     accountless_tenant: str = _option(
         "ACCOUNTLESS_TENANT",
@@ -155,7 +154,7 @@ class Options(SignInOptions):
         "CACHE_TTL",
         kinds.seconds(1, 86400 * 30),
         "3600",
-        "Has no effect. It is accepted so that existing configurations keep working.",
+        "Longest time for which a worker caches a bucket, credential or policy. It limits METADATA_CACHE_TTL_SECS.",
         unit="seconds",
     )
     redis_url: str | None = _option(

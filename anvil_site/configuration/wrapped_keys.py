@@ -89,16 +89,16 @@ def pinned_server_keys() -> Sequence[tuple[str, ServerKey]]:
 
 
 def export_server_keys() -> bytes:
-    """Encode the keys for a child. All values are hexadecimal, which a child of version 0.2 requires."""
+    """Encode the keys for a child."""
     pinned = ",".join(f"{key_id}:{key if isinstance(key, str) else key.hex()}" for key_id, key in _pinned)
     entries = {**_unwrapped, _PINNED_ENTRY: pinned.encode()}
     return json.dumps({name: value.hex() for name, value in entries.items()}).encode()
 
 
 def import_server_keys(exported: bytes) -> None:
-    """Adopt the supervisor's keys. The supervisor of an older version pins none, or sends nothing."""
-    _unwrapped.update({name: bytes.fromhex(value) for name, value in json.loads(exported or b"{}").items()})
-    pinned = _unwrapped.pop(_PINNED_ENTRY, b"").decode()
+    """Adopt the supervisor's keys."""
+    _unwrapped.update({name: bytes.fromhex(value) for name, value in json.loads(exported).items()})
+    pinned = _unwrapped.pop(_PINNED_ENTRY).decode()
     pin_server_keys([_parse_previous_key(text) for text in pinned.split(",") if text])
 
 

@@ -17,7 +17,6 @@ from anvil_site.node.cluster.node_calls import NodeCallFailed, NodeCalls
 from control.directory.orm_threads import OrmThreadPool
 from control.iam.minio.cluster import ClusterView, read_cluster
 from control.services.provisioning import DEFAULT_TENANT
-from control.services.topology.node_versions import is_old_version
 from dataplane.access.minio_admin import AdminAction, allows_admin_call
 from dataplane.contracts.minio_admin import MinioAdminRequest, unsupported_route
 from dataplane.errors import AccessDenied, DomainError, Overloaded
@@ -121,7 +120,7 @@ class MonitoringService:
         cluster, own = await self._threads.submit(read_cluster), self._calls.node_id
         by_node: dict[str, list[Sample]] = {own: []}
         if wants(*NODE_PREFIXES):
-            nodes = [node.node_id for node in cluster.nodes if not is_old_version(node.version)] if all_nodes else [own]
+            nodes = [node.node_id for node in cluster.nodes] if all_nodes else [own]
             results = await asyncio.gather(*(self._node_samples(cluster, node) for node in nodes))
             by_node.update(zip(nodes, results, strict=True))
         if wants("cluster_"):

@@ -135,7 +135,8 @@ def _deployment(options: Options, key_ring: Callable[[], KeyRing] | None) -> Dep
 
         notify_nodes = invalidation_sender(layout)
     check = functools.cache(lambda: require_region(options.region))
-    regional = RegionalServices(options.region, RegionalBucketStates(REGIONAL_ALIAS), _reports(options), check)
+    report = _reports(options.regional_database_replica_url) or list
+    regional = RegionalServices(options.region, RegionalBucketStates(REGIONAL_ALIAS), report, check)
     accountless = options.accountless_tenant
 
     def explain(question: AccessQuery) -> Explanation:
@@ -156,16 +157,17 @@ def _deployment(options: Options, key_ring: Callable[[], KeyRing] | None) -> Dep
         operator_tenant=options.operator_tenant,
         database=lambda: read_database_status(layout),
         cluster_database=lambda: read_cluster_database(layout),
+        global_report=_reports(options.global_database_replica_url),
         sign_in=sign_in_config(options),
     )
 
 
-def _reports(options: Options) -> Callable[[Any], list[Any]]:
-    if options.regional_database_replica_url is None:
-        return list
+def _reports(replica_url: str | None) -> Callable[[Any], list[Any]] | None:
+    if replica_url is None:
+        return None
     from dataplane.metadata.database.replica import ReplicaReports  # noqa: PLC0415 - has models
 
-    return ReplicaReports(options.regional_database_replica_url).rows
+    return ReplicaReports(replica_url).rows
 
 
 def _members(layout: StorageLayout) -> MembershipView | None:

@@ -36,13 +36,7 @@ from anvil_site.node.drives.reserved_space import (
 from anvil_site.node.drives.store_states import StoreStateCache
 from anvil_site.node.processes.running_node import RunningNode
 from control.directory.lookups import bucket_ids_of
-from control.services.topology.node_versions import (
-    FORMATS_OF_0_2,
-    FORMATS_OF_0_3,
-    FORMATS_OF_0_5,
-    StoredFormats,
-    exclude_old_nodes,
-)
+from control.services.topology.node_versions import exclude_last_release
 from dataplane.contracts.storage import BlobRecord, Peer, RepairReason, StoreRecord
 from dataplane.crypto.content_keys import ContentKeys
 from dataplane.crypto.envelope import Envelope
@@ -166,7 +160,6 @@ async def _open_engine(
         reader,
         envelope,
         _object_settings(options),
-        exclude_old_nodes=partial(_exclude_old_nodes, options.region, FORMATS_OF_0_2),
         spool_drives=own_stores.spool_drive,
         require_space=require_space,
         confirm_commit=confirm_commit,
@@ -234,7 +227,7 @@ def member_standby_url(options: Options, node: RunningNode, database: str) -> st
 
 def _content_keys(options: Options) -> ContentKeys:
     consequence = "Text indexes, PersonalDB entries and vector metadata are not encrypted"
-    gate = FormatGate(partial(_exclude_old_nodes, options.region, FORMATS_OF_0_5), logger, consequence)
+    gate = FormatGate(partial(_exclude_last_release, options.region), logger, consequence)
     return ContentKeys(KeyRing(*options.secret_keys), gate.is_open if options.encrypt_at_rest else None)
 
 
@@ -243,14 +236,12 @@ def _shard_writer(options: Options, transport: BatchTransport, envelope: Envelop
         transport,
         envelope if options.encrypt_at_rest else None,
         write_settings(options),
-        exclude_old_nodes=partial(_exclude_old_nodes, options.region, FORMATS_OF_0_3),
     )
 
 
 def write_settings(options: Options) -> WriteSettings:
     settings = WriteSettings(
         segment_bytes=options.segment_bytes,
-        encrypts_in_chunks=options.encrypt_in_chunks,
         floor_profile=options.min_profile,
     )
     if not usable_resources(os.environ).is_small:
@@ -335,8 +326,8 @@ def _object_settings(options: Options) -> ObjectSettings:
     )
 
 
-async def _exclude_old_nodes(region: str, formats: StoredFormats) -> list[str]:
+async def _exclude_last_release(region: str) -> list[str]:
     try:
-        return await in_thread(exclude_old_nodes, region, formats)
+        return await in_thread(exclude_last_release, region)
     except (DatabaseError, InterfaceError) as error:
         raise MetadataUnavailable(str(error)) from error

@@ -5,14 +5,7 @@ from __future__ import annotations
 from anvil_site.node.cluster.cluster_port import ClusterPort
 from anvil_site.node.drives.storage_lock import StorageLock
 from anvil_site.node.processes.child import ChildProcess
-from anvil_site.node.processes.load_table import create_load_table
 from anvil_site.node.processes.preloader import CHILD_PROGRAM
-from dataplane.transport.peers.replay_cache import create_nonce_table
-
-
-def create_shared_memory(workers: int, cluster: ClusterPort | None) -> dict[str, int]:
-    """Return the descriptors of the memory that the workers share, by name."""
-    return {"load": create_load_table(workers)} | ({} if cluster is None else {"nonces": create_nonce_table()})
 
 
 def define_children(

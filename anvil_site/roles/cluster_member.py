@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import dataclasses
 import logging
-import os
 import time
 from collections.abc import Callable
 
@@ -27,7 +26,6 @@ from anvil_durability.snapshots.start_check import accept_older_database
 from anvil_durability.storage_layout import StorageError
 from anvil_site.cluster.shared_options import join_policy
 from anvil_site.configuration.options import Options
-from anvil_site.container_image import IMAGE_STORAGE_PATH
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.node.state.member_storage import MemberStorage
 from anvil_site.node.state.node_storage import StorageFailure
@@ -83,8 +81,8 @@ class ClusterMemberStorage(MemberStorage):
         if state.pending == PendingStep.RESET_MEMBERS:
             accept_older_database(options, list(nodes.stores_of(options.region)))
             database_roles.make_sole_database_node(name, origin=origin)
-        policy, is_in_image = join_policy(options, self.layout), IMAGE_STORAGE_PATH in os.environ
-        self._member_agent = MemberAgent(self.layout, policy, self.identity.node_id, is_in_image=is_in_image)
+        policy = join_policy(options, self.layout)
+        self._member_agent = MemberAgent(self.layout, policy, self.identity.node_id)
         self._member_agent.start()
         if is_recovered:
             dataclasses.replace(state, pending=PendingStep.NONE).save(self.layout)

@@ -195,7 +195,7 @@ def _event_jobs(
     embedding_jobs, embedding_tasks = stack.enter_context(open_embedding_jobs(options, engine))
     projecting = projections_job(engine, delegates, keeper, stack)
     words = stack.enter_context(open_search_backend(options, pool))
-    indexing = document_indexer(options.region, engine, words, embeds=bool(embedding_tasks))
+    indexing = document_indexer(engine, words, embeds=bool(embedding_tasks))
     jobs = [*notifications, replicating, projecting, indexing.periodic_job(keeper), *embedding_jobs]
     jobs.append(content_encryption_job(options, engine, keeper))
     return jobs, [*deliveries, *replicate, *embedding_tasks, TablePurger(pool, engine.objects, delegates).task_kind()]

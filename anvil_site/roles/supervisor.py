@@ -30,8 +30,8 @@ from anvil_durability.databases.binaries import EmbeddedPostgresError, find_bina
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.database_urls import configure_django_databases
 from anvil_durability.databases.external_checks import UnsuitableDatabase, check_external_databases
-from anvil_durability.databases.migrate import migrate
 from anvil_durability.databases.mirrors.primary import reports_damage
+from anvil_durability.databases.old_nodes import migrate_shared
 from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE
 from anvil_durability.drive_calls import call_on_drive
 from anvil_durability.durable_files import make_private_directory
@@ -56,6 +56,7 @@ from anvil_site.node.connection_budget import node_connections
 from anvil_site.node.database_access import install_deployment, use_embedded
 from anvil_site.node.drives.storage_lock import StorageLock
 from anvil_site.node.processes.child import ChildProcess
+from anvil_site.node.processes.load_table import create_load_table
 from anvil_site.node.processes.orphans import reap_orphans
 from anvil_site.node.processes.prefork import prefork, preload_steward
 from anvil_site.node.processes.process_setup import trim_heap
@@ -69,7 +70,7 @@ from anvil_site.node.start.system_limits import check_system_limits, describe_sh
 from anvil_site.node.start.vault_keys import wait_for_server_keys, warn_of_unprotected_keys
 from anvil_site.node.state.node_storage import NodeStorage, StorageFailure
 from anvil_site.observability import logs, metrics_endpoint
-from anvil_site.roles.child_commands import create_shared_memory, define_children
+from anvil_site.roles.child_commands import define_children
 from anvil_site.tls.directory import TlsFileError
 from anvil_site.tls.reloading import SharedCertificate, open_certificate
 from control.services.origin import AuditOrigin
@@ -359,8 +360,7 @@ class Supervisor:
         configure_django_databases(urls)
         refuse_wrong_keys(storage.layout, storage.identity.node_id, self._options, accept_loss=accept_loss)
         install_deployment(self._options)
-        changed = migrate(urls)
-        if changed:
+        if changed := migrate_shared(urls, storage.identity.node_id):
             logger.info("Database migrations applied", extra={"databases": changed})
 
     def _make_socket_dir(self, layout: StorageLayout) -> Path:
@@ -378,7 +378,7 @@ class Supervisor:
         descriptors = {"api": self._listening[0].socket.fileno(), "admin": self._listening[1].socket.fileno()}
         if self._certificate is not None:
             descriptors["tls"] = self._certificate.descriptor
-        shared = create_shared_memory(self._options.workers, self._cluster)
+        shared = {"load": create_load_table(self._options.workers)}
         self._shared_memory_fds += shared.values()
         count, is_small = self._options.workers, self._resources.is_small
         return define_children(count, self._lock, descriptors | shared, self._cluster, is_small=is_small)

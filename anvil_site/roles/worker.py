@@ -185,7 +185,7 @@ async def serve(
         refusal = _api(options, node, health, gateway.refuse, gateway.refuse)
         servers = _client_servers(options, arguments, api, mux_protocol(limits, calls, refusal), tls, node=node)
         if (cluster_fd := arguments.cluster_fd) is not None:
-            peers = peer_application(engine.secrets, node, engine.own_stores, arguments.nonces_fd)
+            peers = peer_application(engine.secrets, node, engine.own_stores)
             peers.is_removed = lambda node_id: node_id in membership.removed
             peers.serve_calls(node_calls.serve)
             servers.add(peers, cluster_fd, protocol=peer_protocol(limits, cluster_fd, peers))
@@ -457,7 +457,7 @@ async def _open_directory(
         key_ring=deployment.key_ring,
         vault=deployment.vault,
         regional=deployment.regional,
-        ttl_seconds=options.metadata_cache_ttl_seconds,
+        ttl_seconds=min(options.metadata_cache_ttl_seconds, options.cache_ttl_seconds),
         accountless_tenant=options.accountless_tenant,
     )
     url, direct_url = urls_by_alias(options)[GLOBAL_ALIAS], options.global_database_direct_url or ""

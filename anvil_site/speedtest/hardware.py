@@ -30,8 +30,7 @@ class HardwareTest(NamedTuple):
 
 def plan_tests(cluster: ClusterView) -> Iterator[HardwareTest]:
     """Test each drive once. Each node sends to both neighbors in a ring, so the time grows linearly with the nodes."""
-    obstacles = dict.fromkeys(cluster.striping.old_nodes, "a node runs version 0.1; upgrade it")
-    obstacles |= dict.fromkeys(cluster.offline_nodes, "a node is down or unreachable")
+    obstacles = dict.fromkeys(cluster.offline_nodes, "a node is down or unreachable")
     tested = set()
     for store in cluster.stores:
         node, drive = store.node.node_id, store.drive or store.store_id

@@ -12,7 +12,7 @@ from rest_framework.routers import SimpleRouter
 from rest_framework.views import APIView
 
 from control.api.v1.access import AccessViewSet
-from control.api.v1.apps import AppViewSet, CredentialViewSet, GrantViewSet, LegacyGrantViewSet
+from control.api.v1.apps import AppViewSet, CredentialViewSet, GrantViewSet
 from control.api.v1.audit import AuditEntryViewSet
 from control.api.v1.buckets import BucketViewSet
 from control.api.v1.cluster import ClusterView, RepairPauseView, RepairResumeView
@@ -43,7 +43,6 @@ router.register("apps", AppViewSet)
 router.register("credentials", CredentialViewSet)
 router.register("access", AccessViewSet)
 router.register("grants", GrantViewSet)
-router.register("policies", LegacyGrantViewSet, basename="older-grant")
 router.register("buckets", BucketViewSet)
 router.register("encryption-keys", EncryptionKeyViewSet)
 router.register("webhooks", WebhookViewSet)

@@ -11,8 +11,6 @@ class CommandInfo(NamedTuple):
 
     spelling: str
     """The words that follow `anvil` on the command line."""
-    alias: str = ""
-    """A second name for the command. It is required if the words of `spelling` differ from those of the name."""
     target: str = ""
     """The option whose value may be given as the first positional argument instead."""
     database: bool = True
@@ -37,7 +35,7 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "access_give": CommandInfo("admin access give", target="--bucket"),
     "access_list": CommandInfo("admin access list", target="--bucket", read_only=True),
     "access_remove": CommandInfo("admin access remove", target="--bucket"),
-    "anvil_serve": CommandInfo("serve", alias="serve", database=False, starts_node=True),
+    "anvil_serve": CommandInfo("serve", database=False, starts_node=True),
     "apply": CommandInfo("apply"),
     "apps_create": CommandInfo("admin apps create", target="--app-name"),
     "apps_delete": CommandInfo("admin apps delete", target="--app-name"),
@@ -95,13 +93,13 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "index_create": CommandInfo("index create", database=False),
     "index_delete": CommandInfo("index delete", database=False),
     "index_show": CommandInfo("index show", database=False, read_only=True),
-    "keys_create": CommandInfo("admin encryption-keys create", alias="encryption_keys_create", target="--name"),
-    "keys_delete": CommandInfo("admin encryption-keys delete", alias="encryption_keys_delete", target="--name"),
-    "keys_disable": CommandInfo("admin encryption-keys disable", alias="encryption_keys_disable", target="--name"),
-    "keys_enable": CommandInfo("admin encryption-keys enable", alias="encryption_keys_enable", target="--name"),
-    "keys_list": CommandInfo("admin encryption-keys list", alias="encryption_keys_list", read_only=True),
-    "keys_rewrap": CommandInfo("admin encryption-keys rewrap", alias="encryption_keys_rewrap", target="--name"),
-    "keys_rotate": CommandInfo("admin encryption-keys rotate", alias="encryption_keys_rotate", target="--name"),
+    "keys_create": CommandInfo("admin encryption-keys create", target="--name"),
+    "keys_delete": CommandInfo("admin encryption-keys delete", target="--name"),
+    "keys_disable": CommandInfo("admin encryption-keys disable", target="--name"),
+    "keys_enable": CommandInfo("admin encryption-keys enable", target="--name"),
+    "keys_list": CommandInfo("admin encryption-keys list", read_only=True),
+    "keys_rewrap": CommandInfo("admin encryption-keys rewrap", target="--name"),
+    "keys_rotate": CommandInfo("admin encryption-keys rotate", target="--name"),
     "leases_list": CommandInfo("admin leases list", read_only=True),
     "logs_list": CommandInfo("admin logs list", read_only=True),
     "nodes_drain": CommandInfo("admin nodes drain", target="--node"),
@@ -111,11 +109,11 @@ COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {
     "pod_run": CommandInfo("pod run", database=False),
     "pod_start": CommandInfo("pod start", database=False, starts_node=True),
     "pod_stop": CommandInfo("pod stop", database=False, opens_database=True),
-    "policies_check": CommandInfo("policy check", alias="policy_check"),
-    "policies_explain": CommandInfo("policy explain", alias="policy_explain"),
-    "policies_grant": CommandInfo("admin grants create", alias="grants_create", target="--app-name"),
-    "policies_list": CommandInfo("admin grants list", alias="grants_list", target="--app-name", read_only=True),
-    "policies_revoke": CommandInfo("admin grants delete", alias="grants_delete", target="--app-name"),
+    "policies_check": CommandInfo("policy check"),
+    "policies_explain": CommandInfo("policy explain"),
+    "policies_grant": CommandInfo("admin grants create", target="--app-name"),
+    "policies_list": CommandInfo("admin grants list", target="--app-name", read_only=True),
+    "policies_revoke": CommandInfo("admin grants delete", target="--app-name"),
     "recover": CommandInfo("recover", database=False),  # It opens the databases itself, after locking the stores.
     "regions_create": CommandInfo("admin regions create", target="--name"),
     "regions_delete": CommandInfo("admin regions delete", target="--name"),

@@ -29,9 +29,8 @@ class Region(models.Model):
     tolerated_drives = models.SmallIntegerField(default=0, db_default=0, editable=False)
     """The number of drives that may fail in addition to those nodes."""
     refuses_old_nodes = models.BooleanField(default=False, db_default=False, editable=False)
-    """Whether the region may hold data that version 0.1 cannot read."""
     has_chunked_blobs = models.BooleanField(default=False, db_default=False, editable=False)
-    """Whether the region may hold blobs that are encrypted in chunks, which versions 0.1 and 0.2 cannot read."""
+    """Only nodes of 0.4.0 and backups use these two columns."""
     has_encrypted_content = models.BooleanField(default=False, db_default=False, editable=False)
     """Whether the region may hold encrypted indexes or PersonalDB entries, which versions before 0.5 cannot read."""
     backed_up_at = models.DateTimeField(null=True, editable=False)

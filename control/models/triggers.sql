@@ -32,58 +32,26 @@ CREATE TRIGGER redact_webhook_entry BEFORE INSERT ON control_auditentry
     FOR EACH ROW WHEN (starts_with((new.action)::text, 'webhook.'::text))
     EXECUTE FUNCTION control_redact_webhook_entry();
 
--- Keeps nodes of version 0.1 out of a region with later formats.
+-- Keeps nodes older than the last release out, and that release once the region has data that it cannot read.
 CREATE FUNCTION control_refuse_old_node() RETURNS trigger
     LANGUAGE plpgsql
     SET search_path TO '$user', 'public'
     AS $$
 BEGIN
-    IF (SELECT refuses_old_nodes FROM control_region WHERE id = NEW.region_id FOR SHARE) THEN
-        RAISE EXCEPTION 'Anvil % cannot read the data of this region. Install Anvil 0.2.0 or later on the node %.',
-            NEW.version, NEW.node_id;
-    END IF;
-    RETURN NEW;
-END $$;
-
-CREATE TRIGGER refuse_old_node BEFORE INSERT OR UPDATE OF version ON control_node
-    FOR EACH ROW WHEN ((starts_with((new.version)::text, '0.1.'::text) AND ((new.state)::text <> 'removed'::text)))
-    EXECUTE FUNCTION control_refuse_old_node();
-
--- Keeps nodes before version 0.3 out of a region with blobs that are encrypted in chunks.
-CREATE FUNCTION control_refuse_node_without_chunks() RETURNS trigger
-    LANGUAGE plpgsql
-    SET search_path TO '$user', 'public'
-    AS $$
-BEGIN
-    IF (SELECT has_chunked_blobs FROM control_region WHERE id = NEW.region_id FOR SHARE) THEN
-        RAISE EXCEPTION 'Anvil % cannot read the data of this region. Install Anvil 0.3.0 or later on the node %.',
-            NEW.version, NEW.node_id;
-    END IF;
-    RETURN NEW;
-END $$;
-
-CREATE TRIGGER refuse_node_without_chunks BEFORE INSERT OR UPDATE OF version ON control_node
-    FOR EACH ROW WHEN (((starts_with((new.version)::text, '0.1.'::text) OR starts_with((new.version)::text,
-        '0.2.'::text)) AND ((new.state)::text <> 'removed'::text)))
-    EXECUTE FUNCTION control_refuse_node_without_chunks();
-
--- Keeps older nodes from adding a local version to a key that is in Vault.
-CREATE FUNCTION control_require_vault_wrapping() RETURNS trigger
-    LANGUAGE plpgsql
-    SET search_path TO '$user', 'public'
-    AS $$
-BEGIN
-    IF substring(NEW.sealed_key FOR 6) <> 'vault:'::bytea
-        AND EXISTS (SELECT FROM control_encryptionkey WHERE id = NEW.key_id AND vault_key <> '')
+    IF NOT starts_with(NEW.version, '0.4.')
+        OR (SELECT has_encrypted_content FROM control_region WHERE id = NEW.region_id FOR SHARE)
     THEN
-        RAISE check_violation USING MESSAGE = 'This encryption key is kept in Vault. Upgrade this node to rotate it.';
+        RAISE EXCEPTION 'Anvil % cannot read the data of this region. Install Anvil 0.5.0 or later on the node %.',
+            NEW.version, NEW.node_id;
     END IF;
     RETURN NEW;
 END $$;
 
-CREATE TRIGGER require_vault_wrapping BEFORE INSERT ON control_encryptionkeyversion
-    FOR EACH ROW
-    EXECUTE FUNCTION control_require_vault_wrapping();
+-- Only a start is refused. The rows of a recovery have an earlier time.
+CREATE TRIGGER refuse_old_node BEFORE INSERT OR UPDATE OF version ON control_node
+    FOR EACH ROW WHEN ((((new.version)::text ~ '^0[.][1-4][.]'::text) AND ((new.state)::text <> 'removed'::text)
+        AND (new.started_at = statement_timestamp())))
+    EXECUTE FUNCTION control_refuse_old_node();
 
 -- The following functions store the state that releases before 0.5.0 kept only in the audit trail. Each converts one
 -- entry, and entries are converted in their order.

@@ -20,7 +20,6 @@ from control.services import audit
 from control.services.accounts.remotes import DEFAULT_REGION, validate_endpoint
 from control.services.accounts.webhooks import is_same_server
 from control.services.origin import AuditOrigin
-from control.services.topology.node_versions import exclude_old_nodes
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.contracts.objects import ARCHIVE_CLASSES, CLASS_NAME
 from dataplane.crypto.keys import KEY_BYTES
@@ -98,8 +97,6 @@ def create(name: str, given: Mapping[str, str], *, origin: AuditOrigin, minio_ty
     values = dict.fromkeys(FIELDS, "") | dict(given) | {"region": given.get("region") or DEFAULT_REGION}
     _apply(tier, values, TierSecrets(os.urandom(KEY_BYTES), ""))
     check(tier)
-    if nodes := exclude_old_nodes(get_deployment().regional.region):
-        raise InvalidArgument("tier", name, f"upgrade or remove these nodes of version 0.1 first: {', '.join(nodes)}.")
     try:
         with _transactions():
             tier.save()

@@ -11,10 +11,8 @@ from typing import Any, Final
 
 from django.db import transaction
 
-from control.deployment import get_deployment
 from control.models import App, Credential
 from control.services.invalidations import InvalidationKind, publish_invalidation
-from control.services.topology.node_versions import old_nodes
 from dataplane.errors import InvalidArgument, QuotaExceeded
 from dataplane.metadata.models import TracedRow, TraceWatcherRow
 from dataplane.metadata.models.fields import ClockTimestamp
@@ -39,8 +37,6 @@ def parse_filter(params: Mapping[str, Any]) -> TraceFilter:
         str(params.get(name) or "").strip().replace("\0", "")[:200]
         for name in ("method", "bucket", "client", "access_key", "app")
     )
-    if (client or access_key or app) and (nodes := old_nodes(get_deployment().regional.region)):
-        raise InvalidArgument("filter", client or access_key or app, f"upgrade these nodes first: {', '.join(nodes)}.")
     return TraceFilter(
         method,
         bucket,

@@ -110,8 +110,6 @@ class WriteGuards(WriteConditions):
     fence: Fence | None = None
     replica_of: str | None = None
     """The source version's ID if the write creates a replica, which keeps that ID and age. It is not a condition."""
-    is_moved: bool = False
-    """Whether `replica_of` marks an import by an earlier release, which is replicated like a new version."""
     imported: ImportedVersion | None = None
     reservation: VersionReservation | None = None
 

@@ -35,7 +35,6 @@ from dataplane.errors import (
 )
 from dataplane.objects.checksums import default_type, multipart_checksum, supports_type
 from dataplane.objects.commit import Committer
-from dataplane.objects.compression.policy import CompressionPolicy
 from dataplane.objects.get import extents
 from dataplane.objects.ingest import Ingest
 from dataplane.objects.metadata_port import MetadataPort
@@ -64,9 +63,7 @@ class MultipartService:
         settings: ObjectSettings,
         *,
         object_keys: ObjectKeyRing,
-        compression: CompressionPolicy,
     ) -> None:
-        self._compression = compression
         self._object_keys = object_keys
         self._metadata = metadata
         self._ingest = ingest
@@ -136,7 +133,7 @@ class MultipartService:
         sealed = source.seal is not None or upload.attributes.seal is not None
         becomes_encrypted = self._settings.encrypt_at_rest and is_unencrypted(source)
         whole = None if sealed or becomes_encrypted or not share else _whole_blob(source, start, stop)
-        compress = await self._compression.compresses(bucket, key, upload.attributes)
+        compress = self._settings.compression.selects(bucket, key, upload.attributes)
         algorithm = upload.checksum_algorithm
         if whole is not None and not await self._reread.needs_conversion(source, start, stop, compress=compress):
             blob, etag, checksum = whole
@@ -241,7 +238,7 @@ class MultipartService:
         sealed = upload.attributes.seal
         key = None if sealed is None else require_object_key(seal or sealed, upload.key)
         profile = self._settings.profile_for(bucket, upload.attributes.storage_class)
-        compress = await self._compression.compresses(bucket, upload.key, upload.attributes)
+        compress = self._settings.compression.selects(bucket, upload.key, upload.attributes)
         stored = await self._ingest.take(
             body,
             inline=False,

@@ -20,7 +20,6 @@ from dataplane.contracts.objects import (
 from dataplane.contracts.preconditions import ANY_ETAG, require_for_rename, require_for_write
 from dataplane.errors import NoSuchKey, NotFound, OperationAborted, PreconditionFailed, VersioningUnwanted
 from dataplane.objects.commit import Committer
-from dataplane.objects.compression.policy import CompressionPolicy
 from dataplane.objects.get import require_content
 from dataplane.objects.ingest import Ingest, StoredBody
 from dataplane.objects.metadata_port import MetadataPort
@@ -42,10 +41,7 @@ class PutService:
         committer: Committer,
         reread: StoredDataReader,
         settings: ObjectSettings,
-        *,
-        compression: CompressionPolicy,
     ) -> None:
-        self._compression = compression
         self._metadata = metadata
         self._ingest = ingest
         self._committer = committer
@@ -70,7 +66,7 @@ class PutService:
         seal = attributes.seal
         object_key = None if seal is None else require_object_key(seal, key)
         profile = self._settings.profile_for(bucket, attributes.storage_class)
-        compress = await self._compression.compresses(bucket, key, attributes)
+        compress = self._settings.compression.selects(bucket, key, attributes)
         stored = await self._ingest.take(
             body,
             inline=True,
@@ -146,7 +142,7 @@ class PutService:
         source = _flatten_single_part(source)
         checksum = source.checksum
         becomes_encrypted = self._settings.encrypt_at_rest and is_unencrypted(source)
-        compress = await self._compression.compresses(bucket, key, attributes)
+        compress = self._settings.compression.selects(bucket, key, attributes)
         converts = await self._reread.needs_conversion(source, 0, source.size, compress=compress)
         if becomes_encrypted or (converts and source.inline) or not shares_bytes(source, attributes.seal):
             algorithm = checksum_algorithm or (checksum.algorithm if checksum is not None else None)
@@ -254,7 +250,7 @@ class PutService:
         return await self._ingest.take(
             self._reread.body(source, start, stop, None),
             inline=False,
-            compress=await self._compression.compresses(bucket, new.key, new.attributes),
+            compress=self._settings.compression.selects(bucket, new.key, new.attributes),
             key=None if seal is None else require_object_key(seal, new.key),
             profile=self._settings.profile_for(bucket, new.attributes.storage_class),
             storage_class=new.attributes.storage_class,

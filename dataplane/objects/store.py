@@ -31,7 +31,6 @@ from dataplane.contracts.seals import ObjectSeal
 from dataplane.crypto.envelope import Envelope
 from dataplane.errors import DomainError, StorageFull
 from dataplane.objects.commit import Committer
-from dataplane.objects.compression.policy import CompressionPolicy
 from dataplane.objects.get import GetService
 from dataplane.objects.ingest import Ingest
 from dataplane.objects.metadata_port import MetadataPort
@@ -46,7 +45,6 @@ from dataplane.objects.upload_spool import ChooseDrive
 from dataplane.ports import Body
 from dataplane.runtime.bulk import bulk_threads
 from dataplane.shards.reading.reader import ShardReader
-from dataplane.shards.writing.format_gate import ExcludeOldNodes
 from dataplane.shards.writing.writer import ShardWriter
 from dataplane.usage.quotas import NO_RESERVATION, QuotaEnforcer, QuotaReservation
 
@@ -67,7 +65,6 @@ class ObjectStore(ObjectReader):
         require_space: WriteCheck | None = None,
         confirm_commit: WriteCheck | None = None,
         quotas: QuotaEnforcer | None = None,
-        exclude_old_nodes: ExcludeOldNodes | None = None,
         spool_drives: ChooseDrive | None = None,
     ) -> None:
         """Create the engine. `require_space` raises `StorageFull` if the database is full. Deletes do not call it.
@@ -86,10 +83,9 @@ class ObjectStore(ObjectReader):
         self.seals = SealService(envelope.object_keys)
         reread = StoredDataReader(self._reading, self._digest_pool)
         ingest = Ingest(writer, envelope, self._digest_pool, settings, spool_drives)
-        policy = CompressionPolicy(settings.compression, exclude_old_nodes)
-        self._put_service = PutService(metadata, ingest, self._committer, reread, settings, compression=policy)
+        self._put_service = PutService(metadata, ingest, self._committer, reread, settings)
         self._multipart = MultipartService(
-            metadata, ingest, self._committer, reread, settings, object_keys=envelope.object_keys, compression=policy
+            metadata, ingest, self._committer, reread, settings, object_keys=envelope.object_keys
         )
 
     async def close(self) -> None:

@@ -28,12 +28,6 @@ class RebalancePlanner:
         self._is_complete = len(active) == len(self.numbers)
         self._is_smallest_cluster = len(active) == node_count(active) == SMALLEST_CLUSTER
 
-    @property
-    def stranded(self) -> set[int]:
-        """The leaving stores that start a pass. Old nodes must compute the same, or each would restart the other's."""
-        is_relevant = not self.policy.has_old_nodes or (self._is_complete and self._is_smallest_cluster)
-        return self.leaving if is_relevant else set()
-
     def for_class(self, storage_class: str | None) -> RebalancePlanner:
         """Return the planner for the drives of a storage class."""
         policy = self.policy.for_class(storage_class)

@@ -35,8 +35,6 @@ class StripePolicy:
     """The tolerance that an operator has set, or None for the default."""
     floor: ErasureProfile | None = None
     """The value of MIN_PROFILE, if it is set. In a cluster, its parity count is a number of nodes."""
-    has_old_nodes: bool = False
-    """Whether a node runs a version whose repair and rebalancing do not keep the caps."""
     class_drives: tuple[tuple[str, str], ...] = ()
     """The drive type of each storage class that has one (STORAGE_CLASS_DRIVES)."""
     drive_type: str = ""
@@ -53,7 +51,7 @@ class StripePolicy:
     @cached_property
     def _by_class(self) -> dict[str, StripePolicy]:
         policies = {}
-        for storage_class, drive_type in () if self.has_old_nodes else self.class_drives:
+        for storage_class, drive_type in self.class_drives:
             stores = tuple(store for store in self.stores if store.drive_type == drive_type)
             limited = replace(self, stores=stores, class_drives=(), drive_type=drive_type)
             target = limited.target if limited.topology.stores else None
@@ -68,7 +66,7 @@ class StripePolicy:
     @cached_property
     def is_wide(self) -> bool:
         nodes = node_count(self.stores)
-        return not self.has_old_nodes and nodes > 1 and (len(self.stores) > nodes or self.configured is not None)
+        return nodes > 1 and (len(self.stores) > nodes or self.configured is not None)
 
     @cached_property
     def goal(self) -> Tolerance:

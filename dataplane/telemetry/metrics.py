@@ -193,7 +193,7 @@ DATABASE_WAITING = _gauge(
 )
 REPLICA_READS = _counter(
     "anvil_database_replica_reads_total",
-    "Statements of listings, searches and statistics, with REGIONAL_DATABASE_REPLICA_URL, by who answered: replica, "
+    "Statements of listings, searches and statistics, with a replica of their database, by who answered: replica, "
     "primary (the replica is away or behind).",
     ("by",),
 )

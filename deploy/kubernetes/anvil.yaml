@@ -156,8 +156,7 @@ spec:
           lifecycle:
             preStop:
               exec:
-                # Images before 0.3.0 have only the second command.
-                command: [sh, -c, "anvil pod stop || anvil admin nodes drain --node $HOSTNAME --if-scaled-down anvil --wait"]
+                command: [anvil, pod, stop]
           readinessProbe:
             httpGet: {path: /ready, port: api}
             periodSeconds: 5

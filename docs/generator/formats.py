@@ -87,7 +87,7 @@ def _steps() -> list[tuple[str, str]]:
             "chunks",
             "If the blob's row has a `chunk_bytes`, the segment is cut into chunks of that size. Otherwise it is a "
             f"single chunk. New encrypted blobs of more than {2 * CHUNK_BYTES >> 10} KiB get chunks of "
-            f"{CHUNK_BYTES >> 10} KiB, unless `ENCRYPT_IN_CHUNKS` is off or a node runs a version before 0.3.0.",
+            f"{CHUNK_BYTES >> 10} KiB.",
         ),
         (
             "encryption",

@@ -45,10 +45,7 @@ async def replica_of(call: Call, conditions: WriteConditions) -> WriteConditions
         return WriteGuards(replica_of=version_id)
     if (value := call.request.header(IMPORT)) is not None:
         await call.authorization.require(ResourceAccess(OBJECT_IMPORT, ("s3:ReplicateObject",), call.bucket, call.key))
-        if "=" in value:
-            return await _import_guards(call, value, conditions)
-        _validate_version_id(IMPORT_OF, value, conditions)  # Earlier releases of the command send a bare id.
-        return WriteGuards(replica_of=value, is_moved=True)
+        return await _import_guards(call, value, conditions)
     return conditions
 
 

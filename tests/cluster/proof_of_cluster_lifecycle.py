@@ -25,9 +25,8 @@ from tests.support.cluster.production_load import retry, under_load
 from tests.support.node_process import PRESENT, READY_SECONDS, ROOT, read_credentials
 from tests.support.tls import Authority
 from tests.support.waiting import wait_until
-from tests.upgrade.checkout import software_or_skip
+from tests.upgrade.checkout import releases, software_or_skip
 
-FIRST_CLUSTER_VERSION = "e07a5315"
 FLAGS = "--storage-path /mnt/disk{1...4} --tls-directory /etc/anvil/tls"
 MAX_OUTAGE_SECONDS = 30.0
 
@@ -112,7 +111,7 @@ def open_site(logs: Path) -> Iterator[Site]:
 
 def convert_a_single_node(site: Site) -> None:
     first, *others = (site.new_machine() for _ in range(3))
-    earlier = software_or_skip(FIRST_CLUSTER_VERSION)
+    earlier = software_or_skip(releases()[-1])
     for machine in site.machines:
         machine.install(earlier)
     first.start(f"anvil serve {FLAGS}")

@@ -55,12 +55,13 @@ def assert_readable(cluster: ProductionCluster, machine: ClusterMachine) -> None
 
 def upgrade(load: Load) -> None:
     cluster = load.cluster
-    for machine in [*cluster.others(cluster.primary), cluster.primary]:
+    for machine in cluster.machines:
         machine.stop()
+    for machine in cluster.machines:
         machine.install(PRESENT)
         machine.start()
-        cluster.wait_until_complete()
-        load.wait_for_writes(cluster.machines)
+    cluster.wait_until_complete()
+    load.wait_for_writes(cluster.machines)
 
 
 def kill_during_re_encoding(load: Load, old: set[str]) -> None:

@@ -66,7 +66,7 @@ def test_only_the_version_that_the_importer_saw_is_replaced(s3_node: S3Node, s3:
     s3.put_object(Bucket=bucket, Key="k", Body=b"newer")
     ahead = datetime.now(UTC) + timedelta(minutes=5)  # The source's clock may be fast.
     assert put(app, bucket, "null", ahead, replaces=seen(3)).status == 412
-    assert app.raw("PUT", f"/{bucket}/k", headers={"x-anvil-import-of": new_id(day(9))}, body=b"old").status == 412
+    assert app.raw("PUT", f"/{bucket}/k", headers={"x-anvil-import-of": new_id(day(9))}, body=b"old").status == 400
     assert app.raw("DELETE", f"/{bucket}/k", headers=header("null", ahead)).status == 412
     assert s3.get_object(Bucket=bucket, Key="k")["Body"].read() == b"newer"
     s3.delete_object(Bucket=bucket, Key="k")

@@ -11,6 +11,8 @@ from botocore.exceptions import ClientError
 
 from anvil_durability.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
 from dataplane.metadata.database.tables import TASK
+from dataplane.metadata.records.version_ids import id_timestamp
+from tests.conformance.test_imported_versions import header as import_header
 from tests.support.bucket_policies import hold_policy, statement
 from tests.support.identities import allow, document, new_user, settles
 from tests.support.remotes import Remote
@@ -175,7 +177,7 @@ def test_replication_cannot_bypass_a_deny_or_expose_other_objects(
     s3.put_object(Bucket=locked, Key="held", ObjectLockLegalHoldStatus="ON")
     wait_for(s3, locked, "COMPLETED", "taken", "short")
     replicate(s3, target, rule(copies, ExistingObjectReplication=ENABLED))
-    same_id = {"x-anvil-import-of": taken, "x-amz-acl": "public-read"}
+    same_id = import_header(taken, id_timestamp(taken)) | {"x-amz-acl": "public-read"}
     assert s3_node.main.raw("PUT", f"/{target}/taken", headers=same_id, body=b"x").status == 200
     wait_for(s3, target, "FAILED", "taken")
     wait_for(s3, locked, "FAILED", "long", "held")

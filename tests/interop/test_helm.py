@@ -148,7 +148,7 @@ def test_nodes_are_added_under_load_and_drained_before_they_go() -> None:
     assert found["StatefulSet", "anvil"]["spec"]["replicas"] == 7, "Kubernetes would reset a missing number to 1"
     assert found["HorizontalPodAutoscaler", "anvil"]["spec"]["minReplicas"] == 7
     [container] = found["StatefulSet", "anvil"]["spec"]["template"]["spec"]["containers"]
-    assert "anvil pod stop" in container["lifecycle"]["preStop"]["exec"]["command"][-1]
+    assert container["lifecycle"]["preStop"]["exec"]["command"] == ["anvil", "pod", "stop"]
     rules = found["Role", "anvil-nodes"]["rules"]
     assert {"apiGroups": ["apps"], "resources": ["statefulsets"], "resourceNames": ["anvil"], "verbs": ["get"]} in rules
     assert ("ServiceMonitor", "anvil") in found

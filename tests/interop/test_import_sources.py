@@ -13,7 +13,8 @@ from pathlib import Path
 
 import pytest
 
-from dataplane.metadata.records.version_ids import derived_id
+from dataplane.metadata.records.version_ids import derived_id, id_timestamp
+from tests.conformance.test_imported_versions import header as import_header
 from tests.support.bucket_policies import statement
 from tests.support.doubles.import_source import ImportSource, SourceBucket, SourceObject, import_source
 from tests.support.node_process import running_node
@@ -164,7 +165,8 @@ def test_copies_by_an_earlier_release_are_recognized(importer: Importer, aws: Im
     ]
     for each in objects:
         earlier = derived_id(datetime.fromisoformat(each.modified), f"{bucket}/{each.key} {each.version_id}")
-        s3_node.main.raw("PUT", f"/{bucket}/{each.key}", headers={"x-anvil-import-of": earlier}, body=b"ab")
+        headers = import_header(earlier, id_timestamp(earlier))
+        s3_node.main.raw("PUT", f"/{bucket}/{each.key}", headers=headers, body=b"ab")
     before = history(new, bucket)
     aws.buckets[bucket] = SourceBucket(objects[1:], documents=VERSIONING)
     run = importer.run("old:", "--delete")

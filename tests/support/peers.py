@@ -24,7 +24,6 @@ from dataplane.transport.local import LocalLimits, LocalTransport
 from dataplane.transport.peers.auth import PeerKeys
 from dataplane.transport.peers.exchange import Exchange
 from dataplane.transport.peers.link import PeerSession
-from dataplane.transport.peers.replay_cache import ReplayCache, create_nonce_table
 from dataplane.transport.peers.server import PeerServer
 from dataplane.transport.region import RegionTransport
 from tests.support.waiting import until
@@ -67,13 +66,10 @@ class PeerNode:
         clock: Clock = SYSTEM_CLOCK,
         cell: str = "",
         reserve_bytes: int = 0,
-        only_http: bool = False,
         limits: LocalLimits = _LIMITS,
     ) -> None:
-        """`only_http`: as a version that does not know connections of messages."""
         self.node_id = node_id
         self.secrets = secrets
-        self.only_http = only_http
         self.clock = clock
         self.paths = {number: root / f"store{number}" for number in numbers}
         self.records = {
@@ -97,9 +93,7 @@ class PeerNode:
         self.requests: list[str] = []
         """Paths, in the order in which they came."""
         self.keys = PeerKeys(secrets)
-        self._application = _PeerServer(
-            self.transport, self.keys, node_id, ReplayCache(create_nonce_table()), clock=clock
-        )
+        self._application = _PeerServer(self.transport, self.keys, node_id, clock=clock)
         self._application.node = self
         self.removed: set[str] = set()
         self._application.is_removed = self.removed.__contains__
@@ -111,10 +105,9 @@ class PeerNode:
         listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         listening.bind(("127.0.0.1", self.port))
         self.port = listening.getsockname()[1]
-        upgrade = None if self.only_http else self._application.upgrade
         config = uvicorn.Config(
             cast(Any, self._application),
-            http=cast(Any, mux_protocol(ListenerLimits(body_stall_seconds=600.0), upgrade=upgrade)),
+            http=cast(Any, mux_protocol(ListenerLimits(body_stall_seconds=600.0), upgrade=self._application.upgrade)),
             lifespan="off",
             interface="asgi3",
             proxy_headers=False,

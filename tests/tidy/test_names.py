@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import ast
-import re
 from pathlib import Path
 
 from tests.tidy import repository
@@ -45,15 +44,6 @@ def test_every_module_has_a_docstring() -> None:
         if repository.tree(path).body and not ast.get_docstring(repository.tree(path))
     ]
     assert not silent, f"a module's docstring must say what the module does: {silent}"
-
-
-def test_no_logger_is_named_after_its_module() -> None:
-    derived = [
-        str(path)
-        for path in repository.package_files()
-        if re.search(r"get_?logger\([^)]*(?<![\w.])__(name|package)__", repository.text(path), re.IGNORECASE)
-    ]
-    assert not derived, f"operators filter by a logger's name, so write it as a literal that survives a move: {derived}"
 
 
 def test_annotations_are_postponed() -> None:

@@ -40,6 +40,11 @@ def from_version() -> str:
     return os.environ.get("UPGRADE_FROM") or releases()[-1]
 
 
+def only_for_last_release() -> pytest.MarkDecorator:
+    """Mark tests of a rollback or of mixed versions, which only the last release supports."""
+    return only_for_release(releases()[-1])
+
+
 def only_for_release(commit: str) -> pytest.MarkDecorator:
     """Mark tests that always use one release, so that `make upgrade` does not repeat them for the others."""
     selected = os.environ.get("UPGRADE_FROM") or commit
@@ -121,19 +126,6 @@ def released_paths_or_skip(version: str) -> set[str]:
     except NotInHistory as missing:
         _skip_or_fail(missing)
         raise
-
-
-def released_modules_or_skip(version: str, pattern: str) -> list[tuple[str, str]]:
-    """Return the path and the text of each of the product's modules that matches an extended regular expression."""
-    try:
-        commit = commit_of(version)
-    except NotInHistory as missing:
-        _skip_or_fail(missing)
-        raise
-    listed = _git("grep", "-lE", pattern, commit, "--", "*.py", ":!tests", ":!benchmarks", ":!deploy", ":!docs")
-    paths = [line.partition(":")[2] for line in listed.decode().splitlines()]
-    with tarfile.open(fileobj=io.BytesIO(_git("archive", commit, *paths))) as archive:
-        return [(path, file.read().decode()) for path in paths if (file := archive.extractfile(path))]
 
 
 def _skip_or_fail(missing: NotInHistory) -> None:

@@ -27,9 +27,6 @@ CORRECTIONS: dict[str, str] = {
     r"^audit/\d+/(before|after)/url: was '(http://[^/]+)/.+', is '\2/\*\*\*'$": (
         "the path and query of a webhook's URL may contain a token; the webhook itself keeps its whole URL"
     ),
-    r"^text_output/webhooks_list/.*: was '(http://[^/]+)/.+', is '\1/\*\*\*'$": (
-        "the path and query of a webhook's URL may contain a token; `webhooks show` prints them"
-    ),
     r"^option ANVIL_SECRET_ENCRYPTION_\w+: kind was (.+), is \1 or (ID:)?Vault ciphertext$": (
         "every value that was accepted still is"
     ),
@@ -48,12 +45,16 @@ CORRECTIONS: dict[str, str] = {
     r"^option MIN_PROFILE: default was `1\+0`, is not set$": (
         "a value that is set means the same; without one, a deployment with redundancy never writes without it"
     ),
-    r"^logger anvil_site\.node\.features\.queries\.tenant_vectors of \w+ is gone$": (
-        "its job is gone, because a tenant with vector buckets is not deleted"
+    r"^option \w+ is not taken as (HTTP_BIND_ADDR|PUBLIC_GRPC_ADDR|ANVIL_CLUSTER_SECRET|\w+_KEY_PREVIOUS_KEYS) ": (
+        "an upgrade step renames it, and the former name stops the start with that advice"
     ),
-    r"^logger \S+ of (cf1e570b|5d7618d7|bc251e18) ": (
-        "loggers were named after modules, which moved before 0.2.0; the release notes say so, and 0.2.0's names stay"
+    r"does not take --(http-bind-addr|public-grpc-addr|anvil-cluster-secret|\S+-key-previous-keys|bucket-name) any": (
+        "an upgrade step names the flag that remains"
     ),
+    r"^option ENCRYPT_IN_CHUNKS is gone$|does not take --encrypt-in-chunks any": (
+        "it only kept a rollback to 0.2.0 possible; an upgrade step removes it, and the node warns"
+    ),
+    r"^\w+ /api/v1/policies/\S* is gone$": "it was a deprecated copy of /api/v1/grants/, which an upgrade step names",
 }
 
 

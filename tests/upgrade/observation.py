@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import hashlib
 import json
-import subprocess
 from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime
 from typing import Any
@@ -15,11 +14,8 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from tests.conformance.test_customer_keys import MINE
-from tests.support.node_process import node_environment
-from tests.upgrade.checkout import has_feature
 from tests.upgrade.stored_buckets import LOGS
 from tests.upgrade.stored_objects import CUSTOMER
-from tests.upgrade.text_output import outline
 from tests.upgrade.world import World
 
 _OF_THE_REPLY = frozenset({"ResponseMetadata", "IsTruncated", "Marker"})
@@ -31,7 +27,6 @@ REST_LISTS = (
     "cells",
     "credentials",
     "encryption-keys",
-    "policies",
     "regions",
     "tenants",
     "users",
@@ -173,6 +168,7 @@ def _texts(value: Any) -> Iterator[tuple[str, str]]:
 def control(world: World) -> Any:
     """Return the REST API's lists, without the usage of the bucket to which access logs arrive at any time."""
     lists = {name: _rows(world, f"/api/v1/{name}/") for name in REST_LISTS}
+    lists["grants"] = _rows(world, world.grants_path)
     for bucket in lists["buckets"]:
         if bucket["name"] == LOGS:
             bucket.update(stored_bytes=0, stored_versions=0)
@@ -209,38 +205,6 @@ def commands(world: World) -> Any:
     return found
 
 
-_STABLE_COMMANDS = (
-    "apps_list", "config", "keys_list", "policies_list", "regions_list", "tenants_list", "webhooks_list",
-)  # fmt: skip
-"""The commands whose values do not change while a node runs."""
-_FILE_COMMANDS = (
-    "ls", "ls s3://objects", "ls --versions s3://versions", "du s3://versions", "find s3://objects",
-    "stat s3://objects/described-sharded", "stat s3://objects",
-)  # fmt: skip
-
-
-def text_output(world: World) -> Any:
-    """Return the columns, labels and line formats of commands. They are kept since 0.2.0, which changed some."""
-    software, app = world.node.software, world.main
-    if not has_feature(software, "PACK_AFTER_SECONDS"):
-        return {}
-    found = {}
-    for command in (*COMMANDS, "buckets_show objects", "verify objects"):
-        done = world.node.command(*command.split(), check=False)
-        assert done.stdout, f"{command} printed nothing but: {done.stderr}"
-        found[command] = outline(done.stdout, has_stable_values=command in _STABLE_COMMANDS)
-    environment = node_environment(software) | {
-        "AWS_ENDPOINT_URL": world.url,
-        "AWS_REGION": app.region,
-        "AWS_ACCESS_KEY_ID": app.access_key,
-        "AWS_SECRET_ACCESS_KEY": app.secret_key,
-    }
-    for command in _FILE_COMMANDS:
-        printed = subprocess.check_output(software.command(*command.split()), env=environment, text=True, timeout=400)
-        found[command] = outline(printed, has_stable_values=True)
-    return found
-
-
 def _shape(value: Any) -> Any:
     if isinstance(value, dict):
         return {name: _shape(0.0 if each is None and name in _MEASURED else each) for name, each in value.items()}
@@ -265,7 +229,7 @@ def _names(s3: Any) -> list[str]:
 SECTIONS: dict[str, Callable[[World], Any]] = {
     each.__name__: each for each in (buckets, listings, objects, identities, control, audit)
 }
-SLOW_SECTIONS = {"commands": commands, "text_output": text_output}
+SLOW_SECTIONS = {"commands": commands}
 """Each command is a process that takes seconds to start."""
 
 

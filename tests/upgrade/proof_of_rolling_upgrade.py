@@ -38,7 +38,6 @@ OPTIONS = {
     "LOG_LEVEL": "warning",
     "DELETE_GRACE_SECONDS": "1",
     "REPAIR_GRACE_SECONDS": "30",
-    "ENCRYPT_IN_CHUNKS": "false",
 }
 
 

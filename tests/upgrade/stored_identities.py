@@ -47,7 +47,7 @@ def _control(world: World) -> None:
     rest("PATCH", f"/api/v1/tenants/{OTHER_TENANT}/", limits)
     app = rest("POST", "/api/v1/apps/", {**tenant, "name": "limited"})["app_id"]
     for action, resource in (("object:read", "theirs/*"), ("bucket:list", "*"), ("object:write", "theirs/in/*")):
-        rest("POST", "/api/v1/policies/", {"app": app, "action": action, "resource": resource})
+        rest("POST", world.grants_path, {"app": app, "action": action, "resource": resource})
     spare = rest("POST", "/api/v1/credentials/", {"app": app})["client_id"]
     rest("PATCH", f"/api/v1/credentials/{spare}/", {"enabled": False})
     rest("POST", "/api/v1/buckets/", {**tenant, "name": "theirs", "region": world.main.region})

@@ -208,7 +208,7 @@ def _claims(world: World) -> dict[str, Any]:
 @story
 def what_was_refused_is_refused(world: World) -> Iterator[None]:
     app = world.rest("POST", "/api/v1/apps/", {"tenant": "other", "name": "narrow"})
-    world.rest("POST", "/api/v1/policies/", {"app": app["app_id"], "action": "object:*", "resource": "theirs/in/*"})
+    world.rest("POST", world.grants_path, {"app": app["app_id"], "action": "object:*", "resource": "theirs/in/*"})
     narrow = world.app(app)
     settled = wait_until(lambda: narrow.raw("PUT", "/theirs/in/a", body=b"x").status == 200, "it may write")
     assert settled

@@ -6,10 +6,8 @@ import pytest
 
 from tests.upgrade import reference_pages
 from tests.upgrade.differences import differences
-from tests.upgrade.logger_names import loggers
 from tests.upgrade.native_schema import compiled, native
 from tests.upgrade.rest_schema import rest
-from tests.upgrade.text_output import outline
 
 OPTIONS = """
 | variable | flag | kind | default | also accepted |
@@ -101,34 +99,3 @@ def test_answers() -> None:
         "/c: was None, is not there any more",
     ]
     assert len(list(differences([1, 2], [1]))) == 1
-
-
-def test_loggers() -> None:
-    old = [("a/b.py", 'logger = logging.getLogger(__name__)\nlogger.info("Started")')]
-    kept, moved = 'logger = logging.getLogger("a.b")\n', 'logger = logging.getLogger("c")\nlogger.info("Started")'
-    assert list(loggers("r", old, [("c.py", kept + 'logger.info("Started")')])) == []
-    assert list(loggers("r", old, [("c.py", moved)])) == ["logger a.b of r is gone"]
-    assert list(loggers("r", old, [("a/b.py", kept), ("c.py", moved)])) == [
-        'logger a.b of r does not write "Started" any more'
-    ]
-
-
-TEXT = "NAME  CREATED AT\nlogs  2026-01-31\n\nFIELD  VALUE\nlost   0\n\n3 objects in s3://logs\n"
-
-
-@pytest.mark.parametrize(
-    ("old", "new", "breaks"),
-    [
-        ("2026-01-31", "2027-12-01", False),
-        ("AT\nlogs  2026-01-31", "AT  SIZE\nlogs  2026-01-31  5", False),
-        ("lost   0", "short  1\nlost   0", False),
-        ("NAME  CREATED AT\nlogs", "NAME  ID  CREATED AT\nlogs  17", True),
-        ("CREATED AT", "CREATED", True),
-        ("2026-01-31", "31.01.2026", True),
-        ("lost ", "gone ", True),
-        ("in s3://logs", "in s3://logs and 2 old versions", True),
-    ],
-)
-def test_text_output(old: str, new: str, breaks: bool) -> None:
-    before, after = (outline(text, has_stable_values=True) for text in (TEXT, TEXT.replace(old, new)))
-    assert bool(list(differences(before, after))) == breaks

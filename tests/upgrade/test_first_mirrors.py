@@ -18,9 +18,9 @@ pytestmark = [pytest.mark.timeout(1800), only_for_release(WITHOUT_MIRRORS)]
 
 
 @pytest.mark.long
-def test_released_data_is_mirrored_after_kills_and_after_a_rollback(tmp_path: Path) -> None:
+def test_released_data_is_mirrored_after_kills(tmp_path: Path) -> None:
     released = software_or_skip(WITHOUT_MIRRORS)
-    with drive_node(tmp_path, 6, {"ENCRYPT_IN_CHUNKS": "false"}) as node:
+    with drive_node(tmp_path, 6) as node:
         node.start(software=released)
         load = DriveLoad(node.app)
         load.write_some()
@@ -30,12 +30,5 @@ def test_released_data_is_mirrored_after_kills_and_after_a_rollback(tmp_path: Pa
             assert life.process.wait(PATIENCE_SECONDS) == -signal.SIGKILL, life.log_text()
         node.start()
         node.wait_mirrored(2)
-        node.stop()
-
-        node.start(software=released)  # it must not wait for mirrors that it does not run
-        load.write_some()
-        node.stop()
-
-        node.start()
         load.write_some()
         lose(node, load, [node.primary, node.wait_mirrored(2)[0]], killed=True)

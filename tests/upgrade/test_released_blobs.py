@@ -1,8 +1,7 @@
-"""Blobs of the last release stay readable beside those with chunks, and that release then refuses to start."""
+"""Blobs without chunks stay readable beside those with chunks, and their release refuses to start."""
 
 from __future__ import annotations
 
-import secrets
 from pathlib import Path
 
 import pytest
@@ -15,10 +14,10 @@ from tests.upgrade.checkout import software_or_skip
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
 
 WITHOUT_CHUNKS = "63a1bf0a535670807a95f0ba054bfbe9e9799d75"
-BODIES = {key: content(key, (2 << 20) + 70_001) for key in ("released", "postponed", "chunked")}
+BODIES = {key: content(key, (2 << 20) + 70_001) for key in ("released", "chunked")}
 
 
-def test_chunks_begin_when_they_are_allowed_and_prevent_a_rollback(tmp_path: Path) -> None:
+def test_blobs_with_and_without_chunks_are_read(tmp_path: Path) -> None:
     released = software_or_skip(WITHOUT_CHUNKS)
     with drive_node(tmp_path, 3, {"EMBEDDED_DATABASE_MIRRORS": "off"}) as node:
         node.start(software=released)
@@ -36,41 +35,13 @@ def test_chunks_begin_when_they_are_allowed_and_prevent_a_rollback(tmp_path: Pat
 
         add("released")
         node.stop()
-        node.start(ENCRYPT_IN_CHUNKS="false")
-        add("postponed")
-        node.stop()
-        node.start(software=released)
-        check("released", "postponed")
-        node.stop()
-
         node.start()
         add("chunked")
         check(*BODIES)
         query = "SELECT key, chunk_bytes FROM object_version JOIN blob ON blob.id = blob_id"
-        assert dict(rows(node.databases.regional_url, query)) == {"released": None, "postponed": None, "chunked": 65536}
+        assert dict(rows(node.databases.regional_url, query)) == {"released": None, "chunked": 65536}
         node.stop()
 
         refused = node.launch(software=released)
         assert refused.process.wait(120) == 1
-        assert "Install Anvil 0.3.0 or later" in refused.log_text()
-
-
-def test_restoring_a_backup_without_chunks_does_not_readmit_the_release(tmp_path: Path) -> None:
-    released, place = software_or_skip(WITHOUT_CHUNKS), str(tmp_path / "backups")
-    with drive_node(tmp_path, 1, {"ANVIL_SECRET_ENCRYPTION_KEY": secrets.token_hex(32)}) as node:
-        node.start()
-        node.command("backup", "create", place)
-        s3 = node.app.s3()
-        s3.create_bucket(Bucket="trial")
-        s3.put_object(Bucket="trial", Key="chunked", Body=BODIES["chunked"])
-        s3.delete_object(Bucket="trial", Key="chunked")
-        s3.delete_bucket(Bucket="trial")
-
-        node.command("backup", "restore", place)
-        s3.create_bucket(Bucket="data")
-        s3.put_object(Bucket="data", Key="chunked", Body=BODIES["chunked"])
-        node.stop()
-
-        refused = node.launch(software=released)
-        assert refused.process.wait(120) == 1
-        assert "Install Anvil 0.3.0 or later" in refused.log_text()
+        assert "Install Anvil 0.5.0 or later" in refused.log_text()

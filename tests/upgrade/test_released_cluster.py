@@ -14,7 +14,6 @@ from pathlib import Path
 import pytest
 
 from anvil_durability.cluster.database.state import DatabaseFiles
-from anvil_durability.cluster.membership import require_membership
 from anvil_durability.storage_layout import StorageLayout
 from anvil_site import __version__
 from anvil_site.container_image import IMAGE_STORAGE_PATH
@@ -24,7 +23,7 @@ from tests.support.cluster.production_load import retry
 from tests.support.node_process import PRESENT, READY_SECONDS, ROOT, Software, read_credentials
 from tests.support.programs.local_cluster import PORTS_APART, free_port_block
 from tests.support.waiting import wait_until
-from tests.upgrade.checkout import only_for_release, release_with_or_skip, software_or_skip
+from tests.upgrade.checkout import only_for_last_release, only_for_release, release_with_or_skip, software_or_skip
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(2400)]
 
@@ -93,6 +92,7 @@ def cluster(tmp_path: Path) -> Iterator[Cluster]:
         yield cluster
 
 
+@only_for_last_release()
 def test_nodes_of_both_versions_serve_during_an_upgrade_and_a_rollback(cluster: Cluster) -> None:
     released = release_with_or_skip("anvil cluster init")
     cluster.create(released)
@@ -146,14 +146,14 @@ def test_the_images_etcd_is_upgraded_and_an_old_image_is_then_refused(cluster: C
     cluster.check_objects(machines)
     members = etcd_members()
 
-    # While one node has the old image, the others can return to it.
-    change_image("node2", PRESENT, new_etcd)
-    change_image("node3", PRESENT, new_etcd)
-    change_image("node3", released, old_etcd)
-    change_image("node1", PRESENT, new_etcd)
-    assert not any(require_membership(layout).needs_new_etcd for layout in layouts)
-    change_image("node3", PRESENT, new_etcd)
-    wait_until(lambda: all(require_membership(each).needs_new_etcd for each in layouts), "the cluster has etcd 3.5")
+    for machine in machines:
+        machine.stop()
+    for machine in machines:
+        use_etcd(machine, new_etcd)
+        machine.start("serve")
+    wait_until(machines[0].tolerates_a_failure, "the old nodes have been silent for long enough", 600, 1.0)
+    cluster.wait_until_replicated()
+    cluster.check_objects(machines)
 
     machines[1].stop()
     use_etcd(machines[1], old_etcd)

@@ -37,7 +37,7 @@ def test_released_objects_are_packed_and_their_space_returns(tmp_path: Path) -> 
 
         refused = node.launch(software=released)
         assert refused.process.wait(120) == 1
-        assert "Install Anvil 0.2.0 or later" in refused.log_text()
+        assert "Install Anvil 0.5.0 or later" in refused.log_text()
 
         node.start()
         assert {key: s3.get_object(Bucket="data", Key=key)["Body"].read() for key in BODIES} == BODIES

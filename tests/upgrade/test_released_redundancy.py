@@ -10,7 +10,7 @@ from tests.support import snapshots
 from tests.support.crashes.drive_load import DriveLoad
 from tests.support.crashes.drive_losses import lose
 from tests.support.crashes.drive_node import destroy, drive_node
-from tests.upgrade.checkout import release_with_or_skip
+from tests.upgrade.checkout import only_for_last_release, release_with_or_skip
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
 
@@ -31,9 +31,10 @@ def test_a_mirror_of_the_release_replaces_the_lost_database(tmp_path: Path) -> N
         assert node.console_login_works()
 
 
+@only_for_last_release()
 def test_mirrors_stay_current_through_an_upgrade_and_a_rollback(tmp_path: Path) -> None:
     released = release_with_or_skip("EMBEDDED_DATABASE_MIRRORS")
-    with drive_node(tmp_path, 6, {"ENCRYPT_IN_CHUNKS": "false"}) as node:
+    with drive_node(tmp_path, 6) as node:
         node.start(software=released)
         mirrors = node.wait_mirrored(2)
         load = DriveLoad(node.app)

@@ -12,9 +12,9 @@ from tests.support.identities import allow, settles
 from tests.support.minio_admin import add_service_account, add_user, admin, policy
 from tests.support.node_process import running_node
 from tests.support.s3_node import App
-from tests.upgrade.checkout import from_version, software_or_skip
+from tests.upgrade.checkout import from_version, only_for_last_release, software_or_skip
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, only_for_last_release()]
 
 
 def test_limits_survive_a_restore_and_a_rollback(tmp_path: Path) -> None:

@@ -10,10 +10,10 @@ import psycopg
 import pytest
 
 from anvil_durability.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
-from dataplane.search.postgres.format_fence import FORMAT_1_LEASE
+from dataplane.search.indexer.index_documents import LEASE
 from tests.support.node_process import RunningNode, running_node
 from tests.support.s3_node import App
-from tests.support.text_search import keys, make_index, wait_for_index, wait_until_fresh
+from tests.support.text_search import keys, make_index
 from tests.support.waiting import wait_until
 from tests.upgrade.checkout import only_for_release, software_or_skip
 
@@ -27,7 +27,7 @@ TEXTS = {
     "draft.txt": "A walrus.",
 }
 HOLD_LEASE = """
-    UPDATE lease SET holder = 'an older node', token = token + 1, expires = now() + interval '1 hour' WHERE name = %s
+    INSERT INTO lease (name, holder, token, expires) VALUES (%s, 'another node', 1, now() + interval '1 hour')
     """
 END_LEASE = "UPDATE lease SET expires = now() WHERE name = %s"
 
@@ -47,11 +47,10 @@ def change_lease(node: RunningNode, statement: str) -> None:
     sockets = running_socket_dir(node.storage[0] / "postgres")
     assert sockets is not None
     with psycopg.connect(socket_url(sockets, REGIONAL_DATABASE)) as connection:
-        assert connection.execute(statement, [FORMAT_1_LEASE]).rowcount == 1
+        assert connection.execute(statement, [LEASE]).rowcount == 1
 
 
-@pytest.mark.parametrize("rolls_back", [False, True], ids=["upgrade", "rollback"])
-def test_a_released_index_answers_until_it_is_rebuilt(tmp_path: Path, rolls_back: bool) -> None:
+def test_a_released_index_answers_until_it_is_rebuilt(tmp_path: Path) -> None:
     released = software_or_skip(WITHOUT_PASSAGES)
     with running_node(tmp_path, workers=1, software=released) as node:
         app = app_of(node)
@@ -63,11 +62,10 @@ def test_a_released_index_answers_until_it_is_rebuilt(tmp_path: Path, rolls_back
         assert keys(app, BUCKET, '"closing remark"') == set()
         before = search(app, text="résumé")["hits"]
         first = search(app, text="walrus", limit=1)
-        # As in a rolling upgrade, the rebuild waits while an older node holds the indexer's lease.
+        # The rebuild waits while another node holds the indexer's lease.
         change_lease(node, HOLD_LEASE)
 
-    # An encrypted index prevents a rollback.
-    with running_node(tmp_path, workers=1, options={"ENCRYPT_AT_REST": "false"} if rolls_back else {}) as node:
+    with running_node(tmp_path, workers=1) as node:
         app = app_of(node)
         page = search(app, text="résumé")
         assert page["hits"] == before != []
@@ -89,18 +87,3 @@ def test_a_released_index_answers_until_it_is_rebuilt(tmp_path: Path, rolls_back
         assert keys(app, BUCKET, "budget invoice resume") == {"budget.txt"}
         assert keys(app, BUCKET, "walrus") == {"book.txt", "budget.txt", "new.txt"}
         assert [hit["key"] for hit in search(app, order_by="size")["hits"]] == ["new.txt", "budget.txt", "book.txt"]
-    if not rolls_back:
-        return
-
-    with running_node(tmp_path, workers=1, software=released) as node:
-        app = app_of(node)
-        app.s3().put_object(Bucket=BUCKET, Key="book.txt", Body=b"A second edition.")
-        change_lease(node, END_LEASE)  # It would expire after ten minutes.
-        wait_for_index(app, BUCKET)
-        assert keys(app, BUCKET, "walrus") == {"budget.txt", "new.txt"}
-
-    with running_node(tmp_path, workers=1) as node:
-        app = app_of(node)
-        wait_until(lambda: not search(app, text="walrus")["incomplete"], "the index is rebuilt")
-        wait_until_fresh(app, BUCKET)
-        assert (keys(app, BUCKET, "editions"), keys(app, BUCKET, "remark")) == ({"book.txt"}, set())

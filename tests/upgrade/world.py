@@ -96,6 +96,12 @@ class World:
         token: str = self.rest("POST", "/api/v1/token/", named, token="")["token"]
         return token
 
+    @property
+    def grants_path(self) -> str:
+        """The REST path of grants, which had another name in the first release."""
+        schema = (self.node.software.root / "docs/reference/openapi.yaml").read_text()
+        return "/api/v1/grants/" if "/api/v1/grants/" in schema else "/api/v1/policies/"
+
     def rest(self, method: str, path: str, body: Any = None, *, token: str | None = None) -> Any:
         """`path` may be a whole URL, as `next` of a page is."""
         if token is None:

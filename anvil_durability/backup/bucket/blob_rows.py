@@ -67,13 +67,6 @@ _WITHOUT_ROW: Final = f"""
     """
 
 
-def has_chunked_blobs(connection: Connection) -> bool:
-    """Return whether any blob of the backup is encrypted in chunks."""
-    found = connection.execute(f"SELECT FROM {BLOBS} WHERE chunk_bytes IS NOT NULL LIMIT 1").rowcount
-    connection.rollback()
-    return found > 0
-
-
 def add_held_blob(connection: Connection, blob: BlobRecord) -> int | None:
     """Insert the row of a written blob, and return the ID of its hold.
 

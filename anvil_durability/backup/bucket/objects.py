@@ -219,12 +219,6 @@ def skip_existing_keys(connection: Connection, bucket_id: int, report: BucketRes
             report.behind_marker += 1
 
 
-def has_compressed(connection: Connection) -> bool:
-    found = connection.execute(f"SELECT FROM {VERSIONS} WHERE compressed_size IS NOT NULL LIMIT 1").rowcount
-    connection.rollback()
-    return found > 0
-
-
 def next_keys(connection: Connection, after: str) -> list[str]:
     return [key for (key,) in connection.execute(_NEXT_KEYS, [after])]
 

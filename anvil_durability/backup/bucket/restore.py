@@ -18,7 +18,7 @@ from django.db import transaction
 
 from anvil_durability.backup.bucket import blob_rows, objects, packs
 from anvil_durability.backup.bucket.access_entries import access_entry_notices
-from anvil_durability.backup.bucket.blob_rows import BLOBS, has_chunked_blobs
+from anvil_durability.backup.bucket.blob_rows import BLOBS
 from anvil_durability.backup.bucket.content_repair import LIST_CONTENT, NO_ROW, ContentRepair, report_empty_copies
 from anvil_durability.backup.bucket.grantees import (
     APP,
@@ -43,7 +43,7 @@ from anvil_durability.backup.content.lost_blobs import report_losses, without_sh
 from anvil_durability.backup.deployment import DeploymentIdentity
 from anvil_durability.backup.manifest import Manifest
 from anvil_durability.backup.progress import BackupProgress
-from anvil_durability.backup.restore import require_compatible, require_format_support, require_intact
+from anvil_durability.backup.restore import require_compatible, require_intact
 from anvil_durability.backup.rows.saved_tables import SavedTables
 from anvil_durability.backup.rows.snapshot import Connection, disable_timeouts, open_connection
 from anvil_durability.backup.rows.tables import load
@@ -54,7 +54,6 @@ from anvil_durability.databases.in_thread import in_thread, in_thread_to_end
 from control.directory.lookups import load_bucket
 from control.services import audit
 from control.services.repair.repair import retry_now
-from control.services.topology.node_versions import FORMATS_OF_0_3
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.storage import BlobRecord
 from dataplane.crypto.envelope import Envelope
@@ -123,10 +122,6 @@ class BucketRestore:
             await in_thread_to_end(_require_session, connection)
             saved, bucket, read_rules = await in_thread(self._prepare, request)
             await in_thread_to_end(partial(self._load, connection, saved.id, bucket.id, repair=request.repair))
-            if await in_thread_to_end(has_chunked_blobs, connection):
-                await in_thread(require_format_support, self._options.region, FORMATS_OF_0_3)
-            if await in_thread_to_end(objects.has_compressed, connection):
-                await in_thread(require_format_support, self._options.region)
             await in_thread_to_end((await in_thread(read_rules)).apply_to_all, connection, self._report)
             changed = await in_thread(changed_names, self._tables, saved)
             await in_thread_to_end(remove_former_tenants, connection, changed, self._report)
@@ -287,7 +282,6 @@ class BucketRestore:
         self, connection: Connection, keys: Sequence[str], bucket_id: int, stores: ClusterStores
     ) -> None:
         for saved, storage_class in await in_thread_to_end(packs.missing_packs, connection, keys):
-            await in_thread(require_format_support, self._options.region)
             blob = replace(saved, id=new_blob_id(), coded_as=None)
             try:
                 blob = await write_content(stores.transport, blob, read_blob(self._target, saved), self._settings)

@@ -14,7 +14,6 @@ from psycopg import sql
 
 from anvil_durability.backup.rows.snapshot import Connection
 from anvil_durability.backup.rows.tables import SCHEDULE, TOPOLOGY_TABLES, load
-from control.services.topology.node_versions import ALL_FORMATS
 from dataplane.metadata.database.tables import JOURNAL, PACK_STATE, TASK, TEXT_INDEX, TIER, VECTOR_INDEX
 from dataplane.metadata.journal.restored_journal import REQUEST_RECOUNT
 from dataplane.metadata.tasks.kinds import RESTORE_HOLD_DAYS
@@ -30,7 +29,7 @@ _OWN_COLUMNS: Final = ", ".join(
         "next_store_number",
         "tolerated_nodes",
         "tolerated_drives",
-        *(formats.region_field for formats in ALL_FORMATS),
+        "has_encrypted_content",
     ]
 )
 """The columns of a region that describe this cluster's machines and formats, and are therefore not restored.

@@ -172,35 +172,15 @@ BEGIN
     NEW.after := control_redact_url(NEW.after);
     RETURN NEW;
 END $$;
-CREATE FUNCTION public.control_refuse_node_before_0_5() RETURNS trigger
-    LANGUAGE plpgsql
-    SET search_path TO '$user', 'public'
-    AS $$
-BEGIN
-    IF (SELECT has_encrypted_content FROM control_region WHERE id = NEW.region_id FOR SHARE) THEN
-        RAISE EXCEPTION 'Anvil % cannot read the data of this region. Install Anvil 0.5.0 or later on the node %.',
-            NEW.version, NEW.node_id;
-    END IF;
-    RETURN NEW;
-END $$;
-CREATE FUNCTION public.control_refuse_node_without_chunks() RETURNS trigger
-    LANGUAGE plpgsql
-    SET search_path TO '$user', 'public'
-    AS $$
-BEGIN
-    IF (SELECT has_chunked_blobs FROM control_region WHERE id = NEW.region_id FOR SHARE) THEN
-        RAISE EXCEPTION 'Anvil % cannot read the data of this region. Install Anvil 0.3.0 or later on the node %.',
-            NEW.version, NEW.node_id;
-    END IF;
-    RETURN NEW;
-END $$;
 CREATE FUNCTION public.control_refuse_old_node() RETURNS trigger
     LANGUAGE plpgsql
     SET search_path TO '$user', 'public'
     AS $$
 BEGIN
-    IF (SELECT refuses_old_nodes FROM control_region WHERE id = NEW.region_id FOR SHARE) THEN
-        RAISE EXCEPTION 'Anvil % cannot read the data of this region. Install Anvil 0.2.0 or later on the node %.',
+    IF NOT starts_with(NEW.version, '0.4.')
+        OR (SELECT has_encrypted_content FROM control_region WHERE id = NEW.region_id FOR SHARE)
+    THEN
+        RAISE EXCEPTION 'Anvil % cannot read the data of this region. Install Anvil 0.5.0 or later on the node %.',
             NEW.version, NEW.node_id;
     END IF;
     RETURN NEW;
@@ -299,18 +279,6 @@ BEGIN
         SET deleted_at = excluded.deleted_at, in_policies = excluded.in_policies;
     END IF;
     RETURN NULL;
-END $$;
-CREATE FUNCTION public.control_require_vault_wrapping() RETURNS trigger
-    LANGUAGE plpgsql
-    SET search_path TO '$user', 'public'
-    AS $$
-BEGIN
-    IF substring(NEW.sealed_key FOR 6) <> 'vault:'::bytea
-        AND EXISTS (SELECT FROM control_encryptionkey WHERE id = NEW.key_id AND vault_key <> '')
-    THEN
-        RAISE check_violation USING MESSAGE = 'This encryption key is kept in Vault. Upgrade this node to rotate it.';
-    END IF;
-    RETURN NEW;
 END $$;
 CREATE TABLE public.auth_group (
     id integer NOT NULL,
@@ -1889,71 +1857,73 @@ INSERT INTO public.django_migrations VALUES
 	(82, 'control', '0061_ended_access', now()),
 	(83, 'control', '0062_encrypted_content', now()),
 	(84, 'control', '0063_sealed_webhook_urls', now()),
-	(85, 'metadata', '0001_initial', now()),
-	(86, 'metadata', '0002_task_priority_and_key', now()),
-	(87, 'metadata', '0003_upload_begun', now()),
-	(88, 'metadata', '0004_names', now()),
-	(89, 'metadata', '0005_object_lock', now()),
-	(90, 'metadata', '0006_access_log', now()),
-	(91, 'metadata', '0007_acl', now()),
-	(92, 'metadata', '0008_seal', now()),
-	(93, 'metadata', '0009_rename_token', now()),
-	(94, 'metadata', '0010_restored_until', now()),
-	(95, 'metadata', '0011_drop_quota_bytes', now()),
-	(96, 'metadata', '0012_coded_as', now()),
-	(97, 'metadata', '0013_wanted_profile', now()),
-	(98, 'metadata', '0014_position_created', now()),
-	(99, 'metadata', '0015_count_usage_again', now()),
-	(100, 'metadata', '0016_put_token', now()),
-	(101, 'metadata', '0017_user_lease', now()),
-	(102, 'metadata', '0018_put_token_key', now()),
-	(103, 'metadata', '0019_vectors', now()),
-	(104, 'metadata', '0020_text_index', now()),
-	(105, 'metadata', '0021_index_owner', now()),
-	(106, 'metadata', '0022_index_entry', now()),
-	(107, 'metadata', '0023_statistics', now()),
-	(108, 'metadata', '0024_index_retry', now()),
-	(109, 'metadata', '0025_trace', now()),
-	(110, 'metadata', '0026_personaldb', now()),
-	(111, 'metadata', '0027_index_pending_words', now()),
-	(112, 'metadata', '0028_log_line', now()),
-	(113, 'metadata', '0029_replication', now()),
-	(114, 'metadata', '0030_personaldb_projections', now()),
-	(115, 'metadata', '0031_text_index_whole', now()),
-	(116, 'metadata', '0032_personaldb_held_bytes', now()),
-	(117, 'metadata', '0033_personaldb_projected_readers', now()),
-	(118, 'metadata', '0034_personaldb_projection_mandate', now()),
-	(119, 'metadata', '0035_replication_state', now()),
-	(120, 'metadata', '0036_index_passages', now()),
-	(121, 'metadata', '0037_blob_by_store', now()),
-	(122, 'metadata', '0038_vector_usage', now()),
-	(123, 'metadata', '0039_count_vectors', now()),
-	(124, 'metadata', '0040_journal_details', now()),
-	(125, 'metadata', '0041_packs', now()),
-	(126, 'metadata', '0042_version_by_pack', now()),
-	(127, 'metadata', '0043_iceberg', now()),
-	(128, 'metadata', '0044_compression', now()),
-	(129, 'metadata', '0045_storage_classes', now()),
-	(130, 'metadata', '0046_snapshot_holds', now()),
-	(131, 'metadata', '0047_awaited_moves', now()),
-	(132, 'metadata', '0048_chunk_bytes', now()),
-	(133, 'metadata', '0049_part_offsets', now()),
-	(134, 'metadata', '0050_lookup_indexes', now()),
-	(135, 'metadata', '0051_deferred_bodies', now()),
-	(136, 'metadata', '0052_packing_indexes', now()),
-	(137, 'metadata', '0053_task_subqueues', now()),
-	(138, 'metadata', '0054_index_backlog', now()),
-	(139, 'metadata', '0055_index_backlog_order', now()),
-	(140, 'metadata', '0056_object_changes', now()),
-	(141, 'metadata', '0057_version_arrival', now()),
-	(142, 'metadata', '0058_region_records', now()),
-	(143, 'metadata', '0059_closed_keys', now()),
-	(144, 'metadata', '0060_version_positions', now()),
-	(145, 'metadata', '0061_public_versions', now()),
-	(146, 'metadata', '0062_timeline', now()),
-	(147, 'metadata', '0063_content_keys', now()),
-	(148, 'metadata', '0064_plain_content', now()),
-	(149, 'sessions', '0001_initial', now());
+	(85, 'control', '0064_minimum_version', now()),
+	(86, 'metadata', '0001_initial', now()),
+	(87, 'metadata', '0002_task_priority_and_key', now()),
+	(88, 'metadata', '0003_upload_begun', now()),
+	(89, 'metadata', '0004_names', now()),
+	(90, 'metadata', '0005_object_lock', now()),
+	(91, 'metadata', '0006_access_log', now()),
+	(92, 'metadata', '0007_acl', now()),
+	(93, 'metadata', '0008_seal', now()),
+	(94, 'metadata', '0009_rename_token', now()),
+	(95, 'metadata', '0010_restored_until', now()),
+	(96, 'metadata', '0011_drop_quota_bytes', now()),
+	(97, 'metadata', '0012_coded_as', now()),
+	(98, 'metadata', '0013_wanted_profile', now()),
+	(99, 'metadata', '0014_position_created', now()),
+	(100, 'metadata', '0015_count_usage_again', now()),
+	(101, 'metadata', '0016_put_token', now()),
+	(102, 'metadata', '0017_user_lease', now()),
+	(103, 'metadata', '0018_put_token_key', now()),
+	(104, 'metadata', '0019_vectors', now()),
+	(105, 'metadata', '0020_text_index', now()),
+	(106, 'metadata', '0021_index_owner', now()),
+	(107, 'metadata', '0022_index_entry', now()),
+	(108, 'metadata', '0023_statistics', now()),
+	(109, 'metadata', '0024_index_retry', now()),
+	(110, 'metadata', '0025_trace', now()),
+	(111, 'metadata', '0026_personaldb', now()),
+	(112, 'metadata', '0027_index_pending_words', now()),
+	(113, 'metadata', '0028_log_line', now()),
+	(114, 'metadata', '0029_replication', now()),
+	(115, 'metadata', '0030_personaldb_projections', now()),
+	(116, 'metadata', '0031_text_index_whole', now()),
+	(117, 'metadata', '0032_personaldb_held_bytes', now()),
+	(118, 'metadata', '0033_personaldb_projected_readers', now()),
+	(119, 'metadata', '0034_personaldb_projection_mandate', now()),
+	(120, 'metadata', '0035_replication_state', now()),
+	(121, 'metadata', '0036_index_passages', now()),
+	(122, 'metadata', '0037_blob_by_store', now()),
+	(123, 'metadata', '0038_vector_usage', now()),
+	(124, 'metadata', '0039_count_vectors', now()),
+	(125, 'metadata', '0040_journal_details', now()),
+	(126, 'metadata', '0041_packs', now()),
+	(127, 'metadata', '0042_version_by_pack', now()),
+	(128, 'metadata', '0043_iceberg', now()),
+	(129, 'metadata', '0044_compression', now()),
+	(130, 'metadata', '0045_storage_classes', now()),
+	(131, 'metadata', '0046_snapshot_holds', now()),
+	(132, 'metadata', '0047_awaited_moves', now()),
+	(133, 'metadata', '0048_chunk_bytes', now()),
+	(134, 'metadata', '0049_part_offsets', now()),
+	(135, 'metadata', '0050_lookup_indexes', now()),
+	(136, 'metadata', '0051_deferred_bodies', now()),
+	(137, 'metadata', '0052_packing_indexes', now()),
+	(138, 'metadata', '0053_task_subqueues', now()),
+	(139, 'metadata', '0054_index_backlog', now()),
+	(140, 'metadata', '0055_index_backlog_order', now()),
+	(141, 'metadata', '0056_object_changes', now()),
+	(142, 'metadata', '0057_version_arrival', now()),
+	(143, 'metadata', '0058_region_records', now()),
+	(144, 'metadata', '0059_closed_keys', now()),
+	(145, 'metadata', '0060_version_positions', now()),
+	(146, 'metadata', '0061_public_versions', now()),
+	(147, 'metadata', '0062_timeline', now()),
+	(148, 'metadata', '0063_content_keys', now()),
+	(149, 'metadata', '0064_plain_content', now()),
+	(150, 'metadata', '0065_convert_text_indexes', now()),
+	(151, 'sessions', '0001_initial', now());
 SELECT pg_catalog.setval('public.auth_group_id_seq', 1, false);
 SELECT pg_catalog.setval('public.auth_group_permissions_id_seq', 1, false);
 SELECT pg_catalog.setval('public.auth_permission_id_seq', 388, true);
@@ -2001,7 +1971,7 @@ SELECT pg_catalog.setval('public.control_unidentifiedrevocation_id_seq', 1, fals
 SELECT pg_catalog.setval('public.control_webhook_id_seq', 1, false);
 SELECT pg_catalog.setval('public.django_admin_log_id_seq', 1, false);
 SELECT pg_catalog.setval('public.django_content_type_id_seq', 102, true);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 149, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 151, true);
 ALTER TABLE ONLY public.control_app
     ADD CONSTRAINT app_tenant_name_unique UNIQUE (tenant_id, name);
 ALTER TABLE ONLY public.control_appliedfile
@@ -2304,15 +2274,12 @@ CREATE INDEX task_next ON public.control_task USING btree (kind, priority, due) 
 CREATE UNIQUE INDEX tenant_email_unique ON public.control_tenant USING btree (email) WHERE (NOT ((email)::text = ''::text));
 CREATE CONSTRAINT TRIGGER convert_entry AFTER INSERT ON public.control_auditentry DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN (((NOT new.is_converted) AND (new.created_at = statement_timestamp()) AND ((new.action)::text <> 'bucket.create'::text) AND (NOT starts_with((new.action)::text, 'auth.'::text)))) EXECUTE FUNCTION public.control_convert_new_entry();
 CREATE TRIGGER redact_webhook_entry BEFORE INSERT ON public.control_auditentry FOR EACH ROW WHEN (starts_with((new.action)::text, 'webhook.'::text)) EXECUTE FUNCTION public.control_redact_webhook_entry();
-CREATE TRIGGER refuse_node_before_0_5 BEFORE INSERT OR UPDATE OF version ON public.control_node FOR EACH ROW WHEN ((((new.version)::text ~ '^0[.][1-4][.]'::text) AND ((new.state)::text <> 'removed'::text))) EXECUTE FUNCTION public.control_refuse_node_before_0_5();
-CREATE TRIGGER refuse_node_without_chunks BEFORE INSERT OR UPDATE OF version ON public.control_node FOR EACH ROW WHEN (((starts_with((new.version)::text, '0.1.'::text) OR starts_with((new.version)::text, '0.2.'::text)) AND ((new.state)::text <> 'removed'::text))) EXECUTE FUNCTION public.control_refuse_node_without_chunks();
-CREATE TRIGGER refuse_old_node BEFORE INSERT OR UPDATE OF version ON public.control_node FOR EACH ROW WHEN ((starts_with((new.version)::text, '0.1.'::text) AND ((new.state)::text <> 'removed'::text))) EXECUTE FUNCTION public.control_refuse_old_node();
+CREATE TRIGGER refuse_old_node BEFORE INSERT OR UPDATE OF version ON public.control_node FOR EACH ROW WHEN ((((new.version)::text ~ '^0[.][1-4][.]'::text) AND ((new.state)::text <> 'removed'::text) AND (new.started_at = statement_timestamp()))) EXECUTE FUNCTION public.control_refuse_old_node();
 CREATE TRIGGER remember_former_name AFTER UPDATE OF name ON public.control_app FOR EACH ROW WHEN (((old.name)::text <> (new.name)::text)) EXECUTE FUNCTION public.control_remember_name('app');
 CREATE TRIGGER remember_name AFTER DELETE ON public.control_app FOR EACH ROW EXECUTE FUNCTION public.control_remember_name('app');
 CREATE TRIGGER remember_name AFTER DELETE ON public.control_bucket FOR EACH ROW EXECUTE FUNCTION public.control_remember_name('bucket');
 CREATE TRIGGER remember_name AFTER DELETE ON public.control_iamrole FOR EACH ROW EXECUTE FUNCTION public.control_remember_name('role');
 CREATE TRIGGER remember_name AFTER DELETE ON public.control_tenant FOR EACH ROW EXECUTE FUNCTION public.control_remember_name('tenant');
-CREATE TRIGGER require_vault_wrapping BEFORE INSERT ON public.control_encryptionkeyversion FOR EACH ROW EXECUTE FUNCTION public.control_require_vault_wrapping();
 ALTER TABLE ONLY public.auth_group_permissions
     ADD CONSTRAINT auth_group_permissio_permission_id_84c5c92e_fk_auth_perm FOREIGN KEY (permission_id) REFERENCES public.auth_permission(id) DEFERRABLE INITIALLY DEFERRED;
 ALTER TABLE ONLY public.auth_group_permissions

@@ -1596,12 +1596,13 @@ INSERT INTO public.django_migrations VALUES
 	(61, 'metadata', '0061_public_versions', now()),
 	(62, 'metadata', '0062_timeline', now()),
 	(63, 'metadata', '0063_content_keys', now()),
-	(64, 'metadata', '0064_plain_content', now());
+	(64, 'metadata', '0064_plain_content', now()),
+	(65, 'metadata', '0065_convert_text_indexes', now());
 INSERT INTO public.journal_cursor VALUES
 	('recount', '0', 0, now(), NULL);
 SELECT pg_catalog.setval('public.access_log_id_seq', 1, false);
 SELECT pg_catalog.setval('public.compression_change_id_seq', 1, false);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 64, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 65, true);
 SELECT pg_catalog.setval('public.iceberg_namespace_id_seq', 1, false);
 SELECT pg_catalog.setval('public.iceberg_table_id_seq', 1, false);
 SELECT pg_catalog.setval('public.journal_id_seq', 1, false);

@@ -20,6 +20,7 @@ from anvil_durability.backup.targets.base import BackupFailed
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
 from anvil_durability.databases.migrate import migrate
+from anvil_durability.databases.old_nodes import refuse_old_nodes
 from anvil_durability.options import DurabilityOptions
 from anvil_durability.snapshots.catalog import SnapshotCatalog
 from anvil_durability.snapshots.descriptor import SnapshotDescriptor
@@ -90,6 +91,8 @@ class SnapshotRestore:
         self, token: str, show_lost: LostObjectsCallback, *, with_global: bool, region_only: bool
     ) -> RecoveryResult:
         """Restore the databases. `token` identifies the recovery, so that a later run recognizes this one's work."""
+        if region_only:
+            refuse_old_nodes(self._urls[GLOBAL_ALIAS])
         migrate(self._urls)
         if region_only:
             advice = "Recover into two new empty databases, without --region-only."

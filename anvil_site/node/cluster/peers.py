@@ -15,7 +15,6 @@ from dataplane.jobs.cleanup.expire_spool import EXPIRE_AFTER_SECONDS
 from dataplane.transport.local import LocalTransport
 from dataplane.transport.peers.auth import PeerKeys
 from dataplane.transport.peers.link import PeerSession
-from dataplane.transport.peers.replay_cache import ReplayCache
 from dataplane.transport.peers.server import PeerServer
 from dataplane.transport.region import RegionTransport
 
@@ -37,11 +36,11 @@ def region_transport(secrets: LiveSecrets, node: RunningNode, own: LocalTranspor
     return RegionTransport(own, session)
 
 
-def peer_application(secrets: LiveSecrets, node: RunningNode, own: LocalTransport, nonces_fd: int) -> PeerServer:
-    """Create the server for peers' shard requests. `nonces_fd` refers to the nonce table that the workers share."""
+def peer_application(secrets: LiveSecrets, node: RunningNode, own: LocalTransport) -> PeerServer:
+    """Create the server for peers' shard requests."""
     keys = PeerKeys(secrets.accepted)
     secrets.subscribe(keys.replace)
-    return PeerServer(own, keys, node.node_id, ReplayCache(nonces_fd), step_seconds=EXPIRE_AFTER_SECONDS)
+    return PeerServer(own, keys, node.node_id, step_seconds=EXPIRE_AFTER_SECONDS)
 
 
 def peer_protocol(limits: ListenerLimits, listening_fd: int, server: PeerServer) -> type[MuxProtocol]:

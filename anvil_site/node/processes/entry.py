@@ -36,8 +36,6 @@ def main() -> None:
     align_standard_library()
     prepare_process()
     gc.disable()  # Imports create no garbage.
-    if sys.argv[1:] == [PREFORK_FLAG]:  # A supervisor of version 0.3.0 then starts its children as separate programs.
-        sys.exit(1)
     options, argv = _preload(*sys.argv[2:]) if sys.argv[1:2] == [PREFORK_FLAG] else _load()
     arguments = parse_arguments(argv, roles=ROLES)
     _import_role(arguments.role)

@@ -36,7 +36,6 @@ def parse_arguments(argv: Sequence[str], *, roles: Sequence[str]) -> argparse.Na
     parser.add_argument("--api-fd", type=int, help="the inherited socket of S3 and gRPC")
     parser.add_argument("--admin-fd", type=int, help="the inherited socket of the console")
     parser.add_argument("--cluster-fd", type=int, help="the inherited socket for peers: of shards, or of gossip")
-    parser.add_argument("--nonces-fd", type=int, help="the inherited table of the requests of peers that were taken")
     parser.add_argument("--tls-fd", type=int, help="the inherited copy of the last usable certificate and key")
     parser.add_argument("--load-fd", type=int, help="the inherited table of how many connections each worker holds")
     parser.add_argument("--slot", type=int, help="this worker's place in that table, from 0")

@@ -47,8 +47,6 @@ class RunningNode:
     def write(self, layout: StorageLayout) -> None:
         make_private_directory(layout.run)
         document = dataclasses.asdict(self)
-        if not self.is_member:
-            del document["is_member"]  # The commands of earlier versions reject unknown fields.
         write_private(layout.running_node, json.dumps(document, indent=1).encode() + b"\n")
 
 

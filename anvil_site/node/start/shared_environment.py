@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Final
 
 from anvil_site.configuration.option_definition import Option
-from anvil_site.configuration.option_sources import is_option_set, option_sources
+from anvil_site.configuration.option_sources import RENAMED, is_option_set, option_sources
 from anvil_site.configuration.options import OPTIONS
 from anvil_site.configuration.resources import usable_resources
 from anvil_site.node.processes.environment import (
@@ -29,7 +29,7 @@ _DISTINCTIVE: Final = re.compile(
     r"|(PACK_AFTER|DELETE_GRACE|RECOVERY_WINDOW|ABANDONED_UPLOAD|COMPLETED_UPLOAD|LIFECYCLE_DAY|ACCESS_LOG_ROLL"
     r"|SWEEP_INTERVAL|ORPHAN_GRACE|STALL_TIMEOUT)_SECONDS"
     r"|IMPORT_MINIO|DEFAULT_BUCKETS|APPLY_FILE|(OPERATOR|ACCOUNTLESS)_TENANT|PROMETHEUS_AUTH_TYPE|LDAP_STS_ROLES"
-    r"|COMPRESS_(OBJECTS|SSE_S3)|ENCRYPT_IN_CHUNKS|ARCHIVES_NEED_RESTORE|(INLINE_OBJECT|SEGMENT)_BYTES|MIN_PROFILE"
+    r"|COMPRESS_(OBJECTS|SSE_S3)|ARCHIVES_NEED_RESTORE|(INLINE_OBJECT|SEGMENT)_BYTES|MIN_PROFILE"
     r"|TRANSFER_MEMORY|MIN_TRANSFER_RATE|MAX_WATCHES|NATIVE_READS|LEASE_LOCK_MODE|LIST_USABLE_BUCKETS"
     r"|PROXY_TLS_VERSION|ALLOW_EMPTY_DATABASE|ENABLE_MDNS"
 )
@@ -43,7 +43,7 @@ _OWN_DATABASES: Final = ("GLOBAL_DATABASE_URL", "REGIONAL_DATABASE_URL", "ANVIL_
 _PLAIN: Final = {
     name: option
     for option in OPTIONS
-    for name in option.names
+    for name in (*option.names, *(old for old, new in RENAMED.items() if new in option.names))
     if not name.startswith((PREFIX, "MINIO_")) and option.variable != "STORAGE_PATH"  # Any directory overrides it.
 }
 

@@ -251,11 +251,6 @@ class GrantViewSet(mixins.CreateModelMixin, mixins.DestroyModelMixin, viewsets.R
         grants.revoke(instance.app, action=instance.action, resource=instance.resource, origin=origin_of(self.request))
 
 
-@extend_schema(deprecated=True)
-class LegacyGrantViewSet(GrantViewSet):
-    """This is a deprecated alias of `/api/v1/grants/`."""
-
-
 def serialize_issued_credential(issued: IssuedCredential) -> dict[str, Any]:
     return IssuedCredentialSerializer(
         {

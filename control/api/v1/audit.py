@@ -8,6 +8,7 @@ from rest_framework import serializers, viewsets
 
 from control.api.pagination import NewestFirstPagination
 from control.models import AuditEntry
+from control.services.audit_search import AuditSearch
 
 
 class AuditEntrySerializer(serializers.ModelSerializer[AuditEntry]):
@@ -20,7 +21,7 @@ class AuditEntrySerializer(serializers.ModelSerializer[AuditEntry]):
 
 
 class AuditEntryViewSet(viewsets.ReadOnlyModelViewSet[AuditEntry]):
-    queryset = AuditEntry.objects.all()
+    queryset = AuditSearch(AuditEntry)
     serializer_class = AuditEntrySerializer
     pagination_class = NewestFirstPagination
     filterset_fields: Any = {

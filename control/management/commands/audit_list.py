@@ -23,8 +23,9 @@ class Command(ControlCommand):
     def run(self, **options: Any) -> None:
         from control.management.rows import AUDIT_COLUMNS, audit_row
         from control.models import AuditEntry
+        from control.services.audit_search import AuditSearch
 
-        found = AuditEntry.objects.order_by("-pk")
+        found = AuditSearch(AuditEntry).order_by("-pk")
         for field, option in (("actor", "actor"), ("action", "action"), ("tenant", "tenant_name")):
             if options[option] is not None:
                 found = found.filter(**{field: options[option]})

@@ -13,7 +13,7 @@ class Command(ControlCommand):
     modifies_state = True
 
     def arguments(self, parser: ArgumentParser) -> None:
-        parser.add_argument("--bucket", "--bucket-name", required=True)
+        parser.add_argument("--bucket", required=True)
         parser.add_argument(
             "--profile",
             required=True,

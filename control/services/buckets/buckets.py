@@ -18,13 +18,11 @@ from control.services.buckets import bucket_phases, public_access
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
 from control.services.topology import erasure_profiles
-from control.services.topology.node_versions import old_nodes
 from dataplane.contracts.buckets import EMPTY_DOCUMENTS, DocumentKind
 from dataplane.errors import (
     BucketAlreadyExists,
     BucketAlreadyOwnedByYou,
     BucketNotEmpty,
-    InvalidArgument,
     NoSuchBucket,
     OperationAborted,
 )
@@ -127,11 +125,7 @@ def set_profile(bucket: Bucket, text: str, *, origin: AuditOrigin) -> Bucket:
 
 
 def set_compression(bucket: Bucket, setting: BucketCompression, *, origin: AuditOrigin) -> Bucket:
-    """Choose whether new objects are compressed. Raises `InvalidArgument` if a node could not read them."""
-    is_enabling = setting == BucketCompression.ON and bucket.compression != setting
-    if is_enabling and (nodes := old_nodes(bucket.region.name)):
-        reason = f"these nodes cannot read compressed objects: {', '.join(nodes)}. Upgrade or remove them first."
-        raise InvalidArgument("compression", setting.value, reason)
+    """Choose whether new objects are compressed."""
     return _set(bucket, {"compression": setting.value}, action="bucket.set_compression", origin=origin)
 
 

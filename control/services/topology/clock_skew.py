@@ -42,7 +42,7 @@ def measure(node_id: str, clock: Callable[[], float] = time.time) -> float:
 
 
 def offsets() -> dict[str, float]:
-    """Return the recent offsets in seconds by node ID. Stopped nodes and those of version 0.1.0 have none."""
+    """Return the recent offsets in seconds by node ID. Stopped nodes have none."""
     return {node_id: seconds for node_id, seconds in _stored_offsets().items() if seconds is not None}
 
 

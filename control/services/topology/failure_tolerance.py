@@ -13,7 +13,6 @@ from control.models import Region, Store
 from control.services import audit
 from control.services.lookup import get_region
 from control.services.origin import AuditOrigin
-from control.services.topology.node_versions import old_nodes
 from dataplane.contracts.storage import ErasureProfile, StoreRecord, StoreState
 from dataplane.errors import InvalidArgument
 from dataplane.placement.policy import StripePolicy
@@ -26,8 +25,6 @@ def stripe_policy(
     region: str, floor: ErasureProfile | None, class_drives: tuple[tuple[str, str], ...] = ()
 ) -> StripePolicy:
     """Return the policy for the region's active stores. The other arguments are options of the node."""
-    # The upgrade of the last old node can also save a tolerance, which must therefore be read after the versions.
-    has_old_nodes = bool(old_nodes(region))
     rows = Store.objects.select_related("region", "node__cell").filter(region__name=region, state=StoreState.ACTIVE)
     stores = list(rows.order_by("number"))
     configured = configured_tolerance(stores[0].region) if stores else None
@@ -35,7 +32,6 @@ def stripe_policy(
         tuple(map(record_of, stores)),
         configured,
         floor,
-        has_old_nodes=has_old_nodes,
         class_drives=class_drives,
     )
 
@@ -60,15 +56,11 @@ def record_of(row: Store) -> StoreRecord:
 def set_tolerance(region: str, tolerance: Tolerance | None, *, origin: AuditOrigin) -> StripePolicy:
     """Set the region's tolerance, or restore the default if it is None, and return the resulting policy.
 
-    Raises `InvalidArgument` if the stores cannot provide it, or if a node is too old to keep it.
+    Raises `InvalidArgument` if the stores cannot provide it.
     """
     with transaction.atomic():
         row = _locked(region)
         policy = replace(current_policy(region), configured=tolerance)
-        if tolerance is not None and (nodes := old_nodes(region)):
-            raise InvalidArgument(
-                "tolerance", str(tolerance), f"upgrade or remove these nodes first: {', '.join(nodes)}."
-            )
         require_attainable(policy)
         _save(row, tolerance, origin)
     return policy

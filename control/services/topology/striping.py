@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass
 
 from control.models import Store
 from control.services.topology.erasure_profiles import bucket_profiles
 from control.services.topology.failure_tolerance import current_policy
-from control.services.topology.node_versions import old_nodes
 from control.services.topology.shard_counts import ShardCount
 from control.sizes import in_units
 from dataplane.erasure.profile import parse_profile
@@ -29,7 +28,6 @@ class Striping:
     blobs_by_profile: Mapping[str, int]
     data_bytes: int
     """The size of the stored blobs without their parity."""
-    old_nodes: Sequence[str]
     bucket_profiles: frozenset[str]
 
     @property
@@ -44,12 +42,7 @@ class Striping:
 
     @property
     def notices(self) -> list[str]:
-        found, sizing, topology = [], self.sizing, self.policy.topology
-        if self.old_nodes and len(topology.stores) > len(topology.nodes):
-            found.append(
-                f"Objects get one shard per node until these nodes are upgraded or removed: "
-                f"{', '.join(self.old_nodes)}."
-            )
+        found, sizing = [], self.sizing
         if sizing is not None and sizing.stranded_bytes > _NOTABLE_STRANDED_RATIO * sizing.raw_bytes:
             found.append(
                 f"The profile {sizing.profile} cannot use {in_units(sizing.stranded_bytes)} of the drives, because the "
@@ -68,8 +61,6 @@ class Striping:
         drives, policy = format_count(count, drive_type.upper()), self.policy.for_class(storage_class)
         if policy.drive_type and policy.target is not None:
             return f"{storage_class} objects are stored on {drives}, whose default profile is {policy.target.profile}."
-        if self.old_nodes:
-            return f"{storage_class} objects use all drives until no node runs version 0.1."
         loss = self.policy.goal if self.policy.goal.nodes else "1 drive"
         return (
             f"{storage_class} objects use all drives, because {drives} cannot survive the loss of {loss}. Add such "
@@ -94,7 +85,6 @@ def describe(region: str, count: ShardCount | None) -> Striping:
         size_cluster(policy, capacities),
         dict(blobs),
         data_bytes,
-        old_nodes(region),
         frozenset(bucket_profiles(region).values()),
     )
 

@@ -7,7 +7,7 @@ a long queue is divided among all of them.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -55,15 +55,6 @@ class PackSettings:
         return min(self.after_seconds, IDLE_INTERVAL_SECONDS)
 
 
-@dataclass(frozen=True, slots=True)
-class NodeVersions:
-    """Access to the nodes that cannot read packs. Both functions return their IDs."""
-
-    find_old: Callable[[], Awaitable[Sequence[str]]]
-    exclude_old: Callable[[], Awaitable[Sequence[str]]]
-    """Also prevents such nodes from starting, if there are none."""
-
-
 class Packer:
     def __init__(
         self,
@@ -72,7 +63,6 @@ class Packer:
         writer: PackWriter,
         keeper: LeaseManager,
         *,
-        nodes: NodeVersions,
         deferral: Deferral,
         settings: PackSettings,
     ) -> None:
@@ -80,7 +70,6 @@ class Packer:
         self._garbage = garbage
         self._writer = writer
         self._keeper = keeper
-        self._nodes = nodes
         self._settings = settings
         self._deferral = deferral
         self._pause_seconds = 0.0
@@ -114,8 +103,6 @@ class Packer:
         """Give each lease with due groups a turn, and return whether anything advanced."""
         state = await self._staging.state()
         if state is None:
-            if await self._nodes.find_old():
-                return False
             await self._staging.start()
             return True
         settings, handled = self._settings, self._handled
@@ -128,9 +115,7 @@ class Packer:
         has_advanced = await self._deferral.review(quiet, is_enabled=settings.defers)
         if not is_urgent:  # Blobs always wait, so that short-lived ones are not written twice.
             due += await self._staging.blob_groups(settings.after_seconds)
-        if due and not await self._pack_due(due, is_urgent=is_urgent):
-            await self._staging.stop()
-            return False
+        await self._pack_due(due, is_urgent=is_urgent)
         # The delay lets the transactions end that wrote versions before the trigger began to stage them.
         if state.needs_backfill and state.running_seconds >= settings.after_seconds:
             has_advanced |= await self._backfill(fill)
@@ -165,16 +150,13 @@ class Packer:
         fill = self._fill_ratio(sum(each.count for each in groups), sum(each.size for each in groups))
         return {each for each in groups if self._fill_ratio(each.count * len(groups), each.size * len(groups)) >= fill}
 
-    async def _pack_due(self, due: Sequence[StagedGroup], *, is_urgent: bool) -> bool:
-        """Take each lease once for its groups. Return False if a node cannot read packs."""
+    async def _pack_due(self, due: Sequence[StagedGroup], *, is_urgent: bool) -> None:
+        """Take each lease once for its groups."""
         slices = chain.from_iterable(map(self._slices, due))
         for lease, groups in by_lease(NAME, slices, lambda group: group.bucket_id + (group.slice or 0)):
             if chosen := await self._choose(groups, is_urgent=is_urgent):
-                if await self._nodes.exclude_old():
-                    return False
                 with suppress(LeaseLostError):  # The new holder continues.
                     await self._keeper.run(lease, partial(self._pack, chosen))
-        return True
 
     def _slices(self, group: StagedGroup) -> Iterator[StagedGroup]:
         if group.size < PACK_LEASES * self._settings.pack_bytes:

@@ -185,7 +185,7 @@ class RebalanceJob:
         topology = {str(store.number): f"{store.node_id}/{store.weight:.2g}" for store in planner.available.stores}
         if self._recode is not None:
             topology[PROFILE] = ",".join(str(stripe.profile) for stripe in planner.candidates()[:1])
-            topology |= {str(number): StoreState.LEAVING.value for number in planner.stranded}
+            topology |= {str(number): StoreState.LEAVING.value for number in planner.leaving}
         if planner.policy.is_wide and (target := planner.policy.target) is not None:
             topology[CAPS] = f"{target.node_cap}/{target.cell_cap}"
         for storage_class, _ in planner.policy.class_drives:

@@ -40,8 +40,8 @@ class BatchRepair:
 
     async def run_beside(self, blob: BlobRecord, *, is_urgent: bool = False) -> None:
         """Repair a batch of other blobs if `blob` is small and enough of them are waiting."""
-        if blob.size > blob.segment_bytes or self._transport.policy.has_old_nodes:
-            return  # Old nodes do not serve batched requests.
+        if blob.size > blob.segment_bytes:
+            return
         max_bytes = self._throttle.batch_bytes(is_urgent=is_urgent)
         if not (claimed := await self._rows.claim_beside(blob.id, max_bytes)):
             return

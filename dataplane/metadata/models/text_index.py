@@ -13,9 +13,8 @@ class TextIndexRow(models.Model):
     `active` is the generation that searches read, and `building` the newest one. While they differ, `building` is being
     built and has all keys before `progress`. Documents of all other generations are obsolete and will be deleted.
 
-    Older nodes that only know index format 1 use `generation` and `reached` instead of `active` and `progress`. A
-    format 1 generation serves searches until its successor is complete. Then `generation` is 0, so those nodes refuse
-    searches, and they find an unstarted build if they ever index again.
+    `generation` is a generation of index format 1, which serves searches until its successor is complete, or 0. Only
+    nodes of 0.4.0 need the column `reached`.
     """
 
     id = models.BigAutoField(primary_key=True)
@@ -36,7 +35,7 @@ class TextIndexRow(models.Model):
     active = models.IntegerField(db_default=0)
     progress = KeyField(db_default="")
     progress_generation = models.IntegerField(db_default=0)
-    """The generation that `progress` belongs to. Older nodes start a new one without resetting `progress`."""
+    """The generation that `progress` belongs to."""
     language = models.TextField(db_default="english")
     active_language = models.TextField(db_default="")
     """The language of `active`, or "" if that generation has only fields."""

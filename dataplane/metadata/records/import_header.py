@@ -1,8 +1,8 @@
 """Formats and parses the `x-anvil-import-of` header, which `anvil import s3` sends to the gateway.
 
 Format: `id=ID&created=TIME[&current=TIME/ETAG][&replaces=TIME/ETAG][&default-retention=skip][&noncurrent=true]
-[&etag=ETAG]`, encoded as a query string, with ISO 8601 times. Nodes of earlier releases accept only a bare version id,
-so they reject this form instead of ignoring its conditions. Unknown fields are rejected for the same reason.
+[&etag=ETAG]`, encoded as a query string, with ISO 8601 times. Unknown fields are rejected, because they may be
+conditions.
 """
 
 from __future__ import annotations

@@ -61,7 +61,7 @@ def delete_request(bucket_id: int, item: DeleteItem) -> dict[str, Any]:
 
 def replication_status(conditions: WriteConditions) -> str | None:
     """Return the status with which a new version begins."""
-    if isinstance(conditions, WriteGuards) and conditions.imported is None and not conditions.is_moved:
+    if isinstance(conditions, WriteGuards) and conditions.imported is None:
         return None if conditions.replica_of is None else ReplicationStatus.REPLICA
     return None
 
@@ -84,7 +84,7 @@ def _chosen_identity(guards: WriteGuards) -> dict[str, Any]:
         seen = _present(current=current, replaces=replaces, is_noncurrent=imported.is_noncurrent)
         return {"version_id": imported.version_id, "created": imported.created, "import": seen}
     if guards.replica_of is not None:
-        return _present(version_id=guards.replica_of, created=id_timestamp(guards.replica_of), is_moved=guards.is_moved)
+        return _present(version_id=guards.replica_of, created=id_timestamp(guards.replica_of))
     if guards.reservation is not None and (announced := guards.reservation.version_id) is not None:
         return {"version_id": announced, "created": id_timestamp(announced), "is_announced": True}
     return {}

@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-import logging
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.objects import ObjectAttributes
-from dataplane.shards.writing.format_gate import ExcludeOldNodes, FormatGate
-
-logger = logging.getLogger("dataplane.objects.compression.policy")
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,14 +29,3 @@ class CompressionDefault:
             fnmatchcase(content_type, pattern) if "/" in pattern else key.lower().endswith(pattern.removeprefix("*"))
             for pattern in self.patterns
         )
-
-
-class CompressionPolicy:
-    """Applies the settings, but compresses nothing while a node of the region could not read it."""
-
-    def __init__(self, default: CompressionDefault, exclude_old_nodes: ExcludeOldNodes | None) -> None:
-        self._default = default
-        self._gate = FormatGate(exclude_old_nodes, logger, "Objects are not compressed")
-
-    async def compresses(self, bucket: BucketRecord, key: str, attributes: ObjectAttributes) -> bool:
-        return self._default.selects(bucket, key, attributes) and await self._gate.is_open()

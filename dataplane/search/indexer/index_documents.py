@@ -36,7 +36,6 @@ from dataplane.search.postgres.backlog_rows import add_to_backlog, backlog_ages,
 from dataplane.search.postgres.changed_keys import NAME, ChangedKeys
 from dataplane.search.postgres.document_rows import IndexedDocument, add_documents, write_documents
 from dataplane.search.postgres.entry_rows import add_entries, entries_of
-from dataplane.search.postgres.format_fence import FormatFence
 from dataplane.search.postgres.index_rows import IndexRows, TextIndex
 from dataplane.search.postgres.object_search import RowSearch
 from dataplane.search.postgres.passage_rows import StoredPassage, put_passages
@@ -101,16 +100,13 @@ class DocumentIndexer:
         *,
         keys: ContentKeys = WITHOUT_KEYS,
         embeds: bool = False,
-        has_old_nodes: Callable[[], Awaitable[bool]] | None = None,
         is_database_full: Callable[[], Awaitable[bool]] | None = None,
     ) -> None:
         """Set up the indexer. The search backend `words` defaults to PostgreSQL. `embeds` enables embedding tasks.
 
-        `has_old_nodes` returns whether any node assumes that everything before the journal cursor is indexed.
         While `is_database_full`, changes wait in the backlogs, and only deleted indexes are removed.
         """
         self._is_database_full = is_database_full
-        self._has_old_nodes = has_old_nodes
         self._turns = RoundRobin()
         self._pool = pool
         self._words = words or PostgresSearchBackend(pool)
@@ -121,7 +117,6 @@ class DocumentIndexer:
         self._files = TextExtractor()
         self._texts = DocumentTextReader(objects, self._files)
         self._analysis = DocumentAnalyzer(Stemmer(pool), with_sequences=self._words.needs_sequences)
-        self._fence = FormatFence(pool)
         self._indexes = IndexRows(pool)
         self._journal = ChangedKeys(pool)
 
@@ -139,22 +134,12 @@ class DocumentIndexer:
         has_indexes, has_contents = await self._indexes.any()
         if not has_indexes:
             return has_contents
-        if not self._has_run or not await self._fence.is_fresh():
+        if not self._has_run:
             return True
         return await self._indexes.unfinished() or await self._journal.has_pending()
 
     async def run(self, lease: HeldLease) -> None:
         """Index the changes made before the call, unless that takes `CLEANUP_SECONDS`, and build all new indexes."""
-        if not await self._fence.take(lease):
-            return
-        tasks = [asyncio.create_task(self._run(lease)), asyncio.create_task(self._fence.keep())]
-        try:
-            done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
-            await done.pop()
-        finally:
-            await cancel_and_wait(*tasks)
-
-    async def _run(self, lease: HeldLease) -> None:
         await self._indexes.remove_for_deleted_buckets(lease)
         if await self._journal.were_lost():
             await self._journal.skip(lease, self._indexes.rebuild_all)
@@ -206,9 +191,6 @@ class DocumentIndexer:
         async for page in self._journal.pages():
             add = partial(add_to_backlog, page=page, bucket_ids=list(indexes))
             await write_under_lease(self._pool, lease, add, what="the text indexes")
-            if self._has_old_nodes is not None and await self._has_old_nodes():
-                while await self._take_turns(lease, indexes):
-                    pass
             if not await self._journal.move(lease, page):
                 return False
         return True

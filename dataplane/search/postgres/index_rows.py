@@ -32,7 +32,6 @@ from dataplane.metadata.tasks.lease_guard import Lease, write_under_lease
 from dataplane.search.model.definition import IndexDefinition, parse_definition
 from dataplane.search.model.languages import NO_LANGUAGE
 from dataplane.search.model.text_cipher import TextCipher
-from dataplane.search.postgres.format_fence import IS_FENCED
 
 FORMAT: Final = 2
 """The format of new generations. Format 1 has the first analysis, no stems and no passages."""
@@ -59,7 +58,7 @@ class _Row(NamedTuple):
     encrypted_since: int
 
 
-_SELECTED: Final = f"{IS_FENCED}, {columns(TextIndexRow, *_Row._fields)}"
+_SELECTED: Final = columns(TextIndexRow, *_Row._fields)
 
 OF_BUCKET = statement(f"SELECT {_SELECTED} FROM {TEXT_INDEX} WHERE bucket_id = %(bucket_id)s::bigint")
 
@@ -336,13 +335,12 @@ class IndexRows:
 
 
 def _read(selected: Sequence[Any]) -> TextIndex:
-    is_fenced, row = selected[0], _Row(*selected[1:])
+    row = _Row(*selected)
     fields_only = "fields" in row.definition
     definition = parse_definition(
         {**row.definition, "fields": dict(row.fields), "fields_only": fields_only, "language": row.language}
     )
-    # An older node may have asked for words without discarding a generation that has only fields.
-    active = row.active if is_fenced and (fields_only or row.active_language) else 0
+    active = row.active
     return TextIndex(
         row.id,
         row.bucket_id,
@@ -350,7 +348,7 @@ def _read(selected: Sequence[Any]) -> TextIndex:
         definition,
         active or row.generation,
         None if row.building == active else row.building,
-        row.progress if is_fenced and active != row.building == row.progress_generation else "",
+        row.progress if active != row.building == row.progress_generation else "",
         row.owner,
         row.fields_since,
         row.whole_since,

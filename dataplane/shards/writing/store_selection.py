@@ -24,7 +24,6 @@ class WriteSettings:
     """The settings for writing blobs."""
 
     segment_bytes: int = 1 << 20
-    encrypts_in_chunks: bool = True
     wanted_profile: ErasureProfile | None = None
     """The region's configured erasure coding profile, or None to choose one from the profile ladder."""
     floor_profile: ErasureProfile | None = None

@@ -29,7 +29,6 @@ from dataplane.runtime.budget import ByteBudget
 from dataplane.runtime.bulk import bulk_threads
 from dataplane.shards.reading.coded_segments import read_content
 from dataplane.shards.reading.fragments import TooFewFragmentsError
-from dataplane.shards.writing.format_gate import ExcludeOldNodes, FormatGate
 from dataplane.shards.writing.store_selection import WriteSettings, choose_stores
 from dataplane.shards.writing.write_attempt import Frames, WriteAttempt
 from dataplane.telemetry import metrics
@@ -71,10 +70,7 @@ class ShardWriter:
         transport: ShardTransport,
         envelope: Envelope | None,
         settings: WriteSettings | None = None,
-        *,
-        exclude_old_nodes: ExcludeOldNodes | None = None,
     ) -> None:
-        """Create the writer. `exclude_old_nodes` concerns the nodes that cannot read chunks."""
         self.transport = transport
         self.envelope = envelope
         self.settings = settings or WriteSettings()
@@ -83,7 +79,6 @@ class ShardWriter:
         self.threads = bulk_threads(ENCODE_THREADS, "encode")
         self._stragglers: set[asyncio.Task[ShardFailures]] = set()
         self._has_room_until = 0.0
-        self._chunk_gate = FormatGate(exclude_old_nodes, logger, "Objects are not encrypted in chunks")
 
     def begin(
         self,
@@ -115,11 +110,10 @@ class ShardWriter:
             self._has_room_until = 0.0
             raise
 
-    async def chunk_bytes(self, size: int | None) -> int:
+    def chunk_bytes(self, size: int | None) -> int:
         """Return the `BlobRecord.chunk_bytes` of a new blob. A range can touch two chunks, so fewer gain nothing."""
         largest = min(self.settings.segment_bytes, self.settings.segment_bytes if size is None else size)
-        is_wanted = self.envelope is not None and self.settings.encrypts_in_chunks and largest > 2 * CHUNK_BYTES
-        return CHUNK_BYTES if is_wanted and await self._chunk_gate.is_open() else 0
+        return CHUNK_BYTES if self.envelope is not None and largest > 2 * CHUNK_BYTES else 0
 
     async def close(self) -> None:
         """Wait for the shard writes that were still running when their blob reached quorum."""
@@ -308,7 +302,7 @@ class BlobWriter:
     async def _place(self) -> WriteAttempt:
         owner, settings = self._owner, self._owner.settings
         self._attempts += 1
-        chunk_bytes = await owner.chunk_bytes(self._declared_size)
+        chunk_bytes = owner.chunk_bytes(self._declared_size)
         topology, stripe = await choose_stores(
             owner.transport,
             self._declared_size,

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from itertools import takewhile
 from uuid import UUID
 
 from dataplane.runtime.bulk import BULK_BYTES, bulk_turn
@@ -290,17 +289,9 @@ async def delete_on_peer(link: PeerLink, names: Sequence[ShardName]) -> list[Sha
     found: list[ShardFailure | None] = []
     try:
         while batch := names[len(found) : len(found) + MAX_DELETED_NAMES]:
-            # Versions before 0.3 ignore `names`, and delete only the shards of the first blob.
-            first = list(takewhile(lambda name: name[0] == batch[0][0], batch))
-            request = {
-                "blob": str(batch[0][0]),
-                "shards": {index: number for _, index, number in first},
-                "names": [(str(blob_id), index, number) for blob_id, index, number in batch],
-            }
-            reply = await link.request(DELETE, request)
-            failures = _failures(reply)
-            keys = range(len(batch)) if reply.description.get("by_position") else [index for _, index, _ in first]
-            found += [failures.get(key) for key in keys]
+            request = {"names": [(str(blob_id), index, number) for blob_id, index, number in batch]}
+            failures = _failures(await link.request(DELETE, request))
+            found += map(failures.get, range(len(batch)))
     except PeerFailed as failure:
         found += [drop_tracebacks(failure)] * (len(names) - len(found))
     return found

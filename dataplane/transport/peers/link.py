@@ -1,7 +1,6 @@
 """Manages the connections, authentication, timeouts and retries of requests to one peer.
 
-A connection starts with a no-op HTTP request that offers an upgrade to the message protocol (`wire`). A peer of
-an older release responds without upgrading. All requests to it then use HTTP, and the offer is repeated later.
+A connection starts with a no-op HTTP request that upgrades it to the message protocol (`wire`).
 """
 
 from __future__ import annotations
@@ -12,7 +11,6 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Mapping, Sequenc
 from contextlib import asynccontextmanager
 from functools import partial
 from time import monotonic
-from types import MappingProxyType
 from typing import Any, NamedTuple, TypeVar
 from weakref import WeakSet
 
@@ -32,7 +30,6 @@ from dataplane.transport.peers.client_streams import PeerStream, PeerStreamPool,
 from dataplane.transport.peers.messages import (
     CALL,
     DELETE,
-    HEAD,
     LENGTHS,
     READ,
     READ_FILES,
@@ -41,14 +38,12 @@ from dataplane.transport.peers.messages import (
     BadMessage,
     MessageAuthenticator,
     PeerMessage,
-    body_bytes,
 )
 from dataplane.transport.peers.network_path import NetworkPath
 from dataplane.transport.peers.wire import PROTOCOL
 
 Result = TypeVar("Result")
 Description = Mapping[str, Any]
-BodySource = Callable[[], AsyncIterator[Buffer]]
 
 MAX_CONNECTIONS = 1024
 """The maximum number of connections from one process to one peer.
@@ -61,8 +56,6 @@ CONNECT_SECONDS = 2.0
 HANGS_AFTER_SECONDS = 1.0
 DRAIN_SECONDS = 2.0
 """The time to wait for responses from a node that has left the cluster, and for abandoned responses."""
-UPGRADE_RETRY_SECONDS = 60.0
-"""The time before the upgrade is offered again to an HTTP-only peer, which may run a newer release by then."""
 MAX_REASON_BYTES = 1000
 
 _UPGRADE_HEADERS = {"Connection": "Upgrade", "Upgrade": PROTOCOL}
@@ -172,7 +165,6 @@ class PeerLink:
         self._waiting: dict[asyncio.Timeout | PeerStream, float] = {}
         """The time of the start or the latest progress of each request that is waiting for a response."""
         self._streams = PeerStreamPool(keep_seconds=KEEPALIVE_SECONDS, most=MAX_CONNECTIONS)
-        self._upgrade_at = 0.0
         session.links.add(self)
 
     def switch_secret(self) -> None:
@@ -250,12 +242,9 @@ class PeerLink:
             if (reply := await self._request_on(stream, path, description, payload, bulk)) is not None:
                 return reply
         async with self.patience(path, [bulk]):
-            if (begun := await self.start_conversation(path, description, payload, bulk)) is not None:
-                self.end(begun)
-                return begun.response
-            response, seal = await self.begin(path, description, payload)
-            async with response:
-                return _parse_response(await response.read(), seal)
+            begun = await self.start_conversation(path, description, payload, bulk)
+            self.end(begun)
+            return begun.response
 
     async def _request_on(
         self,
@@ -312,16 +301,11 @@ class PeerLink:
 
     async def start_conversation(
         self, path: str, description: Description, payload: Sequence[Buffer], bulk: BulkMessage | None
-    ) -> Conversation | None:
-        """Send the first message of an exchange and receive its response.
-
-        Return None if the peer supports only HTTP.
-        """
+    ) -> Conversation:
+        """Send the first message of an exchange and receive its response."""
         while True:
             pooled = self._streams.take()
             stream = pooled or await self._connect()
-            if stream is None:
-                return None
             try:
                 return Conversation(stream, await stream.request(path, description, payload, bulk=bulk))
             except ConnectionError:
@@ -333,33 +317,25 @@ class PeerLink:
         """Return a conversation's connection to the pool after its last response."""
         self._streams.release(conversation.stream)
 
-    async def _connect(self) -> PeerStream | None:
-        loop = asyncio.get_running_loop()
-        if loop.time() < self._upgrade_at:
-            return None
+    async def _connect(self) -> PeerStream:
         keys = self.session.keys.current
         response, seal = await self._offer_upgrade()
-        if response.status == 101:
-            stream = self._streams.adopt(response, seal.key)
-            if keys is not self.session.keys.current:  # The secret was switched before the pool knew the connection.
-                stream.abort()
-                return await self._connect()
-            try:
-                await stream.read_response()
-            except BaseException:
-                stream.abort()
-                raise
-            self.network.sample_round_trip(stream)
-            return stream
-        self._upgrade_at = loop.time() + UPGRADE_RETRY_SECONDS
-        async with response:
-            await response.read()
-        return None
+        stream = self._streams.adopt(response, seal.key)
+        if keys is not self.session.keys.current:  # The secret was switched before the pool knew the connection.
+            stream.abort()
+            return await self._connect()
+        try:
+            await stream.read_response()
+        except BaseException:
+            stream.abort()
+            raise
+        self.network.sample_round_trip(stream)
+        return stream
 
     async def _offer_upgrade(self) -> PeerRequest:
         while True:
             try:
-                return await self.begin(LENGTHS, {"names": []}, (), headers=_UPGRADE_HEADERS)
+                return await self._request_upgrade()
             except aiohttp.ConnectionTimeoutError:
                 # A full link can drop the handshake. The peer is alive if other connections still carry data.
                 if monotonic() - self.network.progressed_at > HANGS_AFTER_SECONDS:
@@ -407,33 +383,21 @@ class PeerLink:
             return PeerTimedOut(f"the node {self.peer.node_id}: it did not answer in time")
         return PeerFailed(f"the node {self.peer.node_id}: {str(error) or repr(error)}")
 
-    async def begin(
-        self,
-        path: str,
-        description: Description,
-        payload: Sequence[Buffer],
-        more: BodySource | None = None,
-        headers: Mapping[str, str] = MappingProxyType({}),
-    ) -> PeerRequest:
-        """Send a message in an HTTP request and return when the response starts. `more` yields further body data.
+    async def _request_upgrade(self) -> PeerRequest:
+        """Send the HTTP request that opens a connection, and return when the peer has switched protocols.
 
-        The request is retried if the connection ends first, since the peer may have just closed it and all peer
-        requests are idempotent. Raises `PeerFailed` or aiohttp's errors.
+        Each address and cluster secret is tried in turn. Raises `PeerFailed` or aiohttp's errors.
         """
         addresses, keys = self.peer.addresses, self.session.keys
         secret = self._secret  # Concurrent requests must not advance each other's attempts.
         for left in reversed(range(len(addresses) + len(keys))):
-            authorization, seal = self._sign(path, secret)
-            message = seal.seal(description, payload)
-            sent = {"Authorization": authorization, **headers}
-            if more is None:
-                sent["Content-Length"] = str(sum(map(len, message)))
+            authorization, seal = self._sign(LENGTHS, secret)
+            body = b"".join(seal.seal({"names": []}))
+            headers = {"Authorization": authorization, **_UPGRADE_HEADERS}
             host, port = addresses[self._address % len(addresses)]
-            url = URL.build(scheme="http", host=host, port=port, path=path)
+            url = URL.build(scheme="http", host=host, port=port, path=LENGTHS)
             try:
-                response = await self.session.http.post(
-                    url, data=_body(message, more), headers=sent, allow_redirects=False
-                )
+                response = await self.session.http.post(url, data=body, headers=headers, allow_redirects=False)
             except (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError):
                 self._address += 1
                 if left < len(keys) or len(addresses) == 1:
@@ -442,7 +406,7 @@ class PeerLink:
                 if not left:
                     raise
             else:
-                if response.status in (101, 200):
+                if response.status == 101:
                     return PeerRequest(response, seal)
                 await self._handle_rejection(response)
                 secret = self._secret = (secret + 1) % len(keys)
@@ -464,19 +428,3 @@ class PeerLink:
             reason = (await response.content.read(MAX_REASON_BYTES)).decode(errors="replace")
         if response.status != 403:
             raise PeerFailed(f"the node {self.peer.node_id} refused: {reason or response.status}")
-
-
-def _parse_response(data: bytes, seal: MessageAuthenticator) -> PeerMessage:
-    """Parse and verify the message in an HTTP response body. Raises `BadMessage`."""
-    head, body = data[: HEAD.size], memoryview(data)[HEAD.size :]
-    if len(head) < HEAD.size or len(body) != body_bytes(head):
-        raise BadMessage("the answer is cut short")
-    return seal.open(head, body)
-
-
-async def _body(message: Sequence[Buffer], more: BodySource | None) -> AsyncIterator[Buffer]:
-    for buffer in message:
-        yield buffer
-    if more is not None:
-        async for buffer in more():
-            yield buffer

@@ -38,16 +38,16 @@ WRITE, READ, LENGTHS, DELETE = "/shards/write", "/shards/read", "/shards/lengths
 READ_FILES, WRITE_FILES = "/shards/read-files", "/shards/write-files"
 """The operations on whole files of many blobs. Version 0.1 does not serve them."""
 CALL = "/node/call"
-"""The operation that runs a named diagnostic function on a peer. Version 0.1 does not serve it."""
+"""The operation that runs a named diagnostic function on a peer."""
 
 ACCEPT_UNSIGNED: Final = "accept_unsigned"
-"""The field of a read request that permits unsigned data. Earlier releases ignore it and sign the data."""
+"""The field of a read request that permits unsigned data."""
 UNSIGNED_BYTES: Final = "unsigned_bytes"
 """The field of a response that gives the length of the unsigned data after the message."""
 TIMED_OUT: Final = "timed_out"
 """The field of a read response that lists the failed shards whose drives were only too slow."""
 PIPELINING: Final = "pipelining"
-"""The field of a write response that permits pipelined steps. Versions up to 0.3 would drop the connection."""
+"""The field of a write response without which a node of 0.4.0 does not pipeline its steps."""
 SENDFILE_BYTES = 512 << 10
 """The minimum size of a read that uses `sendfile`. Below it, a copy is cheaper than the handoff to a thread."""
 

@@ -1,16 +1,17 @@
-"""A minimal ASGI application that serves this node's stores to its peers.
+"""Serves this node's stores to its peers.
 
-    POST /shards/write      writes shards, with one message and one response per step
-    POST /shards/read       reads extents of some shards of a blob
-    POST /shards/lengths    returns the sizes of any shards
-    POST /shards/delete     deletes shards
-    POST /shards/read-files, /shards/write-files    read or replace whole shards of many blobs
-    POST /node/call         runs a diagnostic function, if `serve_calls` has enabled that
+    /shards/write      writes shards, with one message and one response per step
+    /shards/read       reads extents of some shards of a blob
+    /shards/lengths    returns the sizes of any shards
+    /shards/delete     deletes shards
+    /shards/read-files, /shards/write-files    read or replace whole shards of many blobs
+    /node/call         runs a diagnostic function, if `serve_calls` has enabled that
+
+A signed HTTP request upgrades its connection to the message protocol, which `ServerStream` serves. Any other HTTP
+request is refused before its body is read, with an empty 403 if it is not authentic.
 
 Each request is one exchange of messages, except for a write, which stays open between its steps. If its connection ends
-before the last step, the unpublished shards are discarded. Unauthenticated requests receive an empty 403 before any of
-the body is read. A request may offer a protocol upgrade, and `ServerStream` then serves the same operations on its
-connection.
+before the last step, the unpublished shards are discarded.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ from dataplane.transport.base import (
 )
 from dataplane.transport.local import LocalTransport
 from dataplane.transport.peers.auth import AuthenticatedRequest, PeerAuthError, PeerKeys, PeerRequestRejected
-from dataplane.transport.peers.exchange import Exchange, HttpExchange, PeerDisconnected, StartedExchange
+from dataplane.transport.peers.exchange import Exchange, StartedExchange
 from dataplane.transport.peers.messages import (
     ACCEPT_UNSIGNED,
     CALL,
@@ -60,14 +61,10 @@ from dataplane.transport.peers.messages import (
     encode_failure,
     split_payload,
 )
-from dataplane.transport.peers.replay_cache import ReplayCache
 from dataplane.transport.peers.server_stream import ServerStream
 from dataplane.transport.peers.wire import PROTOCOL
 
 logger = logging.getLogger("dataplane.transport.peers.server")
-
-_MUTATING_PATHS = frozenset({WRITE, WRITE_FILES, DELETE, CALL})
-"""The paths that need replay protection. Replaying the others reveals only what an eavesdropper already saw."""
 
 _MALFORMED_ERRORS = (AttributeError, KeyError, OverflowError, TypeError, ValueError)
 """The exceptions that a malformed message description causes."""
@@ -84,18 +81,16 @@ class PeerServer:
         stores: LocalTransport,
         keys: PeerKeys,
         node_id: str,
-        seen: ReplayCache,
         *,
         step_seconds: float = 600.0,
         clock: Clock = SYSTEM_CLOCK,
     ) -> None:
-        """Create the server. `step_seconds` limits a write's wait for its next step. Over HTTP, the listener does."""
+        """Create the server. `step_seconds` limits a write's wait for its next step."""
         self.is_removed: Callable[[str], bool] = lambda _: False
         """Returns whether the node with an ID was removed from the cluster."""
         self._stores = stores
         self._keys = keys
         self._node_id = node_id
-        self._replay_cache = seen
         self._step_seconds = step_seconds
         self._clock = clock
         self._memory = ByteBudget("messages of peers", MEMORY_BYTES)
@@ -117,26 +112,17 @@ class PeerServer:
         self._serve[CALL] = serve
 
     async def __call__(self, scope: Mapping[str, Any], receive: Receive, send: Send) -> None:
+        """Refuse an HTTP request that `upgrade` has not accepted, and tell an authentic sender why."""
         try:
-            admitted = self._authenticate(scope)
+            self._authenticate(scope)
+            reason = "the connection was not upgraded to the message protocol"
         except PeerAuthError:
             await _refuse(send, 403, "")
             return
         except PeerRequestRejected as error:
-            logger.warning("Rejected a peer's request", extra={"reason": str(error)})
-            await _refuse(send, 421, str(error))
-            return
-        exchange = HttpExchange(receive, send, admitted, self._memory)
-        try:
-            await self.serve(scope["path"], exchange)
-        except PeerDisconnected:
-            logger.info("Peer cancelled a request", extra={"peer": admitted.sender, "path": scope["path"]})
-        except BadMessage as error:
-            logger.warning("Malformed message from a peer", extra={"peer": admitted.sender, "reason": str(error)})
-            if not exchange.response_started:
-                await _refuse(send, 400, str(error))
-        finally:
-            exchange.release()
+            reason = str(error)
+        logger.warning("Rejected a peer's request", extra={"reason": reason})
+        await _refuse(send, 421, reason)
 
     def upgrade(self, scope: Mapping[str, Any]) -> ServerStream | None:
         """Return the protocol that takes over the connection, or None unless this is an authentic upgrade request."""
@@ -173,10 +159,6 @@ class PeerServer:
         )
         if self.is_removed(admitted.sender):
             raise PeerRequestRejected(f"the node {admitted.sender} was removed from the cluster")
-        if path not in self._serve or scope["method"] != "POST":
-            raise PeerRequestRejected(f"{scope['method']} {path} is not served here: the nodes run different versions")
-        if path in _MUTATING_PATHS and not self._replay_cache.is_new(admitted.nonce, now):
-            raise PeerRequestRejected("the request was made before")
         return admitted
 
     async def _write(self, exchange: Exchange) -> None:
@@ -190,7 +172,7 @@ class PeerServer:
                 # The next step depends on the uploading client, so the memory is released before waiting for it.
                 del message
                 await exchange.hold(0)
-                await exchange.respond({"failures": _encode_failures(failures), PIPELINING: True}, last=last)
+                await exchange.respond({"failures": _encode_failures(failures), PIPELINING: True})
                 if last:
                     return
         except BaseException:
@@ -269,13 +251,9 @@ class PeerServer:
 
     async def _delete(self, exchange: Exchange) -> None:
         request = (await exchange.receive_message()).description
-        if "names" in request:
-            found = await self._stores.delete_shards(_parse_names(request))
-            by_position = {place: failure for place, failure in enumerate(found) if failure is not None}
-            await exchange.respond({"failures": _encode_failures(by_position), "by_position": True})
-        else:
-            failures = await self._stores.delete(UUID(request["blob"]), _parse_placement(request["shards"]))
-            await exchange.respond({"failures": _encode_failures(failures)})
+        found = await self._stores.delete_shards(_parse_names(request))
+        failures = {place: failure for place, failure in enumerate(found) if failure is not None}
+        await exchange.respond({"failures": _encode_failures(failures), "by_position": True})  # 0.4.0 reads the flag.
 
 
 class _IncomingWrite:

@@ -113,9 +113,7 @@ class ServerStream(MessageWire):
         """Release the memory reserved for the previous message and wait until `count` bytes are reserved."""
         await self._reservation.hold(count)
 
-    async def respond(
-        self, description: Mapping[str, Any], payload: Sequence[Buffer] = (), *, last: bool = True
-    ) -> None:
+    async def respond(self, description: Mapping[str, Any], payload: Sequence[Buffer] = ()) -> None:
         self.write_buffers(self.seal.seal(description, payload))
         await self.drained()
 

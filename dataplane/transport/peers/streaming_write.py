@@ -6,15 +6,14 @@ kernel has taken its data, and its response is read later. The first and the las
 
 from __future__ import annotations
 
-import asyncio
 from collections import deque
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import Sequence
 from time import monotonic
 
 from dataplane.transport.base import Buffer
 from dataplane.transport.peers.bulk_window import BulkMessage
-from dataplane.transport.peers.link import Conversation, Description, PeerLink, PeerRequest
-from dataplane.transport.peers.messages import HEAD, PIPELINING, WRITE, PeerMessage, body_bytes
+from dataplane.transport.peers.link import Conversation, Description, PeerLink
+from dataplane.transport.peers.messages import WRITE, PeerMessage
 
 MAX_PIPELINED_STEPS = 8
 """The maximum number of steps without a response, which bounds the backlog in front of a slow drive."""
@@ -29,10 +28,6 @@ class StreamingWrite:
         self._unanswered: deque[BulkMessage | None] = deque()
         """An entry for each step without a response, which is None for a small step."""
         self._answered_at = 0.0
-        self._request: PeerRequest | None = None
-        """The open streaming request, if the peer supports only HTTP."""
-        self._messages: asyncio.Queue[Sequence[Buffer] | None] = asyncio.Queue(2)
-        """The queue that feeds the HTTP request body. It holds at most one message and the end marker."""
 
     @property
     def progressed_at(self) -> float:
@@ -49,7 +44,7 @@ class StreamingWrite:
             if self._conversation is not None:
                 replies = await self._send_next(self._conversation, description, payload, last=last)
             else:
-                replies = [await self._send_and_wait(description, payload, last=last)]
+                replies = [await self._send_first(description, payload)]
         except BaseException:
             self.close()
             raise
@@ -65,14 +60,12 @@ class StreamingWrite:
             bulk.close()
         if self._conversation is not None:
             self._conversation.stream.abort()
-        if self._request is not None:
-            self._request.response.close()
 
     async def _send_next(
         self, conversation: Conversation, description: Description, payload: Sequence[Buffer], *, last: bool
     ) -> list[PeerMessage]:
-        stream, is_supported = conversation.stream, conversation.response.description.get(PIPELINING)
-        allowed = MAX_PIPELINED_STEPS if is_supported and self._link.network.is_distant and not last else 0
+        stream = conversation.stream
+        allowed = MAX_PIPELINED_STEPS if self._link.network.is_distant and not last else 0
         replies = []
         async with self._link.patience(WRITE, tuple(self._unanswered)) as extend_timeout:
             stream.send(WRITE, description, payload, self._unanswered[-1])
@@ -85,41 +78,14 @@ class StreamingWrite:
                     extend_timeout()
         return replies
 
-    async def _send_and_wait(self, description: Description, payload: Sequence[Buffer], *, last: bool) -> PeerMessage:
-        """Send the first step, or any step to a peer that supports only HTTP."""
+    async def _send_first(self, description: Description, payload: Sequence[Buffer]) -> PeerMessage:
         [bulk] = self._unanswered
         async with self._link.patience(WRITE, [bulk]):
-            if self._request is None:
-                self._conversation = await self._link.start_conversation(WRITE, description, payload, bulk)
-            if self._conversation is not None:
-                reply = self._conversation.response
-            else:
-                reply = await self._exchange_in_http(description, payload, last=last)
+            self._conversation = await self._link.start_conversation(WRITE, description, payload, bulk)
         self._record_response()
-        return reply
+        return self._conversation.response
 
     def _record_response(self) -> None:
         self._answered_at = monotonic()
         if (bulk := self._unanswered.popleft()) is not None:
             bulk.record_response()
-
-    async def _exchange_in_http(
-        self, description: Description, payload: Sequence[Buffer], *, last: bool
-    ) -> PeerMessage:
-        if self._request is None:
-            self._request = await self._link.begin(WRITE, description, payload, self._more)
-        else:
-            self._messages.put_nowait(self._request.seal.seal(description, payload))
-        if last:
-            self._messages.put_nowait(None)
-        response, seal = self._request
-        head = await response.content.readexactly(HEAD.size)
-        message = seal.open(head, await response.content.readexactly(body_bytes(head)))
-        if last:
-            await response.read()  # Read to the end, so that the connection can be reused.
-        return message
-
-    async def _more(self) -> AsyncIterator[Buffer]:
-        while (buffers := await self._messages.get()) is not None:
-            for buffer in buffers:
-                yield buffer

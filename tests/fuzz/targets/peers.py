@@ -1,7 +1,4 @@
-"""What other nodes ask: strangers are refused whatever they send, and a peer that talks nonsense is told so.
-
-Each request is made twice, in HTTP and on a connection of messages: what one refuses, the other does.
-"""
+"""What other nodes ask: strangers are refused whatever they send, and a peer that talks nonsense is told so."""
 
 from __future__ import annotations
 
@@ -12,7 +9,6 @@ import json
 import logging
 import shutil
 import tempfile
-from collections.abc import MutableMapping
 from pathlib import Path
 from typing import Any
 from uuid import UUID
@@ -41,7 +37,6 @@ from dataplane.transport.peers.messages import (
     PeerMessage,
     body_bytes,
 )
-from dataplane.transport.peers.replay_cache import ReplayCache, create_nonce_table
 from dataplane.transport.peers.server import PeerServer
 from dataplane.transport.peers.server_stream import ServerStream
 from dataplane.transport.peers.wire import PROTOCOL
@@ -85,30 +80,8 @@ class _Peer:
         atexit.register(shutil.rmtree, path, ignore_errors=True)
         store_id = prepare_store(path).id
         self.stores = LocalTransport([(StoreRecord(1, store_id, "target"), StoreDirectory(1, path, store_id))])
-        self.server = PeerServer(self.stores, KEYS, "target", ReplayCache(create_nonce_table()), clock=CLOCK)
+        self.server = PeerServer(self.stores, KEYS, "target", clock=CLOCK)
         logging.getLogger("dataplane.transport").setLevel(logging.CRITICAL)
-
-    async def request(self, path: str, description: Any, payload: bytes) -> int:
-        """The status of the reply to one message."""
-        self.requests += 1
-        authorization, key = KEYS.sign(_call(path, self.requests << 64 | self.requests))
-        body = b"".join(MessageAuthenticator(key, asks=True).seal(description, [payload]))
-        pieces = [body[: len(body) // 2], body[len(body) // 2 :]]
-        statuses: list[int] = []
-
-        async def receive() -> MutableMapping[str, Any]:
-            if not pieces:
-                return {"type": "http.disconnect"}
-            return {"type": "http.request", "body": pieces.pop(0), "more_body": bool(pieces)}
-
-        async def send(message: MutableMapping[str, Any]) -> None:
-            if message["type"] == "http.response.start":
-                statuses.append(message["status"])
-
-        headers = [(b"authorization", authorization.encode())]
-        await self.server({"method": "POST", "path": path, "headers": headers}, receive, send)
-        [status] = statuses
-        return status
 
     async def connect(self) -> _Connection:
         self.requests += 1
@@ -175,20 +148,16 @@ def run_request(data: bytes) -> None:
     except (ValueError, RecursionError):
         return
     peer = _peer()
-    status = peer.loop.run_until_complete(peer.request(path, description, payload))
-    assert status in (200, 400)
     if isinstance(description, dict):
-        refused = peer.loop.run_until_complete(_ask_on_a_connection(peer, path, description, payload))
-        assert refused == (status == 400)
+        peer.loop.run_until_complete(_ask_on_a_connection(peer, path, description, payload))
 
 
-async def _ask_on_a_connection(peer: _Peer, path: str, description: dict[str, Any], payload: bytes) -> bool:
-    """Whether it is refused."""
+async def _ask_on_a_connection(peer: _Peer, path: str, description: dict[str, Any], payload: bytes) -> None:
+    """The peer must answer or refuse. After any other error, it ends the connection without a word."""
     connection = await peer.connect()
     await connection.feed(b"".join(connection.seal.seal({**description, "ask": path}, [payload])))
-    answer = await connection.answer()
+    await connection.answer()
     await connection.end()
-    return "refused" in answer.description
 
 
 def run_connection(data: bytes) -> None:
@@ -215,7 +184,7 @@ def _requests() -> list[bytes]:
         (LENGTHS, {"names": [[BLOB, 0, 1], [BLOB, 1, 2]]}, b""),
         (WRITE_FILES, {"files": [[BLOB, 0, 1, 90], [BLOB, 1, 2, 70]]}, bytes(160)),
         (READ_FILES, {"files": [[BLOB, 0, 1, 90], [BLOB, 1, 2, 70]]}, b""),
-        (DELETE, {"blob": BLOB, "shards": shards}, b""),
+        (DELETE, {"names": [[BLOB, 0, 1]]}, b""),
     ]
     return [
         bytes([PATHS.index(path)]) + json.dumps(description).encode() + b"\n" + payload

@@ -62,7 +62,7 @@ def test_a_profile_is_set_where_the_region_can_have_it(bucket: str, origin: Audi
     node = register_node("node-1", region="us-east-1", origin=origin)
     for number in range(6):
         register_store(f"store-{number}", node=node, origin=origin)
-    assert run_json("buckets_set_profile", "--bucket-name", bucket, "--profile", "3+3")["profile"] == "3+3"
+    assert run_json("buckets_set_profile", "--bucket", bucket, "--profile", "3+3")["profile"] == "3+3"
     assert load_bucket(bucket).profile == ErasureProfile(3, 3)
     assert bucket_profiles("us-east-1") == {get_bucket(bucket).pk: "3+3"}
     for profile, said in (
@@ -79,11 +79,7 @@ def test_a_profile_is_set_where_the_region_can_have_it(bucket: str, origin: Audi
     assert bucket_profiles("us-east-1") == {}
 
 
-def test_compression_is_refused_while_a_node_could_not_read_it(bucket: str, origin: AuditOrigin) -> None:
-    register_node("node-1", region="us-east-1", origin=origin, version="0.1.0")
-    with pytest.raises(CommandError, match=r"node-1\. Upgrade"):
-        run("buckets_set_compression", "--bucket", bucket, "--compression", "on")
-    register_node("node-1", region="us-east-1", origin=origin, version="0.2.0")
+def test_a_bucket_has_its_own_compression_setting(bucket: str) -> None:
     for setting, expected in (("on", True), ("off", False), ("default", None)):
         run("buckets_set_compression", "--bucket", bucket, "--compression", setting)
         assert load_bucket(bucket).compression is expected

@@ -1,4 +1,4 @@
-"""`anvil admin policies explain`: yes or no, and who says so."""
+"""`anvil policy explain`: yes or no, and who says so."""
 
 from __future__ import annotations
 

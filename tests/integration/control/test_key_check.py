@@ -41,12 +41,12 @@ def command_problem(keys: Keys, *, exact: bool = False) -> str:
 def start(keys: Keys, node_id: str = "a", *, accept_loss: bool = False) -> None:
     assert not node_problem(keys, node_id, accept_loss=accept_loss)
     record_node_keys(node_id, list(keys)[-1], keys)
-    nodes.register_node(node_id, region=REGION, origin=ORIGIN, version="0.2.0")
+    nodes.register_node(node_id, region=REGION, origin=ORIGIN)
 
 
 def start_release(keys: Keys, version: str) -> None:
     """Leave the records of a release: none in version 0.1, and whatever key it was given in version 0.2."""
-    nodes.register_node("a", region=REGION, origin=ORIGIN, version=version)
+    nodes.register_node("a", region=REGION, origin=ORIGIN)
     if version == "0.2.0":
         record_node_keys("a", list(keys)[-1], keys)
         for row in Lease.objects.filter(name__startswith="server-key-used/"):

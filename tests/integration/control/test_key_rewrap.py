@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import replace
+from importlib import import_module
 from typing import Any
 
 import psycopg
 import pytest
 from django.apps import apps
-from django.db import models
+from django.db import connection, models
 from django.db.models.functions import Now
 
 from anvil_durability.cluster import secret_sync
@@ -59,7 +60,7 @@ def _rotated_node(region: Region) -> None:
 
 def start_node(node_id: str, current_id: str = "k2", keys: dict[str, bytes] = KEYS) -> None:
     record_node_keys(node_id, current_id, keys)
-    nodes.register_node(node_id, region=REGION, origin=ORIGIN, version="0.2.0")
+    nodes.register_node(node_id, region=REGION, origin=ORIGIN)
 
 
 def run_job(keys: dict[str, bytes] = KEYS, rows: LeaseRows | None = None, **pacing: Any) -> RewrapPhase:
@@ -155,12 +156,18 @@ def test_a_refresh_token_that_rotates_during_rewrapping_is_saved(
     assert oidc_grants.load(identity).token == "2"
 
 
+def upgrade_after_a_rollback_to_the_first_version(node_id: str) -> None:
+    Node.objects.filter(node_id=node_id).update(version="0.1.0")
+    with connection.cursor() as cursor:
+        import_module("control.migrations.0064_minimum_version").convert(None, cursor)
+
+
 def test_nothing_changes_until_all_nodes_agree() -> None:
     put("object")
     for disagree in (
         lambda: start_node("b", "k1"),
         lambda: start_node("b", "k2", {**KEYS, "k2": b"x" * 32}),
-        lambda: (start_node("b"), nodes.register_node("b", region=REGION, origin=ORIGIN, version="0.1.0")),
+        lambda: (start_node("b"), upgrade_after_a_rollback_to_the_first_version("b")),
     ):
         disagree()
         assert run_job() is RewrapPhase.WAITING_FOR_NODES

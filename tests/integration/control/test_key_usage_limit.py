@@ -8,8 +8,6 @@ import pytest
 
 from anvil_durability.server_keys.usage_limit import REPORT_USES, SWITCH_USES, KeyUseReporter, enforce_usage_limit
 from control.models import Region
-from control.services.origin import AuditOrigin
-from control.services.topology import nodes, regions
 from dataplane.crypto.keys import WRAPPED_KEY_BYTES, WRITE_FORMAT, KeyRing
 
 
@@ -30,22 +28,5 @@ def test_uses_without_journal_entries_cause_the_switch(region: Region, key_ring:
     reporter = KeyUseReporter()
     WRITE_FORMAT.direct_uses = SWITCH_USES - 2 * REPORT_USES
     for expected in (False, False, True):
-        assert not Region.objects.get().refuses_old_nodes
         enforce_usage_limit(0)
         assert switches_after_writes(key_ring, reporter) == expected
-
-
-def test_an_old_node_in_any_region_delays_the_switch(
-    region: Region, key_ring: KeyRing, origin: AuditOrigin, caplog: pytest.LogCaptureFixture
-) -> None:
-    reporter = KeyUseReporter()
-    regions.create("europe", origin=origin)
-    nodes.register_node("old", region="europe", origin=origin, version="0.1.0")
-    enforce_usage_limit(SWITCH_USES // 2)
-    assert not switches_after_writes(key_ring, reporter)
-    assert "upgrade or remove" in caplog.text
-
-    nodes.register_node("old", region="europe", origin=origin, version="0.2.0")
-    enforce_usage_limit(SWITCH_USES // 2)
-    assert switches_after_writes(key_ring, reporter)
-    assert not Region.objects.filter(refuses_old_nodes=False).exists()

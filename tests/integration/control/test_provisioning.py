@@ -83,18 +83,18 @@ def test_nodes_that_start_together_provision_once(key_ring: KeyRing, origin: Aud
 
 
 def test_a_node_registers_and_says_what_changed(region: Region, origin: AuditOrigin) -> None:
-    node = register_node("node-1", region=region.name, origin=origin, cell="rack-1", hostname="a", version="0.1.0")
+    node = register_node("node-1", region=region.name, origin=origin, cell="rack-1", hostname="a", version="0.4.0")
     assert (node.cell.name if node.cell else None) == "rack-1"
     count = AuditEntry.objects.count()
-    again = register_node("node-1", region=region.name, origin=origin, cell="rack-1", hostname="a", version="0.1.0")
+    again = register_node("node-1", region=region.name, origin=origin, cell="rack-1", hostname="a", version="0.4.0")
     assert AuditEntry.objects.count() == count, "a restart is no change"
     assert again.started_at > node.started_at
-    register_node("node-1", region=region.name, origin=origin, cell="rack-1", hostname="a", version="0.2.0")
+    register_node("node-1", region=region.name, origin=origin, cell="rack-1", hostname="a", version="0.5.0")
     entry = AuditEntry.objects.order_by("-pk")[0]
     assert entry.action == "node.update"
     assert entry.before is not None
     assert entry.after is not None
-    assert (entry.before["version"], entry.after["version"]) == ("0.1.0", "0.2.0")
+    assert (entry.before["version"], entry.after["version"]) == ("0.4.0", "0.5.0")
     assert Node.objects.count() == 1
 
 

@@ -23,9 +23,9 @@ def test_things_of_tenants_are_found_by_name(client: APIClient, app_id: int) -> 
     assert client.get("/api/v1/apps/acme/mobile/").status_code == 404
     assert client.get("/api/v1/apps/web/").status_code == 404
     grant = {"app": "acme/web", "action": "object:read", "resource": "*"}
-    made = client.post("/api/v1/policies/", grant, format="json").json()
+    made = client.post("/api/v1/grants/", grant, format="json").json()
     assert (made["app"], made["tenant"], made["app_name"]) == (app_id, "acme", "web")
-    refused = client.post("/api/v1/policies/", {**grant, "app": "acme/mobile"}, format="json")
+    refused = client.post("/api/v1/grants/", {**grant, "app": "acme/mobile"}, format="json")
     assert (refused.status_code, refused.json()["fields"]) == (400, {"app": ["There is no app 'acme/mobile'."]})
 
 

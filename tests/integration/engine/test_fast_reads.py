@@ -59,12 +59,19 @@ def is_encrypted() -> bool:
     return True
 
 
+@pytest.fixture(autouse=True)
+def write_whole_segments(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Write the format of releases up to 0.2.0 in the cases that are named after it."""
+    if "whole-segments" in request.node.name:
+        monkeypatch.setattr("dataplane.shards.writing.writer.ShardWriter.chunk_bytes", lambda _writer, _size: 0)
+
+
 ALL_FORMATS = pytest.mark.parametrize(
     ("settings", "is_encrypted"),
     [
         pytest.param(WriteSettings(segment_bytes=SEGMENT), True, id="chunks"),
         pytest.param(WriteSettings(segment_bytes=SEGMENT + 1001), True, id="partial-last-chunk"),
-        pytest.param(WriteSettings(segment_bytes=SEGMENT, encrypts_in_chunks=False), True, id="whole-segments"),
+        pytest.param(WriteSettings(segment_bytes=SEGMENT), True, id="whole-segments"),
         pytest.param(WriteSettings(segment_bytes=SEGMENT), False, id="unencrypted"),
     ],
 )

@@ -24,7 +24,7 @@ from dataplane.jobs.cleanup.delete_object import DeleteObjectHandler
 from dataplane.jobs.packing.compaction import Compactor
 from dataplane.jobs.packing.deferral import Deferral
 from dataplane.jobs.packing.pack_writer import PackWriter
-from dataplane.jobs.packing.packer import NodeVersions, Packer, PackSettings
+from dataplane.jobs.packing.packer import Packer, PackSettings
 from dataplane.jobs.verify.blob_check import BlobVerifier
 from dataplane.jobs.verify.verdicts import Redundancy, VerifyDepth, VerifyTotals
 from dataplane.jobs.verify.verify import BucketVerifier, VerifiedBucket
@@ -68,7 +68,6 @@ class Site:
     def __init__(self, bench: PassBench) -> None:
         self.bench, self.objects, self.bucket = bench, bench.engine.objects, bench.bucket
         self.contents: dict[str, bytes] = {}
-        self.old_nodes: list[str] = []
         self.snapshots = NO_SNAPSHOTS
         self.profiles: dict[str, ErasureProfile] = {}
         pool = bench.metadata.pool
@@ -79,18 +78,13 @@ class Site:
     async def _profile(self, _bucket_id: int, storage_class: str) -> ErasureProfile | None:
         return self.profiles.get(storage_class)
 
-    async def _old_nodes(self) -> list[str]:
-        return self.old_nodes
-
     async def _snapshots(self) -> tuple[float, float]:
         return self.snapshots
 
     def packer(self, settings: PackSettings = AT_ONCE, capacity_bytes: int = 0) -> Packer:
-        keeper, nodes = LeaseManager(self.bench.leases, "steward"), NodeVersions(self._old_nodes, self._old_nodes)
+        keeper = LeaseManager(self.bench.leases, "steward")
         deferral = Deferral(self.staging, lambda: capacity_bytes)
-        return Packer(
-            self.staging, self.garbage, self._writer, keeper, nodes=nodes, deferral=deferral, settings=settings
-        )
+        return Packer(self.staging, self.garbage, self._writer, keeper, deferral=deferral, settings=settings)
 
     async def pack(self) -> None:
         await self.packer().run()
@@ -415,18 +409,6 @@ async def test_packing_waits_while_a_pack_would_get_less_parity(site: Site) -> N
     assert site.bench.files() == 0
     await site.packer(replace(AT_ONCE, max_staged_bytes=80_000)).run()
     assert site.bench.files() == 3, "unless the backlog would soon stop the clients"
-
-
-async def test_nothing_is_packed_until_all_nodes_can_read_packs(site: Site) -> None:
-    site.old_nodes = ["old"]
-    for key, size in (("a", 20_000), ("b", 20_000), ("c", 100_000)):
-        await site.put(key, size)
-        await site.pack()
-    assert await site.unpacked() == {"a", "b", "c"}
-    site.old_nodes = []
-    await site.pack()
-    assert await site.unpacked() == set()
-    await site.check()
 
 
 async def test_a_full_backlog_slows_only_its_cause(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:

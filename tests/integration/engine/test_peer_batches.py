@@ -160,12 +160,6 @@ async def test_a_slow_network_gets_no_large_batches(stored: Stored, monkeypatch:
     assert stored.requests() == (1 + 6) * 4
 
 
-async def test_a_peer_without_unsigned_reads_sends_signed_data(stored: Stored, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(server, "ACCEPT_UNSIGNED", "an unknown field")
-    assert await stored.read() == DATA
-    assert not stored.damage
-
-
 async def test_reads_complete_with_a_small_socket_send_buffer(stored: Stored) -> None:
     await stored.read()
     for node in stored.region.nodes.values():

@@ -140,19 +140,15 @@ async def test_deletions_wait_for_an_unreachable_node(region: Region) -> None:
     assert region.shard_files() == []
 
 
-@pytest.mark.parametrize("peers_are_old", [False, True])
-async def test_a_peer_deletes_many_blobs_in_one_request_unless_it_is_old(
-    region: Region, monkeypatch: pytest.MonkeyPatch, peers_are_old: bool
-) -> None:
+async def test_a_peer_deletes_many_blobs_in_one_request(region: Region, monkeypatch: pytest.MonkeyPatch) -> None:
     blobs, request, sent = [await put(region) for _ in range(5)], PeerLink.request, []
 
     async def send(link: PeerLink, path: str, description: dict[str, object]) -> PeerMessage:
         sent.append(link.peer.node_id)
-        known = {name: value for name, value in description.items() if name != "names" or not peers_are_old}
-        return await request(link, path, known)
+        return await request(link, path, description)
 
     monkeypatch.setattr(PeerLink, "request", send)
     names = [(blob.id, index, store) for blob in blobs for index, store in enumerate(blob.stores)]
     assert await region.transport.delete_shards(names) == [None] * len(names)
     assert region.shard_files() == []
-    assert (len(sent) > len(set(sent))) == peers_are_old
+    assert len(sent) == len(set(sent))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import random
 import time
-from collections.abc import AsyncIterator, Callable, Collection
+from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
@@ -34,14 +34,11 @@ MakeRegion = Callable[..., AbstractAsyncContextManager[Region]]
 
 @pytest.fixture
 def make_region(tmp_path: Path) -> MakeRegion:
-    """`make_region(4)`: nodes n1 to n4 with a store each, of the same numbers. `old` ones speak only HTTP."""
+    """`make_region(4)`: nodes n1 to n4 with a store each, of the same numbers."""
 
     @asynccontextmanager
-    async def make(count: int, *, answer_seconds: float = 30.0, old: Collection[str] = ()) -> AsyncIterator[Region]:
-        nodes = [
-            PeerNode(tmp_path / f"n{number}", f"n{number}", [number], only_http=f"n{number}" in old)
-            for number in range(1, count + 1)
-        ]
+    async def make(count: int, *, answer_seconds: float = 30.0) -> AsyncIterator[Region]:
+        nodes = [PeerNode(tmp_path / f"n{number}", f"n{number}", [number]) for number in range(1, count + 1)]
         async with running_region(nodes, answer_seconds=answer_seconds) as region:
             yield region
 
@@ -96,9 +93,8 @@ async def test_a_small_object_costs_one_request_for_each_peer(make_region: MakeR
         assert [node.requests for node in region.nodes.values()] == [[], ["/shards/write"], ["/shards/write"]]
 
 
-@pytest.mark.parametrize("old", [(), ("n2", "n3")], ids=["messages", "http"])
-async def test_a_removed_node_is_refused_on_its_open_connections(make_region: MakeRegion, old: Collection[str]) -> None:
-    async with make_region(3, old=old) as region:
+async def test_a_removed_node_is_refused_on_its_open_connections(make_region: MakeRegion) -> None:
+    async with make_region(3) as region:
         await put(region, data_of(1000))
         for node in region.nodes.values():
             node.removed.add("n1")
@@ -325,11 +321,8 @@ async def test_a_write_in_progress_survives_a_switch_of_the_secret_and_delays_it
         assert await get(region, written.blob) == data
 
 
-@pytest.mark.parametrize("http_only", [(), ("n2", "n3")])
-async def test_a_revoked_secret_is_refused_on_open_connections(
-    make_region: MakeRegion, http_only: Collection[str]
-) -> None:
-    async with make_region(3, old=http_only) as region:
+async def test_a_revoked_secret_is_refused_on_open_connections(make_region: MakeRegion) -> None:
+    async with make_region(3) as region:
         data = data_of(12 * MIB)
         blob = writer_of(region).begin(len(data))
         for offset in range(0, 8 * MIB, MIB):
@@ -348,35 +341,10 @@ async def test_a_revoked_secret_is_refused_on_open_connections(
         await is_clean(region)
 
 
-async def test_nodes_of_two_versions_work_together(make_region: MakeRegion) -> None:
-    async with make_region(3, old=["n2"]) as region:
-        old, new = region.nodes["n2"], region.nodes["n3"]
-        for size in (1000, 3 * MIB + 1):
-            written = await put(region, data_of(size))
-            assert (written.blob.profile, written.owed) == (ErasureProfile(2, 1), ())
-            assert await get(region, written.blob) == data_of(size)
-            await region.transport.delete(written.blob.id, dict(enumerate(written.blob.stores)))
-        await is_clean(region)
-        assert "/shards/lengths" in old.requests, "it was offered a connection of messages"
-        assert "/shards/lengths" not in new.requests
-
-        await old.kill()
-        region.without("n2")
-        old.only_http = False
-        old.requests.clear()
-        await old.start()
-        region.know_all()
-        await put(region, data_of(1000))
-        assert old.requests == ["/shards/write"]
-
-
-BOTH_WAYS = pytest.mark.parametrize("old", [[], ["n2"]], ids=["messages", "http"])
-
-
 @asynccontextmanager
-async def watched_region(make_region: MakeRegion, old: Collection[str] = ()) -> AsyncIterator[tuple[Region, Relay]]:
+async def watched_region(make_region: MakeRegion) -> AsyncIterator[tuple[Region, Relay]]:
     """Two nodes; the way to the second one leads through the relay."""
-    async with make_region(2, old=old) as region:
+    async with make_region(2) as region:
         relay = Relay(region.nodes["n2"].port)
         await relay.open()
         port, region.nodes["n2"].port = region.nodes["n2"].port, relay.port
@@ -388,9 +356,8 @@ async def watched_region(make_region: MakeRegion, old: Collection[str] = ()) -> 
             await relay.close()
 
 
-@BOTH_WAYS
-async def test_a_request_to_an_unresponsive_peer_times_out(make_region: MakeRegion, old: list[str]) -> None:
-    async with make_region(2, old=old, answer_seconds=0.5) as region:
+async def test_a_request_to_an_unresponsive_peer_times_out(make_region: MakeRegion) -> None:
+    async with make_region(2, answer_seconds=0.5) as region:
         peer, names = region.nodes["n2"], [(new_blob_id(), 0, 2)]
         assert [type(found) for found in await region.transport.lengths(names)] == [ShardMissing]
         peer.speaks.clear()
@@ -428,10 +395,9 @@ async def test_a_stopping_node_closes_idle_connections(make_region: MakeRegion) 
         assert (await put(region, data_of(1000))).owed == ()
 
 
-@BOTH_WAYS
-async def test_a_connection_that_breaks_leaves_no_shard(make_region: MakeRegion, old: list[str]) -> None:
+async def test_a_connection_that_breaks_leaves_no_shard(make_region: MakeRegion) -> None:
     data = data_of(3 * MIB)
-    async with watched_region(make_region, old) as (region, relay):
+    async with watched_region(make_region) as (region, relay):
         blob = writer_of(region).begin(len(data))
         await blob.write(data[:MIB], last=False)
         await blob.write(data[MIB : 2 * MIB], last=False)
@@ -444,9 +410,8 @@ async def test_a_connection_that_breaks_leaves_no_shard(make_region: MakeRegion,
         await is_clean(region)
 
 
-@BOTH_WAYS
-async def test_a_connection_cut_within_a_message_leaves_no_shard(make_region: MakeRegion, old: list[str]) -> None:
-    async with watched_region(make_region, old) as (region, relay):
+async def test_a_connection_cut_within_a_message_leaves_no_shard(make_region: MakeRegion) -> None:
+    async with watched_region(make_region) as (region, relay):
         before = await put(region, data_of(1000))
 
         def change(data: bytes) -> bytes:
@@ -463,9 +428,8 @@ async def test_a_connection_cut_within_a_message_leaves_no_shard(make_region: Ma
         assert await get(region, before.blob) == data_of(1000)
 
 
-@BOTH_WAYS
-async def test_data_corrupted_in_transit_is_not_stored(make_region: MakeRegion, old: list[str]) -> None:
-    async with watched_region(make_region, old) as (region, relay):
+async def test_data_corrupted_in_transit_is_not_stored(make_region: MakeRegion) -> None:
+    async with watched_region(make_region) as (region, relay):
 
         def change(data: bytes) -> bytes:
             return data[:-1] + bytes([data[-1] ^ 1])
@@ -476,21 +440,15 @@ async def test_data_corrupted_in_transit_is_not_stored(make_region: MakeRegion, 
         await is_clean(region)
 
 
-@BOTH_WAYS
-async def test_a_replayed_request_is_refused(make_region: MakeRegion, old: list[str]) -> None:
-    async with watched_region(make_region, old) as (region, relay):
+async def test_a_replayed_request_is_refused(make_region: MakeRegion) -> None:
+    async with watched_region(make_region) as (region, relay):
         written = await put(region, data_of(1000))
         sent = bytes(relay.sent)
         assert SECRET.encode() not in sent
-        sent = sent[sent.index(b"POST /shards/write") :] if old else sent
         await region.transport.delete(written.blob.id, dict(enumerate(written.blob.stores)))
         await is_clean(region)
         reply = await say(region.nodes["n2"], sent)
-        if old:
-            assert reply.startswith(b"HTTP/1.1 421 ")
-            assert reply.endswith(b"the request was made before")
-        else:
-            assert reply.endswith(b'{"refused":"a message was altered on its way"}')
+        assert reply.endswith(b'{"refused":"a message was altered on its way"}')
         assert region.shard_files() == []
 
 

@@ -146,11 +146,3 @@ async def test_a_batch_keeps_tasks_and_rows_that_changed_meanwhile(cluster: Clus
     assert await rows.finish(tasks, tasks) == len(cluster.blobs) - 1
     assert await RepairRows(cluster.pool).move_shards(first, first.stores[::-1])
     assert await rows.move_shards([(blob, blob.stores_after({0: SPARE})) for blob in (first, second)]) == {second.id}
-
-
-async def test_old_nodes_receive_no_batched_requests(cluster: Cluster) -> None:
-    before, transport = await cluster.lose_store(), cluster.region.transport
-    transport.policy = replace(transport.policy, has_old_nodes=True)
-    await cluster.repair()
-    assert cluster.contents() == before
-    assert not [path for path in cluster.region.nodes["b"].requests if path.endswith("-files")]

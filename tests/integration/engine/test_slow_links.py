@@ -227,17 +227,6 @@ async def test_a_drive_that_hangs_within_a_response_is_one_timeout(tmp_path: Pat
 
 
 @pytest.mark.usefixtures("distant")
-async def test_steps_are_not_pipelined_to_an_older_peer(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dataplane.transport.peers.server.PIPELINING", "an unknown field")
-    [group] = cluster.region.transport.write_groups(new_blob_id(), {0: 5}, MIB)
-    for steps in (1, 2, 3):
-        assert await group.append({0: [DATA[:100_000]]}) == {}
-        [file] = cluster.region.temporary_files()
-        assert file.stat().st_size == SHARD_HEADER_BYTES + steps * 100_000
-    assert await group.append({0: []}, HEADERS) == {}
-
-
-@pytest.mark.usefixtures("distant")
 async def test_a_distant_write_waits_for_responses_only_to_publish(cluster: Cluster) -> None:
     blob_id, frames = new_blob_id(), {0: [DATA[:100_000]], 1: [DATA[:100_000]]}
     [group] = cluster.region.transport.write_groups(blob_id, {0: 5, 1: 6}, MIB + 1)

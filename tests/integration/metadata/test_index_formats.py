@@ -1,22 +1,23 @@
-"""An index of format 1 is rebuilt by itself, and nodes that only know that format never use one of format 2.
+"""A migration starts to rebuild an index of format 1, which answers meanwhile.
 
-The statements of such a node are copied from the last release that had format 1.
+The statements of an old node are copied from the last release that had format 1.
 """
 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
+from importlib import import_module
 
+import psycopg
 import pytest
 
 from dataplane.contracts.objects import ObjectVersion
-from dataplane.errors import IndexNotReady
 from dataplane.metadata.store import MetadataStore
 from dataplane.search.model import analysis_v1
-from dataplane.search.postgres.format_fence import FORMAT_1_LEASE
 from tests.support.indexed_bucket import IndexedBucket, InlineObjects
 from tests.support.metadata import rows, take_lease
 
+FORMAT_1_LEASE = "text-indexes"
 TEXTS = {"a.txt": "Résumé of invoices", "z.txt": "the walrus"}
 
 OLD_CREATE = """
@@ -36,8 +37,6 @@ OLD_PUT = """
 OLD_COMPLETE = """
     UPDATE text_index SET generation = building, building = NULL, reached = '' WHERE bucket_id = %s RETURNING id
     """
-OLD_STATE = "SELECT generation, building IS NOT NULL, reached FROM text_index WHERE bucket_id = %s"
-LEASE_IS_FREE = "SELECT expires <= now() FROM lease WHERE name = %s"
 
 
 class Stopped(BaseException):
@@ -60,7 +59,6 @@ async def bucket(store: MetadataStore, regional_url: str) -> AsyncIterator[Index
     await bucket.put(TEXTS)
     await bucket.build()
     yield bucket
-    release_old_lease(bucket)
     await bucket.searches.indexes.remove(bucket.record.id)
 
 
@@ -71,17 +69,15 @@ def build_as_old_node(bucket: IndexedBucket) -> None:
     rows(bucket.url, OLD_COMPLETE, [bucket.record.id])
 
 
-def release_old_lease(bucket: IndexedBucket) -> None:
-    rows(bucket.url, "UPDATE lease SET expires = now() WHERE name = %s RETURNING name", [FORMAT_1_LEASE])
+def migrate(bucket: IndexedBucket) -> None:
+    with psycopg.connect(bucket.url) as connection:
+        import_module("dataplane.metadata.migrations.0065_convert_text_indexes").convert(None, connection)
 
 
 async def test_the_old_generation_answers_until_it_is_rebuilt(bucket: IndexedBucket) -> None:
     rows(bucket.url, OLD_CREATE, [bucket.record.id, "{}"])
     build_as_old_node(bucket)
-    await bucket.build()
-    assert rows(bucket.url, OLD_STATE, [bucket.record.id]) == [(1, False, "")], "an old indexer is still at work"
-
-    release_old_lease(bucket)
+    migrate(bucket)
     await bucket.put({"new.txt": "Another résumé"})
     with pytest.raises(Stopped):
         await bucket.build(StoppingObjects())
@@ -93,18 +89,15 @@ async def test_the_old_generation_answers_until_it_is_rebuilt(bucket: IndexedBuc
     await bucket.build()
     page = await bucket.page("resume invoice")
     assert ([hit.key for hit in page.hits], page.incomplete, [*page.notices]) == (["a.txt"], False, [])
-    assert rows(bucket.url, OLD_STATE, [bucket.record.id]) == [(0, True, "")], "old nodes refuse to search it"
-    assert rows(bucket.url, LEASE_IS_FREE, [FORMAT_1_LEASE]) == [(False,)], "old nodes do not index"
+    migrate(bucket)
+    assert await bucket.found("resume invoice") == ["a.txt"], "a second run keeps the new generation"
 
 
 async def test_a_rollback_and_a_second_upgrade(bucket: IndexedBucket) -> None:
     await bucket.fill({})
-    take_lease(bucket.url, FORMAT_1_LEASE)
-    with pytest.raises(IndexNotReady):
-        await bucket.page("walrus")
     build_as_old_node(bucket)
+    migrate(bucket)
     assert (await bucket.found("résumé"), await bucket.found("invoice")) == (["a.txt"], [])
-    release_old_lease(bucket)
     await bucket.build()
     assert await bucket.found("resume invoice") == ["a.txt"]
 

@@ -43,7 +43,6 @@ def all_statements() -> Iterator[tuple[str, Statement]]:
 STATEMENTS = dict(all_statements())
 
 READS_A_WHOLE_TABLE = {
-    "format_fence.REBUILD_ALL",  # all indexes by nature, once after an upgrade
     "shard_counts.COUNT_LAYOUTS",  # checks every blob; runs only together with COUNT_SHARDS
     "shard_counts.COUNT_SHARDS",  # adds up all shards by nature; when somebody looks at the cluster
     "index_rows.START_REBUILD",  # all indexes by nature; a row for each bucket that has one

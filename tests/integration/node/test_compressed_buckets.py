@@ -103,7 +103,6 @@ def test_the_default_skips_objects_that_ask_for_encryption(node: DriveNode) -> N
             Bucket="secrets", Key=f"{algorithm}-copy.log", CopySource="secrets/9000.log", ServerSideEncryption=algorithm
         )
     assert compressed_keys(node, "secrets") == set(BODIES)
-    assert rows(node.databases.global_url, "SELECT refuses_old_nodes FROM control_region") == [(True,)]
 
 
 def test_search_select_grpc_and_replication_see_the_original(node: DriveNode) -> None:

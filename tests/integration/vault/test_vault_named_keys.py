@@ -12,7 +12,6 @@ from typing import Any
 import pytest
 from django.contrib import admin
 from django.core.management import CommandError, call_command
-from django.db import IntegrityError, transaction
 from django.test import Client
 from django.urls import reverse
 from rest_framework.test import APIClient
@@ -90,8 +89,6 @@ def test_a_key_accepts_only_its_own_ciphertexts(vault: VaultServer) -> None:
     rows.filter(key_id=two).update(sealed_key=rows.get(key_id=one).sealed_key)
     with pytest.raises(VaultUnavailable, match="authentication failed"):
         versions("two")
-    with pytest.raises(IntegrityError, match="Upgrade this node"), transaction.atomic():
-        rows.create(key_id=one, number=2, server_key_id="primary", sealed_key=bytes(60))
 
 
 def test_rest(vault: VaultServer) -> None:

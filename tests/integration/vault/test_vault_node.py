@@ -28,13 +28,11 @@ from dataplane.crypto.vault_rejections import REJECTION_FILE
 from tests.integration.node.conftest import Node
 from tests.support import snapshots
 from tests.support.bucket_logs import let_logs_in, log_into
-from tests.support.first_app import app_of, first_app
 from tests.support.postgres import Databases
 from tests.support.programs.vault_server import VaultServer
 from tests.support.requests import replication
 from tests.support.s3_node import App, refusal
 from tests.support.waiting import wait_until
-from tests.upgrade.checkout import software_or_skip
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(900)]
 
@@ -339,23 +337,6 @@ def test_a_key_moves_while_a_store_is_absent_and_the_database_is_recovered(vault
     with started(stores, environ) as node:
         assert [app_at(node, credentials).raw("GET", f"/data/{key}").body for key in ("plain", "secret")] == [BODY] * 2
     assert files_with(tmp_path, [key]) == []
-
-
-def test_a_release_without_vault_refuses_its_keys(vault: VaultServer, databases: Databases, tmp_path: Path) -> None:
-    released, stores = software_or_skip("5d7618d7"), [tmp_path / "d1"]
-    environ = vault.options() | snapshots.snapshot_options() | snapshots.database_options(databases)
-    environ |= {"METADATA_SNAPSHOT_INTERVAL_SECONDS": "0", "ACCESS_LOG": "true"}
-    with started(stores, environ) as node:
-        issued = first_app(node)
-        fill(node, app_of(node, issued), vault.new_key())
-        wrapped = wrap(node, "--vault-key", vault.new_key())
-    with started(stores, environ, software=released) as node:
-        assert [app_of(node, issued).raw("GET", f"/data/{key}").status for key in ("plain", "secret")] == [200, 503]
-        wait_until(lambda: "in Vault; upgrade this node" in node.log.read_text(), "the log gives the reason")
-        assert "Upgrade this node" in node.command("keys_rotate", "--name", "payroll", check=False).stderr
-    with started(stores, environ | wrapped, software=released, wait=False) as node:
-        assert node.process.wait(120) == 2
-        assert f"{SERVER_KEY}: its value is not a key" in node.log_text()
 
 
 def test_the_primary_store_fails_over_while_sealed(vault: VaultServer, tmp_path: Path) -> None:

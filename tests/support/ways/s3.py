@@ -78,6 +78,12 @@ def _put_with_id(header: str) -> Write:
     return write
 
 
+def _put_import(place: WriteTarget, key: str, body: bytes, headers: Headers) -> None:
+    now = datetime.now(UTC)
+    value = urlencode({"id": derived_id(now, key), "created": now.isoformat()})
+    _put(place, key, body, headers | {"x-anvil-import-of": value})
+
+
 def _copy(place: WriteTarget, key: str, body: bytes, headers: Headers) -> None:
     source = f"{place.open_key}-{len(body)}"
     copying = {"x-amz-copy-source": f"{place.bucket}/{source}", "x-amz-metadata-directive": "REPLACE"}
@@ -283,7 +289,7 @@ _PROJECTIONS: Final = "personaldb-projections"
 S3_WAYS: Final = (
     *_storing("PutObject", ("PutObject",), _put),
     *_storing("PutObject of a replica", (), _put_with_id("x-anvil-replica-of")),
-    *_storing("PutObject of an import", (), _put_with_id("x-anvil-import-of")),
+    *_storing("PutObject of an import", (), _put_import),
     *_storing("CopyObject", ("CopyObject",), _copy, _sources_of_copies),
     *_storing("PostObject", ("PostObject",), _form),
     *_storing("archive entry", (), _archive),

@@ -33,9 +33,6 @@ def test_a_single_database_url_is_not_taken_silently() -> None:
     assert "uses the databases of its own options" in line
 
 
-def test_only_a_replica_of_the_regional_database_is_read_from() -> None:
-    [line] = told(
-        GIVEN | {f"{name}_DATABASE_REPLICA_URL": "postgres://u:hunter2@r/x" for name in ("GLOBAL", "REGIONAL")}
-    )
-    assert line.startswith("GLOBAL_DATABASE_REPLICA_URL has no effect")
-    assert "hunter2" not in line
+def test_a_removed_option_is_reported() -> None:
+    [line] = told(GIVEN | {"ENCRYPT_IN_CHUNKS": "false"})
+    assert line.startswith("ENCRYPT_IN_CHUNKS is ignored")

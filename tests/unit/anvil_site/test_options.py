@@ -61,8 +61,8 @@ def test_the_table_is_whole_and_its_names_are_unique() -> None:
 def test_every_name_of_the_published_documents_is_accepted() -> None:
     published = (
         "GLOBAL_DATABASE_URL REGIONAL_DATABASE_URL REGION STORAGE_PATH JWT_SECRET ANVIL_SECRET_ENCRYPTION_KEY "
-        "ANVIL_SECRET_ENCRYPTION_KEY_ID ANVIL_SECRET_ENCRYPTION_PREVIOUS_KEYS CLUSTER_SECRET ANVIL_CLUSTER_SECRET "
-        "API_LISTEN_ADDR GRPC_BIND_ADDR HTTP_BIND_ADDR PUBLIC_API_ADDR PUBLIC_GRPC_ADDR CLUSTER_LISTEN_ADDR "
+        "ANVIL_SECRET_ENCRYPTION_KEY_ID ANVIL_SECRET_ENCRYPTION_PREVIOUS_KEYS CLUSTER_SECRET "
+        "API_LISTEN_ADDR GRPC_BIND_ADDR PUBLIC_API_ADDR CLUSTER_LISTEN_ADDR "
         "QUIC_BIND_ADDR PUBLIC_CLUSTER_ADDRS PUBLIC_ADDRS BOOTSTRAP_ADDRS INIT_CLUSTER ENABLE_MDNS "
         "METADATA_CACHE_TTL_SECS ADMIN_LISTEN_ADDR GLOBAL_DATABASE_REPLICA_URL REGIONAL_DATABASE_REPLICA_URL "
         "CACHE_BACKEND CACHE_TTL REDIS_URL REDIS_POOL_SIZE DATABASE_POOL_SIZE WORKERS"
@@ -71,7 +71,25 @@ def test_every_name_of_the_published_documents_is_accepted() -> None:
     assert set(published.split()) <= known
 
 
-@pytest.mark.parametrize("spelling", ["API_LISTEN_ADDR", "GRPC_BIND_ADDR", "HTTP_BIND_ADDR"])
+@pytest.mark.parametrize("suffix", ["", "_FILE"])
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ("ANVIL_CLUSTER_SECRET", "CLUSTER_SECRET"),
+        ("ANVIL_SECRET_ENCRYPTION_KEY_PREVIOUS_KEYS", "ANVIL_SECRET_ENCRYPTION_PREVIOUS_KEYS"),
+        ("HTTP_BIND_ADDR", "API_LISTEN_ADDR"),
+        ("PUBLIC_GRPC_ADDR", "PUBLIC_API_ADDR"),
+    ],
+)
+def test_a_former_name_stops_the_start(tmp_path: Path, old: str, new: str, suffix: str) -> None:
+    (file := tmp_path / "options").write_text(f"{old}{suffix}=hunter2\n")
+    for environ in ({old + suffix: "hunter2"}, {"ENV_FILE": str(file)}):
+        with pytest.raises(InvalidOptions, match=f"{old}{suffix}: .* Rename it to {new}{suffix}") as refusal:
+            load_options(environ)
+        assert "hunter2" not in str(refusal.value)
+
+
+@pytest.mark.parametrize("spelling", ["API_LISTEN_ADDR", "GRPC_BIND_ADDR"])
 def test_an_alias_is_the_option(spelling: str) -> None:
     assert load_options({spelling: "127.0.0.1:1234"}).api_listen == ListenAddress("127.0.0.1", 1234)
     flag = "--" + spelling.lower().replace("_", "-")
@@ -209,7 +227,7 @@ def test_wrong_addresses(text: str) -> None:
     ],
 )
 def test_public_addresses(text: str, url: str) -> None:
-    assert load_options({"PUBLIC_GRPC_ADDR": text}).public_api == url
+    assert load_options({"PUBLIC_API_ADDR": text}).public_api == url
 
 
 @pytest.mark.parametrize(("text", "size"), [("0", 0), ("64KiB", 65536), ("64 kib", 65536), ("10KB", 10_000), ("7B", 7)])
@@ -263,7 +281,7 @@ def test_a_child_gets_the_flags_as_variables() -> None:
     parser = argparse.ArgumentParser()
     add_flags(parser)
     flags = vars(parser.parse_args(["--region", "eu-1", "--grpc-bind-addr", ":9"]))
-    environ = environment_with_flags({"HTTP_BIND_ADDR": ":1", "HOME": "/h", "REGION": "x"}, flags)
+    environ = environment_with_flags({"GRPC_BIND_ADDR": ":1", "HOME": "/h", "REGION": "x"}, flags)
     assert environ == {"HOME": "/h", "REGION": "eu-1", "API_LISTEN_ADDR": ":9"}
     assert load_options(environ) == options_from({"HOME": "/h"}, flags)
 

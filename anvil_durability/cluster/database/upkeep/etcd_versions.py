@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import dataclasses
 import json
 import re
 import time
@@ -13,9 +12,8 @@ from pathlib import Path
 from anvil_durability.cluster.database.clients import EtcdClient, ServiceError
 from anvil_durability.cluster.database.requirements import Version, etcd_defect, format_version, installed_etcd_version
 from anvil_durability.cluster.database.state import MANUAL, DatabaseFiles
-from anvil_durability.cluster.membership import Member, require_membership, save_membership
+from anvil_durability.cluster.membership import Member
 from anvil_durability.durable_files import write_private
-from anvil_durability.storage_layout import StorageLayout
 
 _BEFORE_3_6 = (3, 5, 26)
 """The first version that repairs the list of members from which 3.6 starts."""
@@ -40,17 +38,6 @@ def version_conflict(installed: Version, cluster: Version, previous: Version) ->
         f"etcd {format_version(installed)} is not started, because it {reason}. Install etcd {wanted} on this node; "
         f"see {MANUAL}."
     )
-
-
-def guard_against_old_images(layout: StorageLayout) -> None:
-    """Keep the images that have etcd 3.4 from starting once the cluster has left that version.
-
-    Their releases would take the failed starts of etcd for damage and remove the member, and the second such node would
-    stop the database. Raises OSError, `ClusterError` or `StorageError`.
-    """
-    record, (cluster, _) = require_membership(layout), _recorded(DatabaseFiles(layout).etcd_versions)
-    if cluster and (is_needed := cluster >= (3, 5)) != record.needs_new_etcd:
-        save_membership(layout, dataclasses.replace(record, needs_new_etcd=is_needed))
 
 
 def _recorded(path: Path) -> tuple[Version, Version]:

@@ -150,8 +150,6 @@ class PathProbe:
             self._timeouts = 0
         async with asyncio.timeout(_HANDSHAKE_SECONDS), self._link.patience(LENGTHS):
             conversation = await self._link.start_conversation(LENGTHS, {"names": []}, (), None)
-        if conversation is None:
-            raise PeerFailed("the peer does not support the message protocol")
         self._stream = conversation.stream
         return self._stream
 

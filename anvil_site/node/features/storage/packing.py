@@ -12,14 +12,13 @@ from anvil_site.node.drives.database_shrinking import DatabaseShrinking
 from anvil_site.node.engine import Engine
 from anvil_site.node.features.storage.past_states import recoverable_period
 from control.models import Bucket
-from control.services.topology.node_versions import exclude_old_nodes, old_nodes
 from dataplane.contracts.packs import DEFAULT_WAIT_SECONDS
 from dataplane.contracts.storage import ErasureProfile
 from dataplane.erasure.profile import parse_profile
 from dataplane.jobs.packing.compaction import Compactor
 from dataplane.jobs.packing.deferral import Deferral
 from dataplane.jobs.packing.pack_writer import PackWriter
-from dataplane.jobs.packing.packer import NAME, NodeVersions, Packer, PackSettings
+from dataplane.jobs.packing.packer import NAME, Packer, PackSettings
 from dataplane.metadata.packs.garbage import GarbageRows
 from dataplane.metadata.packs.moves import PackMoves
 from dataplane.metadata.packs.staging import StagingRows
@@ -50,11 +49,8 @@ def packing_jobs(options: Options, engine: Engine, keeper: LeaseManager) -> list
         compaction += DatabaseShrinking(url, engine.database_store, engine.own_stores).periodic_jobs()
     if options.pack_after_seconds == 0:
         return [*compaction, PeriodicJob(NAME, staging.stop, LONG_IDLE_INTERVAL_SECONDS)]
-    nodes = NodeVersions(
-        partial(in_thread, old_nodes, options.region), partial(in_thread, exclude_old_nodes, options.region)
-    )
     deferral = Deferral(staging, capacity_bytes)
-    packer = Packer(staging, garbage, writer, keeper, nodes=nodes, deferral=deferral, settings=settings)
+    packer = Packer(staging, garbage, writer, keeper, deferral=deferral, settings=settings)
     return [*compaction, *packer.periodic_jobs()]
 
 

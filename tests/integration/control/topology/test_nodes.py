@@ -209,14 +209,13 @@ def test_a_removal_that_would_stop_writes_is_refused(
     make_nodes: MakeNodes, regional: RegionalServices, key_ring: KeyRing, origin: AuditOrigin
 ) -> None:
     node = make_nodes(4)[0]
-    Node.objects.update(version="0.1.0")  # Wide stripes could satisfy the minimum on three nodes.
     first, last = Store.objects.filter(node=node)
     deployment.install(deployment.Deployment(key_ring, regional, min_profile=ErasureProfile(2, 2)))
     try:
-        with pytest.raises(InvalidArgument, match=r"nodes cannot satisfy MIN_PROFILE \(2\+2\)"):
+        with pytest.raises(InvalidArgument, match=r"3 nodes would be left.*MIN_PROFILE"):
             node_lifecycle.drain(node, origin=origin)
-        stores.begin_removal(first, origin=origin)
-        with pytest.raises(InvalidArgument, match="stores cannot satisfy MIN_PROFILE"):
+        stores.begin_removal(first, force=True, origin=origin)
+        with pytest.raises(InvalidArgument, match="MIN_PROFILE"):
             stores.begin_removal(last, origin=origin)
         node_lifecycle.drain(node, force=True, origin=origin)
     finally:

@@ -6,6 +6,7 @@ import io
 import json
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
+from importlib import import_module
 from pathlib import Path
 from typing import Any
 from uuid import uuid4
@@ -13,6 +14,7 @@ from uuid import uuid4
 import pytest
 from django.core.management import call_command
 from django.core.management.base import CommandError
+from django.db import connection
 
 from anvil_durability.databases.mirrors.status import DatabaseStatus, MirrorStatus
 from anvil_site.node.start.provisioning import register
@@ -25,13 +27,11 @@ from control.services import cluster_status
 from control.services.origin import AuditOrigin
 from control.services.topology import node_lifecycle, shard_counts, stores
 from control.services.topology.erasure_profiles import validate_profile
-from control.services.topology.failure_tolerance import current_policy
 from control.services.topology.nodes import register_node, register_store
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidArgument
 from dataplane.metadata.models import BlobRow, TaskRow
 from dataplane.transport.base import StoreSpace
-from tests.support.interleaving import interleavings
 
 Build = Callable[..., None]
 
@@ -40,9 +40,9 @@ Build = Callable[..., None]
 def build(region: Region, origin: AuditOrigin, key_ring: KeyRing, regional: RegionalServices) -> Iterator[Build]:
     """Register machines with the given numbers of drives of 1 TiB."""
 
-    def register(*machines: int, version: str = "0.2.0") -> None:
+    def register(*machines: int) -> None:
         for machine, drives in enumerate(machines):
-            node = register_node(f"node-{machine}", region=region.name, origin=origin, version=version)
+            node = register_node(f"node-{machine}", region=region.name, origin=origin)
             for drive in range(1, drives + 1):
                 number = register_store(f"{machine}-{drive}", node=node, origin=origin, capacity_bytes=1 << 40)
                 space = StoreSpace(1 << 40, 1 << 39, device=drive)
@@ -122,37 +122,21 @@ def test_a_single_node_counts_current_mirrors_and_physical_drives(build: Build) 
 
 
 @pytest.mark.parametrize(
-    ("machines", "before", "after"), [(3, "2+1", "8+4"), (4, "2+2", "4+4"), (6, "4+2", "8+4"), (9, "6+3", "6+3")]
+    ("machines", "survived", "profile"), [(3, 1, "8+4"), (4, 2, "4+4"), (6, 2, "8+4"), (9, 3, "6+3")]
 )
-@pytest.mark.long
-def test_an_upgrade_widens_stripes_last_and_survives_as_many_machines(
-    build: Build, *, region: Region, origin: AuditOrigin, machines: int, before: str, after: str
+def test_an_upgrade_from_narrow_stripes_survives_as_many_machines(
+    build: Build, *, region: Region, origin: AuditOrigin, machines: int, survived: int, profile: str
 ) -> None:
-    build(*[4] * machines, version="0.1.0")
-    survived, _ = may_fail()
-    with pytest.raises(CommandError, match="upgrade or remove these nodes first: node-0"):
-        run("cluster_set_tolerance --machines 1")
+    build(*[4] * machines)
+    Node.objects.update(version="0.1.0")
+    with connection.cursor() as cursor:
+        import_module("control.migrations.0064_minimum_version").convert(None, cursor)
     for machine in range(machines):
-        assert status()["striping"]["profile"] == before
         register(f"node-{machine}", [], region=region.name, api_url="", origin=origin)
-    assert (status()["striping"]["profile"], may_fail()[0]) == (after, survived)
+    assert (status()["striping"]["profile"], may_fail()[0]) == (profile, survived)
     assert run("cluster_set_tolerance --default")["profile"] == "8+4"
     register("node-0", [], region=region.name, api_url="", origin=origin)
     assert status()["striping"]["is_default"]
-
-
-def test_the_tolerance_holds_while_the_last_node_is_upgraded(build: Build, region: Region, origin: AuditOrigin) -> None:
-    def downgrade() -> None:
-        Region.objects.update(tolerated_nodes=None)
-        Node.objects.filter(node_id="node-0").update(version="0.1.0")
-
-    build(3, 3, 3, 3)
-    policies = interleavings(
-        lambda: current_policy(region.name),
-        lambda: register("node-0", [], region=region.name, api_url="", origin=origin),
-        prepare=downgrade,
-    )
-    assert {str(policy.target.profile) for policy in policies} == {"2+2", "4+4"}
 
 
 def test_a_tolerance_is_audited_once_and_guards_drains(build: Build, origin: AuditOrigin) -> None:

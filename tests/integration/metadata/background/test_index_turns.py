@@ -2,21 +2,17 @@
 
 from __future__ import annotations
 
-from unittest.mock import AsyncMock
-
 import pytest
 
 from dataplane.errors import IndexNotReady
-from dataplane.metadata.journal.event_rows import EventRows
 from dataplane.metadata.store import MetadataStore
 from dataplane.search import fence
 from dataplane.search.indexer import index_documents
-from dataplane.search.indexer.index_documents import LEASE, DocumentIndexer
 from dataplane.search.model.definition import IndexDefinition
-from dataplane.search.postgres.changed_keys import NAME, ChangedKeys
+from dataplane.search.postgres.changed_keys import ChangedKeys
 from dataplane.search.postgres.index_rows import IndexRows
 from tests.integration.metadata.test_index_builder import Killed, Objects, build, found, indexed, page
-from tests.support.metadata import make_inline, rows, take_lease
+from tests.support.metadata import make_inline, rows
 
 KEYS = [f"{number}.txt" for number in range(8)]
 
@@ -58,16 +54,3 @@ async def test_a_rebuild_leaves_the_backlog_of_the_active_generation(
     backlog = [key for (key,) in rows(regional_url, "SELECT key FROM index_retry")]
     assert sorted(backlog + await found(store, bucket, "txt")) == KEYS
     await build(store, regional_url, Objects())
-
-
-async def test_the_cursor_waits_for_the_backlog_beside_old_nodes(store: MetadataStore, regional_url: str) -> None:
-    bucket, events = await indexed(store, regional_url, {}, Objects()), EventRows(store.pool, NAME)
-    await store.put(bucket, make_inline(bucket, "new.txt"))
-    objects = Objects(stops_at="new.txt")
-    indexer = DocumentIndexer(store.pool, objects, has_old_nodes=AsyncMock(return_value=True))
-    with pytest.raises(Killed):
-        await indexer.run(take_lease(regional_url, LEASE))
-    assert len(await events.events(await events.stretch(), [bucket.id])) == 1
-    objects.stops_at = ""
-    await indexer.run(take_lease(regional_url, LEASE))
-    assert [hit.key for hit in (await page(store, bucket, text="txt", fresh=True)).hits] == ["new.txt"]

@@ -25,7 +25,6 @@ from dataplane.transport.peers.client import PeerReadGroup, PeerWriteGroup
 from dataplane.transport.peers.link import PeerLink
 from dataplane.transport.peers.messages import PeerMessage
 from dataplane.transport.peers.network_path import NetworkPath
-from dataplane.transport.peers.replay_cache import ReplayCache, create_nonce_table
 from dataplane.transport.peers.server import PeerServer
 from s3gateway.http.errors import S3Error
 from s3gateway.http.response import Response
@@ -112,7 +111,7 @@ class Link:
 
 async def test_a_request_and_all_that_it_needs_are_one_trace(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     stores = make_stores(tmp_path, 2)
-    server = PeerServer(stores.transport, PeerKeys(["secret"]), "node-2", ReplayCache(create_nonce_table()))
+    server = PeerServer(stores.transport, PeerKeys(["secret"]), "node-2")
     link = cast(PeerLink, Link(server))
 
     async def double(items: Sequence[int]) -> list[int]:

@@ -9,8 +9,7 @@ import pytest
 
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.objects import ObjectAttributes, ObjectHeaders
-from dataplane.errors import MetadataUnavailable
-from dataplane.objects.compression.policy import CompressionDefault, CompressionPolicy
+from dataplane.objects.compression.policy import CompressionDefault
 
 BUCKET = BucketRecord(1, "logs", 1, "acme", "local", datetime.now(UTC))
 
@@ -35,17 +34,3 @@ def test_the_bucket_overrides_the_patterns(key: str, content_type: str, setting:
 @pytest.mark.parametrize("allowed", [False, True])
 def test_sse_s3_needs_its_own_option(allowed: bool) -> None:
     assert CompressionDefault(("*",), allowed).selects(BUCKET, "a", ObjectAttributes(requests_sse_s3=True)) is allowed
-
-
-async def test_nothing_is_compressed_until_old_nodes_are_excluded(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dataplane.shards.writing.format_gate.RECHECK_SECONDS", 0)
-    answers = [["old-node"], None, []]
-
-    async def exclude() -> list[str]:
-        if (answer := answers.pop(0)) is None:
-            raise MetadataUnavailable("it is down")
-        return answer
-
-    gate = CompressionPolicy(CompressionDefault((".log",)), exclude)
-    assert not await gate.compresses(BUCKET, "a.png", ObjectAttributes())
-    assert [await gate.compresses(BUCKET, "a.log", ObjectAttributes()) for _ in range(4)] == [False, False, True, True]

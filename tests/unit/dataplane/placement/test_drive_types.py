@@ -48,7 +48,6 @@ def test_a_class_needs_drives_that_survive_what_the_cluster_does(nodes: list[str
     policy = policy_of(*nodes)
     assert bool(policy.for_class(None).drive_type) == is_limited
     assert policy.for_class("STANDARD_IA") is policy
-    assert not replace(policy, has_old_nodes=True).for_class(None).drive_type
 
 
 @pytest.mark.parametrize(("full", "types"), [((), {"ssd"}), ((0,), {"ssd"}), ((0, 3), {"ssd", "hdd"})])

@@ -57,7 +57,6 @@ def test_the_profile_follows_the_tolerance_the_minimum_and_the_layout() -> None:
     assert best(replace(three, configured=Tolerance(1, 2))) == "6+6: any 6 drives, or 1 machine and 2 more drives"
     assert best(replace(four, configured=Tolerance(2))) == "4+4: any 4 drives or 2 machines"
     assert best(replace(four, floor=parse_profile("2+2"))) == "4+4: any 4 drives or 2 machines"
-    assert best(replace(three, has_old_nodes=True)) == "2+1: any 1 drive or 1 machine"
     assert best(three, wanted="1+2") == "1+2: any 2 drives or 2 machines"
     assert best(three, wanted="10+2").startswith("8+4"), "10+2 would not survive a machine"
     assert best(StripePolicy(cluster(4, 4, 4, 4, cells=[0, 0, 1, 1]))).startswith("4+4")

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import random
 from collections.abc import Collection
-from dataclasses import replace
 from itertools import combinations
 
 import pytest
@@ -409,19 +408,6 @@ async def test_the_minimum_profile_counts_nodes_in_a_cluster_and_stores_on_a_sin
         await write(writer_over(cluster, floor_profile=floor), b"data")
     await write(writer_over(cluster, floor_profile=ErasureProfile(1, 0)), b"data")
     await write(writer_over(MemoryTransport(4), floor_profile=floor), b"data")
-
-
-async def test_a_failed_shard_never_goes_to_a_node_that_has_another() -> None:
-    transport = MemoryTransport(12, nodes=3)
-    transport.policy = replace(transport.policy, has_old_nodes=True)
-    for number in (3, 6, 9):
-        transport.stores[number].fails_from = 0
-    for _ in range(10):
-        written = await write(writer_over(transport), b"data")
-        assert len({transport.stores[number].record.node_id for number in written.blob.stores}) == 3
-    transport.stores[12].fails_from = 0
-    blob = (await write(writer_over(transport), b"data")).blob
-    assert sorted(transport.stores[number].record.node_id for number in blob.stores) == ["node-1", "node-2"]
 
 
 async def test_stalled_uploads_that_hold_all_batch_memory_do_not_block_others() -> None:
