@@ -32,9 +32,9 @@ from anvil_http.limits import ListenerLimits, limits_for, transfers_for
 from anvil_http.multiplexer import mux_protocol
 from anvil_http.tls.handshakes import TlsSettings
 from anvil_site.asgi import ConsoleApplication, api_application
-from anvil_site.configuration.minio_variables import SERVER_MODE_VARIABLE
+from anvil_site.configuration.minio_variables import ANY_REGION_VARIABLE, SERVER_MODE_VARIABLE
 from anvil_site.configuration.option_definition import InvalidOptions
-from anvil_site.configuration.option_sources import is_option_set, load_options
+from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
 from anvil_site.configuration.provisioning_options import IMPORTING_VARIABLE
 from anvil_site.configuration.resources import usable_resources
@@ -259,6 +259,7 @@ async def _open_gateway(
 ) -> AsyncIterator[S3Gateway]:
     assert options.jwt_secret is not None  # The secret is either configured or generated.
     async with AsyncExitStack() as stack:
+        pool, keys = engine.metadata.pool, engine.content_keys
         settings = _gateway_settings(options, node, regions)
         relay_keys = _relay_keys(engine)
         relay = None
@@ -272,37 +273,32 @@ async def _open_gateway(
             stack.push_async_callback(queries.close)
         personal_dbs = None
         if personaldb_is_installed():
-            personal_dbs = PersonalDbStore(engine.metadata.pool, KeyRing(*options.secret_keys), engine.content_keys)
+            personal_dbs = PersonalDbStore(pool, KeyRing(*options.secret_keys), keys)
             stack.push_async_callback(personal_dbs.close)
-        words = stack.enter_context(open_search_backend(options, engine.metadata.pool))
+        words = stack.enter_context(open_search_backend(options, pool))
         semantic = None
         if (embeddings := create_embedder(options)) is not None:
             stack.callback(embeddings.close)
-            semantic = SemanticSearchService(engine.metadata.pool, embeddings)
+            semantic = SemanticSearchService(pool, embeddings)
         permissions = DjangoPermissions()
         stack.callback(permissions.close)
-        traffic = TrafficWriter(StatisticsRows(engine.metadata.pool), node.node_id)
+        traffic = TrafficWriter(StatisticsRows(pool), node.node_id)
         await stack.enter_async_context(_background_task(traffic.run(), "write-statistics"))
+        searches = SearchService(pool, options.jwt_secret, reads=engine.metadata.reads, words=words, keys=keys)
         services = GatewayServices(
             directory,
             writable(engine.objects),
             settings,
             accounts=await stack.enter_async_context(_open_accounts(options, directory)),
             access_logs=access_logs,
-            webhooks=WebhookRegistry(engine.metadata.pool),
+            webhooks=WebhookRegistry(pool),
             watches=watches,
             queries=queries,
-            searches=SearchService(
-                engine.metadata.pool,
-                options.jwt_secret,
-                reads=engine.metadata.reads,
-                words=words,
-                keys=engine.content_keys,
-            ),
+            searches=searches,
             semantic=semantic,
             permissions=permissions,
-            vectors=VectorStore(engine.metadata.pool, engine.content_keys),
-            tables=stack.enter_context(open_table_catalog(engine.metadata.pool, options.jwt_secret)),
+            vectors=VectorStore(pool, keys),
+            tables=stack.enter_context(open_table_catalog(pool, options.jwt_secret)),
             personal_dbs=personal_dbs,
             relay=relay,
             relay_keys=relay_keys,
@@ -323,7 +319,8 @@ def _relay_keys(engine: Engine) -> RelayKeys | None:
 def _gateway_settings(options: Options, node: RunningNode, regions: RegionEndpoints) -> GatewaySettings:
     return GatewaySettings(
         region=options.region,
-        accepts_any_region=SERVER_MODE_VARIABLE in os.environ and not is_option_set("REGION", os.environ),
+        accepts_any_region=ANY_REGION_VARIABLE in os.environ,
+        accepts_minio_policies=SERVER_MODE_VARIABLE in os.environ,
         region_endpoints=regions.urls,
         accountless_tenant=options.accountless_tenant,
         domains=options.s3_domains,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 from collections.abc import Iterator
 from contextlib import ExitStack
@@ -62,6 +63,17 @@ def test_mc_sees_a_ready_node_with_its_default_buckets(server: Server) -> None:
 
 def test_a_configured_region_is_enforced(server: Server) -> None:
     assert App(server.url, "us-west-1", USER, PASSWORD).raw("GET", "/").status == 400
+
+
+def test_a_bucket_policy_in_minios_spelling_takes_effect(server: Server) -> None:
+    s3, url = server.s3(), f"{server.url}/logs/a"
+    s3.put_object(Bucket="logs", Key="a", Body=b"a")
+    assert requests.get(url).status_code == 403
+    read = {"effect": "Allow", "principal": "*", "action": ["s3:GetObject"], "resource": ["arn:aws:s3:::logs/*"]}
+    s3.put_bucket_policy(
+        Bucket="logs", Policy="\n" + json.dumps({"ID": "", "version": "2012-10-17", "statement": [read]})
+    )
+    assert requests.get(url).content == b"a"
 
 
 def test_the_root_user_is_a_super_admin(server: Server) -> None:
