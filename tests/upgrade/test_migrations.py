@@ -66,6 +66,10 @@ HARMLESS = {
     ("control.0064_minimum_version", "control_region"): "only the body of a function reads it",
     ("control.0064_minimum_version", "any"): "changes a row for each region and node",
     ("metadata.0065_convert_text_indexes", "any"): "changes a row for each index",
+    **{
+        ("metadata.0066_split_change_keys", table): "only the bodies of functions use it"
+        for table in ("bucket_state", "object_version", "upload", "version_part")
+    },
     ("metadata.0015_count_usage_again", "journal_cursor"): "inserts one row",
     ("metadata.0037_blob_by_store", "any"): "builds an index, concurrently unless the table is empty",
     ("metadata.0038_vector_usage", "vector_index"): "only the bodies of functions use it",

@@ -1923,7 +1923,8 @@ INSERT INTO public.django_migrations VALUES
 	(148, 'metadata', '0063_content_keys', now()),
 	(149, 'metadata', '0064_plain_content', now()),
 	(150, 'metadata', '0065_convert_text_indexes', now()),
-	(151, 'sessions', '0001_initial', now());
+	(151, 'metadata', '0066_split_change_keys', now()),
+	(152, 'sessions', '0001_initial', now());
 SELECT pg_catalog.setval('public.auth_group_id_seq', 1, false);
 SELECT pg_catalog.setval('public.auth_group_permissions_id_seq', 1, false);
 SELECT pg_catalog.setval('public.auth_permission_id_seq', 388, true);
@@ -1971,7 +1972,7 @@ SELECT pg_catalog.setval('public.control_unidentifiedrevocation_id_seq', 1, fals
 SELECT pg_catalog.setval('public.control_webhook_id_seq', 1, false);
 SELECT pg_catalog.setval('public.django_admin_log_id_seq', 1, false);
 SELECT pg_catalog.setval('public.django_content_type_id_seq', 102, true);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 151, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 152, true);
 ALTER TABLE ONLY public.control_app
     ADD CONSTRAINT app_tenant_name_unique UNIQUE (tenant_id, name);
 ALTER TABLE ONLY public.control_appliedfile

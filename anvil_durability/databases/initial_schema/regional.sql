@@ -15,6 +15,16 @@ BEGIN
     DELETE FROM upload WHERE id = upload_row;
     RETURN FOUND;
 END $$;
+CREATE FUNCTION public.adopt_blobs(bucket bigint, request jsonb, row_id bigint, version text, moment timestamp with time zone) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+BEGIN
+    IF request ? 'shared' THEN
+        PERFORM count_blob_references(bucket, ARRAY(SELECT jsonb_array_elements_text(request -> 'shared')::uuid), 1);
+    ELSE
+        PERFORM count_blob_references(bucket, finish_upload(request -> 'upload', row_id, version, moment), -1);
+    END IF;
+END $$;
 CREATE FUNCTION public.await_transition() RETURNS trigger
     LANGUAGE plpgsql
     SET search_path TO '$user', 'public'
@@ -46,11 +56,8 @@ DECLARE
     state record;
     latest record;  -- The current version.
     target record;  -- The version that has the ID `version`.
-    checked record;  -- The version to which the conditions apply.
-    begun timestamptz;
     is_removal boolean;
     removes boolean;
-    shared uuid[];
     removed bigint[];
     removed_buckets bigint[];
     demoted bigint[];
@@ -98,70 +105,51 @@ BEGIN
             END;
             latest := lock_version(bucket, object_key, NULL);
             target := latest;
-            checked := latest;
             IF latest.version_id <> version THEN
                 target := lock_version(bucket, object_key, version);
-                IF is_removal THEN
-                    checked := target;
-                END IF;
             END IF;
             removes := version IS NOT NULL AND target.id IS NOT NULL;
-            found_marker := checked.delete_marker;
-            -- Choose the new version's time and position.
-            moment := coalesce((request ->> 'created')::timestamptz, clock_timestamp());
-            IF request ? 'import' OR (bucket_versioning = 1 AND version IS NOT NULL) THEN
-                is_latest := latest.id IS NOT DISTINCT FROM target.id
-                    OR (version_position(latest.created, latest.version_id), latest.version_id COLLATE "C")
-                        < (moment, version);
-            ELSE
-                is_latest := true;
-                IF latest.created < clock_timestamp() + max_lead THEN
-                    moment := greatest(moment, latest.created + interval '1 microsecond');
+            found_marker := CASE WHEN is_removal THEN target.delete_marker ELSE latest.delete_marker END;
+            -- Choose the new version's time and position. A function for this would cost each put 2 %.
+            IF NOT is_removal THEN
+                moment := coalesce((request ->> 'created')::timestamptz, clock_timestamp());
+                IF request ? 'import' OR (bucket_versioning = 1 AND version IS NOT NULL) THEN
+                    is_latest := latest.id IS NOT DISTINCT FROM target.id
+                        OR (version_position(latest.created, latest.version_id), latest.version_id COLLATE "C")
+                            < (moment, version);
+                ELSE
+                    is_latest := true;
+                    IF latest.created < clock_timestamp() + max_lead THEN
+                        moment := greatest(moment, latest.created + interval '1 microsecond');
+                    END IF;
+                    version := coalesce(
+                        version, next_version_id(bucket, object_key, latest, moment, request ->> 'id_suffix')
+                    );
                 END IF;
-                version := coalesce(version, next_version_id(bucket, object_key, latest, moment, request ->> 'id_suffix'));
-            END IF;
-            -- The ID of a replica or an announced copy may be ahead of the clock only to keep the order.
-            IF moment > clock_timestamp() + max_lead AND NOT request ? 'import' THEN
-                moment := clock_timestamp();
+                -- The ID of a replica or an announced copy may be ahead of the clock only to keep the order.
+                IF moment > clock_timestamp() + max_lead AND NOT request ? 'import' THEN
+                    moment := clock_timestamp();
+                END IF;
             END IF;
             IF is_deferrable AND (
-                (removes AND target.part_count > max_deferrable_parts) OR NOT (is_latest OR is_removal)
+                (removes AND target.part_count > max_deferrable_parts) OR NOT (is_removal OR is_latest)
             ) THEN
                 refusal := 'deferred';
+            ELSIF is_removal THEN
+                refusal := removal_refusal(bucket, object_key, request, target);
+            ELSIF request ?| '{upload,version_id,shared,receipt}'
+                OR (removes AND (target.legal_hold OR target.retain_until IS NOT NULL))
+            THEN
+                refusal := write_refusal(
+                    bucket, object_key, request, bucket_versioning, latest, target, removes, version, moment, is_latest
+                );
+            ELSIF request ?| '{guards,conditions,needs_object,payload}' THEN  -- No other rule of write_refusal applies.
+                refusal := request_refusal(bucket, object_key, request, latest, false, NULL);
+            END IF;
+            IF refusal IS NOT NULL THEN
+                version := CASE WHEN refusal = 'payload' THEN latest.version_id ELSE version END;
                 EXIT attempt;
             END IF;
-            -- Check the rules. A refused request must have written nothing.
-            begun := NULL;
-            IF request ? 'upload' THEN
-                SELECT * INTO refusal, begun FROM lock_completion(bucket, object_key, request -> 'upload');
-            END IF;
-            IF refusal IS NULL AND (is_removal OR request ?| '{guards,conditions,needs_object,payload}') THEN
-                refusal := request_refusal(bucket, object_key, request, checked, is_removal, begun);
-            END IF;
-            IF refusal IS NULL AND request ? 'version_id' AND NOT is_removal THEN
-                refusal := placement_refusal(request, bucket_versioning, latest, target, is_latest);
-            END IF;
-            IF refusal IS NULL AND removes AND (target.legal_hold OR is_retained(
-                target.retain_until, target.lock_mode, is_removal AND request ? 'bypass_governance'
-            )) THEN
-                refusal := 'locked';
-            ELSIF refusal = 'payload' THEN
-                version := latest.version_id;
-            END IF;
-            IF refusal IS NULL AND request ? 'shared' THEN
-                shared := ARRAY(SELECT jsonb_array_elements_text(request -> 'shared')::uuid);
-                IF NOT lock_shared_blobs(shared, CASE WHEN removes THEN
-                    target.blob_id || ARRAY(SELECT blob_id FROM version_part WHERE version_row_id = target.id)
-                END) THEN
-                    refusal := 'source released';
-                END IF;
-            END IF;
-            IF refusal IS NULL AND request ? 'receipt' THEN
-                refusal := save_put_token(
-                    bucket, object_key, request -> 'receipt', CASE WHEN bucket_versioning <> 0 THEN version END, moment
-                );
-            END IF;
-            EXIT attempt WHEN refusal IS NOT NULL;
             -- Make room for the new version.
             IF removes THEN
                 removed := removed || target.id;
@@ -187,12 +175,10 @@ BEGIN
                     CASE WHEN request ? 'created' THEN clock_timestamp() ELSE least(moment, clock_timestamp()) END,
                     state.default_lock_days, state.default_lock_years
                 ) END;
-                IF request ? 'shared' THEN
-                    PERFORM count_blob_references(bucket, shared, 1);
-                ELSIF request ? 'upload' THEN
-                    PERFORM count_blob_references(bucket, finish_upload(
-                        request -> 'upload', row_id, CASE WHEN bucket_versioning <> 0 THEN version END, moment
-                    ), -1);
+                IF request ?| '{shared,upload}' THEN
+                    PERFORM adopt_blobs(
+                        bucket, request, row_id, CASE WHEN bucket_versioning <> 0 THEN version END, moment
+                    );
                 END IF;
             END IF;
         END;
@@ -202,17 +188,7 @@ BEGIN
         UPDATE object_version SET is_current = false WHERE id = ANY (demoted);
     END IF;
     IF removed IS NOT NULL THEN
-        PERFORM remove_versions(bucket_id, array_agg(id)) FROM unnest(removed_buckets, removed) AS r (bucket_id, id)
-        GROUP BY bucket_id ORDER BY bucket_id;
-    END IF;
-    IF uncovered_keys IS NOT NULL THEN
-        UPDATE object_version SET is_current = true WHERE id = ANY (ARRAY(
-            SELECT (
-                SELECT id FROM object_version WHERE bucket_id = u.bucket_id AND key = u.key AND NOT is_current
-                ORDER BY id DESC LIMIT 1
-            )
-            FROM unnest(uncovered_buckets, uncovered_keys) AS u (bucket_id, key)
-        ));
+        PERFORM finish_removals(removed_buckets, removed, uncovered_buckets, uncovered_keys);
     END IF;
 END $$;
 CREATE FUNCTION public.change_row_id(old_id bigint, new_id bigint) RETURNS void
@@ -332,6 +308,22 @@ DECLARE
 BEGIN
     RETURN (month_start + make_interval(years => coalesce(years, 0), days => coalesce(days, 0))
         + (rounded - month_start)) AT TIME ZONE 'UTC';
+END $$;
+CREATE FUNCTION public.finish_removals(buckets bigint[], row_ids bigint[], uncovered_buckets bigint[], uncovered_keys text[]) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+BEGIN
+    PERFORM remove_versions(bucket_id, array_agg(id)) FROM unnest(buckets, row_ids) AS r (bucket_id, id)
+    GROUP BY bucket_id ORDER BY bucket_id;
+    IF uncovered_keys IS NOT NULL THEN
+        UPDATE object_version SET is_current = true WHERE id = ANY (ARRAY(
+            SELECT (
+                SELECT id FROM object_version WHERE bucket_id = u.bucket_id AND key = u.key AND NOT is_current
+                ORDER BY id DESC LIMIT 1
+            )
+            FROM unnest(uncovered_buckets, uncovered_keys) AS u (bucket_id, key)
+        ));
+    END IF;
 END $$;
 CREATE FUNCTION public.finish_upload(completion jsonb, version_row bigint, version text, moment timestamp with time zone) RETURNS uuid[]
     LANGUAGE plpgsql
@@ -607,6 +599,15 @@ BEGIN
     END IF;
     RETURN NULL;
 END $$;
+CREATE FUNCTION public.removal_refusal(bucket bigint, object_key text, request jsonb, target record) RETURNS text
+    LANGUAGE plpgsql
+    AS $$
+BEGIN
+    RETURN coalesce(request_refusal(bucket, object_key, request, target, true, NULL), CASE
+        WHEN target.legal_hold OR is_retained(target.retain_until, target.lock_mode, request ? 'bypass_governance')
+            THEN 'locked'
+    END);
+END $$;
 CREATE FUNCTION public.remove_versions(bucket bigint, row_ids bigint[]) RETURNS void
     LANGUAGE plpgsql
     AS $$
@@ -865,6 +866,43 @@ BEGIN
         PERFORM hold_for_snapshots(ARRAY(SELECT blob_id FROM version_part WHERE version_row_id = OLD.id) || OLD.blob_id);
     END IF;
     RETURN NULL;
+END $$;
+CREATE FUNCTION public.write_refusal(bucket bigint, object_key text, request jsonb, versioning integer, latest record, target record, removes boolean, version text, moment timestamp with time zone, is_latest boolean) RETURNS text
+    LANGUAGE plpgsql
+    AS $$
+DECLARE
+    refusal text;
+    begun timestamptz;
+BEGIN
+    IF request ? 'upload' THEN
+        SELECT * INTO refusal, begun FROM lock_completion(bucket, object_key, request -> 'upload');
+    END IF;
+    IF refusal IS NULL AND request ?| '{guards,conditions,needs_object,payload}' THEN
+        refusal := request_refusal(bucket, object_key, request, latest, false, begun);
+    END IF;
+    IF refusal IS NULL AND request ? 'version_id' THEN
+        refusal := placement_refusal(request, versioning, latest, target, is_latest);
+    END IF;
+    IF refusal IS NULL AND removes AND (target.legal_hold OR is_retained(target.retain_until, target.lock_mode, false))
+    THEN
+        refusal := 'locked';
+    END IF;
+    IF refusal IS NULL AND request ? 'shared' THEN
+        IF NOT lock_shared_blobs(
+            ARRAY(SELECT jsonb_array_elements_text(request -> 'shared')::uuid),
+            CASE WHEN removes THEN
+                target.blob_id || ARRAY(SELECT blob_id FROM version_part WHERE version_row_id = target.id)
+            END
+        ) THEN
+            refusal := 'source released';
+        END IF;
+    END IF;
+    IF refusal IS NULL AND request ? 'receipt' THEN
+        refusal := save_put_token(
+            bucket, object_key, request -> 'receipt', CASE WHEN versioning <> 0 THEN version END, moment
+        );
+    END IF;
+    RETURN refusal;
 END $$;
 CREATE TABLE public.access_log (
     id bigint NOT NULL,
@@ -1597,12 +1635,13 @@ INSERT INTO public.django_migrations VALUES
 	(62, 'metadata', '0062_timeline', now()),
 	(63, 'metadata', '0063_content_keys', now()),
 	(64, 'metadata', '0064_plain_content', now()),
-	(65, 'metadata', '0065_convert_text_indexes', now());
+	(65, 'metadata', '0065_convert_text_indexes', now()),
+	(66, 'metadata', '0066_split_change_keys', now());
 INSERT INTO public.journal_cursor VALUES
 	('recount', '0', 0, now(), NULL);
 SELECT pg_catalog.setval('public.access_log_id_seq', 1, false);
 SELECT pg_catalog.setval('public.compression_change_id_seq', 1, false);
-SELECT pg_catalog.setval('public.django_migrations_id_seq', 65, true);
+SELECT pg_catalog.setval('public.django_migrations_id_seq', 66, true);
 SELECT pg_catalog.setval('public.iceberg_namespace_id_seq', 1, false);
 SELECT pg_catalog.setval('public.iceberg_table_id_seq', 1, false);
 SELECT pg_catalog.setval('public.journal_id_seq', 1, false);
