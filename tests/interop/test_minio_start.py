@@ -124,8 +124,12 @@ def test_a_restart_replaces_the_root_user_and_leaves_buckets_alone(tmp_path_fact
         server.run(*PRESENT.command("admin", "tenants", "create", "acme"))
         server.run(*PRESENT.command("admin", "buckets", "create", "theirs", "--tenant-name", "acme"))
     with server.running(
-        MINIO_ROOT_USER="new", MINIO_ROOT_PASSWORD="password", MINIO_DEFAULT_BUCKETS="theirs:public,public:public"
+        MINIO_ROOT_USER="new",
+        MINIO_ROOT_PASSWORD="password",
+        MINIO_DEFAULT_BUCKETS="theirs:public,public:public",
+        MINIO_REGION="asia",
     ):
+        assert App(server.url, "asia", "new", "password").raw("GET", "/").status == 200
         assert "another tenant owns" in (server.directory / "log").read_text()
         with pytest.raises(ClientError, match="InvalidAccessKeyId"):
             server.s3().list_buckets()

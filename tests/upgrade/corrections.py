@@ -55,6 +55,9 @@ CORRECTIONS: dict[str, str] = {
         "it only kept a rollback to 0.2.0 possible; an upgrade step removes it, and the node warns"
     ),
     r"^\w+ /api/v1/policies/\S* is gone$": "it was a deprecated copy of /api/v1/grants/, which an upgrade step names",
+    r"^(DeleteObjects|PutObjectRetention) takes `.+`, not `object:(delete|write)`$": (
+        "writing must not include destroying versions or locking; an upgrade step says how to grant these rights"
+    ),
 }
 
 
