@@ -27,7 +27,6 @@ _NOUNS: Final = {
     "iam/users": ("an IAM user", "IAM users"),
     "leases": ("a lease", "leases of periodic jobs"),
     "nodes": ("a node", "nodes"),
-    "policies": ("a grant", "grants"),
     "regions": ("a region", "regions"),
     "remotes": ("a remote S3 endpoint", "remote S3 endpoints"),
     "stores": ("a store", "stores"),

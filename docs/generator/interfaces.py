@@ -74,7 +74,7 @@ THINGS: Final = (
     ManagedResource("Access keys of apps", ("credential",), ("credentials",), ("credentials",)),
     ManagedResource("Access to a bucket or folder", ("give_access", "invitation"), ("access",), ("access",)),
     ManagedResource("A member's own access", ("my_buckets", "temporary_credentials"), _BY_S3, _BY_S3),
-    ManagedResource("Grants", ("grant",), ("grants",), ("grants", "policies")),
+    ManagedResource("Grants", ("grant",), ("grants",), ("grants",)),
     ManagedResource("Why a request is refused", ("access_check",), ("policy",), "`anvil policy explain`"),
     ManagedResource("IAM users, groups, roles, policies", ("iam*",), _BY_IAM, ("iam/*",)),
     ManagedResource("IAM identity providers", ("openidprovider",), _BY_IAM, _BY_IAM),

@@ -71,8 +71,7 @@ def fill(api: httpx.Client, name: str, nowhere: str) -> dict[str, dict[str, Any]
     make("remotes", **own, url=nowhere, access_key="key", secret_key="secret")
     make("credentials", app=f"{KEPT}/{KEPT}-user")
     made["credentials"]["access_key"] = made["credentials"]["client_id"]
-    for collection in ("grants", "policies"):
-        make(collection, app=f"{KEPT}/{KEPT}", action="*", resource=f"{name}*" if collection == "grants" else name)
+    make("grants", app=f"{KEPT}/{KEPT}", action="*", resource=f"{name}*")
     return made
 
 

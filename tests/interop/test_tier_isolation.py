@@ -53,7 +53,7 @@ def test_copies_by_another_tenant_leave_their_source_on_its_tier(node: DriveNode
     s3.put_object(Bucket="public", Key="source", Body=BODIES["large"], StorageClass=tier.name)
     rest(node, "POST", "tenants/", name="other")
     issued = rest(node, "POST", "apps/", tenant="other", name="reader").json()
-    rest(node, "POST", "policies/", app=issued["app_id"], action="*", resource="*")
+    rest(node, "POST", "grants/", app=issued["app_id"], action="*", resource="*")
     other = App(node.app.url, node.app.region, issued["client_id"], issued["client_secret"]).s3()
     wait_until(lambda: is_remote(node, "source"), "the object is on the tier")
     other.create_bucket(Bucket="copies")

@@ -135,7 +135,7 @@ def _create_tenant(world: World) -> _Tenant:
     rest = world.deployment.rest
     tenant = rest("POST", "tenants/", name=f"tenant-{secrets.token_hex(4)}")
     issued = rest("POST", "apps/", tenant=tenant["name"], name="owner")
-    rest("POST", "policies/", app=issued["app_id"], action="*", resource="*")
+    rest("POST", "grants/", app=issued["app_id"], action="*", resource="*")
     app = replace(world.app, access_key=issued["client_id"], secret_key=issued["client_secret"])
     return _Tenant(tenant["name"], app, {("tenant", tenant["id"]), ("app", issued["app_id"])})
 

@@ -20,7 +20,7 @@ class SecondTenant:
     def __init__(self, deployment: Deployment, denied_key: str) -> None:
         deployment.rest("POST", "tenants/", name=_TENANT)
         self._issued = deployment.rest("POST", "apps/", tenant=_TENANT, name="reader")
-        deployment.rest("POST", "policies/", app=self._issued["app_id"], action="*", resource="*")
+        deployment.rest("POST", "grants/", app=self._issued["app_id"], action="*", resource="*")
         self._denied_key, owner = denied_key, deployment.apps[0]
         call(self._app(owner), "PUT", f"/{_OWN_BUCKET}")
         policy = {"Version": "2012-10-17", "Statement": [_statement("Allow", "*"), _statement("Deny", denied_key)]}

@@ -200,7 +200,7 @@ class S3Node:
         """Create an app with these (action, resource) grants. REST avoids the start-up time of a command for each."""
         issued = self._post("apps", {"tenant": tenant, "name": f"app-{uuid.uuid4().hex[:8]}"}, self._token)
         for action, resource in grants:
-            self._post("policies", {"app": issued["app_id"], "action": action, "resource": resource}, self._token)
+            self._post("grants", {"app": issued["app_id"], "action": action, "resource": resource}, self._token)
         return App(self.process.url, self.process.region, issued["client_id"], issued["client_secret"])
 
     def audit_entries(self, **filters: str) -> list[dict[str, Any]]:

@@ -78,7 +78,7 @@ def test_policy_is_granted_listed_and_revoked(client: APIClient) -> None:
     made(client, "tenants", name="acme")
     app_id = made(client, "apps", tenant="acme", name="web")["app_id"]
     grant = made(client, "grants", app=app_id, action="object:read", resource="photos/*")
-    assert made(client, "policies", app=app_id, action="object:read", resource="photos/*")["id"] == grant["id"]
+    assert made(client, "grants", app=app_id, action="object:read", resource="photos/*")["id"] == grant["id"]
     assert client.get("/api/v1/grants/?tenant=acme").json()["results"][0]["action"] == "object:read"
     assert client.delete(f"/api/v1/grants/{grant['id']}/").status_code == 204
     assert client.get("/api/v1/grants/").json()["results"] == []
