@@ -29,7 +29,7 @@ class DataOptions:
         "Where the embedded database is mirrored. auto: on as many other stores as objects have parity shards, or on "
         "one other store of each database node in a cluster. Paths of STORAGE_PATH, comma separated, such as those of "
         "SSDs: each holds a mirror or the database itself. off: nowhere, so that the loss of a single node's primary "
-        "store loses all metadata.",
+        "store loses the changes since the last metadata snapshot.",
     )
     storage_class_drives: tuple[tuple[str, str], ...] = _option(
         "STORAGE_CLASS_DRIVES",

@@ -143,7 +143,7 @@ VARIABLES: Final = (
         "API_ROOT_ACCESS",
         Handling.PROVISIONING,
         note="`off` disables the root user's key, console account and service accounts until a start with `on`. "
-        "A deployment from version 0.3.0 or earlier only warns until it has started once with `on`.",
+        "An upgraded deployment that has ignored it only warns until it has started once with `on`.",
         protects=True,
         accepted=ON,
     ),

@@ -1,4 +1,4 @@
--- This is the current source of what the migrations install. To change it, see docs/design/architecture.md.
+-- This is the current source of what the migrations install. To change it, see docs/develop/layout.md.
 
 -- The default of the IDs that regional databases, tokens and clients keep. A counter alone would go back with a restore,
 -- and give their data and rights to a newcomer. The counter separates the IDs of one millisecond, and all fit a double.

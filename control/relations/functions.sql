@@ -1,4 +1,4 @@
--- This is the current source of what the migrations install. To change it, see docs/design/architecture.md.
+-- This is the current source of what the migrations install. To change it, see docs/develop/layout.md.
 
 -- Loads the relationships that a check may need. fact_rows.py supplies the arguments.
 CREATE FUNCTION control_relation_facts(bigint, text, text, text, text[], text[], text[], text[], text[], text[], text[],

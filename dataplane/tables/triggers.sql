@@ -1,4 +1,4 @@
--- This is the current source of what the migrations install. To change it, see docs/design/architecture.md.
+-- This is the current source of what the migrations install. To change it, see docs/develop/layout.md.
 
 -- Records in each blob's DeleteObject task when it was in use, so that it outlives the metadata snapshots of that time.
 CREATE FUNCTION hold_for_snapshots(ids uuid[]) RETURNS void

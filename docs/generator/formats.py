@@ -48,7 +48,7 @@ def formats_page() -> str:
         "## Packs",
         "A [pack](../operate/drives.md) is an unencrypted blob that consists of bodies without separators. Each body "
         "is encrypted as one chunk with its own data key. Its row in `object_version` holds that key, the offset, and "
-        "the XXH3-64 of the stored bytes. Versions before 0.2.0 cannot read packs.",
+        "the XXH3-64 of the stored bytes.",
         "## Objects on a tier",
         f"A blob's segments are concatenated and cut into blocks of {tier_layout.BLOCK_BYTES >> 10} KiB. Each block is "
         f"encrypted like a segment of one chunk, with `{tier_layout.FORMAT}`, the blob ID and the "

@@ -23,6 +23,7 @@ NOT_RUN = {
     ("operate/back-up.md", "export /mnt/backups"): "It needs mounts. test_export.py runs it with other paths.",
     ("operate/back-up.md", "/mnt/node1"): "It needs mounts. The model test runs it with other paths.",
     ("start/minio.md", "/mnt/disk"): "It needs mounts. test_minio_volumes.py runs it with other paths.",
+    ("start/minio-tools.md", "mc alias set"): "tests/interop/minio_differential runs its commands with other names.",
 }
 """The reason for each block, which is identified by its page and a text that only this block contains."""
 

@@ -11,9 +11,9 @@ BANNED_STEMS = {"utils", "util", "helpers", "helper", "common", "manager", "mana
 """Names that say nothing of what is inside, so that everything ends up inside."""
 
 TOP_LEVEL = {
-    ".ci", ".dockerignore", ".gitattributes", ".github", ".gitignore", "CONTRIBUTING.md", "Dockerfile", "LICENSE",
-    "Makefile", "README.md", "SECURITY.md", "anvil", "anvil_cli", "anvil_durability", "anvil_http", "anvil_site",
-    "benchmarks", "client", "control", "dataplane", "deploy", "docs", "gossip",
+    ".ci", ".dockerignore", ".gitattributes", ".github", ".gitignore", "CHANGELOG.md", "CONTRIBUTING.md", "Dockerfile",
+    "LICENSE", "MANIFEST.in", "Makefile", "README.md", "SECURITY.md", "anvil", "anvil_cli", "anvil_durability",
+    "anvil_http", "anvil_site", "benchmarks", "client", "control", "dataplane", "deploy", "docs", "gossip",
     "manage.py", "mkdocs.yml", "pyproject.toml", "requirements", "s3gateway", "setup.py", "tests",
 }  # fmt: skip
 TEST_TIERS = {

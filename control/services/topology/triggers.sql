@@ -1,4 +1,4 @@
--- This is the current source of what the migrations install. To change it, see docs/design/architecture.md.
+-- This is the current source of what the migrations install. To change it, see docs/develop/layout.md.
 
 -- Keeps nodes before version 0.5 out of a region with encrypted indexes or PersonalDB entries.
 CREATE FUNCTION control_refuse_node_before_0_5() RETURNS trigger

@@ -1,4 +1,4 @@
--- This is the current source of what the migrations install. To change it, see docs/design/architecture.md.
+-- This is the current source of what the migrations install. To change it, see docs/develop/layout.md.
 
 -- Returns a value that changes with each failover. Aurora refuses the WAL functions unless `wal_level` is `logical`.
 CREATE FUNCTION journal_timeline() RETURNS text

@@ -1,4 +1,19 @@
-"""The models of the regional database. Their rows are written by the SQL in `dataplane`, with few exceptions."""
+"""The models of the regional database. Their rows are written by the SQL in `dataplane`, with few exceptions.
+
+The tables of objects have no foreign keys, so the writing transactions keep these invariants. Tests check them with
+`assert_consistent`.
+
+- A key with any rows has exactly one current version, which is its newest by both `id` and `version_position`. It has
+  at most one null version.
+- A late replica or import gives new row IDs to the newer versions of its key, so a row ID is no position across
+  statements. A plain put that overwrites keeps the row ID.
+- A version's data is in at most one place: `body`, `blob_id`, `pack_id`, or `part_count` rows of `version_part`.
+- `blob.refs` counts the references from `object_version`, `version_part`, `upload_part`, `pack` and `retired_blobs`. A
+  pack holds one, however many versions it contains.
+- A blob without references has one DeleteObject task, and is never referenced again.
+- A pack's `live_bytes`, minus its rows in `pack_garbage`, is the stored size of its versions, each at least 1 KiB.
+- A bucket's usage is its row in `bucket_usage` plus the later changes in `journal`.
+"""
 
 from __future__ import annotations
 

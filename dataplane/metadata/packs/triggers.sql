@@ -1,4 +1,4 @@
--- This is the current source of what the migrations install. To change it, see docs/design/architecture.md.
+-- This is the current source of what the migrations install. To change it, see docs/develop/layout.md.
 
 -- Queues small bodies for packing, and records the gaps in packs and the savings of compression.
 CREATE FUNCTION pack_track_version() RETURNS trigger

@@ -1,4 +1,4 @@
--- This is the current source of what the migrations install. To change it, see docs/design/architecture.md.
+-- This is the current source of what the migrations install. To change it, see docs/develop/layout.md.
 
 -- Returns the keys of the index blob_by_store, which finds the blobs of one store in pages.
 CREATE FUNCTION blob_store_keys(uuid, smallint[]) RETURNS bigint[]

@@ -1,4 +1,4 @@
--- This is the current source of what the migrations install. To change it, see docs/design/architecture.md.
+-- This is the current source of what the migrations install. To change it, see docs/develop/layout.md.
 
 -- Queues a PlaceBlob task for each blob. Buckets take turns, and a bucket's restores go first.
 CREATE FUNCTION class_queue_blobs(ids uuid[], is_restore boolean) RETURNS void

@@ -1,4 +1,4 @@
--- This is the current source of what the migrations install. To change it, see docs/design/architecture.md.
+-- This is the current source of what the migrations install. To change it, see docs/develop/layout.md.
 --
 -- The lock on an upload's row protects its parts. They are read by later statements, which take new snapshots.
 

@@ -3,7 +3,7 @@
 The database function `change_keys` (functions.sql) takes the locks, applies the rules and makes room. The rest of the
 statement has a snapshot from before the locks, so it must only insert.
 
-Triggers add to every write. docs/design/architecture.md lists them, with the invariants that both paths must keep.
+Triggers add to every write. This package's docstring lists them, and `metadata.models` the invariants to keep.
 """
 
 from __future__ import annotations

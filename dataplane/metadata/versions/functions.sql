@@ -1,4 +1,4 @@
--- This is the current source of what the migrations install. To change it, see docs/design/architecture.md.
+-- This is the current source of what the migrations install. To change it, see docs/develop/layout.md.
 --
 -- Each statement in these functions takes a new snapshot, so a read after a lock sees what the lock's last holder did.
 -- change_requests.py builds the requests, and refusals.py turns a refusal into an error. A bucket's versioning is

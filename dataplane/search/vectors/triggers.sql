@@ -1,4 +1,4 @@
--- This is the current source of what the migrations install. To change it, see docs/design/architecture.md.
+-- This is the current source of what the migrations install. To change it, see docs/develop/layout.md.
 
 -- Maintains the size of each index of a vector bucket, for quotas.
 CREATE FUNCTION vector_track_usage() RETURNS trigger

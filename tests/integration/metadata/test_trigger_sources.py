@@ -5,6 +5,7 @@ from __future__ import annotations
 import psycopg
 import pytest
 
+from dataplane.metadata import versions
 from tests.support.node_process import ROOT
 from tests.support.postgres import Databases
 
@@ -35,8 +36,7 @@ def test_the_migrated_schema_equals_the_sources(module_databases: Databases, pac
         assert definitions(connection) == migrated
 
 
-def test_the_manual_names_every_trigger_on_versions(regional_url: str) -> None:
-    page = (ROOT / "docs" / "design" / "data-model.md").read_text()
+def test_the_package_describes_every_trigger_on_versions(regional_url: str) -> None:
     with psycopg.connect(regional_url) as connection:
         triggers = connection.execute("SELECT tgname FROM pg_trigger WHERE tgrelid = 'object_version'::regclass")
-        assert [name for (name,) in triggers if f"`{name}`" not in page] == []
+        assert [name for (name,) in triggers if f"`{name}`" not in versions.__doc__] == []

@@ -1,4 +1,4 @@
--- This is the current source of what the migrations install. To change it, see docs/design/architecture.md.
+-- This is the current source of what the migrations install. To change it, see docs/develop/layout.md.
 --
 -- These checks run under the key's lock, for change_keys. A function that returns text returns a refusal or NULL.
 

@@ -1,4 +1,4 @@
--- This is the current source of what the migrations install. To change it, see docs/design/architecture.md.
+-- This is the current source of what the migrations install. To change it, see docs/develop/layout.md.
 
 -- Changes the tags, ACL, retention or legal hold of the named or else the current version. `wanted` has the new values
 -- by column. Unless there is a refusal, the calling statement must write the journal from the returned columns.
