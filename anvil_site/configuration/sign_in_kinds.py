@@ -10,7 +10,13 @@ from urllib.parse import urlsplit
 from anvil_site.configuration.option_kinds import TEXT, OptionKind
 from control.sign_in_config import RoleRule
 
-NEEDS_TENANT: Final = {"SuperAdmin": False, "ReadOnlyViewer": False, "TenantAdmin": True, "Member": True}
+NEEDS_TENANT: Final = {
+    "SuperAdmin": False,
+    "ReadOnlyViewer": False,
+    "Onboarder": False,
+    "TenantAdmin": True,
+    "Member": True,
+}
 """The console roles, and whether each belongs to a tenant. Options are parsed before the models can be imported."""
 _ENTRY: Final = re.compile(r"(?:\[[^\]]*\]|[^,])+")
 _RULE: Final = re.compile(r"(?:\[([^\]]+)\]|([^=\[\]]+?))\s*=\s*([\w+.@-]+)(?::([^\s:;=]+))?")

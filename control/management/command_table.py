@@ -28,7 +28,7 @@ class CommandInfo(NamedTuple):
     opens_database: bool = False
     """Whether the command opens the node's databases itself, although `database` is false."""
     own: bool = True
-    """Whether the command belongs to Anvil, rather than to Django or a library."""
+    """Whether the command is Anvil's own, rather than one of Django or a library, or its replacement."""
 
 
 COMMAND_TABLE: Final[Mapping[str, CommandInfo]] = {

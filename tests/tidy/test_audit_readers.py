@@ -22,7 +22,8 @@ READERS = {
     "anvil_durability/snapshots/recovery/preconditions.py": {"require_empty_regional", "loaded_snapshot"},
 }
 _READ = re.compile(
-    r"""AuditEntry\.(objects|_\w+_manager)\b(?!\.create\()|(FROM|JOIN) control_auditentry|'control_auditentry'"""
+    r"""AuditEntry\.(objects|_\w+_manager)\b(?!\.create\()|AuditSearch\(AuditEntry"""
+    r"""|(FROM|JOIN) control_auditentry|'control_auditentry'"""
 )
 
 

@@ -82,4 +82,4 @@ def test_a_change_without_a_notification_applies_after_the_cache_ttl(pair: Serve
     assert app.raw("GET", "/").status == 200
     execute(pair.standby.local_url(GLOBAL_DATABASE), b"SELECT pg_wal_replay_pause()")
     execute(pair.primary.local_url(GLOBAL_DATABASE), b"UPDATE control_credential SET enabled = false")
-    wait_until(lambda: app.raw("GET", "/").status == 403, "the key is refused", 60, pause_seconds=0.2)
+    wait_until(lambda: app.raw("GET", "/").status == 403, "the key is refused", pause_seconds=0.2)

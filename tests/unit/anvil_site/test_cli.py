@@ -49,7 +49,8 @@ def test_help_and_user_commands_do_not_load_django(command: str, tmp_path: Path)
 
 def test_the_table_has_a_row_for_every_command() -> None:
     installed = {name: app in ("anvil_site", "control") for name, app in get_commands().items()}
-    assert {name: info.own for name, info in COMMAND_TABLE.items()} == installed | {"help": False}
+    replaced = {"help": False, "drf_create_token": False}
+    assert {name: info.own for name, info in COMMAND_TABLE.items()} == installed | replaced
 
 
 def test_every_spelling_leads_to_its_command() -> None:
