@@ -4,6 +4,8 @@
 `dataplane/native/error_map.py`, `control/api/problems.py`.
 
 The direct subclasses of `DomainError` are the categories. `docs/reference/errors.md` lists every error.
+
+The REST API sends an error's class name to clients, so renaming one needs an upgrade step.
 """
 
 from __future__ import annotations

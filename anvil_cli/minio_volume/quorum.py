@@ -2,6 +2,9 @@
 
 Drives may disagree, because MinIO writes and deletes without those that are offline. The quorums are those of MinIO's
 `findFileInfoInQuorum` and `listObjectParities`.
+
+A version that could not reach its quorum even with the missing drives is a leftover. Anything in between fails the
+whole key, because a noncurrent version could otherwise become current.
 """
 
 from __future__ import annotations

@@ -3,6 +3,8 @@
 The id survives upgrades, dumps of the databases and `anvil recover`. It changes if either database is replaced by an
 empty one, and when a node starts from a copy of its files. No backup contains it, so a restored cluster is never
 mistaken for the original.
+
+Metadata snapshots do contain it, because `anvil recover` runs on the original's drives.
 """
 
 # ruff: noqa: S608 - the statements are built from constants

@@ -1,6 +1,10 @@
 """Tracks which certificate authorities a member trusts, and carries out the steps of a rotation on its files.
 
 Members whose states are at most one revision apart accept each other's certificates.
+
+The progress is kept in files, because the database cannot start without certificates and a recovery can take it back in
+time. Each authority signs its successor, so a node that was away can verify the new one. Until it has, somebody with
+the old key can mislead it.
 """
 
 from __future__ import annotations

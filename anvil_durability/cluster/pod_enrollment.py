@@ -2,6 +2,9 @@
 
 Only the first pod may create a cluster, and only if every other pod says that it is empty. Silence is no evidence,
 because the others may be stopped, or may be waiting for their database.
+
+Marking a founded cluster in Kubernetes would outlive deleted volumes, and need write access to its API. Whoever knows
+the secret and reaches the pods can replace a node, and gets the cluster's secrets.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""The node's copy of the list of removed members, which its services consult without the database."""
+"""The node's copy of the list of removed members, which its services consult without the database.
+
+The tunnel compares names, and etcd gets a CRL. Patroni supports none, so changes through its API need a password that
+never leaves the node. The list does not stop somebody who has the authority's key or the cluster secret.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,9 @@
 
 Each process holds a shared lock on an empty file that is named after its version. The kernel releases the lock when
 the process exits, so a crash cannot block a rotation.
+
+A fixed delay would either break slow uploads or report success too early. A process keeps its lock until its outgoing
+connections with that secret have closed. Incoming ones do not count, so they cannot keep an old secret valid.
 """
 
 from __future__ import annotations

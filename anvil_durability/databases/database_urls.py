@@ -1,4 +1,7 @@
-"""Converts libpq connection URLs to Django database settings."""
+"""Converts libpq connection URLs to Django database settings.
+
+django-environ misreads lists of servers, IPv6 addresses in them, socket directories and a `+` in a database's name.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,9 @@
 """Converts a copy of the database with `pg_upgrade`, and exchanges the original for it.
 
 All functions raise `StorageError`, `EmbeddedPostgresError`, psycopg.Error or OSError.
+
+Unlike a dump, `pg_upgrade` keeps the indexes and the transaction IDs that order the journal. One rename commits the
+upgrade. A converted copy without it is always discarded, because the node may have accepted writes since.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 All regions share the server key and read each other's secrets, so the count and the decision are in the global
 database. The switch is permanent.
+
+Numbered generations of subkeys would instead depend on a counter that restores and regions must keep correct for ever.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Defines which tables a snapshot holds, and detects whether any of them has changed."""
+"""Defines which tables a snapshot holds, and detects whether any of them has changed.
+
+PostgreSQL's row counters cost requests nothing, unlike triggers, and can leave out heartbeats, unlike the WAL position.
+"""
 
 from __future__ import annotations
 

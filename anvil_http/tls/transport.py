@@ -1,7 +1,10 @@
 """Connects an `ssl.SSLObject` to a TCP transport, so that protocols can treat both kinds of connection alike.
 
 Unlike the event loop's TLS transport, it holds no data of its own. Flow control, stall detection, half-closing and
-closing therefore remain those of the TCP transport. See docs/design/decisions.md.
+closing therefore remain those of the TCP transport.
+
+uvloop's own waits up to 30 s for the client's `close_notify`, and the same timeout covers unsent data. It cannot
+half-close, omits the TCP buffer from its reported size, and keeps the memory of its largest write.
 """
 
 from __future__ import annotations

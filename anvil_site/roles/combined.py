@@ -1,4 +1,8 @@
-"""The only child of a small node, which is both its worker and its steward, so that their code is in memory once."""
+"""The only child of a small node, which is both its worker and its steward, so that their code is in memory once.
+
+Importing on first use would save little more: 44 of a worker's 100 MiB are Django, the models and the database driver,
+and no other package takes more than 5.
+"""
 
 from __future__ import annotations
 

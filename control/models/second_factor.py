@@ -1,4 +1,8 @@
-"""The columns of a console user's second factor. See docs/design/decisions.md."""
+"""The columns of a console user's second factor.
+
+They are in the user's row: a separate table would be missing from older backups, and after a restore its rows would
+belong to whichever users have the same IDs. The row's lock makes each code work once across all nodes.
+"""
 
 from __future__ import annotations
 

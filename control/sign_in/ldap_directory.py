@@ -1,6 +1,8 @@
 """Finds a person in an LDAP directory, checks their password and reads their groups.
 
 This is the only module that imports python-ldap, which is optional. Import it only if LDAP is configured.
+
+django-auth-ldap would tie the password check to creating a Django user, which STS roles do not have.
 """
 
 from __future__ import annotations

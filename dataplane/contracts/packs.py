@@ -1,4 +1,8 @@
-"""The sizes that decide which objects are packed, and when. docs/design/decisions.md gives the reasons."""
+"""The sizes that decide which objects are packed, and when.
+
+Bodies of up to 1 KiB share a page with their row, so packing them would leave holes and add a seek to each read. Larger
+packs would save only files that are already few, while the packer holds one in memory and compaction rewrites it.
+"""
 
 from __future__ import annotations
 

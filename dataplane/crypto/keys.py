@@ -8,7 +8,7 @@ Both use AES-256-GCM with a random 96-bit nonce. There are two ciphertext format
 
 - The direct format is nonce + ciphertext + tag. It limits a key to 2**32 encryptions.
 - The salted format puts a marker and a random salt in front, and encrypts with a one-time key derived from the salt.
-  It has no practical limit, but version 0.1 cannot read it. See docs/design/decisions.md.
+  It has no practical limit, because a key and nonce repeat only if 192 random bits do.
 """
 
 from __future__ import annotations

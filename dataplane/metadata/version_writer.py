@@ -3,6 +3,9 @@
 Plain puts and deletes in unversioned buckets take a fast path without key locks. All others, and those that the fast
 path declines, are decided by the database function `change_keys`. A change that would delay the other clients of its
 batch is deferred, and then gets its own statement.
+
+A slow copy that has announced its version ID fails if its key gets a newer version meanwhile. It cannot become current,
+because replicas order versions by their IDs, nor noncurrent, because the newer one's conditions ignored it.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Reads and writes metadata files as the caller, under the rules of the corresponding S3 requests."""
+"""Reads and writes metadata files as the caller, under the rules of the corresponding S3 requests.
+
+A table's row has the SHA-256 of its validated file. Without it, anyone who may overwrite the file could bypass
+validation and add fields to the responses of other clients.
+"""
 
 from __future__ import annotations
 

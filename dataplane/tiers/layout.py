@@ -2,6 +2,9 @@
 
 The content is encrypted in small blocks, so that a range fetches little more than it needs. It is split into objects
 that a single PUT can carry, so an interrupted transfer never leaves a multipart upload behind.
+
+All content is encrypted again: packs and unencrypted blobs need it, and the tags let a backup authenticate a download
+without the blob's own key.
 """
 
 from __future__ import annotations

@@ -4,6 +4,8 @@ Responses get lost and syncs are killed. In the end all files must be equal and 
 workload (`tests/support/histories`).
 
 A seed gives the same history each time. Ends with status 1 where one failed, and prints the command that shows it.
+
+The histories avoid one known limit: reusing the row number of an unsent deletion after a rebuild.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""The S3 libraries of Mastodon, GitLab and Nextcloud against `anvil server`: `make proof NAME=ruby` and `NAME=php`."""
+"""The S3 libraries of Mastodon, GitLab and Nextcloud against `anvil server`: `make proof NAME=ruby` and `NAME=php`.
+
+They need Debian's `ruby-aws-sdk-s3` and `ruby-fog-aws`, or `php-cli`, `php-curl`, `php-mbstring` and `php-xml`.
+AWS_SDK_PHP names the autoloader of Composer or of `nextcloud/3rdparty`, whose branch `stable33` works with PHP 8.2.
+"""
 
 from __future__ import annotations
 

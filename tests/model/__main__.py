@@ -1,4 +1,11 @@
-"""Runs random steps against a deployment and a reference model, each seed on a new deployment."""
+"""Runs random steps against a deployment and a reference model, each seed on a new deployment.
+
+The driver acts and checks through S3, the catalog, REST, metrics and commands. It touches the drives only to damage
+them and to look for leftovers. Only during a fault may a request fail, and its change then happens whole or not at all.
+
+A run unmounts its drives unless it gets SIGKILL. In that case, end its node, and unmount each `driveN` and then each
+`driveN.fuse` in its directory, which is normally `/dev/shm/anvil-model-*`.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,13 @@
-"""The table of all steps, and how a seed chooses a sequence of them. A new feature adds its steps here."""
+"""The table of all steps, and how a seed chooses a sequence of them. A new feature adds its steps here.
+
+1. Write a function of the `World` and a random generator, in the module of its kind. The methods of `world.client`
+record their changes in the model. Record any other with `world.model.commit`, as `undo_changes` does.
+
+2. Add it to `KINDS` and to at least one story. A client's step is instead a method of `Client`, with a weight in
+`OPERATIONS`. A new fail point needs an activity that reaches it, in `crash_steps.py`.
+
+3. Run it with `--steps`. Then undo a fix in the feature, and check that the step fails.
+"""
 
 from __future__ import annotations
 

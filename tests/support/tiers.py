@@ -3,6 +3,9 @@
 Tests outside the quick tiers are marked `slow`. The `long` tests are dealt into slices of equal cost, and `--slice`
 keeps one of them. A file named `proof_of_*.py` belongs to `make proof`, and only its tests that are marked `long` also
 run here.
+
+Slices are dealt from the collected tests, so adding a path changes them. `--record-costs` saves the durations in
+`long_test_costs.txt`, and a test without one counts as the median.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Documents point at things that exist, have column headings in their tables, and tell no version history."""
+"""Documents point at things that exist, have column headings in their tables, stay short, and tell no history."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import re
 from pathlib import Path
 
 from benchmarks.__main__ import benchmarks
+from docs.generator.__main__ import pages
 from tests.proofs import PROOFS
 from tests.tidy import repository
 
@@ -22,7 +23,11 @@ VERSION_HISTORY = re.compile(
     r"|\b(?:old|previous)\s+versions?\s+of\s+Anvil\b|\bAnvil\s+\d+\.\d+\.\d+",
     re.IGNORECASE,
 )
-PAGES_ABOUT_VERSIONS = re.compile(r"operate/upgrade|develop/")
+RELEASE_NUMBER = re.compile(
+    r"\b(?:versions?|releases?|nodes? of)\s+(?:\w+\s+){0,2}0\.\d+|(?<![\d.])0\.[1-9]\d*\.0\b", re.IGNORECASE
+)
+PAGES_ABOUT_VERSIONS = re.compile(r"operate/upgrade")
+SOURCE_PATH = re.compile(r"`((?:[\w.-]+/)+[\w.-]*)`")
 
 
 def documents() -> list[Path]:
@@ -133,7 +138,31 @@ def test_the_manual_describes_only_the_current_version() -> None:
         f"{path}: {' '.join(phrase.split())}"
         for path in documents()
         if (path.parts[0] == "docs" or path == Path("README.md")) and not PAGES_ABOUT_VERSIONS.search(str(path))
-        for phrase in VERSION_HISTORY.findall(repository.text(path))
+        for pattern in (VERSION_HISTORY, RELEASE_NUMBER)
+        for phrase in pattern.findall(repository.text(path))
     ]
-    advice = 'Move version history to the release notes. For versions of objects, write "noncurrent".'
+    advice = 'Move version history to CHANGELOG.md. For versions of objects, write "noncurrent".'
     assert not found, "\n".join([advice, *found])
+
+
+def test_the_source_files_that_guide_a_developer_exist() -> None:
+    top_level = {path.parts[0] for path in repository.files()}
+    named = {
+        name
+        for path in documents()
+        if path.parent in (Path("docs/design"), Path("docs/develop"))
+        for name in SOURCE_PATH.findall(repository.text(path))
+        if name.partition("/")[0] in top_level
+    }
+    assert "s3gateway/pipeline.py" in named
+    assert not {name for name in named if not (repository.ROOT / name).exists()}
+
+
+def test_the_written_pages_stay_short() -> None:
+    """Words are counted as by `wc -w`. `test_reference.py` limits the generated pages."""
+    generated = {Path("docs/reference", name) for name in pages()}
+    written = [Path("README.md"), *(path for path in documents() if path.parts[0] == "docs" and path not in generated)]
+    words = {path: len(repository.text(path).split()) for path in written}
+    advice = "Keep what a reader does, decides or must expect, and move internals beside their code."
+    assert words[Path("README.md")] <= 900, advice
+    assert sum(words.values()) <= 70_000, advice

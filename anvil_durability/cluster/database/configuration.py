@@ -1,4 +1,8 @@
-"""Builds Patroni's configuration: the file of one node, and the settings that all nodes share in etcd."""
+"""Builds Patroni's configuration: the file of one node, and the settings that all nodes share in etcd.
+
+Well-connected nodes raise their `failover_priority`, which only breaks ties. Impaired ones do not set `nofailover`,
+because Patroni ignores both the position and the vote of such a node.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,21 @@
-"""The serving grant in etcd, and the decisions that follow from it. docs/design/cluster.md has the rules."""
+"""The serving grant in etcd, and the decisions that follow from it.
+
+The primary writes its grant every 0.3 s, in a transaction that requires Patroni's leader key to be unchanged. It is not
+an etcd lease, because a stalled etcd leader still confirms those. A standby knows that a grant has expired once a read
+with a quorum has found it unchanged for its duration, so only the rates of the clocks must agree.
+
+After the expiry, each standby records where its WAL ends, and whether the primary's Patroni answers. If enough standbys
+for an election miss the primary and none finds it, one deletes the leader key, unless the grant has been renewed. These
+rules close the remaining gaps:
+
+- The key is deleted at most once in `BETWEEN_DEPOSALS_SECONDS`.
+- A deposed Patroni could overwrite the list of synchronous standbys, so the new gate opens only after Patroni has
+  recorded the new primary.
+- It could also renew its lease and promote again, so its `pre_promote` script waits until the agent has read the key.
+- A new primary may fail at once, and an older copy with more unacknowledged WAL could win the next election. The first
+  grant therefore records the new timeline in Patroni's history, which excludes older ones. See also `timelines.py`.
+- etcd may end Patroni's lease early, so the new gate also waits for the old grant.
+"""
 
 from __future__ import annotations
 

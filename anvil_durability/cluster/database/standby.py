@@ -1,4 +1,13 @@
-"""Lets a standby answer reads and start Patroni's election early once the primary's grant has expired."""
+"""Lets a standby answer reads and start Patroni's election early once the primary's grant has expired.
+
+A standby's response is held until the grant has expired, every standby has replayed all its WAL, and none has more than
+this one. Either all must have the same WAL, or half of them must have recorded this position before the election began.
+With the primary they are a majority, so the election keeps that WAL. WAL that arrives later may be lost, and is not
+shown.
+
+No standby can answer before the expiry. If it has flushed a commit and the primary is then cut off, it cannot know
+whether the write was acknowledged and must be shown, or whether the primary still serves the old value.
+"""
 
 from __future__ import annotations
 

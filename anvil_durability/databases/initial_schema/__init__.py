@@ -2,6 +2,9 @@
 
 `make schema` generates the dumps from the migrations. A dump lists the migrations that it contains, so any later ones
 are applied afterwards in the usual way.
+
+Shipping a data directory would also save `initdb`, but its files depend on the platform, and every installation would
+have the same system identifier.
 """
 
 from __future__ import annotations

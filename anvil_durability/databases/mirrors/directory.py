@@ -2,6 +2,8 @@
 
 A base backup is the tar stream of `pg_basebackup`. Its file name holds the WAL position at which it starts and the
 checksum of the stream, so a single rename publishes both.
+
+The checksum is our own, because `pg_verifybackup` needs a manifest, which existing mirrors lack.
 """
 
 from __future__ import annotations

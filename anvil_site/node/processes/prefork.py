@@ -7,6 +7,9 @@ on its socket until the supervisor starts it, and exits if the socket is closed 
 
 Modules must not start threads, open connections or draw random values on import, because the children would share them.
 They must not read options on import either, because the preloader does not have them yet.
+
+The fork server of `multiprocessing` would remain between the supervisor and its children, as another process that can
+fail.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Sends signed requests to one endpoint over persistent per-thread connections, with redirects and retries."""
+"""Sends signed requests to one endpoint over persistent per-thread connections, with redirects and retries.
+
+It writes each request's head itself, and reads the response with `HTTPResponse.begin`, which Python does not document.
+"""
 
 from __future__ import annotations
 

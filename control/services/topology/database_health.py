@@ -1,4 +1,8 @@
-"""Detects silent faults of PostgreSQL: rows that vacuum cannot freeze, damage, and a standby that may lack commits."""
+"""Detects silent faults of PostgreSQL: rows that vacuum cannot freeze, damage, and a standby that may lack commits.
+
+The server's log omits errors, because those of clients can contain secrets. That also hides the errors of autovacuum,
+so its effect is measured instead.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,8 @@
 """Deletes unreferenced blobs: first their shards on every store, then their rows.
 
 Blobs are deleted in batches, which share their commits and the syncs of their directories.
+
+Without those syncs, deleted data could return after a power loss, and outlast its row until the next sweep.
 """
 
 from __future__ import annotations

@@ -5,6 +5,9 @@ removes it again. That costs more than a short statement, so this module reuses 
 are prepared, rows arrive in binary format, and psycopg converts the values as usual.
 
 Together with keeping connections out of the pool, this cut the CPU time of a lookup from 354 to 123 µs.
+
+Before raising psycopg's pin, check `AsyncConnection.pgconn` and `wait`, `adapt.Transformer`, `generators.fetch_many`
+and `errors.error_from_result`. The pool must unregister the socket before psycopg uses the connection again.
 """
 
 from __future__ import annotations

@@ -2,7 +2,11 @@
 
 One thread per server probes it, so a dead server delays nothing. A writable server may be used only while it holds a
 lease. The lease is much shorter than a failover, so it has expired when a frozen or partitioned primary returns.
-docs/design/cluster.md explains the rules.
+docs/design/cluster.md lists the limits.
+
+With two servers, a writable one gets the lease once the other has answered, refused or stayed silent, and keeps it
+while it answers. With more, it gets the lease when a commit on it succeeds, and keeps it while a majority answers or
+commits succeed. No server gets it while another is writable on a later timeline.
 """
 
 from __future__ import annotations

@@ -1,6 +1,9 @@
 """Table and column names for raw SQL, derived from the models, and the `Statement` type.
 
 Statements are module-level constants, so that the tests can find each one and prepare it against the migrated schema.
+
+A statement is planned once, often while its table is empty and a sequential scan looks cheapest. Find rows with
+`LATERAL ... LIMIT 1` or `= ANY`, whose plans stay fast as the table grows.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""The models of object versions and of the parts of multipart objects."""
+"""The models of object versions and of the parts of multipart objects.
+
+Do not index a column that an overwrite changes, such as `created`. It would prevent PostgreSQL's heap-only updates,
+which serve nine in ten overwrites and save 30 % of their WAL.
+"""
 
 from __future__ import annotations
 

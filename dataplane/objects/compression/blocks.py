@@ -5,6 +5,9 @@ the payload and an XXH3-64 of the original bytes, seeded with the block's number
 the original bytes if it has their length. A body of several blocks ends with an index of their end offsets.
 
 The size of the original is known from the metadata, so no stored value decides how much memory is allocated.
+
+The index is in the blob, because in its row it would add up to 40 KiB for each part to lookups and scans. Zstandard's
+negative levels were at most 40 % faster than level 1, and their output was 25 to 55 % larger.
 """
 
 from __future__ import annotations

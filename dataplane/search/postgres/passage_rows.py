@@ -2,6 +2,9 @@
 
 Passages are written in several transactions before the row of their document. Until then that row is missing or
 describes a replaced object, so no search returns it.
+
+A tsvector is limited to 1 MiB, 16,383 positions and 255 of them for each word. The index covers documents instead of
+passages, so that the limits of a search never depend on the length of texts that the caller may not read.
 """
 
 from __future__ import annotations

@@ -1,6 +1,9 @@
 """Stems of words, from PostgreSQL's Snowball dictionaries.
 
 Words arrive in lower case, so the locale of the database has no effect.
+
+`to_tsvector` would depend on it, and drop stop words. Storing only stems would lose words when an upgrade of PostgreSQL
+changes a stemmer.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
 """Reads single extents of data shards, for requests that need much less than a segment from every drive.
 
 There is no hedging and no damage report here. If a shard is slow or unavailable, the caller reads whole segments.
+
+A drive that is not known to be slow gets up to a second. Giving up sooner made busy drives read three times as much.
 """
 
 from __future__ import annotations

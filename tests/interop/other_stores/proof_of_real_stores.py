@@ -1,4 +1,7 @@
-"""The manual's table of other stores is right about real Ceph RGW, Garage, MinIO and SeaweedFS."""
+"""The manual's table of other stores is right about real Ceph RGW, Garage, MinIO and SeaweedFS.
+
+It needs Debian's `radosgw`, `ceph-mon` and `ceph-osd`.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Routes local PostgreSQL connections to the primary, so that the database URLs of a node never change."""
+"""Routes local PostgreSQL connections to the primary, so that the database URLs of a node never change.
+
+After a failover, all pools reconnect at once. Their connections wait here until there is a primary, and their timeout
+is long. With a short one, each would reach the front of the queue just before its client gives up, and a busy primary
+would complete none.
+"""
 
 from __future__ import annotations
 

@@ -4,6 +4,8 @@ A client sends one line of JSON that names a service, and the server accepts it 
 `primary` is for Anvil's processes, `replication` is for Patroni and PostgreSQL, and `report` answers each further line
 with the agent's report. `newest-copy` returns the end of the WAL in the node's most recent copy. `standby` is for
 reads while no primary serves. Each of the `queries` answers with lines of JSON, followed by an empty line.
+
+A server with its own TLS would need no tunnel, but its clients would bypass the gate.
 """
 
 from __future__ import annotations

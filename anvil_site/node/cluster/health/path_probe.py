@@ -1,4 +1,7 @@
-"""Measures the path to one peer by sending it requests of many packets, which fail where heartbeats still pass."""
+"""Measures the path to one peer by sending it requests of many packets, which fail where heartbeats still pass.
+
+Real requests cannot judge a path: their duration also depends on size, drives and load, and an avoided path has none.
+"""
 
 from __future__ import annotations
 
