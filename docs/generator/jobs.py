@@ -102,7 +102,7 @@ LEASES: Final = (
     ((USAGE,), "adds up the usage of buckets"),
     (("forget-uploads",), "deletes the records of completed uploads (`COMPLETED_UPLOAD_SECONDS`)"),
     (("abandoned-uploads",), "aborts abandoned multipart uploads (`ABANDONED_UPLOAD_SECONDS`)"),
-    ((INHERITED_STATUS,), "clears the status `REPLICA` of objects that overwrote a replica before release 0.5.0, once"),
+    ((INHERITED_STATUS,), "clears the status `REPLICA` of objects that inherited it by overwriting a replica, once"),
     ((LIFECYCLE,), "[lifecycle rules](../use/objects.md), each hour"),
     ((LIFECYCLE_COUNTS,), "stores the counts of the lifecycle pass in progress; no process holds this lease"),
     (
