@@ -251,11 +251,11 @@ def write_rows(
 ) -> tuple[Manifest, list[VaultDependency]]:
     """Write the tables and the blob list from one snapshot. The caller must pass the result to `write_manifest`."""
     options = source.options
-    with consistent_snapshot(urls_by_alias(options), tables_of(GLOBAL_ALIAS)) as instant:
+    tables = {alias: tables_of(alias) for alias in DATABASES.values()}
+    with consistent_snapshot(urls_by_alias(options), tables) as instant:
         backup_id = new_id(instant.moment)
         if backup_id in complete_backups(target):
             raise BackupFailed(f"{target} has a backup of this second already: {backup_id}")
-        tables = {alias: tables_of(alias) for alias in DATABASES.values()}
         manifest = write_tables(
             options, instant, target, backup_id, version=source.version, tables=tables, progress=progress
         )

@@ -54,7 +54,7 @@ async def dump(
 def _read_databases(options: DurabilityOptions, version: str, name: str, cutter: _PieceCutter) -> Dump:
     regional_database_id(options)  # It must exist by now, so that a recovered cluster still owns its backups.
     tables = snapshot_tables()
-    with consistent_snapshot(urls_by_alias(options), tables[GLOBAL_ALIAS]) as instant:
+    with consistent_snapshot(urls_by_alias(options), tables) as instant:
         rows = instant.connections[GLOBAL_ALIAS].execute(_STORES, [options.region, StoreState.REMOVED.value])
         stores = tuple(ListedStore(*row) for row in rows)
         manifest = write_tables(

@@ -18,7 +18,6 @@ from anvil_cli.s3.watch import WatchEvent, WatchRefused, follow_events
 from anvil_durability.backup.rows.snapshot import consistent_snapshot
 from anvil_durability.backup.rows.tables import tables_of
 from anvil_durability.databases.configured_urls import urls_by_alias
-from anvil_durability.databases.db_router import GLOBAL_ALIAS
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.s3_requests import send_json_request
 from anvil_site.smoke.context import ORIGIN, SmokeContext, create_client, new_app
@@ -116,7 +115,8 @@ def backups(context: SmokeContext) -> str:
     This briefly pauses both databases to obtain a consistent snapshot.
     """
     options = load_options(os.environ)
-    with consistent_snapshot(urls_by_alias(options), tables_of(GLOBAL_ALIAS)) as instant:
+    urls = urls_by_alias(options)
+    with consistent_snapshot(urls, {alias: tables_of(alias) for alias in urls}) as instant:
         summary = f"both databases can be read as of one instant, {instant.moment:%H:%M:%S}"
     schedules = BackupSchedule.objects.filter(region__name=context.region)
     if failed := schedules.exclude(last_error="").first():

@@ -3,6 +3,9 @@
 A PostgreSQL snapshot cannot span two databases, so the global tables are locked against writes while one snapshot is
 taken in each. Both snapshots therefore show the state at the time of the regional one. The lock does not block reads,
 and lasts only milliseconds because only administrative commands write to these tables.
+
+TRUNCATE and some forms of ALTER TABLE would make a table look empty to an earlier snapshot. Each connection therefore
+holds a reader's lock on all its tables from before its snapshot.
 """
 
 from __future__ import annotations
@@ -12,7 +15,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any, Final
+from typing import Any, Final, Literal
 
 import psycopg
 from psycopg import sql
@@ -42,19 +45,20 @@ class Snapshot:
 
 
 @contextmanager
-def consistent_snapshot(urls: Mapping[str, str], global_tables: Sequence[str]) -> Iterator[Snapshot]:
-    """Yield a consistent snapshot of both databases, or raise `BackupFailed`. `urls` is keyed by database alias."""
+def consistent_snapshot(urls: Mapping[str, str], tables: Mapping[str, Sequence[str]]) -> Iterator[Snapshot]:
+    """Yield a consistent snapshot of the tables, or raise `BackupFailed`. Both arguments are keyed by alias."""
     with ExitStack() as stack:
         connections = {}
         for alias in (GLOBAL_ALIAS, REGIONAL_ALIAS):
             connection = stack.enter_context(open_connection(urls[alias]))
             connection.isolation_level = psycopg.IsolationLevel.REPEATABLE_READ
             connection.read_only = True
+            _wait_for_locks(connection, tables[alias], "ACCESS SHARE")
+            disable_timeouts(connection)
             connections[alias] = connection
         with open_connection(urls[GLOBAL_ALIAS]) as lock_connection:
-            _pause_writes(lock_connection, global_tables)
+            _wait_for_locks(lock_connection, tables[GLOBAL_ALIAS], "SHARE")
             for alias in (GLOBAL_ALIAS, REGIONAL_ALIAS):  # The first query takes the snapshot.
-                disable_timeouts(connections[alias])
                 row = connections[alias].execute("SELECT clock_timestamp()").fetchone()
             lock_connection.rollback()
         assert row is not None
@@ -89,17 +93,17 @@ def lock_tables(connection: Connection, tables: Sequence[str]) -> None:
     connection.execute(sql.SQL("LOCK TABLE {} IN SHARE ROW EXCLUSIVE MODE").format(names))
 
 
-def _pause_writes(connection: Connection, tables: Sequence[str]) -> None:
+def _wait_for_locks(connection: Connection, tables: Sequence[str], mode: Literal["ACCESS SHARE", "SHARE"]) -> None:
     names = sql.SQL(", ").join(map(sql.Identifier, tables))
     for _ in range(_ATTEMPTS):
         try:
             connection.execute(f"SET LOCAL statement_timeout = '{_LOCK_TIMEOUT}'")
-            connection.execute(sql.SQL("LOCK TABLE {} IN SHARE MODE").format(names))
+            connection.execute(sql.SQL("LOCK TABLE {} IN {} MODE").format(names, sql.SQL(mode)))
             return
         except (psycopg.errors.QueryCanceled, psycopg.errors.LockNotAvailable, psycopg.errors.DeadlockDetected):
             connection.rollback()
             time.sleep(_PAUSE_SECONDS)
     raise BackupFailed(
-        "the global database was never still for a moment: a transaction has been changing it for long. End it and "
-        "start the backup again"
+        f"the database {connection.info.dbname} was never still for a moment: a transaction has been changing it for "
+        "long. End it and start the backup again"
     )
