@@ -165,6 +165,10 @@ class Directory(Protocol):
         """Map each given tenant name or email address to the tenant's name. Unknown ones are omitted."""
         ...
 
+    async def update_vector_policies(self, caller: Principal) -> None:
+        """Remove the names that other regions have deleted from the vector bucket policies of the caller's tenant."""
+        ...
+
     async def set_public_read(self, bucket: BucketRecord, *, allowed: bool, actor: str) -> BucketRecord: ...
 
     async def enable_object_lock(self, bucket: BucketRecord, *, actor: str) -> BucketRecord:

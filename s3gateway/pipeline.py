@@ -88,7 +88,9 @@ class Pipeline:
         self._tables = CatalogAdapter(services, self._authenticator)
         vectors = services.vectors
         self._vectors = (
-            None if vectors is None else VectorAdapter(vectors, self._authenticator, settings, services.objects)
+            None
+            if vectors is None
+            else VectorAdapter(vectors, self._authenticator, settings, services.objects, services.directory)
         )
 
     async def run(

@@ -10,11 +10,12 @@ from anvil_site.apply import access_entries, cautions
 from anvil_site.apply.keys import apply_keys
 from anvil_site.apply.s3_settings import policy_text
 from anvil_site.apply.source import Entry
-from anvil_site.apply.transaction import Run, may_allow_more, one_line
+from anvil_site.apply.transaction import Run, may_allow_more
 from control.models import App, Tenant
 from control.services.accounts import apps, grant_checks, grants
 from control.services.iam import identity_policies, managed_policies, minio_policies, users
 from control.services.iam.minio_policies import name_of
+from control.services.names.applied_access import one_line
 from dataplane.access.policy.principals import ROOT_APP
 from dataplane.errors import InvalidArgument
 

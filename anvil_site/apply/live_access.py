@@ -9,7 +9,7 @@ from functools import partial
 from typing import Any
 
 from anvil_site.apply import access_entries, revocations
-from anvil_site.apply.transaction import digest, one_line, policy_statements
+from anvil_site.apply.transaction import policy_statements
 from control.models import App, Bucket, BucketPhase, Credential, DeploymentState, DisabledBy, Tenant, Webhook
 from control.models.iam.links import IamAppPolicy
 from control.relations import bucket_relations
@@ -17,6 +17,7 @@ from control.services.accounts import bucket_access, credentials, grants, webhoo
 from control.services.accounts.root_key import is_root_key
 from control.services.buckets import bucket_documents, buckets
 from control.services.iam import entities, identity_policies, managed_policies, minio_policies
+from control.services.names.applied_access import AccessName, app_path, bucket_path, bucket_statement, inline_statement
 from control.services.origin import AuditOrigin
 from control.services.provisioning import DEFAULT_APP, DEFAULT_TENANT
 from dataplane.access.acl import AclGrant, read_acl, write_acl
@@ -28,26 +29,14 @@ from dataplane.errors import Conflict, MalformedPolicy
 
 
 @dataclass(frozen=True, slots=True)
-class Access:
-    path: str
-    detail: str
-    setting: tuple[str, int] = ("", 0)
-    """The setting with which a file gives it, as `Run.declare` records that."""
-    identity: object = None
-    """The value that distinguishes it from other access of the same setting."""
+class Access(AccessName):
     end: Callable[[], object] | None = None
     is_active: bool = True
     """Whether its key, app and tenant are enabled."""
 
-    @property
-    def identifier(self) -> str:
-        """The stored name. It contains row IDs, so that nothing inherits it by reusing a name."""
-        return f"1:{self.setting[0]}:{self.setting[1]}:{digest(self.identity)}"
-
-    @property
-    def wording(self) -> str:
-        """A second stored name, which is the same if the access is ended and given again."""
-        return f"1:{digest((self.path, self.detail))}"
+    @classmethod
+    def named(cls, name: AccessName, end: Callable[[], object]) -> Access:
+        return cls(name.path, name.detail, name.setting, name.identity, end)
 
 
 def access_of(tenant: Tenant, region: str, origin: AuditOrigin) -> Iterator[Access]:
@@ -55,7 +44,7 @@ def access_of(tenant: Tenant, region: str, origin: AuditOrigin) -> Iterator[Acce
     path = f"tenants.{tenant.name}"
     for app in tenant.apps.all():
         for find in (_keys, _permissions):
-            for each in find(app, f"{path}.apps.{app.name}", origin):
+            for each in find(app, app_path(app), origin):
                 yield each if app.enabled and tenant.enabled else replace(each, is_active=False)
     for bucket in tenant.buckets.filter(region__name=region, state=BucketPhase.READY):
         yield from access_of_bucket(bucket, origin)
@@ -108,7 +97,7 @@ def _permissions(app: App, path: str, origin: AuditOrigin) -> Iterator[Access]:
     for inline in app.inline_policies.all():
         for statement in policy_statements(inline.text, "Allow"):
             remove = partial(_remove_inline_statement, app, inline.name, statement, origin)
-            yield access("inline_policies", f"{inline.name}: {one_line(statement)}", (inline.pk, statement), remove)
+            yield Access.named(inline_statement(app, inline, statement), remove)
     for group in app.iam_groups.all():
         yield Access(path, f"the membership in the IAM group {group.name}")
 
@@ -136,7 +125,7 @@ def _remove_inline_statement(app: App, name: str, statement: object, origin: Aud
 
 
 def access_of_bucket(bucket: Bucket, origin: AuditOrigin) -> Iterator[Access]:
-    path = f"tenants.{bucket.tenant.name}.buckets.{bucket.name}"
+    path = bucket_path(bucket)
 
     def access(setting: str, detail: str, identity: object, end: Callable[[], object] | None) -> Access:
         return Access(f"{path}.{setting}", detail, (setting, bucket.pk), identity, end)
@@ -151,7 +140,7 @@ def access_of_bucket(bucket: Bucket, origin: AuditOrigin) -> Iterator[Access]:
         yield access("public_read", "anonymous reads", None, end)
     for statement, without in _bucket_statements(bucket.name, documents):
         end = partial(change, DocumentKind.POLICY, without)
-        yield access("policy", one_line(statement), statement, end)
+        yield Access.named(bucket_statement(bucket, statement), end)
     for grant in (each for each in read_acl(documents.get(DocumentKind.ACL, ""), owner) if each.grantee != owner):
         end = partial(change, DocumentKind.ACL, partial(without_grant, grant))
         yield access("acl", f"{grant.permission} for {grant.grantee}", (grant.permission, grant.grantee), end)

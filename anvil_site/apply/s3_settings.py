@@ -12,10 +12,11 @@ from urllib.parse import quote
 from anvil_site.apply import cautions, documents
 from anvil_site.apply.gateway import SettingsGateway
 from anvil_site.apply.source import Entry, Mistake
-from anvil_site.apply.transaction import Run, both_databases, may_allow_more, one_line, roll_back
+from anvil_site.apply.transaction import Run, both_databases, may_allow_more, roll_back
 from control.bucket_settings.cli_json import json_to_xml
 from control.bucket_settings.elements import read_xml
 from control.models import Bucket, BucketDocument
+from control.services.names.applied_access import one_line
 from dataplane.access.acl import CANNED_BUCKET_ACLS, canned_acl, read_acl
 from dataplane.access.rules import read_public_access
 from dataplane.contracts.buckets import DocumentKind

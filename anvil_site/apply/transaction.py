@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import json
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -18,6 +17,7 @@ from anvil_site.apply import revocations
 from anvil_site.apply.gateway import SettingsGateway
 from anvil_site.apply.source import Entry, Mistake
 from control.services.accounts.revoked_secrets import SecretHolder
+from control.services.names.applied_access import digest
 from control.services.origin import AuditOrigin
 from control.sizes import format_shortest_size
 from dataplane.access.minio_admin import statements_of
@@ -53,15 +53,6 @@ def roll_back() -> None:
 def shown(name: str, value: Any) -> Any:
     """Return a field's value as the file has it."""
     return format_shortest_size(value) if "bytes" in name and value is not None else value
-
-
-def one_line(value: object) -> str:
-    """Return a document as the detail of a change."""
-    return " ".join(value.split()) if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
-
-
-def digest(value: object) -> str:
-    return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:24]
 
 
 def policy_statements(text: str, effect: str) -> list[dict[str, Any]]:

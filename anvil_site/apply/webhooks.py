@@ -8,11 +8,12 @@ from typing import Any
 
 from anvil_site.apply import revocations
 from anvil_site.apply.source import Entry
-from anvil_site.apply.transaction import Run, digest
+from anvil_site.apply.transaction import Run
 from control.deployment import get_deployment
 from control.models import Tenant, Webhook
 from control.services.accounts import webhooks
 from control.services.accounts.revoked_secrets import webhook_holder
+from control.services.names.applied_access import digest
 
 
 def apply_webhook(run: Run, tenant: Tenant, name: str, entry: Entry) -> None:

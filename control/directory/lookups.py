@@ -44,6 +44,7 @@ from control.services import audit
 from control.services.accounts import encryption_keys, key_deletion, tenants
 from control.services.buckets import bucket_documents, buckets
 from control.services.invalidations import InvalidationKind
+from control.services.names import stored_policies
 from control.services.origin import AuditOrigin
 from dataplane.contracts.buckets import EMPTY_DOCUMENTS, BucketRecord, DocumentKind
 from dataplane.contracts.identity import SessionSource
@@ -139,9 +140,14 @@ class DjangoDirectory:
             lambda key: self._readers.submit(_load_encryption_key, key, self._key_ring),
             groups_of=_tenant_group,
         )
+        self._rewritten_for: LookupCache[str] = cache(
+            "vector policies",
+            partial(self._readers.submit, _finish_rewrites, self._regional.region),
+            groups_of=lambda tenant_id: (tenant_id,),
+        )
         self._notified_caches: tuple[LookupCache[Any], ...] = (
             self._credentials, self._roles, self._apps, self._buckets, self._bucket_ids, self._documents,
-            self._encryption_keys,
+            self._encryption_keys, self._rewritten_for,
         )  # fmt: skip
 
     def _session_resolver(self, cache: Callable[..., LookupCache[str]], capacity_bytes: int) -> SessionResolver:
@@ -222,6 +228,10 @@ class DjangoDirectory:
         return await self._readers.submit(tenants.find, names)
 
     # Writes
+
+    async def update_vector_policies(self, caller: Principal) -> None:
+        # A new holder of a name has a key of its own, so it cannot get ahead of the invalidation.
+        await self._rewritten_for.get(f"{caller.tenant_id}/{caller.kind}/{caller.app_id}")
 
     async def create_bucket(
         self,
@@ -345,6 +355,7 @@ class DjangoDirectory:
                 self._credentials.drop_group(key)
                 self._roles.drop_group(key)
                 self._buckets.drop_group(key)
+                self._rewritten_for.drop_group(key)
             case InvalidationKind.ENCRYPTION_KEY:
                 self._encryption_keys.drop_group(key)
             case InvalidationKind.TRACE:
@@ -438,6 +449,12 @@ def _load_encryption_key(key: str, key_ring: KeyRing) -> NamedKey | None:
     if (found := encryption_keys.find(int(tenant_id), reference, key_ring=key_ring)) is not None:
         key_deletion.reopen_if_enabled(found)
     return found
+
+
+def _finish_rewrites(region: str, key: str) -> str:
+    tenant_id = key.partition("/")[0]
+    stored_policies.finish_pending_rewrites(int(tenant_id), region)
+    return tenant_id
 
 
 def _row_of(bucket: BucketRecord) -> Bucket:

@@ -36,7 +36,7 @@ from control.models.remote import Remote
 from control.models.secret_rotation import SecretRotation
 from control.models.store import Store
 from control.models.task import Task
-from control.models.tenant import DeletedName, Tenant
+from control.models.tenant import DeletedName, PendingRewrite, Tenant
 from control.models.webhook import Webhook
 
 __all__ = [
@@ -79,6 +79,7 @@ __all__ = [
     "OpenIdProvider",
     "OutboxEntry",
     "OutboxKind",
+    "PendingRewrite",
     "Region",
     "Relation",
     "RelationChange",

@@ -69,3 +69,23 @@ class DeletedName(models.Model):
 
     def __str__(self) -> str:
         return f"the deleted {self.kind} {self.name}"
+
+
+class PendingRewrite(models.Model):
+    """A deleted app or role that the policies of its tenant's vector buckets in another region may still name."""
+
+    tenant_id = models.BigIntegerField()
+    """It is not a foreign key, so that older nodes can delete the tenant."""
+    region = models.TextField(db_collation="C")
+    kind = models.TextField()
+    """A `dataplane.access.policy.former_names.NameKind` value."""
+    name = models.TextField(db_collation="C")
+
+    class Meta:
+        default_permissions = ()
+        constraints = [
+            models.UniqueConstraint(fields=["tenant_id", "region", "kind", "name"], name="pending_rewrite_unique")
+        ]
+
+    def __str__(self) -> str:
+        return f"the deleted {self.kind} {self.name} in {self.region}"

@@ -21,6 +21,7 @@ from dataplane.contracts.principals import Principal
 from dataplane.contracts.tenant_limits import Quota, Quotas
 from dataplane.errors import DomainError, InvalidCredential, Unavailable
 from dataplane.objects.store import ObjectStore
+from dataplane.ports import Directory
 from dataplane.runtime.fairness.loop_turns import in_turns
 from dataplane.search.vectors.store import VectorStore
 from dataplane.usage.quotas import NO_RESERVATION, QuotaReservation
@@ -72,9 +73,11 @@ class VectorAdapter:
         authenticator: Authenticator,
         settings: GatewaySettings,
         objects: ObjectStore,
+        directory: Directory,
     ) -> None:
         """Set up the adapter. `objects` is used to enforce quotas."""
         self._objects = objects
+        self._directory = directory
         self._store = store
         self._authenticator = authenticator
         self._settings = settings
@@ -112,6 +115,7 @@ class VectorAdapter:
             raise InvalidCredential("")
         context.principal = principal
         flight.assign_caller(principal)
+        await self._directory.update_vector_policies(principal)
         values = request_values(request, principal, self._settings, now_seconds)
         parameters = VectorParameters({**await parse_document(body, flight.hold_verified), **_url_parameters(request)})
         region, reserve_quota = self._settings.region, partial(self._reserve_quota, principal)

@@ -72,6 +72,40 @@ def test_a_new_user_gets_no_allow_or_exception_but_every_deny(
     settles(second, "GET", f"/{bucket}/principal", 200)
 
 
+@pytest.mark.parametrize("shared_by", ["policy", "acl"])
+def test_a_partners_new_user_gets_no_exception_and_the_owners_keeps_it(
+    s3_node: S3Node, s3: Any, iam: Any, bucket: str, shared_by: str
+) -> None:
+    user, partner = name("alex"), s3_node.other
+    partner_iam, account = partner.client("iam"), partner.client("sts").get_caller_identity()["Account"]
+
+    def reader(tenant: App) -> App:
+        client = tenant.client("iam")
+        client.create_user(UserName=user)
+        client.put_user_policy(UserName=user, PolicyName="p", PolicyDocument=document(allow("s3:ListBucket")))
+        return tenant.with_key(client.create_access_key(UserName=user)["AccessKey"])
+
+    unless = {"StringNotEquals": {"aws:username": user}, "StringEquals": {"s3:prefix": "secret"}}
+    statements = [statement(bucket, "s3:ListBucket", "", Effect="Deny", Condition=unless)]
+    if shared_by == "policy":
+        statements.append(statement(bucket, "s3:ListBucket", "", Principal={"AWS": account}))
+    else:
+        s3.put_bucket_acl(Bucket=bucket, GrantRead=f'id="{account}"')
+    hold_policy(s3_node, bucket, *statements)
+    own, theirs, texts = reader(s3_node.main), reader(partner), set()
+    settles(theirs, "GET", f"/{bucket}", 200, "prefix=secret")
+    for _ in range(2):
+        partner_iam.delete_user_policy(UserName=user, PolicyName="p")
+        delete_user(partner_iam, user, theirs)
+        theirs = reader(partner)
+        settles(theirs, "GET", f"/{bucket}", 200)
+        settles(theirs, "GET", f"/{bucket}", 403, "prefix=secret")
+        texts.add(s3.get_bucket_policy(Bucket=bucket)["Policy"])
+    settles(own, "GET", f"/{bucket}", 200, "prefix=secret")
+    s3.put_bucket_policy(Bucket=bucket, Policy=texts.pop())
+    assert not texts
+
+
 def test_a_new_role_is_not_the_one_that_a_policy_named(s3_node: S3Node, s3: Any, iam: Any, bucket: str) -> None:
     role = name("role")
 

@@ -18,7 +18,7 @@ from anvil_durability.backup.rows.saved_tables import Row, SavedTables
 from anvil_durability.backup.rows.snapshot import Connection
 from control.models import App, IamRole, Tenant
 from control.services.names.stored_policies import rewriter_for
-from dataplane.access.acl import without_grantees
+from dataplane.access.acl import read_acl, without_grantees
 from dataplane.access.policy.former_names import HeldName, NameKind
 from dataplane.access.policy.principals import ROOT_APP
 from dataplane.contracts.buckets import DocumentKind
@@ -41,11 +41,13 @@ def without_former_holders(
 ) -> SavedBucket:
     """Return the bucket with a policy and an ACL that give nothing to the changed names."""
     owner = saved.tenant["name"] or ""
+    acls = (each["text"] or "" for each in saved.documents if each["kind"] == DocumentKind.ACL)
+    grantees = {grant.grantee for text in acls for grant in read_acl(text, owner)}
 
     def rewritten(document: Row) -> Row:
         text = before = document["text"] or ""
         if document["kind"] == DocumentKind.POLICY:
-            text = rewriter_for(changed).rewrite(before, owner)
+            text = rewriter_for(changed).rewrite(before, owner, grantees).text
         elif document["kind"] == DocumentKind.ACL:
             text = without_grantees(before, _tenants(changed), owner)
         if text != before:

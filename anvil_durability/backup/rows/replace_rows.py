@@ -52,6 +52,7 @@ _RECENT_TABLES: Final = (
     "control_defaultbucketname",
     "control_unidentifiedrevocation",
     "control_deletedname",
+    "control_pendingrewrite",
 )
 """The tables that backups of older versions lack."""
 _PAUSE: Final = (

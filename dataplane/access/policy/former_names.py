@@ -2,14 +2,18 @@
 
 Only values that favor a caller change: those of an Allow, and the exceptions of a Deny. Each gets a marker that no name
 can contain, so the policy stays valid, also for earlier releases, and shows whom it used to name.
+
+`aws:username` does not say whose app it means. If a Deny excepts a partner tenant's former app in this way, the value
+stays for the owner's app of that name, and a further Deny covers the partner's.
 """
 
 from __future__ import annotations
 
+import copy
 import enum
 import json
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from typing import Any, Final, NamedTuple
 
 from dataplane.access.policy.document import ARN_PREFIX
@@ -22,6 +26,7 @@ DELETED_PATH: Final = f"/{MARKER}/"
 """The start of a path that no user or role can have."""
 
 _ARN: Final = re.compile(r"(arn:[^:]*:(?:iam|sts|\*):[^:]*:)([^:]*):(.*)", re.DOTALL)
+_CALLER_KEYS: Final = ("aws:principalaccount", "aws:principalarn")
 _ACCOUNT_KEYS: Final = ("aws:principalaccount", "aws:sourceaccount", "aws:resourceaccount", "s3:resourceaccount")
 
 
@@ -48,6 +53,12 @@ class HeldName(NamedTuple):
         return f"{self.kind} {self.name if is_global else f'{self.tenant}/{self.name}'!r}"
 
 
+class RewrittenPolicy(NamedTuple):
+    text: str
+    statements: list[tuple[dict[str, Any], dict[str, Any]]]
+    """The changed statements, each before and after the change."""
+
+
 class _Rule(NamedTuple):
     """A principal type or condition key, and the JSON object that holds its values."""
 
@@ -62,6 +73,10 @@ class _Rule(NamedTuple):
         given = self.holder[self.key]
         return given if isinstance(given, list) else [given]
 
+    def excepts_user(self, name: str) -> bool:
+        fold = str.lower if self.ignores_case else str
+        return self.is_negated and self.key.lower() == "aws:username" and fold(name) in map(fold, map(str, self.values))
+
 
 class PolicyRewriter:
     """Removes the access that policies give to some former holders of names."""
@@ -72,23 +87,48 @@ class PolicyRewriter:
         self._buckets = {name.name for name in former if name.kind is NameKind.BUCKET}
         self._accountless_tenant = accountless_tenant
 
-    def rewrite(self, text: str, owner: str) -> str:
-        """Return the new text of a policy that belongs to the tenant `owner`, or `text` itself if nothing changes."""
+    def rewrite(self, text: str, owner: str, grantees: Collection[str] = ()) -> RewrittenPolicy:
+        """Rewrite a policy of the tenant `owner`. `grantees` are the tenants that an ACL admits beside the policy."""
         try:
             document = load_document(text)
         except MalformedPolicy:  # Such a policy denies everything.
-            return text
+            return RewrittenPolicy(text, [])
         given = document.get("Statement")
         statements = [each for each in (given if isinstance(given, list) else [given]) if isinstance(each, dict)]
-        if not sum(self._rewrite_statement(statement, owner) for statement in statements):
-            return text
-        if len(_compact(document).encode()) > MAX_POLICY_BYTES:
+        originals = copy.deepcopy(statements)
+        allowed = (self._required_tenants(each) for each in statements if each.get("Effect") == "Allow")
+        partners = set(grantees).union(*allowed) - {owner}
+        needed = {_compact(denial): denial for each in statements for denial in self._partner_denials(each, partners)}
+        added = [denial for denial in needed.values() if denial not in statements]
+        for statement in statements:
+            self._rewrite_statement(statement, {owner})
+        if not added and statements == originals:
+            return RewrittenPolicy(text, [])
+        if added:
+            document["Statement"] = [*statements, *added]
+        if _is_too_long(document):
+            for statement in statements if added else ():  # This also ends the exception of the owner's app.
+                if statement.get("Effect") == "Deny":
+                    self._rewrite_statement(statement, partners)
             document["Statement"] = [each for each in statements if _shorten(each)] or statements
-        return _compact(document)
+        changed = [(old, new) for old, new in zip(originals, statements, strict=True) if old != new]
+        return RewrittenPolicy(_compact(document), changed)
 
-    def _rewrite_statement(self, statement: dict[str, Any], owner: str) -> bool:
-        rules, is_changed = list(_rules(statement)), False
-        tenants = {tenant for rule in rules for tenant in self._required_tenants(rule)} or {owner}
+    def _partner_denials(self, statement: dict[str, Any], partners: set[str]) -> Iterator[dict[str, Any]]:
+        """Yield a copy of a Deny for each former app of a partner that it excepts by name, limited to that name."""
+        if statement.get("Effect") != "Deny" or self._required_tenants(statement):
+            return
+        for name in sorted(each for each in self._former if each.kind is NameKind.APP and each.tenant in partners):
+            denial = copy.deepcopy({key: value for key, value in statement.items() if key != "Sid"})
+            if exceptions := [rule for rule in _rules(denial) if rule.excepts_user(name.name)]:
+                for rule in exceptions:
+                    del rule.holder[rule.key]
+                conditions = {operator: keys for operator, keys in denial["Condition"].items() if keys}
+                caller = {"aws:PrincipalAccount": name.tenant, "aws:username": name.name}
+                yield denial | {"Condition": conditions | {"StringEquals": conditions.get("StringEquals", {}) | caller}}
+
+    def _rewrite_statement(self, statement: dict[str, Any], default_tenants: set[str]) -> None:
+        rules, tenants = list(_rules(statement)), self._required_tenants(statement) or default_tenants
         checks_source = any(rule.key.lower() == "aws:sourceaccount" for rule in rules)
         for rule in rules:
             if (statement.get("Effect") == "Allow") == rule.is_negated:
@@ -99,17 +139,15 @@ class PolicyRewriter:
             values = [convert(value) if isinstance(value, str) else value for value in rule.values]
             if values != rule.values:
                 rule.holder[rule.key] = values if isinstance(rule.holder[rule.key], list) else values[0]
-                is_changed = True
                 if rule.key == "CanonicalUser":  # This type cannot hold an ARN.
                     _merge_into_aws(rule)
-        return is_changed
 
-    def _required_tenants(self, rule: _Rule) -> Iterator[str]:
-        """Yield the tenants to which a rule limits its statement. `aws:username` refers to their apps."""
-        if not rule.is_negated and (rule.is_principal or rule.key.lower() == "aws:principalaccount"):
-            for value in map(str, rule.values):
-                if value != "*":
-                    yield self._tenant(arn[2]) if (arn := _ARN.fullmatch(value)) else value
+    def _required_tenants(self, statement: dict[str, Any]) -> set[str]:
+        """Return the tenants to which a statement is limited, if any. `aws:username` refers to their apps."""
+        rules = (rule for rule in _rules(statement) if rule.is_principal or rule.key.lower() in _CALLER_KEYS)
+        values = (str(value) for rule in rules if not rule.is_negated for value in rule.values)
+        tenants = (self._tenant(arn[2]) if (arn := _ARN.fullmatch(value)) else value for value in values)
+        return {tenant for tenant in tenants if not {"*", "?", "$"} & set(tenant)}
 
     def _converter(self, rule: _Rule, tenants: set[str]) -> Callable[[str], str]:
         def is_former(name: HeldName) -> bool:
@@ -175,6 +213,10 @@ def _shorten(statement: dict[str, Any]) -> bool:
         elif statement.get("Effect") == "Allow" and not rule.is_negated and len(rule.holder) == 1:
             return False
     return True
+
+
+def _is_too_long(document: dict[str, Any]) -> bool:
+    return len(_compact(document).encode()) > MAX_POLICY_BYTES
 
 
 def _compact(document: dict[str, Any]) -> str:

@@ -26,6 +26,7 @@ async def hybrid_search(call: Call, near: NearClause, searches: SearchService) -
         raise not_implemented("a search near to a vector")
     if principal is None:
         raise AccessDenied("Nobody has signed the request, and vector indexes are never public")
+    await call.services.directory.update_vector_policies(principal)
     values = request_values(call.request, principal, call.settings, time.time())
     parameters = VectorParameters({"vectorBucketName": near.vector_bucket, "indexName": near.index})
     index = await VectorCall(

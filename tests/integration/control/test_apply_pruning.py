@@ -12,13 +12,26 @@ from django.core.management import CommandError, call_command
 from anvil_site.apply.at_start import apply_at_start
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.node.start.default_buckets import create_default_bucket
-from control.models import App, Bucket, BucketDocument, Credential, Grant, Node, NodeState, Region, Tenant, Webhook
-from control.services.accounts import credentials, grants, tenants, webhooks
+from control.models import (
+    App,
+    Bucket,
+    BucketDocument,
+    Credential,
+    Grant,
+    IamInlinePolicy,
+    Node,
+    NodeState,
+    Region,
+    Tenant,
+    Webhook,
+)
+from control.services.accounts import apps, credentials, grants, tenants, webhooks
 from control.services.buckets import bucket_documents
 from control.services.origin import AuditOrigin
 from dataplane.contracts.buckets import DocumentKind
 from tests.integration.control.test_apply_revocations import (
     ADMINISTRATOR,
+    ALLOW,
     KEYS,
     READ,
     SERVER_KEY,
@@ -28,6 +41,7 @@ from tests.integration.control.test_apply_revocations import (
     bucket,
     describe,
     file,
+    policy,
     regional,
 )
 
@@ -68,6 +82,44 @@ def test_what_leaves_the_file_ends_and_everything_else_stays(file: SettingsFile,
     file.write(keys("kept") | HOOK)
     run()
     assert Webhook.objects.get().enabled
+
+
+def named_in_policies(file: SettingsFile) -> dict[str, Any]:
+    """Apply a file whose bucket policy and inline policy name the apps alice and web, and return its settings."""
+    arns = [f"arn:aws:iam::team:user/{name}" for name in ("alice", "web")]
+    by_name: dict[str, Any] = {"Condition": {"StringEquals": {"aws:username": ["alice", "web"]}}}
+    by_arn: dict[str, Any] = {"Principal": {"AWS": arns}}
+    settings = app(inline_policies={"own": policy(ALLOW | by_name)}) | bucket(policy=policy(ALLOW | by_arn))
+    file.write(settings).apply()
+    apps.insert(Tenant.objects.get(name="team"), "alice", origin=ADMINISTRATOR)
+    return settings
+
+
+def stored_policies() -> int:
+    return BucketDocument.objects.filter(kind=DocumentKind.POLICY).count() + IamInlinePolicy.objects.count()
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_statement_that_named_a_deleted_app_is_still_pruned(file: SettingsFile, restarts: bool) -> None:
+    named_in_policies(file)
+    apps.delete(App.objects.get(name="alice"), origin=ADMINISTRATOR)
+    if restarts:
+        file.start()
+    assert describe().count("(deleted)") == stored_policies() == 2
+    file.write(app()).apply()
+    assert stored_policies() == 0
+
+
+@pytest.mark.parametrize("giver", ["file", "node"])
+def test_a_statement_that_named_a_deleted_app_stays_while_another_gives_it(file: SettingsFile, giver: str) -> None:
+    settings = named_in_policies(file)
+    if giver == "file":
+        SettingsFile(file.path.with_name("other.yaml")).write(settings).apply()
+    else:
+        start("b", APPLY_FILE=file.path)
+    apps.delete(App.objects.get(name="alice"), origin=ADMINISTRATOR)
+    start("a", APPLY_FILE=file.write(app()).path)
+    assert stored_policies() == 2
 
 
 def test_a_start_keeps_what_other_nodes_give_until_they_drop_it_or_are_removed(file: SettingsFile) -> None:

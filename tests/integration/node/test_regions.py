@@ -18,6 +18,7 @@ from botocore.config import Config
 from botocore.exceptions import ClientError
 
 from tests.integration.node.conftest import Node
+from tests.support.identities import allow, document
 from tests.support.postgres import Cluster
 from tests.support.tls import Authority
 from tests.support.waiting import wait_until
@@ -43,13 +44,18 @@ class Region:
     def __init__(self, node: Node, name: str, keys: dict[str, str]) -> None:
         self.node = node
         self.url = node.description["api_url"]
-        self.s3: Any = boto3.client(
-            "s3",
+        self._name, self._key = name, {"AccessKeyId": keys["client_id"], "SecretAccessKey": keys["client_secret"]}
+        self.s3 = self.client("s3")
+
+    def client(self, service: str, key: dict[str, str] | None = None) -> Any:
+        key = key or self._key
+        return boto3.client(
+            service,
             endpoint_url=self.url,
-            aws_access_key_id=keys["client_id"],
-            aws_secret_access_key=keys["client_secret"],
-            region_name=name,
-            config=Config(retries={"total_max_attempts": 1}, signature_version="s3v4"),
+            aws_access_key_id=key["AccessKeyId"],
+            aws_secret_access_key=key["SecretAccessKey"],
+            region_name=self._name,
+            config=Config(retries={"total_max_attempts": 1}, signature_version="s3v4" if service == "s3" else "v4"),
         )
 
     def sees(self, other: str) -> bool:
@@ -118,6 +124,27 @@ def test_buckets_are_the_deployments_and_each_is_in_one_region(regions: tuple[Re
             ("in-europe", "europe"),
         }
         assert region.s3.get_bucket_location(Bucket="in-europe")["LocationConstraint"] == "europe"
+
+
+def test_a_new_user_gets_nothing_from_a_vector_bucket_of_another_region(regions: tuple[Region, Region]) -> None:
+    america, europe = regions
+    iam, vectors = america.client("iam"), europe.client("s3vectors")
+    shared = document(allow("s3vectors:GetVectorBucket", Principal={"AWS": "arn:aws:iam::acme:user/alex"}))
+    vectors.create_vector_bucket(vectorBucketName="media")
+    vectors.put_vector_bucket_policy(vectorBucketName="media", policy=shared)
+    iam.create_user(UserName="alex")
+    key = iam.create_access_key(UserName="alex")["AccessKey"]
+    europe.client("s3vectors", key).get_vector_bucket(vectorBucketName="media")
+    iam.delete_access_key(UserName="alex", AccessKeyId=key["AccessKeyId"])
+    iam.delete_user(UserName="alex")
+
+    iam.create_user(UserName="alex")
+    successor = europe.client("s3vectors", iam.create_access_key(UserName="alex")["AccessKey"])
+    with pytest.raises(ClientError, match="not authorized"):
+        successor.get_vector_bucket(vectorBucketName="media")
+    vectors.put_vector_bucket_policy(vectorBucketName="media", policy=shared)
+    successor.get_vector_bucket(vectorBucketName="media")
+    vectors.delete_vector_bucket(vectorBucketName="media")
 
 
 def test_a_redirect_says_where_the_bucket_is(regions: tuple[Region, Region]) -> None:

@@ -104,6 +104,9 @@ class MemoryDirectory:
         )
         return [self.buckets[name] for name in names[:limit]]
 
+    async def update_vector_policies(self, caller: Principal) -> None:
+        """There is only one region."""
+
     async def find_tenants(self, names: Collection[str]) -> Mapping[str, str]:
         """Every tenant that has an app; its address is `NAME@example.com`."""
         known = {credential.principal.tenant_name for credential in self.credentials.values()}
