@@ -24,7 +24,7 @@ RUNS = int(os.environ.get("RUNS", "5"))
 IS_DENSE = os.environ.get("LOAD") != "light"
 """The dense load finds more races, but saturates two cores, which lengthens the pauses."""
 USUAL_SECONDS = {"reads": 4.0, "writes": 12.0} if IS_DENSE else {"reads": 2.0, "writes": 10.0}
-"""The pauses that deploy/production-cluster.md promises for the loss of the primary's machine, as medians."""
+"""The pauses that docs/operate/nodes.md promises for the loss of the primary's machine, as medians."""
 MAX_SECONDS = 30.0
 FAULT_SECONDS = 14.0
 """With the recovery, this keeps elections 20 s apart. A second one within that time has to wait."""
