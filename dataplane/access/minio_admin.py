@@ -3,6 +3,7 @@
 A call is allowed by its `admin:` action or by the equivalent IAM actions, and a Deny of either refuses it. A stored
 policy has `minio-admin:NAME` for each action that it allows at MinIO, and only this exact spelling allows a call.
 Otherwise, an AWS policy that allows everything except `iam:*` would allow the administration of users.
+A policy with `admin:*` must therefore be stored again to gain an action that is added here.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 It configures the allocator before any large import, sets up Django before any model is imported, and then runs the
 role's `serve` in the event loop. With `--prefork`, it is the preloader, which forks all the children.
+
+Keep this module's name. A running supervisor may restart a child after its package was upgraded.
 """
 
 from __future__ import annotations
