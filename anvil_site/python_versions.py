@@ -29,12 +29,16 @@ def _keep_certificate_checks() -> None:
 
     Since Python 3.13, `ssl` and urllib3 add two flags. One rejects most private authorities, such as those that
     `openssl req -x509` creates without a key usage. The other accepts a chain that does not end in a trusted root.
+    They add both at once, so code that asks for only one of them still gets it.
     """
     import ssl  # noqa: PLC0415 - older versions start without it
 
     added, flags = ssl.VERIFY_X509_STRICT | ssl.VERIFY_X509_PARTIAL_CHAIN, vars(ssl.SSLContext)["verify_flags"]
-    replacement = flags.setter(lambda context, value: flags.fset(context, int(value) & ~int(added)))
-    ssl.SSLContext.verify_flags = replacement
+
+    def set_flags(context: ssl.SSLContext, value: int) -> None:
+        flags.fset(context, int(value) & ~int(added) if value & added == added else value)
+
+    ssl.SSLContext.verify_flags = flags.setter(set_flags)
 
 
 def _keep_file_errors() -> None:
