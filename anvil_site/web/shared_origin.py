@@ -22,7 +22,7 @@ def isolate_from_console(gateway: ASGIApp, bucket_suffixes: tuple[bytes, ...]) -
     """
     if not settings.FORCE_SCRIPT_NAME:
         return gateway
-    console_host = settings.CSRF_TRUSTED_ORIGINS[0].rpartition("/")[2].lower().encode()
+    console_hosts = {_host_name(origin.rpartition("/")[2].encode()) for origin in settings.CSRF_TRUSTED_ORIGINS}
 
     async def application(scope: Scope, receive: Receive, send: Send) -> None:
         async def send_sandboxed(message: Message) -> None:
@@ -31,8 +31,13 @@ def isolate_from_console(gateway: ASGIApp, bucket_suffixes: tuple[bytes, ...]) -
                 message["headers"] = [*headers, _NOSNIFF] if _PDF in headers else [*headers, _NOSNIFF, _SANDBOX]
             await send(message)
 
-        host = next((value for name, value in scope["headers"] if name == b"host"), b"").lower()
-        is_separate = host.partition(b":")[0].endswith(bucket_suffixes) and host != console_host
+        host = _host_name(next((value for name, value in scope["headers"] if name == b"host"), b""))
+        is_separate = host.endswith(bucket_suffixes) and host not in console_hosts
         await gateway(scope, receive, send if is_separate else send_sandboxed)
 
     return application
+
+
+def _host_name(host: bytes) -> bytes:
+    """Remove the port, as a proxy may have done."""
+    return host.lower().partition(b":")[0]

@@ -50,13 +50,12 @@ class GivenAccess:
     entry: BucketAccess
     password: str = field(default="", repr=False)
     invitation_path: str = field(default="", repr=False)
+    """The invitation link, without the console's origin and prefix."""
 
     @property
     def invitation_location(self) -> str:
         """The invitation's path on the console's host, which a proxy may serve below a prefix."""
         return get_script_prefix() + self.invitation_path.removeprefix("/")
-
-    """The invitation link, relative to the console's origin."""
 
 
 def give(

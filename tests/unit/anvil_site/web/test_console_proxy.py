@@ -7,8 +7,11 @@ from typing import Any
 
 import pytest
 from django.core.exceptions import DisallowedHost
+from starlette.responses import HTMLResponse
+from starlette.types import Message
 
 from anvil_site.web.console_proxy import ConsoleHandler, public_path
+from anvil_site.web.shared_origin import isolate_from_console
 
 
 @pytest.mark.parametrize("prefix", ["", "/minio/ui", "/admin", "/a"])
@@ -29,3 +32,16 @@ def test_underscores_do_not_widen_the_allowed_hosts(settings: Any) -> None:
     for host in ("a_b", "store_console/x", "store_console:1@other", ""):
         with pytest.raises(DisallowedHost):
             host_of(host)
+
+
+@pytest.mark.parametrize("host", ["ui.example.com:8443", "ui.example.com", "second.example.com", "site.example.com"])
+async def test_a_bucket_with_one_of_the_consoles_host_names_is_sandboxed(settings: Any, host: str) -> None:
+    async def send(message: Message) -> None:
+        headers.update(message.get("headers", ()))
+
+    settings.FORCE_SCRIPT_NAME = "/console"
+    settings.CSRF_TRUSTED_ORIGINS = ["https://ui.example.com:8443", "https://second.example.com"]
+    headers: dict[bytes, bytes] = {}
+    gateway: Any = isolate_from_console(HTMLResponse("<script></script>"), (b".example.com",))
+    await gateway({"type": "http", "headers": [(b"host", host.encode())]}, None, send)
+    assert (b"content-security-policy" in headers) == (host != "site.example.com")
