@@ -32,7 +32,7 @@ DECLARE
     END;
 BEGIN
     -- An entry without any change says that an administrator has disabled a key during the root user's lock.
-    IF entry.before -> 'enabled' = entry.after -> 'enabled'
+    IF entry.before -> 'enabled' IS NOT DISTINCT FROM entry.after -> 'enabled'
         AND NOT (entry.action = 'credential.update' AND entry.before = entry.after)
     THEN
         RETURN;

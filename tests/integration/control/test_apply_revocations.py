@@ -289,3 +289,13 @@ def test_only_an_attended_run_gives_a_deleted_apps_access_to_its_successor(file:
     assert arn not in describe()
     file.apply()
     assert arn in describe() and App.objects.exists()
+
+
+def test_a_file_enables_its_app_after_an_earlier_release_has_tagged_it(file: SettingsFile) -> None:
+    file.write(app(enabled=False)).apply()
+    change = {"before": {"tags": {}}, "after": {"tags": {"a": "b"}}}
+    AuditEntry.objects.create(
+        actor="app:team/admin", action="app.update", target="team/web", tenant="team", is_converted=False, **change
+    )
+    file.write(app(enabled=True)).apply()
+    assert App.objects.get().enabled
