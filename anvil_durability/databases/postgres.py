@@ -46,7 +46,7 @@ from anvil_durability.databases.shared_memory import shared_memory_settings, sha
 from anvil_durability.drive_calls import free_bytes
 from anvil_durability.supervised_process import start_process, stop_process
 from dataplane.runtime.failpoints import hit
-from dataplane.runtime.system_limits.scratch_space import temporary_directory
+from dataplane.runtime.system_limits.scratch_space import directory_for_sockets
 from dataplane.shards.store.durable_directory import make_durable_directory, sync_name
 from dataplane.shards.store.pinned_directory import with_plain_paths
 
@@ -524,7 +524,7 @@ def _default_socket_dir(directory: Path) -> Path:
         return wanted
     # The name is guessable, so ownership and mode are checked before use.
     name = hashlib.blake2b(os.fsencode(directory), digest_size=8).hexdigest()
-    return Path(temporary_directory() or tempfile.gettempdir()) / f"anvil-{os.geteuid()}-{name}"
+    return Path(directory_for_sockets() or tempfile.gettempdir()) / f"anvil-{os.geteuid()}-{name}"
 
 
 def _read_pid(path: Path) -> int | None:

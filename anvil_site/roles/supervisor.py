@@ -79,7 +79,7 @@ from dataplane.crypto.vault_rejections import REJECTION_FILE
 from dataplane.erasure.profile import choose_profile
 from dataplane.errors import DomainError
 from dataplane.runtime import failpoints
-from dataplane.runtime.system_limits.scratch_space import temporary_directory
+from dataplane.runtime.system_limits.scratch_space import directory_for_sockets
 from dataplane.shards.store.pinned_directory import with_plain_paths
 
 logger = logging.getLogger("anvil_site.roles.supervisor")
@@ -369,7 +369,7 @@ class Supervisor:
         (layout.run / REJECTION_FILE).unlink(missing_ok=True)  # After a restart, the node tries Vault again.
         if len(os.fsencode(str(layout.run))) <= _SOCKET_DIR_LIMIT_BYTES:
             return layout.run
-        self._short_socket_dir = tempfile.TemporaryDirectory(prefix="anvil-", dir=temporary_directory())
+        self._short_socket_dir = tempfile.TemporaryDirectory(prefix="anvil-", dir=directory_for_sockets())
         return Path(self._short_socket_dir.name)
 
     def _define_children(self) -> tuple[list[ChildProcess], ChildProcess]:

@@ -30,7 +30,7 @@ from anvil_durability.cluster.database.state import (
 from anvil_durability.cluster.membership import ClusterFiles, Member, require_membership
 from anvil_durability.cluster.renewal import explain_refusal
 from anvil_durability.storage_layout import StorageError, StorageLayout
-from dataplane.runtime.system_limits.scratch_space import temporary_directory
+from dataplane.runtime.system_limits.scratch_space import directory_for_sockets
 
 _T = TypeVar("_T")
 _INSPECTION_SECONDS = 300.0
@@ -42,7 +42,7 @@ def find_router(layout: StorageLayout) -> Path:
     with socket.socket(socket.AF_UNIX) as probe:
         if files.available.exists() and probe.connect_ex(str(socket_path(files.sockets, PRIMARY_PORT))) == 0:
             return files.sockets
-    directory = Path(tempfile.mkdtemp(prefix="anvil-", dir=temporary_directory()))
+    directory = Path(tempfile.mkdtemp(prefix="anvil-", dir=directory_for_sockets()))
     atexit.register(shutil.rmtree, directory, ignore_errors=True)
     router = Router(TlsContexts(ClusterFiles(layout)), directory, DatabaseState.load(layout).generation)
     router.configure(known_hosts(layout), {})

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Iterator
 from typing import Final
 
 SHARED_MEMORY_DIRECTORY: Final = "/dev/shm"  # noqa: S108
@@ -10,6 +11,8 @@ AMPLE_BYTES: Final = 32 << 20
 FALLBACK_DIRECTORIES: Final = ("/tmp", "/var/tmp", SHARED_MEMORY_DIRECTORY)  # noqa: S108
 _MIN_BYTES: Final = 16 << 10
 _MIN_INODES: Final = 16
+_MAX_SOCKET_PARENT_BYTES: Final = 55
+"""A socket's path has at most 107 bytes, of which the subdirectory and the socket's name take up to 52."""
 
 
 def has_room(directory: str, needed_bytes: int = AMPLE_BYTES) -> bool:
@@ -29,5 +32,14 @@ def temporary_directory() -> str | None:
 
     Unlike `tempfile.gettempdir`, this notices a directory that has filled up since the first call.
     """
+    return next(_usable_directories(), None)
+
+
+def directory_for_sockets() -> str | None:
+    """Return the first temporary directory whose path is short enough for a subdirectory with Unix sockets, or None."""
+    return next((each for each in _usable_directories() if len(os.fsencode(each)) <= _MAX_SOCKET_PARENT_BYTES), None)
+
+
+def _usable_directories() -> Iterator[str]:
     candidates = filter(None, (*map(os.environ.get, ("TMPDIR", "TEMP", "TMP")), *FALLBACK_DIRECTORIES))
-    return next((os.path.abspath(each) for each in candidates if has_room(each, _MIN_BYTES)), None)  # noqa: PTH100
+    return (os.path.abspath(each) for each in candidates if has_room(each, _MIN_BYTES))  # noqa: PTH100

@@ -31,7 +31,7 @@ PLAIN_ROWS = """
 
 
 def test_no_drive_holds_content_in_plain_text(tmp_path: Path) -> None:
-    (temporary := tmp_path / "tmp").mkdir(mode=0o1777)
+    (temporary := tmp_path / ("t" * 60)).mkdir(mode=0o1777)  # The node must place its sockets elsewhere.
     with drive_node(tmp_path, 4, {"TMPDIR": str(temporary)}) as node:
         node.start()
         store_marked_content(node.app, tmp_path / "laptop")
