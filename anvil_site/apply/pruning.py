@@ -36,7 +36,7 @@ def tenants_of_other_files(path: str, tenants: Entry) -> set[str]:
     record = AppliedFile.objects.filter(region=get_deployment().regional.region, name=path).first()
     if record is None:
         return set()
-    recorded = record.access.keys() - {_SETTINGS}
+    recorded: set[str] = record.access.keys() - {_SETTINGS}
     last = {key for key in recorded if any(name.count(":") == 1 for name in record.access[key])}
     own = {str(pk) for pk in Tenant.objects.filter(name__in=list(tenants.mapping())).values_list("pk", flat=True)}
     return recorded - own - (last if own & last or not tenants.mapping() else set())
