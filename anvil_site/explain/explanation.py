@@ -15,7 +15,7 @@ from asgiref.sync import async_to_sync
 
 from anvil_site.explain.simulated_request import S3Action, SimulatedRequest, s3_action
 from anvil_site.explain.table_call import table_call
-from control.deployment import get_deployment
+from control.deployment import get_deployment_or_none
 from control.directory.identities import app_principal, credential_principal, role_principal
 from control.directory.lookups import load_bucket
 from control.explanations import AccessQuery, Explanation, MatchedRule
@@ -207,7 +207,8 @@ def _explain_relation(principal: Principal, question: PolicyRequest, sources: li
 
 def _explain_vectors(principal: Principal, question: PolicyRequest, matched: tuple[MatchedRule, ...]) -> Explanation:
     name = question.resource.partition(":bucket/")[2].partition("/")[0]
-    stored_policies.finish_pending_rewrites(principal.tenant_id, get_deployment().regional.region)
+    if deployment := get_deployment_or_none():
+        stored_policies.finish_pending_rewrites(principal.tenant_id, deployment.regional.region)
     rows = VectorBucketRow.objects.filter(tenant_id=principal.tenant_id, name=name)
     text = rows.values_list("policy", flat=True).first()
     policy = None if text is None else read_vector_policy(text)
