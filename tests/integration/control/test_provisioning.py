@@ -150,4 +150,4 @@ def test_stores_that_register_together_get_numbers_of_their_own(region: Region, 
 
 
 def test_roles_are_the_documented_ones() -> None:
-    assert [role.value for role in Role] == ["SuperAdmin", "ReadOnlyViewer", "TenantAdmin", "Member"]
+    assert [role.value for role in Role] == ["SuperAdmin", "ReadOnlyViewer", "Onboarder", "TenantAdmin", "Member"]
