@@ -62,13 +62,15 @@ def test_forms_are_judged_by_their_fields(s3_node: S3Node, s3: Any, bucket: str)
         ('{"Statement": []}', "Could not parse the policy: Statement is empty!"),
         (
             json.dumps({"Statement": statement("some-other-bucket", "s3:GetObject")}),
-            "Policy has invalid resource",
+            "Policy has invalid resource: arn:aws:s3:::some-other-bucket/* is not arn:aws:s3:::BUCKET or below "
+            "arn:aws:s3:::BUCKET/",
         ),
     ],
 )
 def test_what_is_no_policy(s3_node: S3Node, bucket: str, document: str, message: str) -> None:
     reply = s3_node.main.raw("PUT", f"/{bucket}", "policy", body=document.encode())
-    assert (reply.status, reply.code, reply.xml.findtext("Message")) == (400, "MalformedPolicy", message)
+    expected = message.replace("BUCKET", bucket)
+    assert (reply.status, reply.code, reply.xml.findtext("Message")) == (400, "MalformedPolicy", expected)
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])

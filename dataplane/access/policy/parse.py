@@ -146,10 +146,14 @@ def _statement(item: Any, bucket: str) -> tuple[PolicyStatement, list[frozenset[
             raise MalformedPolicy(f"Policy has invalid action: {name[:100]}")
     if not_actions:
         matched = [frozenset(ACTIONS).difference(*matched)]
-    targets = _targets(resources, bucket, negated=not_resources)
+    targets = _targets(zip(resource_names, resources, strict=True), bucket, negated=not_resources)
     matched = [frozenset(name for name in names if ACTIONS[name] in targets) for names in matched]
     if not all(matched):
-        raise MalformedPolicy("Action does not apply to any resource(s) in statement")
+        name = "NotAction" if not_actions else action_names[matched.index(frozenset())][:100]
+        missing = f"{ARN_PREFIX}{bucket}{'/*' if ResourceType.BUCKET in targets else ''}"
+        raise MalformedPolicy(
+            f"Action does not apply to any resource(s) in statement: {name} needs a resource such as {missing}"
+        )
     conditions = tuple(_conditions(item.get("Condition", {})))
     statement = PolicyStatement(
         effect, principals, not_principals, actions, not_actions, resources, not_resources, conditions
@@ -201,12 +205,12 @@ def _matching_actions(name: str) -> frozenset[str]:
 
 def _resource(name: str) -> PolicyPattern:
     if not name.startswith(ARN_PREFIX) or name == ARN_PREFIX:
-        raise MalformedPolicy("Policy has invalid resource")
+        raise MalformedPolicy(f"Policy has invalid resource: {name[:100]}. Write {ARN_PREFIX}BUCKET/KEY")
     return PolicyPattern(name, wildcards=True, variables=True)
 
 
-def _targets(resources: Iterable[PolicyPattern], bucket: str, *, negated: bool) -> frozenset[ResourceType]:
-    """Return the resource types (bucket, object) that the patterns can match.
+def _targets(resources: Iterable[tuple[str, PolicyPattern]], bucket: str, *, negated: bool) -> frozenset[ResourceType]:
+    """Return the resource types (bucket, object) that the patterns, each given with its text, can match.
 
     Patterns that match only other buckets are rejected.
     """
@@ -214,14 +218,14 @@ def _targets(resources: Iterable[PolicyPattern], bucket: str, *, negated: bool) 
         return frozenset(ResourceType)
     targets: set[ResourceType] = set()
     arn = ARN_PREFIX + bucket
-    for resource in resources:
+    for name, resource in resources:
         found = set()
         if resource.overlaps_prefix(f"{arn}/"):
             found.add(ResourceType.OBJECT)
         if resource.could_match(arn):
             found.add(ResourceType.BUCKET)
         if not found:
-            raise MalformedPolicy("Policy has invalid resource")
+            raise MalformedPolicy(f"Policy has invalid resource: {name[:100]} is not {arn} or below {arn}/")
         targets |= found
     return frozenset(targets)
 
