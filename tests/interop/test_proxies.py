@@ -14,7 +14,7 @@ import urllib.request
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -339,6 +339,14 @@ def test_the_console_uses_https_and_the_public_addresses(tmp_path: Path) -> None
             etag = s3.upload_part(**upload, PartNumber=1, Body=b"x")["ETag"]
             parts = {"Parts": [{"PartNumber": 1, "ETag": etag}]}
             assert s3.complete_multipart_upload(**upload, MultipartUpload=parts)["Location"] == f"{api}/photos/large"
+
+
+@pytest.mark.long
+def test_the_smoke_command_trusts_the_authority_of_a_proxy(node: RunningNode, tmp_path: Path) -> None:
+    with nginx(node, tmp_path) as proxy:
+        shell = replace(node, environment={**node.environment, "AWS_CA_BUNDLE": str(proxy.authority)})
+        rows = json.loads(shell.manage("smoke", "--url", proxy.url, "--format", "json"))
+    assert sum(row["state"] == "pass" for row in rows) > 10, rows
 
 
 def test_the_proxy_uses_a_single_node_as_soon_as_it_returns(node: RunningNode, tmp_path: Path) -> None:

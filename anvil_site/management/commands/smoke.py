@@ -8,9 +8,10 @@ import sys
 from argparse import ArgumentParser
 from typing import Any, Final
 
+from django.core.management.base import CommandError
 from django.db import connections
 
-from control.management.output import EXIT_FAILURE, ControlCommand
+from control.management.output import EXIT_FAILURE, EXIT_USAGE, ControlCommand
 
 _COLUMNS: Final = ("number", "check", "state", "seconds", "reason")
 _INTERRUPTED: Final = 130
@@ -34,6 +35,8 @@ class Command(ControlCommand):
         from anvil_site.smoke.runner import SmokeStatus, run_checks
 
         trial = new_context(options["url"])
+        if trial.url.startswith("https://") and os.environ.get("AWS_CA_BUNDLE"):
+            _trust_client_authorities()
         progress, outcomes, interrupted = progress_line(), [], False
 
         def interrupt(*_: object) -> None:
@@ -64,3 +67,14 @@ class Command(ControlCommand):
             sys.exit(_INTERRUPTED)
         if not removed or any(outcome.state is SmokeStatus.FAIL for outcome in outcomes):
             sys.exit(EXIT_FAILURE)
+
+
+def _trust_client_authorities() -> None:
+    """Make every check trust AWS_CA_BUNDLE, which otherwise only the S3 client reads."""
+    from anvil.client.connection.config import trusted_certificates
+    from dataplane.net.trust_store import add_authorities
+
+    try:
+        add_authorities(trusted_certificates(None, os.environ) or b"")
+    except (OSError, ValueError) as error:
+        raise CommandError(str(error), returncode=EXIT_USAGE) from None
