@@ -43,7 +43,7 @@ def ignored_option_warnings(environ: Mapping[str, str], options: Options, *, emb
     has_roles = options.sign_in_roles or options.ldap_sts_roles
     if not has_roles and any(option_text(name, environ) for name in ("OIDC_ISSUER", "LDAP_URL")):
         found.append("The MINIO_IDENTITY settings are ignored until SIGN_IN_ROLES gives the provider's groups a role")
-    if environ.get("DATABASE_URL"):
+    if environ.get("DATABASE_URL") and SERVER_MODE_VARIABLE not in environ:  # There, it is an application's.
         used = "runs its own PostgreSQL" if embedded else "uses the databases of its own options"
         found.append(
             f"DATABASE_URL is ignored: this node {used}. A node has two databases; set GLOBAL_DATABASE_URL and "

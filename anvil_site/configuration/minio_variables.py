@@ -188,7 +188,7 @@ VARIABLES: Final = (
         "ROOTDRIVE_THRESHOLD_SIZE ROOTDISK_THRESHOLD_SIZE",
         "Directories on the root drive are accepted. Mount all drives of `STORAGE_PATH` before the first start.",
     ),
-    _unenforced("CONFIG", "No setting in MinIO's YAML file is read. Use flags or `ENV_FILE`."),
+    _unenforced("CONFIG", "No setting in MinIO's YAML file is read. Use flags or `ANVIL_ENV_FILE`."),
     _unenforced("LAMBDA_WEBHOOK_*", "Objects are not transformed or redacted on reads. Do that in your application."),
     _ignored(
         "IDENTITY_OPENID_ROLE_POLICY IDENTITY_OPENID_CLAIM_PREFIX", "Give groups their roles with `SIGN_IN_ROLES`."
@@ -266,7 +266,7 @@ VARIABLES: Final = (
         "LOGGER_WEBHOOK_* LOGGER_HTTP_* LOG_DIR LOG_SIZE LOG_PREFIX LOG_COMPRESS LOG_QUERY_*",
         "Collect the node's output with a log shipper, in the format of `LOG_FORMAT`.",
     ),
-    _ignored("SERVER_DEBUG CONSOLE_DEBUG_LOGLEVEL DSYNC_TRACE", "Use `LOG_LEVEL=debug` or `anvil trace`.", OFF),
+    _ignored("SERVER_DEBUG CONSOLE_DEBUG_LOGLEVEL DSYNC_TRACE", "Use `ANVIL_LOG_LEVEL=debug` or `anvil trace`.", OFF),
     _ignored("UPDATE UPDATE_MINISIGN_PUBKEY", "Anvil never updates itself. Install a new package or image.", OFF),
     _ignored("CALLHOME_* SUBNET_*", "Anvil contacts no vendor. `anvil debug bundle` collects diagnostics.", OFF),
     _ignored(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from anvil_site.configuration.ignored_options import ignored_option_warnings
+from anvil_site.configuration.minio_variables import SERVER_MODE_VARIABLE
 from anvil_site.configuration.option_sources import load_options
 
 GIVEN = {
@@ -31,6 +32,10 @@ def test_a_single_database_url_is_not_taken_silently() -> None:
     assert "hunter2" not in line
     [line] = told(GIVEN | {"DATABASE_URL": "postgres://db/app"})
     assert "uses the databases of its own options" in line
+
+
+def test_anvil_server_does_not_ask_for_the_database_of_an_application() -> None:
+    assert told({"STORAGE_PATH": "/srv/anvil", "DATABASE_URL": "postgres://db/app", SERVER_MODE_VARIABLE: "1"}) == []
 
 
 def test_a_removed_option_is_reported() -> None:
