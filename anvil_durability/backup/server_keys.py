@@ -11,7 +11,8 @@ from dataplane.errors import EncryptionKeyMissing
 
 _TEXT: Final = b"anvil"
 _RESTART_ADVICE: Final = (
-    "To replace the key of a new, empty node, start it once with --accept-data-loss (docs/security/keys.md)."
+    "If this node is new and empty, start again with empty drives and the saved key (docs/operate/back-up.md), or "
+    "set the options and start it once with --accept-data-loss."
 )
 
 

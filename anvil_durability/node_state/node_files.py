@@ -72,7 +72,7 @@ def repair_files(layout: StorageLayout, copies: NodeFiles, options: DurabilityOp
             raise StorageError(
                 f"The server key in {layout.secret_encryption_key} differs from its copy on the other stores, with "
                 "which the data is encrypted. Move the file away: the node then restores it. To change the key, "
-                "follow docs/deploy/one-node.md."
+                "follow docs/security/keys.md. To restore a backup with this key, start again with empty drives."
             )
     if lost:
         install_files(layout, {name: copies[name] for name in lost})

@@ -190,7 +190,8 @@ def test_secrets_are_restored_and_no_other_store_reveals_them(tmp_path: Path) ->
             content = file.read_bytes()
             assert not any(secret in content for secret in secrets), file
         key_file.write_text(os.urandom(32).hex())
-        assert "differs from its copy" in node.refusal()
+        refusal = node.refusal()
+        assert all(text in refusal for text in ("differs from its copy", "docs/security/keys.md", "empty drives"))
         key_file.unlink()
         (node.primary / "node" / "stores.json").write_text("{ damaged")
         node.start()
