@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import os
 import secrets
-import time
 from collections.abc import AsyncGenerator, AsyncIterator
 from dataclasses import dataclass, replace
 from uuid import uuid4
@@ -23,7 +22,7 @@ from dataplane.tiers.secrets import TierSecrets
 from dataplane.transport.remote_s3 import BodyLengthError, RemoteS3Client
 from tests.support.programs.faulty_proxy import QUICK_FAULTS, STALLS, Fault, FaultyProxy, faulty_proxy
 from tests.support.programs.other_stores import OtherStore, minio
-from tests.support.waiting import until
+from tests.support.waiting import PATIENCE_SECONDS, until
 
 __all__ = ["minio"]
 
@@ -120,10 +119,9 @@ async def test_a_tier_that_stays_down_costs_one_wait_and_is_used_when_it_returns
     monkeypatch.setattr(retries, "TIMEOUT_SECONDS", 0.5)
     tier.proxy.fail(fault)
     await tier.assert_unavailable(copy, BRIEFLY_PATIENT)
-    began = time.monotonic()
-    for _ in range(1000):
-        await tier.assert_unavailable(copy, BRIEFLY_PATIENT)
-    assert time.monotonic() - began < BRIEFLY_PATIENT.outage_seconds
+    async with asyncio.timeout(PATIENCE_SECONDS):  # A wait for each read would take 25 minutes.
+        for _ in range(1000):
+            await tier.assert_unavailable(copy, BRIEFLY_PATIENT)
     tier.proxy.recover()
     await until(lambda: not tier.bucket.outage.reason, "a probe succeeds")
     assert await tier.read(copy, BRIEFLY_PATIENT) == DATA

@@ -13,7 +13,7 @@ from typing import Any
 import psycopg
 import pytest
 
-from anvil_durability.databases.postgres import REGIONAL_DATABASE, running_socket_dir, socket_url
+from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE, running_socket_dir, socket_url
 from tests.integration.node.conftest import Node, StartNode
 from tests.support.waiting import wait_until
 
@@ -21,7 +21,11 @@ pytestmark = pytest.mark.slow
 
 
 def names(node: Node) -> list[str]:
-    return [row["name"] for row in json.loads(node.command("tenants_list", "--format", "json").stdout)]
+    """Return the names of the tenants. A command would take so long that the checks could end meanwhile."""
+    socket_dir = running_socket_dir(node.storage / "postgres")
+    assert socket_dir is not None
+    with psycopg.connect(socket_url(socket_dir, GLOBAL_DATABASE)) as connection:
+        return [name for (name,) in connection.execute("SELECT name FROM control_tenant")]
 
 
 def run(node: Node, *arguments: str) -> tuple[int, dict[int, Any]]:
