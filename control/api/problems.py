@@ -20,6 +20,8 @@ from dataplane import errors
 
 logger = logging.getLogger("control.api.problems")
 
+_NOT_AUTHENTICATED = "The request has no token. Send one as `Authorization: Token ...`; other schemes are ignored."
+
 CONTENT_TYPE = "application/problem+json"
 RETRY_AFTER_SECONDS = 5
 _ROOT = "/api/"
@@ -75,6 +77,8 @@ def handle(error: Exception, context: dict[str, Any]) -> Response | None:
         error = exceptions.NotFound(str(error) or None)
     elif isinstance(error, PermissionDenied):
         error = exceptions.PermissionDenied()
+    elif isinstance(error, exceptions.NotAuthenticated):
+        error.detail = exceptions.ErrorDetail(_NOT_AUTHENTICATED, error.default_code)
     if not isinstance(error, exceptions.APIException):
         return None
     headers = {}

@@ -2,12 +2,20 @@
 
 from __future__ import annotations
 
-from argparse import ArgumentParser
+from argparse import ArgumentParser, ArgumentTypeError
 from typing import Any
 
 from control.management.output import ControlCommand
+from dataplane.runtime.durations import parse_duration
 
 SCOPES = ("read", "onboard", "admin")
+
+
+def _seconds(text: str) -> int:
+    try:
+        return round(parse_duration(f"{text}s" if text.isdecimal() else text))
+    except ValueError as error:
+        raise ArgumentTypeError(f"{text!r} {error}") from None
 
 
 class Command(ControlCommand):
@@ -19,7 +27,7 @@ class Command(ControlCommand):
         parser.add_argument("--username", required=True)
         parser.add_argument("--scope", choices=SCOPES, required=True, help="at most what the user's role allows")
         parser.add_argument(
-            "--ttl", type=int, metavar="SECONDS", help="how long it is valid (default: 90 days; at most 365 days)"
+            "--ttl", type=_seconds, help="how long it is valid: seconds, or such as 30d (default: 90d; at most 365d)"
         )
 
     def run(self, **options: Any) -> None:

@@ -228,6 +228,17 @@ def test_the_console_shows_a_token_once_and_revokes_it(viewer: AdminUser) -> Non
     assert not works(holder(secret))
 
 
+@pytest.mark.parametrize("ttl", ["30d", "2592000"])
+def test_the_command_takes_seconds_or_a_duration(viewer: AdminUser, ttl: str) -> None:
+    command("tokens_create", "--username", "vic", "--name", "ci", "--scope", "read", "--ttl", ttl)
+    assert timedelta(days=29) < RestToken.objects.get().expires_at - timezone.now() <= timedelta(days=30)
+
+
+def test_a_bearer_token_is_refused_with_the_right_scheme(admin: AdminUser) -> None:
+    response = APIClient(headers={"Authorization": f"Bearer {sign_in(admin).json()['token']}"}).get("/api/v1/tokens/")
+    assert response.status_code == 401 and "`Authorization: Token ...`" in response.json()["detail"]
+
+
 def test_the_commands(viewer: AdminUser) -> None:
     which = ("--username", "vic", "--name", "ci")
     with pytest.raises(CommandError, match="would exceed the role ReadOnlyViewer"):
