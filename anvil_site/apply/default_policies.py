@@ -19,7 +19,8 @@ from control.deployment import get_deployment
 from control.models import AppliedFile, Bucket, BucketPhase
 from control.services.buckets import bucket_documents
 from control.services.origin import AuditOrigin
-from control.services.provisioning import DEFAULT_TENANT, lock_provisioning
+from control.services.provisioning import DEFAULT_TENANT
+from control.services.provisioning_lock import lock_provisioning
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.errors import DomainError
 

@@ -22,7 +22,7 @@ from anvil_site.apply.transaction import Run, both_databases, roll_back
 from anvil_site.configuration.options import Options
 from control.services import skipped_settings
 from control.services.origin import AuditOrigin
-from control.services.provisioning import lock_provisioning
+from control.services.provisioning_lock import lock_provisioning
 from dataplane.errors import DomainError
 
 FORMAT: Final = 1

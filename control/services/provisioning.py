@@ -11,7 +11,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 
 from django.contrib.auth.hashers import PBKDF2PasswordHasher
-from django.db import connection, transaction
+from django.db import transaction
 
 from control import naming
 from control.models import (
@@ -30,6 +30,7 @@ from control.models.tenant import DEFAULT_BUCKET_LIMIT
 from control.services.accounts import admin_users, apps, grants, revoked_secrets, tenants
 from control.services.accounts.credentials import new_access_key, new_secret_key
 from control.services.origin import NODE_ACTOR_PREFIX, AuditOrigin
+from control.services.provisioning_lock import lock_provisioning
 from control.services.topology import regions
 from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.models import ObjectVersionRow
@@ -39,7 +40,6 @@ DEFAULT_APP = "root"
 DEFAULT_USER = "admin"
 
 _RANDOM_PASSWORD_ITERATIONS = 1000
-_LOCK = 0x616E76696C_70  # This advisory lock ("anvilp" in ASCII) lets only one node provision at a time.
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,12 +76,6 @@ def new_initial_secrets() -> InitialSecrets:
         admin_password=secrets.token_urlsafe(18),
         is_generated=True,
     )
-
-
-def lock_provisioning() -> None:
-    """Keep other nodes from provisioning until the current transaction ends."""
-    with connection.cursor() as cursor:
-        cursor.execute("SELECT pg_advisory_xact_lock(%s)", [_LOCK])
 
 
 def provision_defaults(

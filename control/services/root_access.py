@@ -15,7 +15,8 @@ from control.models import AdminUser, App, Credential, DeploymentState, Disabled
 from control.services import audit
 from control.services.accounts import admin_users, credentials
 from control.services.origin import AuditOrigin
-from control.services.provisioning import DEFAULT_APP, DEFAULT_TENANT, lock_provisioning
+from control.services.provisioning import DEFAULT_APP, DEFAULT_TENANT
+from control.services.provisioning_lock import lock_provisioning
 
 _LOCK_REASON: Final = "root_access=off"
 

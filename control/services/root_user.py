@@ -16,7 +16,8 @@ from control.models import AdminUser, App, Credential, DeploymentState, RevokedS
 from control.services import audit
 from control.services.accounts import admin_users, apps, credentials, grants, revoked_secrets, tenants
 from control.services.origin import AuditOrigin
-from control.services.provisioning import DEFAULT_APP, DEFAULT_TENANT, lock_provisioning
+from control.services.provisioning import DEFAULT_APP, DEFAULT_TENANT
+from control.services.provisioning_lock import lock_provisioning
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidArgument
 

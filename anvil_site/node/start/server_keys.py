@@ -14,7 +14,7 @@ from anvil_site.configuration.options import Options
 from anvil_site.configuration.wrapped_keys import parse_server_key, pin_server_keys
 from anvil_site.node.state.recorded_options import read_recorded_options
 from anvil_site.node.state.secret_files import describe_key_refusal
-from control.services.provisioning import lock_provisioning
+from control.services.provisioning_lock import lock_provisioning
 
 logger = logging.getLogger("anvil_site.node.start.server_keys")
 

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 from control.models import App, AppliedFile, Bucket, IamInlinePolicy, Node
+from control.services.provisioning_lock import lock_provisioning
 
 
 def digest(value: object) -> str:
@@ -66,6 +67,7 @@ def record_rewrites(name_of: Callable[[object], AccessName], rewrites: Iterable[
     The former names stay, so that a file which restores an original gets its warning.
     """
     for old, new in (map(name_of, pair) for pair in rewrites):
+        lock_provisioning()  # A running `anvil apply` would replace the records with those that it has read.
         successors = {old.identifier: new.identifier, old.wording: new.wording}
         for file in AppliedFile.objects.filter(access__icontains=old.identifier).select_for_update().order_by("pk"):
             file.access = {key: _with_successors(names, successors) for key, names in file.access.items()}

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from io import StringIO
 from typing import Any
 
 import pytest
 from django.core.management import CommandError, call_command
+from django.db import connection, connections
 
 from anvil_site.apply.at_start import apply_at_start
 from anvil_site.configuration.option_sources import load_options
@@ -44,6 +47,8 @@ from tests.integration.control.test_apply_revocations import (
     policy,
     regional,
 )
+from tests.support.interleaving import blocks_another_session
+from tests.support.waiting import wait_until
 
 __all__ = ["file", "regional"]
 
@@ -106,6 +111,25 @@ def test_a_statement_that_named_a_deleted_app_is_still_pruned(file: SettingsFile
     if restarts:
         file.start()
     assert describe().count("(deleted)") == stored_policies() == 2
+    file.write(app()).apply()
+    assert stored_policies() == 0
+
+
+def test_a_statement_is_still_pruned_if_its_app_was_deleted_during_a_run(file: SettingsFile) -> None:
+    settings, deletions = named_in_policies(file), []
+    settings["apps"]["other"] = {"grants": [READ]}
+
+    def delete_before_the_record(execute: Callable[..., object], sql: str, *arguments: object) -> object:
+        if sql.startswith('DELETE FROM "control_appliedfile"'):
+            deletions.append(thread.submit(apps.delete, App.objects.get(name="alice"), origin=ADMINISTRATOR))
+            wait_until(lambda: deletions[0].done() or blocks_another_session(connection.connection), "it ends or waits")
+        return execute(sql, *arguments)
+
+    with ThreadPoolExecutor(1) as thread:
+        with connection.execute_wrapper(delete_before_the_record):
+            file.write(settings).apply()
+        thread.submit(connections.close_all)
+    deletions[0].result()
     file.write(app()).apply()
     assert stored_policies() == 0
 
