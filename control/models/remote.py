@@ -8,11 +8,12 @@ from __future__ import annotations
 from django.db import models
 from django.db.models.functions import Now
 
+from control.models.delivery_state import DeliveryState
 from control.models.tenant import Tenant
 from control.models.webhook import URL_LIMIT_CHARACTERS
 
 
-class Remote(models.Model):
+class Remote(DeliveryState):
     tenant = models.ForeignKey(Tenant, on_delete=models.CASCADE, related_name="remotes")
     name = models.CharField(max_length=63, db_collation="C")
     url = models.CharField(max_length=URL_LIMIT_CHARACTERS)

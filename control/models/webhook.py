@@ -10,6 +10,7 @@ import re
 from django.db import models
 from django.db.models.functions import Now
 
+from control.models.delivery_state import DeliveryState
 from control.models.tenant import Tenant, disabled_by_field
 from dataplane.notifications.brokers.address import (
     HTTP_KIND,
@@ -19,7 +20,7 @@ from dataplane.notifications.brokers.address import (
 URL_LIMIT_CHARACTERS = 2000
 
 
-class Webhook(models.Model):
+class Webhook(DeliveryState):
     tenant = models.ForeignKey(Tenant, on_delete=models.CASCADE, related_name="webhooks")
     name = models.CharField(max_length=63, db_collation="C")
     url = models.CharField(max_length=URL_LIMIT_CHARACTERS)
