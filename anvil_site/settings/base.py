@@ -39,12 +39,14 @@ if READ_ONLY_VARIABLE in os.environ:
 MIDDLEWARE = [
     "control.request_ids.RequestIdMiddleware",
     "django.middleware.security.SecurityMiddleware",
+    "control.sign_in.submissions.SubmissionRecorder",
     "django.contrib.sessions.middleware.SessionMiddleware",
     "control.redirects.SlashMiddleware",
     "django.middleware.csrf.CsrfViewMiddleware",
     "django.contrib.auth.middleware.AuthenticationMiddleware",
     "django.contrib.messages.middleware.MessageMiddleware",
     "control.time_zones.TimeZoneMiddleware",
+    "control.sign_in.submissions.SubmissionGate",
     "control.sign_in.member_gate.MemberGate",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
 ]

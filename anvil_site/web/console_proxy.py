@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 from urllib.parse import urlsplit
 
 from django.conf import settings
 from django.core.exceptions import DisallowedHost
 from django.core.handlers.asgi import ASGIHandler, ASGIRequest
+from django.http import HttpRequest, HttpResponseBase
 from django.http.request import split_domain_port, validate_host
 from starlette.datastructures import Headers, MutableHeaders
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
@@ -34,6 +36,17 @@ class _Request(ASGIRequest):
 
 class ConsoleHandler(ASGIHandler):
     request_class = _Request
+
+    async def get_response_async(self, request: HttpRequest) -> HttpResponseBase:
+        """Finish a POST even if its client disconnects, as in a double click, so that the result is recorded."""
+        if request.method != "POST":
+            return await super().get_response_async(request)
+        task = asyncio.ensure_future(super().get_response_async(request))
+        try:
+            return await asyncio.shield(task)
+        except asyncio.CancelledError:
+            await asyncio.wait([task])
+            raise
 
 
 def _is_allowed(host: str) -> bool:

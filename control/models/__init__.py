@@ -14,6 +14,7 @@ from control.models.cell import Cell
 from control.models.cluster_member import ClusterMember, ClusterToken, MemberRole
 from control.models.credential import Credential
 from control.models.encryption_key import EncryptionKey, EncryptionKeyVersion
+from control.models.form_submission import FormSubmission
 from control.models.grant import Grant
 from control.models.iam.app import App
 from control.models.iam.external_identity import ExternalIdentity
@@ -64,6 +65,7 @@ __all__ = [
     "EncryptionKey",
     "EncryptionKeyVersion",
     "ExternalIdentity",
+    "FormSubmission",
     "Grant",
     "IamGroup",
     "IamInlinePolicy",

@@ -56,7 +56,7 @@ _LOG_LINE: Final = LogLineRow._meta.db_table
 _EXCLUDED_TABLES: Final = {
     GLOBAL_ALIAS: {
         *TOPOLOGY_TABLES, "control_cacheentry", "control_clustermember", "control_clustertoken", "control_lease",
-        "control_secretrotation", "control_task", "django_session",
+        "control_formsubmission", "control_secretrotation", "control_task", "django_session",
     },
     REGIONAL_ALIAS: {
         INDEX_DOCUMENT, INDEX_ENTRY, INDEX_PASSAGE, INDEX_RETRY, JOURNAL, JOURNAL_CURSOR, LEASE, _LOG_LINE,

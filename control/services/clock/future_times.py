@@ -16,7 +16,7 @@ from django.db.models.expressions import RawSQL
 from django.db.models.fields.json import KeyTextTransform
 from django.db.models.functions import Cast, Greatest, Least, Now
 
-from control.models import AdminUser, CacheEntry, Lease, OutboxEntry, Store
+from control.models import AdminUser, CacheEntry, FormSubmission, Lease, OutboxEntry, Store
 from dataplane.metadata import models as regional
 from dataplane.metadata.models.text_index import IndexRetryRow
 from dataplane.metadata.redundancy.removal_rows import WINDOW_PRIORITY
@@ -53,6 +53,7 @@ _COLUMNS: Final[tuple[tuple[type[models.Model], str, timedelta, timedelta], ...]
     (Store, "fault_reported_at", _NONE, _NONE),
     (AdminUser, "otp_retry_at", _HOUR, _HOUR),
     (CacheEntry, "expires", _HOUR, _HOUR),
+    (FormSubmission, "updated_at", _NONE, _NONE),
 )
 
 _RELEASED_AT: Final = "(payload #>> '{in_use,1}')::float8"
