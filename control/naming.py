@@ -8,6 +8,8 @@ also reserved.
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
+from itertools import islice
 from typing import NoReturn
 
 from dataplane.access.actions import CHOICES
@@ -118,3 +120,9 @@ def validate_resource(resource: str) -> None:
         raise InvalidArgument("resource", resource, "a * is allowed as the last character only.")
     if "\0" in resource:
         raise InvalidArgument("resource", resource, "a NUL character is not allowed.")
+
+
+def first_names(names: Iterable[str], limit: int = 10) -> str:
+    """List names for a message, and end a long list with "and others"."""
+    listed = list(islice(names, limit + 1))
+    return ", ".join(listed[:limit]) + (" and others" if listed[limit:] else "")

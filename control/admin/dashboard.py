@@ -19,7 +19,7 @@ from control.admin.operations.repair import repair_card
 from control.admin.tenancy import tenant_of
 from control.deployment import get_deployment
 from control.models import App, AuditEntry, Bucket, Credential, Store, Tenant
-from control.services import backup_schedules, copy_pause, import_records, last_backup
+from control.services import backup_schedules, copy_pause, destination_health, import_records, last_backup
 from control.services.buckets import unclaimed_buckets
 from control.services.buckets.public_access import public_ids
 from control.services.cluster_status import current_impairments
@@ -54,7 +54,7 @@ def fill(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
     context["stripe"] = current_policy(region).target
     context["backup"] = _backup_status(region)
     context["notices"] = [*map(str, current_impairments()), *slow_notices(region), *import_records.notices()]
-    context["notices"] += _restore_notices(region)
+    context["notices"] += [*_restore_notices(region), *destination_health.problems()]
     context["database"] = get_deployment().database()
     context["cluster_database"] = get_deployment().cluster_database()
     context |= region_charts(request)
@@ -68,6 +68,7 @@ def _tenant_context(request: HttpRequest, tenant: Tenant) -> dict[str, Any]:
     usage = _usage_totals(usage_rows(buckets))
     keys = Credential.objects.filter(enabled=True, app__tenant=tenant).count()
     return {
+        "notices": destination_health.problems(tenant),
         "cards": [
             _stored_card(usage),
             _buckets_card(tenant.buckets.all(), tenant.bucket_limit),

@@ -13,6 +13,7 @@ from control.directory.lookups import bucket_records_with
 from control.models import Bucket, BucketDocument, Remote, Webhook
 from control.services.accounts import remotes, webhooks
 from control.services.accounts.destination_pause import postpone_if_paused, postpone_if_undefined
+from control.services.destinations import outcomes
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.tasks.subqueues import Subject
@@ -88,8 +89,12 @@ def open_webhook(webhook_id: int, key_ring: KeyRing) -> delivery.WebhookEndpoint
         return None
     postpone_if_undefined(row)
     postpone_if_paused(row)
-    return delivery.WebhookEndpoint(
-        webhooks.decrypt_url(row, key_ring=key_ring),
-        webhooks.decrypt_secret(row, key_ring=key_ring),
-        webhooks.decrypt_credential(row, key_ring=key_ring),
-    )
+    return webhooks.endpoint_of(row, key_ring=key_ring)
+
+
+def report_webhook(webhook_id: int, error: str) -> None:
+    outcomes.record_delivery(Webhook.objects.filter(pk=webhook_id), error)
+
+
+def report_remote(tenant_id: int, name: str, error: str) -> None:
+    outcomes.record_delivery(Remote.objects.filter(tenant_id=tenant_id, name=name), error)

@@ -21,6 +21,7 @@ from control.models import (
 )
 from control.services import audit
 from control.services.accounts.limits import QUOTA_FIELDS, RATE_FIELDS
+from control.services.destination_health import health_of
 
 REGION_COLUMNS = ("name", "nodes", "stores", "buckets", "created_at")
 STORE_COLUMNS = (
@@ -47,8 +48,8 @@ CREDENTIAL_COLUMNS = ("client_id", "tenant", "app", "enabled", "created_at", "ro
 KEY_COLUMNS = ("name", "tenant", "key_id", "enabled", "version", "created_at", "rotated_at", "vault_key")
 GRANT_COLUMNS = ("tenant", "app", "action", "resource", "created_at")
 BUCKET_COLUMNS = ("name", "tenant", "region", "state", "public", "object_lock", "created_at")
-REMOTE_COLUMNS = ("tenant", "name", "url", "region", "access_key", "created_at", "paused")
-WEBHOOK_COLUMNS = ("tenant", "name", "url", "enabled", "created_at", "paused", "has_credential", "minio_arn")
+REMOTE_COLUMNS = ("tenant", "name", "url", "region", "access_key", "created_at", "paused", "state")
+WEBHOOK_COLUMNS = ("tenant", "name", "url", "enabled", "created_at", "paused", "has_credential", "minio_arn", "state")
 USER_COLUMNS = ("username", "email", "role", "tenant", "active", "last_login", "created_at")
 AUDIT_COLUMNS = ("id", "created_at", "actor", "action", "target", "reason", "client_address", "summary")
 
@@ -172,6 +173,7 @@ def remote_row(remote: Remote) -> dict[str, Any]:
         "access_key": remote.access_key,
         "created_at": remote.created_at,
         "paused": remote.paused,
+        **health_of(remote)._asdict(),
     }
 
 
@@ -185,6 +187,7 @@ def webhook_row(webhook: Webhook) -> dict[str, Any]:
         "paused": webhook.paused,
         "has_credential": webhook.has_credential,
         "minio_arn": webhook.minio_arn,
+        **health_of(webhook)._asdict(),
     }
 
 

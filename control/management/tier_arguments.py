@@ -13,7 +13,19 @@ from control.management.arguments import read_remote_secret
 if TYPE_CHECKING:
     from dataplane.metadata.models import TierRow
 
-TIER_COLUMNS = ("name", "url", "bucket", "prefix", "paused", "versions", "blobs", "bytes", "deleting", "missing")
+TIER_COLUMNS = (
+    "name",
+    "url",
+    "bucket",
+    "prefix",
+    "paused",
+    "versions",
+    "blobs",
+    "bytes",
+    "deleting",
+    "missing",
+    "state",
+)
 
 
 def add_tier_settings(parser: ArgumentParser, *, required: bool) -> None:
@@ -38,7 +50,9 @@ def tier_settings(options: Mapping[str, Any]) -> dict[str, str]:
 
 
 def tier_row(tier: TierRow) -> dict[str, Any]:
+    from control.services.destination_health import health_of
     from control.services.tiers import usage
 
     names = ("name", "url", "region", "bucket", "prefix", "remote_class", "access_key", "paused", "created_at")
-    return {name: getattr(tier, name) for name in names} | asdict(usage(tier)) | {"problem": tier.problem or None}
+    settings = {name: getattr(tier, name) for name in names}
+    return settings | asdict(usage(tier)) | {"problem": tier.problem or None} | health_of(tier)._asdict()

@@ -13,7 +13,7 @@ from datetime import datetime
 from control.deployment import get_deployment
 from control.embedded_database import ClusterDatabase, EmbeddedDatabase
 from control.models import Node, NodeState, Store
-from control.services import copy_pause, import_records, skipped_settings, tiers
+from control.services import copy_pause, destination_health, import_records, skipped_settings, tiers
 from control.services.accounts import unconfirmed_people, webhooks
 from control.services.buckets import regional_states, unclaimed_buckets
 from control.services.repair import lost_objects, repair_status, repair_totals
@@ -246,6 +246,7 @@ def status() -> ClusterStatus:
             *drive_performance.slow_notices(region),
             *import_records.notices(),
             *unconfirmed_people.notices(),
+            *destination_health.problems(),
             *(str(each) for each in impairments if each.is_accepted),
         ],
         tiers.problems(),

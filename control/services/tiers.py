@@ -16,6 +16,7 @@ from django.db.models import Count, Exists, OuterRef, Q, Sum
 
 from control.deployment import get_deployment
 from control.models import BucketDocument, Node
+from control.naming import first_names
 from control.services import audit
 from control.services.accounts.remotes import DEFAULT_REGION, validate_endpoint
 from control.services.accounts.webhooks import is_same_server
@@ -141,8 +142,8 @@ def update(tier: TierRow, given: Mapping[str, str], *, origin: AuditOrigin, paus
 
 def delete(tier: TierRow, *, origin: AuditOrigin, force: bool = False) -> None:
     """Delete a tier that no rule and no object uses. `force` abandons the remote data of deleted objects."""
-    if buckets := _buckets_with_rules(tier.name):
-        names = ", ".join(buckets[:10]) + (" and others" if buckets[10:] else "")
+    if buckets := buckets_with_rules(tier.name):
+        names = first_names(buckets)
         raise TierInUse(tier.name, f"lifecycle rules of these buckets name it: {names}. Remove those rules first.")
     with _transactions():
         if not TierRow.objects.select_for_update().filter(pk=tier.pk):
@@ -170,17 +171,27 @@ def check(tier: TierRow, expected: Sequence[CopyLayout] = (), *, is_in_use: bool
 
     With `is_in_use`, the bucket only has to work. Return whether it keeps deleted objects.
     """
-    own_nodes = set(
-        Node.objects.filter(region__name=get_deployment().regional.region).values_list("node_id", flat=True)
-    )
-    secrets = TierSecrets.of(tier, get_deployment().key_ring)
     try:
-        return asyncio.run(_check(tier, secrets, expected, own_nodes, is_in_use=is_in_use))
+        return _run_check(tier, expected, is_in_use=is_in_use)
     except TierUnavailable as error:
         advice = "Check the URL, the region, the bucket, and that the key may list, read, write and delete in it."
         raise InvalidArgument("tier", tier.name, f"{error.reason.rstrip('.')}. {advice}") from None
     except TimeoutError:
         raise InvalidArgument("url", tier.url, f"the check did not finish in {_CHECK_SECONDS} seconds.") from None
+
+
+def recheck(tier: TierRow) -> str:
+    """Test a tier that is in use, and store the outcome as its `problem`. Return the error, or "" for a success."""
+    error = ""
+    try:
+        problem = versioning_problem(tier.name) if _run_check(tier, (), is_in_use=True, must_last=True) else ""
+    except TierUnavailable as failure:
+        error, problem = failure.reason, failure.detail
+    except TimeoutError:
+        error = f"it did not answer within {_CHECK_SECONDS} seconds"
+        problem = TierUnavailable(tier.name, error).detail
+    TierRow.objects.filter(pk=tier.pk, revision=tier.revision).update(problem=problem)
+    return error
 
 
 def is_unavailable(tier: TierRow) -> bool:
@@ -198,8 +209,22 @@ def problems() -> list[str]:
     return found
 
 
+def _run_check(tier: TierRow, expected: Sequence[CopyLayout], *, is_in_use: bool, must_last: bool = False) -> bool:
+    own_nodes = set(
+        Node.objects.filter(region__name=get_deployment().regional.region).values_list("node_id", flat=True)
+    )
+    secrets = TierSecrets.of(tier, get_deployment().key_ring)
+    return asyncio.run(_check(tier, secrets, expected, own_nodes, is_in_use=is_in_use, must_last=must_last))
+
+
 async def _check(
-    tier: TierRow, secrets: TierSecrets, expected: Sequence[CopyLayout], own_nodes: Collection[str], *, is_in_use: bool
+    tier: TierRow,
+    secrets: TierSecrets,
+    expected: Sequence[CopyLayout],
+    own_nodes: Collection[str],
+    *,
+    is_in_use: bool,
+    must_last: bool,
 ) -> bool:
     from dataplane.tiers.bucket import TierBucket  # noqa: PLC0415 - loading aiohttp slows every command
     from dataplane.transport.remote_s3 import RemoteS3Client  # noqa: PLC0415
@@ -214,6 +239,8 @@ async def _check(
                 await bucket.check_lifecycle()
             await bucket.check_versioning()
             await bucket.check_writes()
+            if must_last:
+                await bucket.require_lasting()
             if bucket.lifecycle_problem and not is_in_use:
                 reason = f"{bucket.lifecycle_problem}. Remove that rule, or use a prefix that it does not cover."
                 raise InvalidArgument("bucket", tier.bucket, reason)
@@ -280,7 +307,8 @@ def _sample(tier: TierRow) -> list[CopyLayout]:
     return [CopyLayout(row.id, row.blob_id, row.size) for row in rows]
 
 
-def _buckets_with_rules(name: str) -> list[str]:
+def buckets_with_rules(name: str) -> list[str]:
+    """Return the names of the buckets whose lifecycle rules move objects to the tier."""
     documents = BucketDocument.objects.filter(
         kind=DocumentKind.LIFECYCLE, bucket__region__name=get_deployment().regional.region, text__contains=name
     )

@@ -6,8 +6,8 @@ lost, and retries can reorder messages.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 from urllib.parse import urlsplit
@@ -47,6 +47,8 @@ class WebhookEndpoint:
     secret: str = field(repr=False)
     credential: str = field(default="", repr=False)
     """The bearer token of an HTTP receiver, or the password or token of a broker."""
+    is_known_to_work: bool = False
+    """Whether the latest attempt succeeded, so that another success need not be reported."""
 
     @property
     def host(self) -> str:
@@ -59,6 +61,10 @@ class WebhookEndpoint:
 class WebhookSource(Protocol):
     async def webhook(self, webhook_id: int) -> WebhookEndpoint | None:
         """Return the webhook, or None if it is deleted or disabled. Raise `TaskPostponed` if it is paused."""
+        ...
+
+    async def report(self, webhook_id: int, error: str) -> None:
+        """Record the outcome of a delivery. `error` is "" for a success."""
         ...
 
 
@@ -78,15 +84,12 @@ class WebhookSender:
         clock: Clock = SYSTEM_CLOCK,
     ) -> None:
         self._webhooks = webhooks
-        self._timeout_seconds = timeout_seconds
         self._clock = clock
-        # Keep spare threads, because a DNS lookup can outlast the timeout and must not block other deliveries.
-        self._calls = CallPool(4 * CONCURRENCY, "webhook")
         self._breaker = CircuitBreaker()
-        self.brokers = BrokerConnections()
+        self._client = WebhookClient(timeout_seconds=timeout_seconds, clock=clock)
 
-    def close(self) -> None:
-        self._calls.close()
+    async def close(self) -> None:
+        await self._client.close()
 
     def task_kinds(self) -> list[TaskDefinition]:
         return [
@@ -101,8 +104,8 @@ class WebhookSender:
         webhook = await self._webhooks.webhook(webhook_id)
         if webhook is None:
             return
-        with self._attempt(webhook_id, events):
-            await self._post(webhook, [message])
+        async with self._attempt(webhook_id, webhook, events):
+            await self._client.post(webhook, [message])
 
     async def publish(self, payload: TaskPayload) -> None:
         """Deliver the payload {"webhook": <id>, "messages": [...]} in order. Raises `DeliveryError` on failure."""
@@ -110,40 +113,62 @@ class WebhookSender:
         webhook = await self._webhooks.webhook(webhook_id)
         if webhook is None:
             return
-        send = self._post if destination_kind(webhook.url) == HTTP_KIND else self._send_to_broker
-        with self._attempt(webhook_id, len(messages)):
-            await send(webhook, messages)
+        async with self._attempt(webhook_id, webhook, len(messages)):
+            await self._client.send(webhook, messages)
 
-    @contextmanager
-    def _attempt(self, webhook_id: int, events: int) -> Iterator[None]:
+    @asynccontextmanager
+    async def _attempt(self, webhook_id: int, webhook: WebhookEndpoint, events: int) -> AsyncIterator[None]:
         """Enforce the webhook's cooldown, and record the outcome of a delivery."""
         began = self._clock.monotonic()
         if self._breaker.is_open(webhook_id, began):
             raise DeliveryError("not attempted: the webhook failed a moment ago")
         try:
             yield
-        except DeliveryError:
+        except DeliveryError as error:
             ended = self._clock.monotonic()
             self._breaker.open_for(webhook_id, ended, COOLDOWN_FACTOR * min(ended - began, TIMEOUT_SECONDS))
             metrics.NOTIFICATIONS.labels("failed").inc(events)
+            await self._webhooks.report(webhook_id, str(error))
             raise
         self._breaker.record_success(webhook_id)
         metrics.NOTIFICATIONS.labels("delivered").inc(events)
+        if not webhook.is_known_to_work:
+            await self._webhooks.report(webhook_id, "")
+
+
+class WebhookClient:
+    """Makes single attempts to send messages to HTTP endpoints and brokers. A failure raises `DeliveryError`."""
+
+    def __init__(self, *, timeout_seconds: float = TIMEOUT_SECONDS, clock: Clock = SYSTEM_CLOCK) -> None:
+        self._timeout_seconds = timeout_seconds
+        self._clock = clock
+        # Keep spare threads, because a DNS lookup can outlast the timeout and must not block other deliveries.
+        self._calls = CallPool(4 * CONCURRENCY, "webhook")
+        self._brokers = BrokerConnections()
+
+    async def close(self) -> None:
+        await self._brokers.close()
+        self._calls.close()
+
+    async def send(self, webhook: WebhookEndpoint, messages: Sequence[Mapping[str, Any]]) -> None:
+        """Send messages in order. Those for a broker need the fields `Key` and `EventName`."""
+        send = self.post if destination_kind(webhook.url) == HTTP_KIND else self._send_to_broker
+        await send(webhook, messages)
 
     async def _send_to_broker(self, webhook: WebhookEndpoint, messages: Sequence[Mapping[str, Any]]) -> None:
         encoded = [BrokerMessage(each["Key"], each["EventName"], message_body(each)) for each in messages]
         try:
-            await self.brokers.publish(webhook.url, webhook.credential, encoded, timeout_seconds=self._timeout_seconds)
+            await self._brokers.publish(webhook.url, webhook.credential, encoded, timeout_seconds=self._timeout_seconds)
         except BrokerError as error:
             raise DeliveryError(f"the broker {webhook.host} did not confirm the events: {error}") from None
 
-    async def _post(self, webhook: WebhookEndpoint, messages: Sequence[Mapping[str, Any]]) -> None:
+    async def post(self, webhook: WebhookEndpoint, messages: Sequence[Mapping[str, Any]]) -> None:
         """Post every message, so that one which the receiver always rejects does not hold back the later ones."""
-        statuses = [await self._send(webhook, message_body(message)) for message in messages]
+        statuses = [await self._post_body(webhook, message_body(message)) for message in messages]
         if rejected := [status for status in statuses if not 200 <= status < 300]:
             raise DeliveryError(f"{webhook.host} answered {rejected[0]}; only 2xx acknowledges a message")
 
-    async def _send(self, webhook: WebhookEndpoint, body: bytes) -> int:
+    async def _post_body(self, webhook: WebhookEndpoint, body: bytes) -> int:
         headers = {SIGNATURE_HEADER: signature(webhook.secret, body, int(self._clock.now().timestamp()))}
         if token := webhook.credential:
             headers["Authorization"] = token if " " in token else f"Bearer {token}"

@@ -98,13 +98,13 @@ def sequencer(event: JournalEvent) -> str:
     return f"{event.id:016X}"
 
 
-def build_test_event(bucket: BucketRecord, moment: datetime, request_id: str, host_id: str) -> dict[str, Any]:
+def build_test_event(bucket_name: str, moment: datetime, request_id: str, host_id: str) -> dict[str, Any]:
     """Return the `s3:TestEvent` that a destination receives when a configuration that names it is stored."""
     return {
         "Service": "Amazon S3",
         "Event": "s3:TestEvent",
         "Time": _time(moment),
-        "Bucket": bucket.name,
+        "Bucket": bucket_name,
         "RequestId": request_id,
         "HostId": host_id,
     }

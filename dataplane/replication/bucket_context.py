@@ -39,6 +39,10 @@ class RemoteResolver(Protocol):
         """Return the rule's destination. Raise `DestinationDownError`, or `TaskPostponed` if the remote is paused."""
         ...
 
+    async def report(self, bucket: BucketRecord, rule: ReplicationRule, error: str) -> None:
+        """Record the outcome of writing a replica to the rule's remote. `error` is "" for a success."""
+        ...
+
 
 @dataclass(frozen=True, slots=True)
 class ReplicationDependencies:
@@ -64,6 +68,9 @@ class BucketContext:
         )
         self.bucket_named = _coalesced(ports.buckets.named)
         self.open_remote = _coalesced(partial(ports.remotes.open, bucket))
+        self.report_remote: Callable[[tuple[ReplicationRule, str]], Awaitable[None]] = _coalesced(
+            lambda outcome: ports.remotes.report(bucket, *outcome)
+        )
 
     async def delegate(self) -> Delegate:
         return await self._delegate(None)

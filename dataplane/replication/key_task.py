@@ -152,13 +152,17 @@ class KeyReplication:
                 source = await delegate.open_original(self._bucket, self._key, row.version_id)
             except (NoSuchKey, NoSuchVersion):
                 return  # It was deleted meanwhile.
-        await destination.replicate(
-            ReplicationAttempt(
-                self._bucket, self._key, row, source, delegate, record, partial(self._is_replicated, rule)
-            ),
-            rule,
-            create=create,
-        )
+        is_replicated, former = partial(self._is_replicated, rule), record.state.replicas.get(rule.destination)
+        attempt = ReplicationAttempt(self._bucket, self._key, row, source, delegate, record, is_replicated)
+        try:
+            await destination.replicate(attempt, rule, create=create)
+        except ReplicationError as error:
+            if rule.remote and not isinstance(error, PermanentReplicationError):
+                await self._context.report_remote((rule, str(error)))
+            raise
+        # If the replica is unchanged, no request may have been sent.
+        if rule.remote and record.state.replicas.get(rule.destination) != former:
+            await self._context.report_remote((rule, ""))
         if record.state.undeleted and row.is_current and rule.markers and await destination.is_deleted(self._key):
             raise PermanentReplicationError(
                 f"The object was undeleted or restored, but is still deleted in {rule.destination!r}. Write the "

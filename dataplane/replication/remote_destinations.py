@@ -21,6 +21,7 @@ COOLDOWN_SECONDS: Final = 3.0
 
 EndpointLookup = Callable[[BucketRecord, ReplicationRule], Awaitable[RemoteEndpoint | None]]
 """Returns the endpoint of a rule's remote, or None if it has been deleted. Raises `TaskPostponed` if it is paused."""
+OutcomeReport = Callable[[BucketRecord, ReplicationRule, str], Awaitable[None]]
 
 
 class RemoteDestinations:
@@ -29,7 +30,8 @@ class RemoteDestinations:
     Implements `dataplane.replication.bucket_context.RemoteResolver`.
     """
 
-    def __init__(self, find_endpoint: EndpointLookup, metadata_of: ReplicaMetadata) -> None:
+    def __init__(self, find_endpoint: EndpointLookup, report: OutcomeReport, metadata_of: ReplicaMetadata) -> None:
+        self._report = report
         self._find_endpoint = find_endpoint
         self._metadata_of = metadata_of
         self._stores: RemoteS3Client | None = None
@@ -51,6 +53,9 @@ class RemoteDestinations:
         self._stores = self._stores or RemoteS3Client()
         requests = RemoteBucketClient(self._stores, endpoint, rule, partial(self._start_cooldown, name))
         return RemoteS3Bucket(requests, self._metadata_of)
+
+    async def report(self, bucket: BucketRecord, rule: ReplicationRule, error: str) -> None:
+        await self._report(bucket, rule, error)
 
     def _start_cooldown(self, name: str) -> None:
         self._breaker.open_for(name, asyncio.get_running_loop().time(), COOLDOWN_SECONDS)

@@ -3960,6 +3960,43 @@ paths:
           $ref: '#/components/responses/Conflict'
         default:
           $ref: '#/components/responses/Problem'
+  /api/v1/remotes/{id}/run-test/:
+    post:
+      operationId: remotes_run_test_create
+      description: Test the destination now, and store the outcome. A failure returns
+        409 with the reason.
+      summary: Test the destination now, and store the outcome
+      parameters:
+      - in: path
+        name: id
+        schema:
+          type: string
+        description: Its number, or `TENANT/NAME`.
+        required: true
+      tags:
+      - remotes
+      security:
+      - tokenAuth: []
+      - cookieAuth: []
+      responses:
+        '200':
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/DestinationHealth'
+          description: ''
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthorized'
+        '403':
+          $ref: '#/components/responses/Forbidden'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        '409':
+          $ref: '#/components/responses/Conflict'
+        default:
+          $ref: '#/components/responses/Problem'
   /api/v1/repair/:
     get:
       operationId: repair_retrieve
@@ -4972,6 +5009,43 @@ paths:
           $ref: '#/components/responses/Conflict'
         default:
           $ref: '#/components/responses/Problem'
+  /api/v1/tiers/{name}/run-test/:
+    post:
+      operationId: tiers_run_test_create
+      description: Test the destination now, and store the outcome. A failure returns
+        409 with the reason.
+      summary: Test the destination now, and store the outcome
+      parameters:
+      - in: path
+        name: name
+        schema:
+          type: string
+          pattern: ^[^/]+$
+        required: true
+      tags:
+      - tiers
+      security:
+      - tokenAuth: []
+      - cookieAuth: []
+      responses:
+        '200':
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/DestinationHealth'
+          description: ''
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthorized'
+        '403':
+          $ref: '#/components/responses/Forbidden'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        '409':
+          $ref: '#/components/responses/Conflict'
+        default:
+          $ref: '#/components/responses/Problem'
   /api/v1/token/:
     post:
       operationId: token_create
@@ -5687,6 +5761,43 @@ paths:
             application/json:
               schema:
                 $ref: '#/components/schemas/IssuedWebhook'
+          description: ''
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthorized'
+        '403':
+          $ref: '#/components/responses/Forbidden'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        '409':
+          $ref: '#/components/responses/Conflict'
+        default:
+          $ref: '#/components/responses/Problem'
+  /api/v1/webhooks/{id}/run-test/:
+    post:
+      operationId: webhooks_run_test_create
+      description: Test the destination now, and store the outcome. A failure returns
+        409 with the reason.
+      summary: Test the destination now, and store the outcome
+      parameters:
+      - in: path
+        name: id
+        schema:
+          type: string
+        description: Its number, or `TENANT/NAME`.
+        required: true
+      tags:
+      - webhooks
+      security:
+      - tokenAuth: []
+      - cookieAuth: []
+      responses:
+        '200':
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/DestinationHealth'
           description: ''
         '400':
           $ref: '#/components/responses/BadRequest'
@@ -6847,6 +6958,47 @@ components:
         path: /data/d2
         state: current
         size_bytes: 83000000
+    DestinationHealth:
+      type: object
+      properties:
+        state:
+          type: string
+          description: One of working, failing, untested, paused, disabled.
+        last_error:
+          type: string
+        last_error_at:
+          type: string
+          format: date-time
+          nullable: true
+      required:
+      - last_error
+      - last_error_at
+      - state
+      example:
+        state: ''
+        last_error: ''
+        last_error_at: null
+    DestinationHealthRequest:
+      type: object
+      properties:
+        state:
+          type: string
+          minLength: 1
+          description: One of working, failing, untested, paused, disabled.
+        last_error:
+          type: string
+        last_error_at:
+          type: string
+          format: date-time
+          nullable: true
+      required:
+      - last_error
+      - last_error_at
+      - state
+      example:
+        state: ''
+        last_error: ''
+        last_error_at: null
     EmbeddedDatabase:
       type: object
       properties:
@@ -9816,9 +9968,14 @@ components:
           type: string
           format: date-time
           readOnly: true
+        health:
+          allOf:
+          - $ref: '#/components/schemas/DestinationHealth'
+          readOnly: true
       required:
       - access_key
       - created_at
+      - health
       - id
       - name
       - paused
@@ -9833,6 +9990,10 @@ components:
         access_key: AKIAIOSFODNN7EXAMPLE
         paused: false
         created_at: '2026-01-31T09:30:00Z'
+        health:
+          state: ''
+          last_error: ''
+          last_error_at: null
     RemoteChange:
       type: object
       description: Unknown fields in a request are rejected. Read-only fields are
@@ -9863,9 +10024,14 @@ components:
           type: string
           format: date-time
           readOnly: true
+        health:
+          allOf:
+          - $ref: '#/components/schemas/DestinationHealth'
+          readOnly: true
       required:
       - access_key
       - created_at
+      - health
       - id
       - name
       - region
@@ -9880,6 +10046,10 @@ components:
         access_key: AKIAIOSFODNN7EXAMPLE
         paused: false
         created_at: '2026-01-31T09:30:00Z'
+        health:
+          state: ''
+          last_error: ''
+          last_error_at: null
     RemoteRequest:
       type: object
       description: Unknown fields in a request are rejected. Read-only fields are
@@ -11069,10 +11239,15 @@ components:
           type: string
           format: date-time
           readOnly: true
+        health:
+          allOf:
+          - $ref: '#/components/schemas/DestinationHealth'
+          readOnly: true
       required:
       - access_key
       - bucket
       - created_at
+      - health
       - name
       - paused
       - problem
@@ -11095,6 +11270,10 @@ components:
           deleting: 0
           missing: 0
         created_at: '2026-01-31T09:30:00Z'
+        health:
+          state: ''
+          last_error: ''
+          last_error_at: null
     TierChange:
       type: object
       description: Unknown fields in a request are rejected. Read-only fields are
@@ -11135,10 +11314,15 @@ components:
           type: string
           format: date-time
           readOnly: true
+        health:
+          allOf:
+          - $ref: '#/components/schemas/DestinationHealth'
+          readOnly: true
       required:
       - access_key
       - bucket
       - created_at
+      - health
       - name
       - problem
       - url
@@ -11160,6 +11344,10 @@ components:
           deleting: 0
           missing: 0
         created_at: '2026-01-31T09:30:00Z'
+        health:
+          state: ''
+          last_error: ''
+          last_error_at: null
     TierRequest:
       type: object
       description: Unknown fields in a request are rejected. Read-only fields are
@@ -11507,10 +11695,15 @@ components:
         minio_arn:
           type: string
           readOnly: true
+        health:
+          allOf:
+          - $ref: '#/components/schemas/DestinationHealth'
+          readOnly: true
       required:
       - created_at
       - enabled
       - has_credential
+      - health
       - id
       - minio_arn
       - name
@@ -11527,6 +11720,10 @@ components:
         created_at: '2026-01-31T09:30:00Z'
         has_credential: false
         minio_arn: arn:minio:sqs::thumbnails:webhook
+        health:
+          state: ''
+          last_error: ''
+          last_error_at: null
     WebhookChange:
       type: object
       description: Unknown fields in a request are rejected. Read-only fields are
@@ -11559,9 +11756,14 @@ components:
         minio_arn:
           type: string
           readOnly: true
+        health:
+          allOf:
+          - $ref: '#/components/schemas/DestinationHealth'
+          readOnly: true
       required:
       - created_at
       - has_credential
+      - health
       - id
       - minio_arn
       - name
@@ -11576,6 +11778,10 @@ components:
         created_at: '2026-01-31T09:30:00Z'
         has_credential: false
         minio_arn: arn:minio:sqs::thumbnails:webhook
+        health:
+          state: ''
+          last_error: ''
+          last_error_at: null
     WebhookRequest:
       type: object
       description: Unknown fields in a request are rejected. Read-only fields are

@@ -51,7 +51,7 @@ async def put_bucket_notification_configuration(call: SettingsCall) -> Response:
     subscriptions = carry_over_formats(former, carry_over_start_times(former, requested))
     _require_sent_events(former, subscriptions)
     await call.store_document(DocumentKind.NOTIFICATION, write_subscriptions(subscriptions).encode())
-    message = build_test_event(call.bucket, now, call.context.request_id, call.settings.host_id)
+    message = build_test_event(call.bucket.name, now, call.context.request_id, call.settings.host_id)
     tested = (found[each.destination] for each in subscriptions if not each.minio_format)
     webhook_ids = {webhook_id for webhook_id in tested if webhook_id is not None}
     await call.services.webhooks.send(webhook_ids, call.context.request_id, message)

@@ -40,6 +40,8 @@ TRUST = {
     "Version": "2012-10-17",
     "Statement": [{"Effect": "Allow", "Principal": {"AWS": "*"}, "Action": "sts:AssumeRole"}],
 }
+CLOSED_PORT = "http://127.0.0.1:9"
+"""The URL of remotes and tiers, which are contacted when they are saved."""
 KEPT, DELETED = "kept", "deleted"
 ONE_THING = re.compile(r"/api/v1/([^{]+)/\{(\w+)\}")
 
@@ -68,7 +70,7 @@ def fill(api: httpx.Client, name: str, nowhere: str) -> dict[str, dict[str, Any]
     make("iam/policies", **own, document=POLICY)
     make("iam/roles", **own, trust_policy=TRUST)
     make("webhooks", **own, url=nowhere)
-    make("remotes", **own, url=nowhere, access_key="key", secret_key="secret")
+    make("remotes", **own, url=CLOSED_PORT, access_key="key", secret_key="secret")
     make("credentials", app=f"{KEPT}/{KEPT}-user")
     made["credentials"]["access_key"] = made["credentials"]["client_id"]
     make("grants", app=f"{KEPT}/{KEPT}", action="*", resource=f"{name}*")
@@ -114,7 +116,7 @@ def main() -> int:
         # The first request loads the console, which takes a busy machine long.
         with httpx.Client(base_url=api, headers=signed_in, timeout=300) as client:
             schema = client.get("schema/", params={"format": "json"}).raise_for_status().json()
-            document.write_text(json.dumps(schema))
+            document.write_text(json.dumps(schema).replace("https://s3.example.com", CLOSED_PORT))
             if given.only != "existing":
                 command = [program, *run, "--exclude-path-regex", f"{OUR_OWN}|{ANY_USER}"]
                 failed |= subprocess.run(command, cwd=scratch, check=False).returncode

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 from typing import Any
 
-from django.contrib import admin, messages
+from django.contrib import admin
+from django.http import HttpRequest
 
-from control.admin.base import ConsoleAdmin, ServiceForm, count_label, label_column, secret_key_field
+from control.admin.base import ServiceForm, count_label, secret_key_field
+from control.admin.destinations.health import DestinationAdmin
+from control.admin.tenancy import tenant_of
 from control.services import tiers
 from control.services.accounts.remotes import DEFAULT_REGION
 from control.services.origin import AuditOrigin
@@ -51,27 +54,29 @@ class TierChangeForm(ServiceForm):
 
 
 @admin.register(TierRow)
-class TierAdmin(ConsoleAdmin):
-    list_display = ("name", "state", "url", "bucket", "content")
-    readonly_fields = ("name", *_SETTINGS, "paused", "content", "created_at")
+class TierAdmin(DestinationAdmin):
+    """Tenant admins see only the name and the state of a tier, because all tenants share it."""
+
+    list_display = ("name", "state", "url", "bucket", "content", "current_error")
+    readonly_fields = ("name", *_SETTINGS, "content", "created_at")
     add_form_class = TierAddForm
     change_form_class = TierChangeForm
     removable = True
     deletion_warning = "Only a tier that no object and no lifecycle rule uses can be deleted."
+    shared_by_tenants = True
+    test_description = "Writes, reads and deletes a small object with the saved settings."
 
     def get_changeform_initial_data(self, request: Any) -> dict[str, Any]:
         return {"region": DEFAULT_REGION}
 
-    def render_change_form(self, request: Any, context: dict[str, Any], *args: Any, **kwargs: Any) -> Any:
-        if (tier := context["original"]) is not None and tier.problem:
-            messages.error(request, tier.problem)
-        return super().render_change_form(request, context, *args, **kwargs)
+    def get_list_display(self, request: HttpRequest) -> Any:
+        return super().get_list_display(request) if tenant_of(request) is None else ("name", "state")
 
-    @label_column("State", {"available": "success", "paused": "info", "versioned": "warning", "unavailable": "danger"})
-    def state(self, tier: TierRow) -> str:
-        if tier.problem:
-            return "unavailable" if tiers.is_unavailable(tier) else "versioned"
-        return "paused" if tier.paused else "available"
+    def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> Any:
+        return super().get_readonly_fields(request, obj) if tenant_of(request) is None else ["name"]
+
+    def lookup_allowed(self, lookup: str, value: Any, request: HttpRequest) -> bool:
+        return tenant_of(request) is None and super().lookup_allowed(lookup, value, request)
 
     @admin.display(description="Stored, after compression")
     def content(self, tier: TierRow) -> str:

@@ -6,12 +6,17 @@ from typing import Any
 
 from django import forms
 from django.contrib import admin
+from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse
 from django.shortcuts import redirect
+from django.urls import URLPattern, path
 from unfold.widgets import UnfoldAdminPasswordWidget, UnfoldBooleanSwitchWidget
 
 from control.admin.apps import CredentialIssueAdmin, CredentialIssueForm
-from control.admin.base import ServiceForm
+from control.admin.base import ServiceForm, origin_of
+from control.admin.confirmation import Confirmation, confirmation_page, is_confirmed
+from control.admin.destinations.health import DestinationAdmin
+from control.admin.secrets import render_secret
 from control.deployment import get_deployment
 from control.models import Webhook
 from control.services.accounts import webhooks
@@ -78,27 +83,44 @@ class WebhookChangeForm(ServiceForm):
 
 
 @admin.register(Webhook)
-class WebhookAdmin(CredentialIssueAdmin):
-    list_display = ("name", "tenant", "destination", "enabled", "paused")
+class WebhookAdmin(DestinationAdmin, CredentialIssueAdmin):
+    list_display = ("name", "tenant", "destination", "state", "current_error")
     list_filter = ("enabled", "paused", "tenant")
     list_select_related = ("tenant",)
     search_fields = ("name", "tenant__name")
-    readonly_fields = (
-        "tenant",
-        "name",
-        "destination",
-        "enabled",
-        "paused",
-        "has_credential",
-        "minio_arn",
-        "created_at",
-    )
+    readonly_fields = ("tenant", "name", "destination", "has_credential", "minio_arn", "created_at")
     add_form_class = WebhookAddForm
     change_form_class = WebhookChangeForm
     removable = True
     deletion_warning = "No more events will be sent to this endpoint."
     tenant_paths = ("tenant",)
-    editable_by_tenants = False  # Only operators may choose where nodes send requests.
+    test_description = "Sends an s3:TestEvent with the saved settings."
+
+    def get_urls(self) -> list[URLPattern]:
+        view = self.admin_site.admin_view(self.reset_secret_view)
+        return [path("<int:pk>/reset-secret/", view, name="control_webhook_reset_secret"), *super().get_urls()]
+
+    def render_change_form(self, request: HttpRequest, context: dict[str, Any], *args: Any, **kwargs: Any) -> Any:
+        if (row := context["original"]) is not None and self._may_reset_secret(request, row):
+            context = context | {"reset_url": self.page_url(row, "reset_secret")}
+        return super().render_change_form(request, context, *args, **kwargs)
+
+    def reset_secret_view(self, request: HttpRequest, pk: int) -> HttpResponse:
+        row = self.get_row(request, pk)
+        if not self._may_reset_secret(request, row):
+            raise PermissionDenied
+        if not is_confirmed(request):
+            consequence = (
+                "All later messages, including queued ones, are signed with a new secret. A receiver that checks "
+                "signatures rejects them until it has that secret."
+            )
+            question = Confirmation(f"Reset the signing secret of the webhook {row}?", consequence, "Reset the secret")
+            return confirmation_page(request, question, cancel_url=self.page_url(row))
+        issued = webhooks.reset_secret(row, key_ring=get_deployment().key_ring, origin=origin_of(request))
+        return render_secret(self, request, issued, back_url=self.page_url(row))
+
+    def _may_reset_secret(self, request: HttpRequest, row: Webhook) -> bool:
+        return destination_kind(row.url) == HTTP_KIND and self.has_change_permission(request, row)
 
     def get_search_fields(self, request: HttpRequest) -> tuple[str, ...]:
         """Search URLs only for users who may see them, because the results would reveal a token piece by piece."""
@@ -108,9 +130,9 @@ class WebhookAdmin(CredentialIssueAdmin):
     def destination(self, webhook: Webhook) -> str:
         return webhook.redacted_url
 
-    @admin.display(boolean=True)
-    def has_credential(self, webhook: Webhook) -> bool:
-        return webhook.has_credential
+    @admin.display(description="Stored credential")
+    def has_credential(self, webhook: Webhook) -> str:
+        return "Yes" if webhook.has_credential else "None"
 
     @admin.display(description="MinIO ARN")
     def minio_arn(self, webhook: Webhook) -> str:

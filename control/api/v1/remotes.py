@@ -7,6 +7,7 @@ from typing import Any
 from rest_framework import serializers, viewsets
 
 from control.api.audit_origin import origin_of
+from control.api.destination_health import HealthField, TestableViewSet
 from control.api.name_lookup import NameLookupMixin, id_or_name_regex
 from control.api.strict_fields import StrictFieldsMixin
 from control.deployment import get_deployment
@@ -22,10 +23,11 @@ class RemoteSerializer(StrictFieldsMixin, serializers.ModelSerializer[Remote]):
     region = serializers.CharField(max_length=63, default=remotes.DEFAULT_REGION)
     access_key = serializers.CharField(max_length=256)
     secret_key = serializers.CharField(max_length=256, write_only=True, help_text="Kept encrypted, never shown.")
+    health = HealthField()
 
     class Meta:
         model = Remote
-        fields = ["id", "tenant", "name", "url", "region", "access_key", "secret_key", "paused", "created_at"]
+        fields = ["id", "tenant", "name", "url", "region", "access_key", "secret_key", "paused", "created_at", "health"]
         read_only_fields = ["paused"]
         validators: list[Any] = []  # The service reports a duplicate name as 409.
 
@@ -39,14 +41,14 @@ class RemoteChangeSerializer(RemoteSerializer):
         read_only_fields = ["name"]
 
 
-class RemoteViewSet(NameLookupMixin, viewsets.ModelViewSet[Remote]):
+class RemoteViewSet(NameLookupMixin, TestableViewSet, viewsets.ModelViewSet[Remote]):
     """Remotes are external S3 endpoints for replication.
 
     Rules refer to them as `arn:minio:replication::NAME:BUCKET`.
     """
 
     queryset = Remote.objects.select_related("tenant")
-    lookup_value_regex = id_or_name_regex()
+    lookup_value_regex = id_or_name_regex("run-test")
     http_method_names = ["get", "post", "patch", "delete", "head", "options"]
     filterset_fields: Any = {"tenant__name": ["exact"], "name": ["exact"], "paused": ["exact"]}
 

@@ -9,6 +9,7 @@ from drf_spectacular.utils import extend_schema_field
 from rest_framework import serializers, viewsets
 
 from control.api.audit_origin import origin_of
+from control.api.destination_health import HealthField, TestableViewSet
 from control.api.strict_fields import StrictFieldsMixin
 from control.services import tiers
 from dataplane.metadata.models import TierRow
@@ -27,10 +28,11 @@ class TierSerializer(StrictFieldsMixin, serializers.ModelSerializer[TierRow]):
     region = serializers.CharField(max_length=63, required=False)
     secret_key = serializers.CharField(max_length=256, write_only=True, help_text="Kept encrypted, never shown.")
     usage = serializers.SerializerMethodField()
+    health = HealthField()
 
     class Meta:
         model = TierRow
-        fields = ["name", *tiers.FIELDS, "paused", "problem", "usage", "created_at"]
+        fields = ["name", *tiers.FIELDS, "paused", "problem", "usage", "created_at", "health"]
         read_only_fields = ["paused"]
 
     @extend_schema_field(TierUsageSerializer)
@@ -43,7 +45,7 @@ class TierChangeSerializer(TierSerializer):
     paused = serializers.BooleanField(required=False, help_text="Uploads and deletions wait.")
 
 
-class TierViewSet(viewsets.ModelViewSet[TierRow]):
+class TierViewSet(TestableViewSet, viewsets.ModelViewSet[TierRow]):
     """Tiers are buckets in other S3 stores that hold the data of a storage class."""
 
     queryset = TierRow.objects.all()

@@ -12,6 +12,7 @@ from rest_framework.response import Response
 
 from control.api.audit_origin import origin_of
 from control.api.authentication import scope_of
+from control.api.destination_health import HealthField, TestableViewSet
 from control.api.name_lookup import NameLookupMixin, id_or_name_regex
 from control.api.strict_fields import StrictFieldsMixin
 from control.deployment import get_deployment
@@ -31,6 +32,7 @@ _FIELDS = [
     "credential",
     "has_credential",
     "minio_arn",
+    "health",
 ]
 
 
@@ -49,6 +51,8 @@ class IssuedWebhookSerializer(serializers.Serializer[Any]):
 
 
 class _BaseSerializer(StrictFieldsMixin, serializers.ModelSerializer[Webhook]):
+    health = HealthField()
+
     def to_representation(self, instance: Webhook) -> dict[str, Any]:
         """Show the whole URL, which may contain a token, only to users who may change it."""
         may_change = scope_of(self.context["request"]) is TokenScope.ADMIN
@@ -83,11 +87,11 @@ class WebhookChangeSerializer(_BaseSerializer):
         read_only_fields = ["name"]
 
 
-class WebhookViewSet(NameLookupMixin, viewsets.ModelViewSet[Webhook]):
+class WebhookViewSet(NameLookupMixin, TestableViewSet, viewsets.ModelViewSet[Webhook]):
     """Webhooks receive bucket events. Notification configurations refer to them as `arn:aws:sns:REGION:TENANT:NAME`."""
 
     queryset = Webhook.objects.select_related("tenant")
-    lookup_value_regex = id_or_name_regex("reset-secret")
+    lookup_value_regex = id_or_name_regex("reset-secret", "run-test")
     http_method_names = ["get", "post", "patch", "delete", "head", "options"]
     filterset_fields: Any = {"tenant__name": ["exact"], "name": ["exact"], "enabled": ["exact"], "paused": ["exact"]}
 

@@ -28,6 +28,7 @@ class Command(ControlCommand):
         from control.deployment import get_deployment
         from control.management.rows import remote_row
         from control.services.accounts import remotes
+        from control.services.destination_health import remote_warnings
         from control.services.lookup import get_tenant_or_only
 
         given = {
@@ -41,3 +42,5 @@ class Command(ControlCommand):
             tenant, options["name"], given, key_ring=get_deployment().key_ring, origin=self.origin(options)
         )
         self.show(remote_row(remote))
+        for warning in remote_warnings(remote):
+            self.stderr.write(warning)

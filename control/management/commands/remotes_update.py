@@ -26,6 +26,7 @@ class Command(ControlCommand):
         from control.deployment import get_deployment
         from control.management.rows import remote_row
         from control.services.accounts import remotes
+        from control.services.destination_health import remote_warnings
         from control.services.lookup import get_remote
 
         file = options["secret_key_file"]
@@ -42,3 +43,5 @@ class Command(ControlCommand):
             origin=self.origin(options),
         )
         self.show(remote_row(remote))
+        for warning in remote_warnings(remote):
+            self.stderr.write(warning)

@@ -38,6 +38,7 @@ from dataplane.notifications.brokers.address import (
     validate_names,
 )
 from dataplane.notifications.deferred import webhook_of
+from dataplane.notifications.delivery import WebhookEndpoint
 
 WEBHOOKS_PER_TENANT_LIMIT = 100
 CREDENTIAL_LIMIT_CHARACTERS = 8000
@@ -153,8 +154,10 @@ def update(
         after = _snapshot(row) | ({"credential_replaced": True} if credential else {})
         if has_new_url:
             after["url_changed"] = True  # The redacted URLs may be equal.
+        if has_new_url or credential is not None:
+            row.is_failing = None
         if after != before:
-            states = ["enabled", "disabled_by", "paused", "lacks_variables"]
+            states = ["enabled", "disabled_by", "paused", "lacks_variables", "is_failing"]
             row.save(update_fields=[*_URL_FIELDS, "credential_key_id", "sealed_credential", *states])
             _record(origin, "webhook.update", row, before=before, after=after)
     return row
@@ -187,6 +190,16 @@ def delete(webhook: Webhook, *, origin: AuditOrigin) -> None:
 def _record_revocation(webhook: Webhook, entry: AuditEntry) -> None:
     holder = revoked_secrets.webhook_holder(str(webhook))
     revoked_secrets.record(holder, entry, lambda key_ring: decrypt_secret(webhook, key_ring=key_ring))
+
+
+def endpoint_of(webhook: Webhook, *, key_ring: KeyRing) -> WebhookEndpoint:
+    """Return what a delivery needs. Raises `EncryptionKeyMissing` or `DecryptionError`."""
+    return WebhookEndpoint(
+        decrypt_url(webhook, key_ring=key_ring),
+        decrypt_secret(webhook, key_ring=key_ring),
+        decrypt_credential(webhook, key_ring=key_ring),
+        is_known_to_work=webhook.is_failing is False,
+    )
 
 
 def decrypt_secret(webhook: Webhook, *, key_ring: KeyRing) -> str:

@@ -65,7 +65,7 @@ def test_the_only_tenant_need_not_be_named() -> None:
 def test_files_saved_on_windows_are_read(tmp_path: Path, key_ring: KeyRing) -> None:
     run("tenants_create", "--name", "acme")
     file = tmp_path / "file"
-    arguments = ("--name=far", "--url=https://s3.example.com", "--access-key=key", f"--secret-key-file={file}")
+    arguments = ("--name=far", "--url=http://127.0.0.1:9", "--access-key=key", f"--secret-key-file={file}")
     for command, encoding in (("remotes_create", "utf-16"), ("remotes_update", "utf-8-sig")):
         file.write_text(f"secret-{encoding}\r\n", encoding)
         run(command, *arguments)

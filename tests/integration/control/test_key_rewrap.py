@@ -110,7 +110,7 @@ def test_secrets_open_without_the_old_key(app: App, region: Region) -> None:
     old: dict[str, Any] = {"key_ring": OLD, "origin": ORIGIN}
     keys = [credentials.issue(app, **old), credentials.issue(app, service_account={}, **old)]
     hook = webhooks.create(app.tenant, "hook", "https://example.com/", credential="token", **old)
-    remote = {"url": "https://example.com", "region": REGION, "access_key": "access", "secret_key": "remote-secret"}
+    remote = {"url": "http://127.0.0.1:9", "region": REGION, "access_key": "access", "secret_key": "remote-secret"}
     remotes.create(app.tenant, "remote", remote, **old)
     place = backup_schedules.BackupDestination("s3://backups", bucket="backups", secret_key="backup secret")
     backup_schedules.put(region, place, backup_schedules.ScheduleSettings(), node_id="", resume=False, **old)

@@ -39,17 +39,21 @@ def test_commands_lead_it_through_its_life(key_ring: KeyRing, tenant: Tenant, tm
     named, secret = ("--tenant-name", "acme", "--name", "offsite"), tmp_path / "secret"
     secret.write_text("s3cr3t\n")
     keys = ("--access-key", "AK", "--secret-key-file", str(secret))
-    made = run("create", *named, "--url", "https://s3.example.com/", *keys)
-    assert (made["url"], made["region"]) == ("https://s3.example.com", "us-east-1")
-    assert load_remote(tenant.pk, "offsite", key_ring) == ("https://s3.example.com", "us-east-1", "AK", "s3cr3t")
+    made = run("create", *named, "--url", "https://127.0.0.1:9/", *keys)
+    assert (made["url"], made["region"]) == ("https://127.0.0.1:9", "us-east-1")
+    assert load_remote(tenant.pk, "offsite", key_ring) == ("https://127.0.0.1:9", "us-east-1", "AK", "s3cr3t")
     assert b"s3cr3t" not in bytes(Remote.objects.get().sealed_secret)
-    with pytest.raises(CommandError, match=r"secret key is for https://s3\.example\.com.*--secret-key-file"):
-        run("update", *named, "--url", "http://s3.example.com")
+    with pytest.raises(CommandError, match=r"secret key is for https://127\.0\.0\.1:9.*--secret-key-file"):
+        run("update", *named, "--url", "http://127.0.0.1:9")
     secret.write_text("other")
-    run("update", *named, "--secret-key-file", str(secret), "--url", "http://10.0.0.1:9000")
-    assert load_remote(tenant.pk, "offsite", key_ring) == ("http://10.0.0.1:9000", "us-east-1", "AK", "other")
+    run("update", *named, "--secret-key-file", str(secret), "--url", "http://127.0.0.2:9")
+    assert load_remote(tenant.pk, "offsite", key_ring) == ("http://127.0.0.2:9", "us-east-1", "AK", "other")
     assert [each["name"] for each in run("list", "--tenant-name", "acme")] == list(remote_ids(tenant.pk)) == ["offsite"]
-    for wrong in (("--url", "ftp://x", *keys), ("--url", "http://x/?a=b", *keys), ("--url", "http://x:1", *keys)):
+    for wrong in (
+        ("--url", "ftp://x", *keys),
+        ("--url", "http://x/?a=b", *keys),
+        ("--url", "http://127.0.0.1:9", *keys),
+    ):
         with pytest.raises(CommandError):  # the last one has a name that is taken
             run("create", *named, *wrong)
     assert run("delete", *named) == {"deleted": "acme/offsite"}
@@ -62,7 +66,7 @@ def test_commands_lead_it_through_its_life(key_ring: KeyRing, tenant: Tenant, tm
 def test_a_paused_remote_holds_its_tasks_until_it_is_resumed(key_ring: KeyRing, tenant: Tenant, tmp_path: Path) -> None:
     named, secret = ("--tenant-name", "acme", "--name", "offsite"), tmp_path / "secret"
     secret.write_text("s3cr3t")
-    run("create", *named, "--url", "https://s3.example.com", "--access-key", "AK", "--secret-key-file", str(secret))
+    run("create", *named, "--url", "https://127.0.0.1:9", "--access-key", "AK", "--secret-key-file", str(secret))
     assert run("pause", *named)["paused"] is True
     with pytest.raises(TaskPostponed, match="anvil admin remotes resume offsite --tenant-name acme") as postponed:
         load_remote(tenant.pk, "offsite", key_ring)

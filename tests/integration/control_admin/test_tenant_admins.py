@@ -38,6 +38,7 @@ from control.services.buckets import buckets
 from control.services.iam import groups, identity_policies, managed_policies, roles
 from control.store_access import StoreAccess, StoreRequest, StoreResponse, StoreTimeout
 from dataplane.contracts.log_lines import DENIAL_LOGGER
+from dataplane.metadata.models import TierRow
 from dataplane.metadata.models.trace import LogLineRow
 from tests.support import console
 from tests.support.console import KEY_RING, ORIGIN
@@ -64,6 +65,8 @@ OPEN = {
     "/admin/control/bucket/objects/",
     "/admin/control/iampolicyversion/",
     "/admin/control/openidprovider/",
+    "/admin/metadata/",
+    "/admin/metadata/tierrow/",
     *(f"/admin/control/{model._meta.model_name}/" for model in (*CHANGED, *READ)),
     *(f"/admin/control/{model._meta.model_name}/add/" for model in CHANGED),
 }
@@ -84,7 +87,7 @@ def fill(name: str, installed: Deployment) -> IssuedCredential:
     grants.grant(app, action="*", resource=f"{name}-bucket", origin=ORIGIN)
     encryption_keys.create(tenant, f"{name}-key", key_ring=KEY_RING, origin=ORIGIN)
     webhooks.create(tenant, f"{name}-hook", f"https://{name}.example/", key_ring=KEY_RING, origin=ORIGIN)
-    remote = {"url": f"https://{name}.example", "region": "us-east-1", "access_key": f"{name}-id", "secret_key": "x"}
+    remote = {"url": f"http://127.0.0.1:9/{name}", "region": "us-east-1", "access_key": f"{name}-id", "secret_key": "x"}
     remotes.create(tenant, f"{name}-remote", remote, key_ring=KEY_RING, origin=ORIGIN)
     groups.create(tenant.pk, f"{name}-group", path="/", origin=ORIGIN)
     managed_policies.create(tenant.pk, f"{name}-policy", POLICY, path="/", description="", tags={}, origin=ORIGIN)
@@ -164,6 +167,17 @@ def test_no_console_url_reveals_another_tenant(tenant_client: Client, theirs: Is
     said = tenant_client.get(reverse("admin:index")).content.decode()  # of all rows that are not there for the person
     assert "doesn’t exist" in said
     assert "theirs" not in said
+
+
+def test_a_tenant_sees_the_state_of_a_tier_but_not_its_location(tenant_client: Client, ours: IssuedCredential) -> None:
+    hidden = dict.fromkeys(("url", "bucket", "access_key", "problem"), "hidden-value")
+    tier = TierRow.objects.create(name="COLD", **hidden)
+    listing = reverse("admin:metadata_tierrow_changelist")
+    for address in (listing, f"{listing}{tier.pk}/change/"):
+        text = tenant_client.get(address).content.decode()
+        assert ("COLD" in text, "failing" in text, "hidden-value" in text) == (True, True, False)
+    assert tenant_client.get(f"{listing}?bucket__startswith=h").status_code == 400
+    assert tenant_client.post(f"{listing}{tier.pk}/test/").status_code == 403
 
 
 def test_console_links_stay_within_the_tenant(tenant_client: Client, theirs: IssuedCredential) -> None:

@@ -206,7 +206,7 @@ def test_webhook_shows_its_secret_once(client: APIClient) -> None:
 def test_remotes_never_show_their_secret(client: APIClient) -> None:
     made(client, "tenants", name="acme")
     keys = {"access_key": "AK", "secret_key": "s3cr3t"}
-    remote = made(client, "remotes", tenant="acme", name="offsite", url="https://s3.example.com", **keys)
+    remote = made(client, "remotes", tenant="acme", name="offsite", url="http://127.0.0.1:9", **keys)
     assert (remote["region"], "secret_key" in remote) == ("us-east-1", False)
     path = "/api/v1/remotes/acme/offsite/"
     changed = client.patch(path, {"region": "eu", "secret_key": "other"}, format="json").json()

@@ -18,9 +18,13 @@ MESSAGE = {"Records": [{"eventName": "ObjectCreated:Put"}]}
 class Webhooks:
     def __init__(self, *urls: str) -> None:
         self.urls = urls
+        self.reports: list[str] = []
 
     async def webhook(self, webhook_id: int) -> WebhookEndpoint | None:
         return WebhookEndpoint(self.urls[webhook_id], "secret") if webhook_id < len(self.urls) else None
+
+    async def report(self, webhook_id: int, error: str) -> None:
+        self.reports.append(error)
 
 
 @pytest.fixture
@@ -34,12 +38,12 @@ async def test_2xx_takes_a_message_and_nothing_else_does() -> None:
     with webhook_receiver([201, 500, 302]) as receiver:
         notify = WebhookSender(Webhooks(receiver.url + "?for=me"))
         await notify.run({"webhook": 0, "message": MESSAGE})
-        notify.close()
+        await notify.close()
         for status in (500, 302):
             fresh = WebhookSender(Webhooks(receiver.url))
             with pytest.raises(DeliveryError, match=f"answered {status}"):
                 await fresh.run({"webhook": 0, "message": MESSAGE})
-            fresh.close()
+            await fresh.close()
         assert receiver.messages == [MESSAGE]
         assert [path for path, _, _ in receiver.requests] == ["/events?for=me", "/events", "/events"]
         assert all(is_signed("secret", header, body) for _, header, body in receiver.requests)
@@ -48,7 +52,7 @@ async def test_2xx_takes_a_message_and_nothing_else_does() -> None:
 async def test_a_webhook_that_is_gone_ends_the_task() -> None:
     notify = WebhookSender(Webhooks())
     await notify.run({"webhook": 0, "message": MESSAGE})
-    notify.close()
+    await notify.close()
 
 
 @pytest.mark.parametrize(
@@ -61,7 +65,7 @@ async def test_an_ipv6_address_keeps_its_last_group(url: str, port: int, monkeyp
     with pytest.raises(DeliveryError, match="is unreachable"):
         await notify.run({"webhook": 0, "message": MESSAGE})
     assert ("2001:db8::1", port) in connected  # threads that outlive another test may connect too
-    notify.close()
+    await notify.close()
 
 
 async def test_one_that_hangs_is_left_alone_for_a_while(hanging_url: str) -> None:
@@ -81,7 +85,7 @@ async def test_one_that_hangs_is_left_alone_for_a_while(hanging_url: str) -> Non
         clock.seconds += 10
         with pytest.raises(DeliveryError, match="did not answer within"):
             await notify.run({"webhook": 0, "message": MESSAGE})
-        notify.close()
+        await notify.close()
 
 
 def test_a_message_is_tried_for_a_day_and_a_bit() -> None:

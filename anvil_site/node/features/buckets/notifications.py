@@ -18,6 +18,7 @@ from control.directory.subscriptions import (
     bucket_ids_with_minio_format,
     open_webhook,
     remote_ids,
+    report_webhook,
     subscribed_buckets,
     webhook_ids,
 )
@@ -66,6 +67,9 @@ class WebhookLoader:
     async def webhook(self, webhook_id: int) -> WebhookEndpoint | None:
         return await in_thread(open_webhook, webhook_id, get_deployment().key_ring)
 
+    async def report(self, webhook_id: int, error: str) -> None:
+        await in_thread(report_webhook, webhook_id, error)
+
 
 class WebhookRegistry:
     """Looks up webhooks and remotes, and queues tasks for them. Implements `dataplane.ports.WebhookRegistry`."""
@@ -103,8 +107,7 @@ def open_notification_jobs(
 ) -> tuple[list[PeriodicJob], list[TaskDefinition]]:
     """Return the jobs that create the region's notification messages, and the task kinds that send them."""
     sender = WebhookSender(WebhookLoader())
-    stack.callback(sender.close)
-    stack.push_async_callback(sender.brokers.close)
+    stack.push_async_callback(sender.close)
     jobs = (
         NotificationJob(NotificationRows(pool), RegionSubscriptions(options.region)),
         MinioNotificationJob(NotificationRows(pool, MINIO_NAME), MinioSubscriptions(options.region)),

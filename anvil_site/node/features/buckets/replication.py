@@ -11,7 +11,7 @@ from anvil_site.configuration.options import Options
 from anvil_site.node.engine import Engine
 from control.deployment import get_deployment
 from control.directory.lookups import bucket_records_with, load_bucket
-from control.directory.subscriptions import bucket_ids_with, load_remote
+from control.directory.subscriptions import bucket_ids_with, load_remote, report_remote
 from dataplane.contracts.buckets import BucketRecord, DocumentKind
 from dataplane.metadata.journal.event_rows import EventRows
 from dataplane.metadata.tasks.task_rows import TaskRows
@@ -46,7 +46,11 @@ class RegionBuckets:
 
 
 def remote_destinations() -> RemoteDestinations:
-    return RemoteDestinations(_find_endpoint, partial(inert_metadata, remote=True))
+    return RemoteDestinations(_find_endpoint, _report, partial(inert_metadata, remote=True))
+
+
+async def _report(bucket: BucketRecord, rule: ReplicationRule, error: str) -> None:
+    await in_thread(report_remote, bucket.tenant_id, rule.remote, error)
 
 
 async def _find_endpoint(bucket: BucketRecord, rule: ReplicationRule) -> RemoteEndpoint | None:
