@@ -2,12 +2,32 @@
 
 from __future__ import annotations
 
+from datetime import date, datetime, time
 from typing import Any
 
-from django.db.models import QuerySet
+from django.db.models import Q, QuerySet
+from django.utils.timezone import make_aware
 
 from control.deployment import get_deployment_or_none
 from control.models import AuditEntry
+
+_SEARCHED = ("actor", "action", "target", "reason", "request_id", "client_address", "before", "after")
+
+
+def matching(entries: QuerySet[AuditEntry], text: str) -> QuerySet[AuditEntry]:
+    """Return the entries that contain every word of `text`, also in the values before and after."""
+    for word in text.replace("\0", "").split():
+        entries = entries.filter(Q(*((f"{name}__icontains", word) for name in _SEARCHED), _connector=Q.OR))
+    return entries
+
+
+def within_days(entries: QuerySet[AuditEntry], first: date | None, last: date | None) -> QuerySet[AuditEntry]:
+    """Return the entries from the day `first` through the day `last`, in the current time zone."""
+    if first is not None:
+        entries = entries.filter(created_at__gte=make_aware(datetime.combine(first, time.min)))
+    if last is not None:
+        entries = entries.filter(created_at__lte=make_aware(datetime.combine(last, time.max)))
+    return entries
 
 
 class AuditSearch(QuerySet[AuditEntry]):

@@ -14,9 +14,11 @@ from django.http import HttpRequest, HttpResponse, HttpResponseBase, HttpRespons
 from django.shortcuts import redirect
 from unfold.forms import AdminOwnPasswordChangeForm
 
-from control.services.accounts import second_factors
+from control.request_ids import request_id_of
+from control.services.accounts import admin_users, second_factors
+from control.services.origin import AuditOrigin
 from control.sign_in.attempts import TooManyAttempts, sign_in_attempt
-from dataplane.errors import AccessDenied
+from dataplane.errors import AccessDenied, DomainError
 
 
 class _PasswordChangeView(PasswordChangeView):
@@ -27,10 +29,11 @@ class _PasswordChangeView(PasswordChangeView):
     def form_valid(self, form: Any) -> HttpResponse:
         try:
             with transaction.atomic():
+                admin_users.lock(form.user)  # It takes all locks of `set_password`, in their order.
                 user = second_factors.lock_unchanged(form.user)
-                user.set_password(form.cleaned_data["new_password1"])
-                user.save(update_fields=["password"])
-        except AccessDenied as error:
+                origin = AuditOrigin(f"user:{user.username}", request_id=request_id_of(self.request))
+                user = admin_users.set_password(user, password=form.cleaned_data["new_password1"], origin=origin)
+        except DomainError as error:
             form.add_error("old_password", str(error))
             return self.form_invalid(form)
         update_session_auth_hash(self.request, user)

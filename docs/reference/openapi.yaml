@@ -455,6 +455,11 @@ paths:
         schema:
           type: string
       - in: query
+        name: search
+        schema:
+          type: string
+        description: Words that an entry must contain, also in `before` or `after`.
+      - in: query
         name: target
         schema:
           type: string

@@ -82,9 +82,21 @@ def test_changes_are_in_the_audit_trail(admin: ConsolePerson, bucket: str) -> No
     assert admin.request(f"{PAGES}upload/", step="begin", key="audited", size=1)[0] == 200
     assert admin.request(f"{PAGES}delete/", keys=["audited"])[0] == 200
     _, trail = admin.get("control/auditentry/")
-    for action in ("object.upload", "object.delete"):
+    for action in ("object.request_upload", "object.delete"):
         assert action in trail
     assert f"{BUCKET}/audited" in trail
+
+
+def test_an_upload_is_audited_as_such_only_if_it_arrives(node: RunningNode, admin: ConsolePerson, bucket: str) -> None:
+    def actions() -> list[str]:
+        return re.findall(r">(object\.\w+)</td>", admin.get("control/auditentry/?q=in-doubt")[1])
+
+    _, begun = admin.request(f"{PAGES}upload/", step="begin", key="in-doubt", size=1)
+    assert admin.request(f"{PAGES}upload/", step="stored", key="in-doubt", size=1)[0] == 200
+    assert actions() == ["object.request_upload"]
+    urllib.request.urlopen(urllib.request.Request(begun["url"], b"x", method="PUT")).close()
+    admin.request(f"{PAGES}upload/", step="stored", key="in-doubt", size=1)
+    assert actions() == ["object.upload", "object.request_upload"]
 
 
 def test_folder_tags_and_metadata_are_kept(admin: ConsolePerson, bucket: str) -> None:
@@ -107,7 +119,7 @@ def test_every_url_that_writes_is_in_the_audit_trail(node: RunningNode, admin: C
     entries = [
         each for each in json.loads(node.manage("audit_list", "--format", "json")) if "by-script" in each["target"]
     ]
-    assert sorted(each["action"] for each in entries) == ["object.complete_upload", "object.presign", "object.upload"]
+    assert sorted(each["action"] for each in entries) == ["object.presign", *["object.request_upload"] * 2]
     assert {each["actor"] for each in entries} == {f"user:{node.credentials['ANVIL_ADMIN_USER']}"}
     for key in ("", "a\0", "\ud800", "x" * 2000):
         assert admin.request(f"{PAGES}upload/", step="whole", key=key)[0] == 400

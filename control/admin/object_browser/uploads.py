@@ -17,8 +17,10 @@ from control.object_access.uploads import BrowserUploads
 from dataplane.objects.settings import MAX_OBJECT_BYTES
 
 MAX_KEY_BYTES = 1024
-_AUDITED_STEPS = {"whole": "object.upload", "finish": "object.complete_upload", "cancel": "object.cancel_upload"}
-"""The audit actions for steps that change an object or end an upload. A script can call them without `begin`."""
+_REQUESTED = "object.request_upload"
+"""The audit action for a URL that can write an object. `object.upload` follows if the object arrives."""
+_AUDITED_STEPS = {"whole": _REQUESTED, "finish": _REQUESTED, "cancel": "object.cancel_upload"}
+"""The audit actions for steps that a script can call without `begin`."""
 
 
 class UploadView(BucketJsonView):
@@ -57,6 +59,11 @@ class UploadView(BucketJsonView):
                 result = uploads.finish(key, upload_id)
             case "cancel":
                 result = uploads.cancel(key, upload_id)
+            case "stored":
+                audit_trail.record_upload(
+                    origin_of(request), self.objects, self.bucket, key, size, identity=self.acting_as
+                )
+                result = {}
             case _:
                 return JsonResponse({"error": f"There is no step {step!r}."}, status=400)
         if step in _AUDITED_STEPS:
@@ -72,5 +79,5 @@ class UploadView(BucketJsonView):
         if not asked.get("replace") and uploads.exists(key):
             return JsonResponse({"exists": True})
         begun = uploads.begin(key, size, str(asked.get("type", "")))
-        audit_trail.record(origin_of(request), "object.upload", self.bucket, key, identity=self.acting_as, bytes=size)
+        audit_trail.record(origin_of(request), _REQUESTED, self.bucket, key, identity=self.acting_as, bytes=size)
         return JsonResponse(begun)

@@ -169,6 +169,9 @@ def delete(credential: Credential, *, origin: AuditOrigin, revokes: bool = True)
         row = _locked(credential)
         record_revocation(row, _record(origin, "credential.delete", row, before=_snapshot(row)), revokes=revokes)
         publish_invalidation(InvalidationKind.CREDENTIAL, row.access_key)
+        for user in AdminUser.objects.filter(credential=row):  # The account of an access key goes with it.
+            before = audit.snapshot(user, "username", "role")
+            audit.record(origin, "user.delete", user.username, tenant=user.tenant_name, before=before)
         row.delete()
 
 

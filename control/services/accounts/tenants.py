@@ -155,12 +155,28 @@ def delete(tenant: Tenant, *, origin: AuditOrigin) -> None:
         tenant_id = row.pk
         for webhook in row.webhooks.all():  # A cascade would not record that their secrets are revoked.
             webhooks.delete(webhook, origin=origin)
+        _record_cascade(row, origin)
         row.delete()
         reuse.release(HeldName.of_tenant(row.name), origin=origin)
         if not row.is_temporary:
             DeploymentState.store(has_deleted_tenant=True)
         audit.record(origin, "tenant.delete", tenant.name, tenant=tenant.name, before=before)
         publish_invalidation(InvalidationKind.TENANT, tenant_id)
+
+
+def _record_cascade(tenant: Tenant, origin: AuditOrigin) -> None:
+    """Audit what is deleted with the tenant, under the actions that its own deletion would have."""
+    for action, rows in (
+        ("encryption_key.delete", tenant.encryption_keys),
+        ("remote.delete", tenant.remotes),
+        ("iam_group.delete", tenant.iam_groups),
+        ("iam_role.delete", tenant.iam_roles),
+        ("iam_policy.delete", tenant.iam_policies),
+    ):
+        for name in rows.values_list("name", flat=True):
+            audit.record(origin, action, f"{tenant.name}/{name}", tenant=tenant.name, before={"name": name})
+    for url in tenant.open_id_providers.values_list("url", flat=True):
+        audit.record(origin, "open_id_provider.delete", url, tenant=tenant.name, before={"url": url})
 
 
 @contextmanager

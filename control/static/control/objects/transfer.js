@@ -31,7 +31,13 @@ export class Transfer {
     this.memory = `anvil-upload ${location.pathname} ${key} ${file.size} ${file.lastModified}`;
   }
 
-  async run({ replace = false } = {}) {
+  async run(options) {
+    await this.upload(options);
+    // This is for the audit trail. The file has arrived, whatever the console answers.
+    await ask('stored', { key: this.key, size: this.file.size }).catch(() => {});
+  }
+
+  async upload({ replace = false } = {}) {
     const { file, key } = this;
     const kept = this.remembered();
     if (kept && (await this.resume(kept))) return;
