@@ -7,15 +7,14 @@ from typing import Any
 from django import forms
 from django.contrib import admin, messages
 from django.core.exceptions import PermissionDenied
-from django.db import transaction
 from django.db.models import QuerySet
 from django.http import Http404, HttpRequest, HttpResponse
-from django.template.response import TemplateResponse
 from django.urls import URLPattern, path, reverse
 from django.utils.html import format_html, format_html_join
 from unfold.widgets import UnfoldAdminPasswordWidget, UnfoldAdminSelectWidget, UnfoldAdminTextInputWidget
 
 from control.admin.base import ConsoleAdmin, ServiceForm, origin_of, related_rows_link
+from control.admin.confirmation import Confirmation, confirmation_page, is_confirmed
 from control.admin.identity.access_check import access_check_urls
 from control.admin.identity.fields import (
     OwnerAdmin,
@@ -28,7 +27,7 @@ from control.admin.identity.fields import (
 )
 from control.admin.secrets import IssuedSecret, render_secret
 from control.deployment import get_deployment
-from control.models import AccessLevel, AdminUser, App, Credential, Grant, Role
+from control.models import AccessLevel, App, Credential, Grant
 from control.services.accounts import apps, credentials, grant_checks, grants
 from control.services.accounts.app_entries import AppEntry, entries_of
 from control.services.origin import AuditOrigin
@@ -94,7 +93,6 @@ class AppChangeForm(ServiceForm):
         self.initial["attached"] = [policy_value(policy) for policy in app.policies.all()]
         self.initial["bounded"] = policy_value(app.boundary)
 
-    @transaction.atomic
     def change(self, row: App, given: dict[str, Any], origin: AuditOrigin) -> App:
         set_attached_policies(row, given["attached"], origin)
         update_boundary(row, given["bounded"], origin)
@@ -103,14 +101,6 @@ class AppChangeForm(ServiceForm):
 
 class CredentialIssueAdmin(ConsoleAdmin):
     """An admin that displays the newly issued secret after an object is added."""
-
-    def get_deleted_objects(self, objs: Any, request: HttpRequest) -> Any:
-        """List the members who are deleted with an app, and let tenant admins delete a key that has signed in."""
-        listed, counts, missing, protected = super().get_deleted_objects(objs, request)
-        if self.model is App:
-            people = AdminUser.objects.filter(app__in=objs, role=Role.MEMBER, credential=None)
-            listed = [*listed, *(f"Member: {person}" for person in people)]
-        return listed, counts, missing - {AdminUser._meta.verbose_name}, protected
 
     def save_form(self, request: HttpRequest, form: Any, change: bool) -> Any:
         if isinstance(form, CredentialIssueForm):
@@ -163,6 +153,9 @@ class AppAdmin(OwnerAdmin, CredentialIssueAdmin):
     def groups(self, app: App) -> str:
         return ", ".join(app.iam_groups.values_list("name", flat=True)) or "none"
 
+    def deleted_with(self, row: App) -> list[QuerySet[Any]]:
+        return [apps.members_deleted_with(row)]
+
     def remove(self, row: App, origin: AuditOrigin) -> None:
         apps.delete(row, origin=origin)
 
@@ -208,6 +201,7 @@ class CredentialAdmin(CredentialIssueAdmin):
     add_form_class = CredentialAddForm
     change_form_class = CredentialChangeForm
     removable = True
+    deletion_warning = "Programs that use this key stop working."
     tenant_paths = ("app__tenant",)
 
     def lookup_allowed(self, lookup: str, value: Any, request: HttpRequest) -> bool:
@@ -215,6 +209,8 @@ class CredentialAdmin(CredentialIssueAdmin):
 
     def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> Any:
         fields = super().get_readonly_fields(request, obj)
+        if not self.has_change_permission(request, obj):
+            fields = [name for name in fields if name != "secret"]
         is_service_account = obj is not None and obj.service_account
         return [*fields, "name", "description", "expires_at", "minio_policy"] if is_service_account else fields
 
@@ -241,17 +237,16 @@ class CredentialAdmin(CredentialIssueAdmin):
         if not self.has_change_permission(request, credential):
             raise PermissionDenied
         back_url = reverse("admin:control_credential_change", args=[pk])
-        if request.method == "POST":
-            issued = credentials.reset_secret(credential, key_ring=get_deployment().key_ring, origin=origin_of(request))
-            return render_secret(self, request, issued, back_url=back_url)
-        context = {
-            **self.admin_site.each_context(request),
-            "title": "Reset a secret",
-            "credential": credential,
-            "back_url": back_url,
-            "opts": self.opts,
-        }
-        return TemplateResponse(request, "control/admin/reset_secret.html", context)
+        question = Confirmation(
+            f"Reset the secret of the access key {credential.access_key} of {credential.app}?",
+            "The old secret key stops working within a second. This cannot be undone.",
+            "Reset the secret",
+            state=str(credential.rotated_at),
+        )
+        if not is_confirmed(request, question):
+            return confirmation_page(request, question, cancel_url=back_url)
+        issued = credentials.reset_secret(credential, key_ring=get_deployment().key_ring, origin=origin_of(request))
+        return render_secret(self, request, issued, back_url=back_url)
 
     def remove(self, row: Credential, origin: AuditOrigin) -> None:
         credentials.delete(row, origin=origin)

@@ -5,19 +5,20 @@ Only this module uses django-unfold's `ModelAdmin`, so that falling back to the 
 
 from __future__ import annotations
 
-import json
+import copy
 import re
-from collections.abc import Callable
+import uuid
+from collections.abc import Callable, Iterable
 from typing import Any, TypeVar, cast
 
 from django import forms
 from django.contrib import messages
 from django.contrib.admin import ModelAdmin as StockModelAdmin
 from django.contrib.admin.utils import get_fields_from_path
-from django.db import models
+from django.db import connection, models, router, transaction
+from django.db.models import Max
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
-from django.utils.crypto import salted_hmac
 from django.utils.decorators import method_decorator
 from django.utils.html import format_html
 from django.utils.text import capfirst
@@ -27,15 +28,15 @@ from unfold.contrib.filters.admin import AutocompleteSelectFilter
 from unfold.decorators import display
 from unfold.widgets import UnfoldAdminPasswordWidget
 
-from control.admin.confirmation import (
-    ConfirmationRequired,
-    confirmation_page,
-)
+from control.admin.confirmation import ConfirmationRequired, assuming_consent, confirmation_page, digest_of
+from control.admin.deleted_rows import describe_deleted
+from control.admin.form_errors import add_service_error, error_text
+from control.admin.rehearsal import rehearse
 from control.admin.tenancy import TenantScopedAdmin
-from control.models import AdminUser, App, Tenant
+from control.models import AdminUser, App, AuditEntry, Tenant
 from control.request_ids import request_id_of
 from control.services.origin import AuditOrigin
-from dataplane.errors import DomainError, InvalidArgument
+from dataplane.errors import Conflict, DomainError, NoSuchResource
 
 DisplayMethod = TypeVar("DisplayMethod", bound=Callable[..., str])
 
@@ -56,14 +57,6 @@ def label_column(
     return cast(
         Callable[[DisplayMethod], DisplayMethod], display(description=description, label=colors, ordering=ordering)
     )
-
-
-def error_text(error: DomainError) -> str:
-    """Word an error for a page, without the `field = value` notation that suits commands and the REST API."""
-    if not isinstance(error, InvalidArgument):
-        return str(error)
-    value = "" if error.value in ("", None, "(hidden)") else f" “{error.value}”"
-    return f"{capfirst(error.name.replace('_', ' '))}{value}: {error.reason}"
 
 
 def secret_key_field(help_text: str, *, required: bool) -> forms.CharField:
@@ -92,7 +85,7 @@ class _NonAtomicAdmin(StockModelAdmin):  # type: ignore[type-arg]
     """An admin whose change and delete views are not wrapped in a transaction.
 
     A service that spans both databases commits step by step, and a later failure in the view must not roll back its
-    first step.
+    first step. `ServiceForm` opens the transaction for all other changes.
     """
 
     @method_decorator(csrf_protect)
@@ -123,13 +116,16 @@ class _NonAtomicAdmin(StockModelAdmin):  # type: ignore[type-arg]
 class ServiceForm(forms.ModelForm):  # type: ignore[type-arg]
     """A form that calls a service as its last validation step, so that service errors appear next to the input.
 
-    `is_valid()` therefore writes to the database. The admin calls it once per POST.
+    `is_valid()` therefore writes to the database. The admin calls it once per POST. `create` and `change` run in one
+    transaction. If they ask for confirmation, they are first rehearsed, so that a refusal comes before the question.
 
     A change form saves all of its fields, so it could undo a change that was made after it was opened. To detect this,
     the page submits a digest of the initial values in the hidden input `seen`.
     """
 
     request: HttpRequest
+    commits_in_steps = False
+    """Whether the service must commit its own transactions, and completes or undoes them itself."""
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)
@@ -151,12 +147,12 @@ class ServiceForm(forms.ModelForm):  # type: ignore[type-arg]
     def check_conflict(self, locked_row: models.Model | None = None) -> None:
         """Raise `ValidationError` if saving would overwrite a change that was made after the form was opened.
 
-        This takes no lock, because each service has its own lock order and some commit in several steps. To detect a
-        change during the request too, `change` can take its service's lock and repeat the check with `locked_row`.
+        This does not lock the row, because each service has its own lock order. To detect a change that an API makes
+        during the request too, `change` can take its service's lock and repeat the check with `locked_row`.
         """
         current = self if locked_row is None else type(self)(self.data, instance=locked_row)
         seen = self.data.get("seen")
-        # Submitting the stored values, as the second request of a double click does, overwrites nothing.
+        # Submitting the stored values overwrites nothing.
         if seen and seen != current._initial_digest() and current.has_changed():
             message = format_html(
                 "Your changes were not saved, because this {} was changed after you opened this form. "
@@ -167,13 +163,13 @@ class ServiceForm(forms.ModelForm):  # type: ignore[type-arg]
             raise forms.ValidationError(message, code="conflict")
 
     def _initial_digest(self) -> str:
-        """Return a digest of the stored editable values. It is keyed, because a webhook's URL can contain a token."""
+        """Return a digest of the stored editable values."""
         values = {}
         for name, field in self.fields.items():
             if not field.disabled and not isinstance(field.widget, forms.PasswordInput):
                 value = self.initial.get(name)
                 values[name] = sorted(map(str, value)) if isinstance(value, list) else value
-        return salted_hmac("console form", json.dumps(values, default=str), algorithm="sha256").hexdigest()
+        return digest_of(values)
 
     def full_clean(self) -> None:
         """Ask for optional secrets again after an error. The page omits them, so a retry would silently lose them."""
@@ -187,16 +183,38 @@ class ServiceForm(forms.ModelForm):  # type: ignore[type-arg]
         # Skip super(), because the service checks names, uniqueness and limits with better messages.
         try:
             self.check_conflict()
-            if self.errors:
-                return
-            if self.instance._state.adding:  # An unsaved row may already have a primary key.
-                self.instance = self.create(self.cleaned_data, origin_of(self.request))
-            else:
-                self.instance = self.change(self.instance, self.cleaned_data, origin_of(self.request))
+            if not self.errors:
+                self.instance = self._call_service() if self.commits_in_steps else self._save_atomically()
         except DomainError as error:
-            self.add_error(None, error_text(error))
+            add_service_error(self, error)
         except forms.ValidationError as error:
             self.add_error(None, error)
+
+    def _save_atomically(self) -> models.Model:
+        try:
+            with transaction.atomic(), transaction.atomic(using=router.db_for_write(self._meta.model)):
+                if self.data.get("seen") and not self.instance._state.adding:
+                    self.check_conflict(self._wait_for_other_forms())
+                return self._call_service()
+        except ConfirmationRequired:
+            with assuming_consent(self.request):
+                rehearse(self._call_service)
+            raise
+
+    def _wait_for_other_forms(self) -> models.Model:
+        """Let one form at a time save the row, and return its current values."""
+        opts, pk = self.instance._meta, self.instance.pk
+        with connection.cursor() as cursor:
+            cursor.execute("SELECT pg_advisory_xact_lock(hashtextextended(%s, 0))", [f"form/{opts.label}/{pk}"])
+        current: models.Model | None = self._meta.model._default_manager.filter(pk=pk).first()
+        if current is None:
+            raise NoSuchResource(str(opts.verbose_name), str(self.instance))
+        return current
+
+    def _call_service(self) -> models.Model:
+        if self.instance._state.adding:  # An unsaved row may already have a primary key.
+            return self.create(self.cleaned_data, origin_of(self.request))
+        return self.change(copy.copy(self.instance), self.cleaned_data, origin_of(self.request))
 
     def save(self, commit: bool = True) -> Any:
         return self.instance
@@ -260,8 +278,39 @@ class ConsoleAdmin(TenantScopedAdmin, ModelAdmin, _NonAtomicAdmin):  # type: ign
         hidden_buttons = {"show_save_and_continue": False, "show_save_and_add_another": False}
         return super().render_change_form(request, context | hidden_buttons, *args, **kwargs)
 
+    def get_deleted_objects(self, objs: Any, request: HttpRequest) -> Any:
+        """Describe what goes with the row. Its service, and not Django, decides what prevents the deletion."""
+        return describe_deleted(objs[0], self.deleted_with(objs[0])), {}, set(), []
+
     def render_delete_form(self, request: HttpRequest, context: dict[str, Any]) -> Any:
-        return super().render_delete_form(request, context | {"deletion_warning": self.deletion_warning})
+        row = context["object"]
+        context |= {"deletion_warning": self.deletion_warning, "seen": digest_of(context["deleted_objects"])}
+        try:
+            context["rewritten"] = self.check_removal(row, origin_of(request))
+        except DomainError as error:
+            context["refusal"] = error_text(error)
+        return super().render_delete_form(request, context)
+
+    def deleted_with(self, row: Any) -> Iterable[models.QuerySet[Any]]:
+        """Return the rows that `remove` deletes besides those that refer to `row`."""
+        return ()
+
+    def check_removal(self, row: Any, origin: AuditOrigin) -> list[str]:
+        """Raise the error that `remove` would raise, or return the buckets and identities whose rules it rewrites.
+
+        This rehearses the removal. Override it if `remove` is slow or has effects outside the databases.
+        """
+
+        def remove() -> list[str]:
+            marked = AuditOrigin(origin.actor, request_id=uuid.uuid4().hex)
+            last = AuditEntry.objects.aggregate(last=Max("pk", default=0))["last"]
+            self.remove(copy.copy(row), marked)
+            entries = AuditEntry.objects.filter(pk__gt=last, request_id=marked.request_id, after__has_key="former_name")
+            # The names in other tenants' rules are not this tenant's to see.
+            own = entries.filter(tenant__in=Tenant.objects.filter(pk=getattr(row, "tenant_id", 0)).values("name"))
+            return sorted(set(own.values_list("target", flat=True)))
+
+        return rehearse(remove) or []
 
     def remove(self, row: Any, origin: AuditOrigin) -> None:
         raise PermissionError(f"{self.model.__name__} rows cannot be deleted manually")
@@ -302,7 +351,16 @@ class ConsoleAdmin(TenantScopedAdmin, ModelAdmin, _NonAtomicAdmin):  # type: ign
         """Do nothing, because the form's service has already saved the object."""
 
     def delete_model(self, request: HttpRequest, obj: Any) -> None:
+        seen = request.POST.get("seen")
+        if seen and seen != digest_of(describe_deleted(obj, self.deleted_with(obj))):
+            raise Conflict(
+                f"Nothing was deleted, because what belongs to this {self.opts.verbose_name} has changed since you "
+                "were asked. Choose Delete again to see the current list."
+            )
         self.remove(obj, origin_of(request))
+
+    def log_deletions(self, request: HttpRequest, queryset: Any) -> Any:
+        """Do nothing. Django would add the deletion to the row's history before the service can refuse it."""
 
     def _editable(self, request: HttpRequest, obj: models.Model | None) -> list[str]:
         form_class = self.form_class_for(request, obj)

@@ -7,7 +7,6 @@ from typing import Any
 from django import forms
 from django.contrib import admin, messages
 from django.core.exceptions import PermissionDenied
-from django.db import transaction
 from django.db.models import QuerySet
 from django.http import Http404, HttpRequest, HttpResponse, HttpResponseRedirect
 from django.template.response import TemplateResponse
@@ -42,10 +41,11 @@ from control.services.topology.failure_tolerance import current_policy
 from control.sizes import in_units
 from control.statistics.bucket_usage import attach_object_counts, attach_savings, saving_of
 from dataplane.contracts.buckets import Versioning
-from dataplane.metadata.models import BucketStateRow
+from dataplane.metadata.models import BucketStateRow, UploadRow
 
 
 class BucketAddForm(ServiceForm):
+    commits_in_steps = True
     enable_versioning = forms.BooleanField(
         required=False,
         label="Versioning",
@@ -127,7 +127,6 @@ class BucketChangeForm(ServiceForm):
             ),
         }
 
-    @transaction.atomic
     def change(self, row: Bucket, given: dict[str, Any], origin: AuditOrigin) -> Bucket:
         if given["public_read"] and not row.public_read:
             consequence = "Anyone who can reach this server will be able to download its objects without signing in."
@@ -180,7 +179,7 @@ class BucketAdmin(ConsoleAdmin):
     add_form_class = BucketAddForm
     change_form_class = BucketChangeForm
     removable = True
-    deletion_warning = "The bucket must be empty. Its settings are deleted, and any tenant can then use its name."
+    deletion_warning = "The bucket is empty. Any tenant can then use its name."
     tenant_paths = ("tenant",)
     change_form_outer_before_template = "control/admin/bucket_tabs.html"
 
@@ -250,6 +249,9 @@ class BucketAdmin(ConsoleAdmin):
         return format_html(
             '<a class="anvil-link" href="{}" aria-label="Settings for {}">Settings</a>', _settings_url(row), row.name
         )
+
+    def deleted_with(self, row: Bucket) -> list[QuerySet[Any]]:
+        return [UploadRow.objects.filter(bucket_id=row.pk, completed=None)]
 
     def remove(self, row: Bucket, origin: AuditOrigin) -> None:
         buckets.delete(row, origin=origin, regional=get_deployment().regional)

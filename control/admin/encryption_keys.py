@@ -80,7 +80,7 @@ class EncryptionKeyAdmin(ConsoleAdmin):
     add_form_class = KeyAddForm
     change_form_class = KeyChangeForm
     removable = True
-    deletion_warning = "It is refused while any object, upload or bucket setting needs the key."
+    deletion_warning = "No object, upload or bucket setting in this region needs the key."
     tenant_paths = ("tenant",)
 
     def form_class_for(self, request: HttpRequest, obj: models.Model | None) -> type[ServiceForm] | None:
@@ -96,6 +96,11 @@ class EncryptionKeyAdmin(ConsoleAdmin):
     @admin.display(description="Versions")
     def kept_versions(self, key: EncryptionKey) -> str:
         return count_label(key.versions.count(), "version")
+
+    def check_removal(self, row: EncryptionKey, origin: AuditOrigin) -> list[str]:
+        """Check without a rehearsal, which would hold the key's lock while all of the tenant's versions are read."""
+        key_deletion.check_deletable(row, region=get_deployment().regional.region)
+        return []
 
     def remove(self, row: EncryptionKey, origin: AuditOrigin) -> None:
         key_deletion.delete(row, region=get_deployment().regional.region, origin=origin)

@@ -7,7 +7,7 @@ from typing import Any
 from django import forms
 from django.contrib import admin
 from django.contrib.auth.models import Group
-from django.db import transaction
+from django.db.models import QuerySet
 from django.http import HttpRequest, HttpResponse
 from django.urls import URLPattern, path
 from rest_framework.authtoken.admin import TokenProxy  # type: ignore[attr-defined]  # The import registers its page.
@@ -15,8 +15,8 @@ from unfold.widgets import UnfoldAdminPasswordWidget, UnfoldBooleanWidget
 
 from control.admin.base import ConsoleAdmin, ServiceForm
 from control.admin.members.user_access import user_access_page
-from control.models import AdminUser, Role
-from control.services.accounts import admin_users, second_factors
+from control.models import AdminUser, App, Role
+from control.services.accounts import admin_users, apps, second_factors
 from control.services.origin import AuditOrigin
 
 admin.site.unregister(Group)  # Permissions come from roles, so groups have no effect.
@@ -64,7 +64,6 @@ class UserChangeForm(ServiceForm):
         fields = ["email", "role", "tenant", "is_active"]
         help_texts = _HELP
 
-    @transaction.atomic
     def change(self, row: AdminUser, given: dict[str, Any], origin: AuditOrigin) -> AdminUser:
         self.check_conflict(admin_users.lock(row))
         if given["reset_otp"]:
@@ -121,11 +120,9 @@ class AdminUserAdmin(ConsoleAdmin):
     def groups_at_provider(self, user: AdminUser) -> str:
         return ", ".join(user.provider_groups or ()) or "none"
 
-    def get_deleted_objects(self, objs: Any, request: HttpRequest) -> Any:
-        """Add a person's app to the confirmation page, because the service deletes it too."""
-        listed, *rest = super().get_deleted_objects(objs, request)
-        apps = [user.app for user in objs if user.app and not user.credential_id]
-        return ([*listed, *(f"App: {app}, with its permissions and access keys" for app in apps)], *rest)
+    def deleted_with(self, row: AdminUser) -> list[QuerySet[Any]]:
+        app = admin_users.own_app(row)
+        return [] if app is None else [App.objects.filter(pk=app.pk), apps.members_deleted_with(app)]
 
     def remove(self, row: AdminUser, origin: AuditOrigin) -> None:
         admin_users.delete(row, origin=origin)

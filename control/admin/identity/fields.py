@@ -8,6 +8,7 @@ from urllib.parse import urlencode
 from django import forms
 from django.contrib import admin
 from django.db.models import QuerySet
+from django.http import HttpRequest
 from django.urls import reverse
 from django.utils.html import format_html_join
 from unfold.widgets import UnfoldAdminSelect2MultipleWidget, UnfoldAdminSelect2Widget
@@ -99,17 +100,22 @@ def get_owner(value: str, tenant_id: int | None = None) -> PolicyOwner:
     return found
 
 
-def inline_links(owner: PolicyOwner) -> str:
-    """Return HTML links to the owner's inline policies, followed by a link for adding one."""
+def inline_links(owner: PolicyOwner, *, may_add: bool) -> str:
+    """Return HTML links to the owner's inline policies, optionally followed by a link for adding one."""
     rows = owner.inline_policies.order_by("name").values_list("pk", "name")
     links = [(reverse("admin:control_iaminlinepolicy_change", args=[pk]), name) for pk, name in rows]
-    query = urlencode({"owner": owner_value(owner)})
-    links.append((f"{reverse('admin:control_iaminlinepolicy_add')}?{query}", "add one"))
-    return format_html_join(", ", '<a class="text-primary-600 dark:text-primary-500" href="{}">{}</a>', links)
+    if may_add:
+        query = urlencode({"owner": owner_value(owner)})
+        links.append((f"{reverse('admin:control_iaminlinepolicy_add')}?{query}", "add one"))
+    return format_html_join(", ", '<a class="text-primary-600 dark:text-primary-500" href="{}">{}</a>', links) or "none"
 
 
 class OwnerAdmin(ConsoleAdmin):
     """The base admin for apps, groups and roles, which displays their policies."""
+
+    def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> Any:
+        inline = "inline" if self.has_change_permission(request, obj) else "inline_for_viewers"
+        return [inline if name == "inline" else name for name in super().get_readonly_fields(request, obj)]
 
     @admin.display(description="Policies")
     def attached(self, owner: PolicyOwner) -> str:
@@ -117,7 +123,11 @@ class OwnerAdmin(ConsoleAdmin):
 
     @admin.display(description="Inline policies")
     def inline(self, owner: PolicyOwner) -> str:
-        return inline_links(owner)
+        return inline_links(owner, may_add=True)
+
+    @admin.display(description="Inline policies")
+    def inline_for_viewers(self, owner: PolicyOwner) -> str:
+        return inline_links(owner, may_add=False)
 
     @admin.display(description="Permissions boundary")
     def bounded(self, owner: App | IamRole) -> str:

@@ -8,7 +8,6 @@ from typing import Any
 
 from django import forms
 from django.contrib import admin
-from django.db import transaction
 from django.db.models import F
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
@@ -23,6 +22,7 @@ from control.models import IamInlinePolicy, IamPolicy, IamPolicyVersion
 from control.services.iam import identity_policies, managed_policies, policy_problems
 from control.services.iam.entities import PolicyOwner
 from control.services.origin import AuditOrigin
+from dataplane.errors import InvalidArgument, QuotaExceeded
 
 _POLICY_TEMPLATE = {
     "Version": "2012-10-17",
@@ -87,7 +87,15 @@ class PolicyChangeForm(ServiceForm):
         text, number = given["document"].replace("\r\n", "\n"), int(given["version"])
         present = managed_policies.text_of(row)
         if text not in (present, pretty_json(present)):
-            managed_policies.add_version(row, text, as_default=True, origin=origin)
+            if number != row.default_version:
+                raise InvalidArgument("version", f"v{number}", "select a version or edit the document, but not both.")
+            try:
+                managed_policies.add_version(row, text, as_default=True, origin=origin)
+            except QuotaExceeded as error:
+                if row.versions.count() < managed_policies.MAX_VERSIONS:
+                    raise
+                advice = "Delete an old one under Versions, in another tab, and save again."
+                raise InvalidArgument("document", "", f"a policy keeps {error.limit} versions. {advice}") from error
         elif number != row.default_version:
             managed_policies.set_default(row, number, origin=origin)
         return row
@@ -177,8 +185,7 @@ class InlinePolicyAddForm(ServiceForm):
 
     def create(self, given: dict[str, Any], origin: AuditOrigin) -> IamInlinePolicy:
         owner = get_owner(given["owner"], tenant_of(self.request))
-        identity_policies.put_inline(owner, given["name"], given["text"], origin=origin)
-        return identity_policies.get_inline(owner, given["name"])
+        return identity_policies.create_inline(owner, given["name"], given["text"], origin=origin)
 
 
 class InlinePolicyChangeForm(ServiceForm):
@@ -192,7 +199,6 @@ class InlinePolicyChangeForm(ServiceForm):
         super().__init__(*arguments, **options)
         self.initial["text"] = pretty_json(self.instance.text)
 
-    @transaction.atomic
     def change(self, row: IamInlinePolicy, given: dict[str, Any], origin: AuditOrigin) -> IamInlinePolicy:
         identity_policies.put_inline(_owner_of(row), row.name, given["text"], origin=origin)
         return row

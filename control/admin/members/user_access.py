@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
+from functools import partial
 from typing import Any, Final, NamedTuple
 
 from django.contrib import messages
@@ -16,6 +17,8 @@ from django.utils.formats import date_format
 
 from control.admin.base import origin_of
 from control.admin.confirmation import Confirmation, confirmation_page, is_confirmed
+from control.admin.form_errors import error_text
+from control.admin.rehearsal import rehearse
 from control.models import AdminUser, Credential
 from control.services import user_access
 from control.services.accounts import external_identities, rest_tokens, unconfirmed_people
@@ -60,18 +63,20 @@ def user_access_page(admin: ModelAdmin[Any], request: HttpRequest, pk: int) -> H
 
 def _end_access(request: HttpRequest, person: AdminUser) -> HttpResponse:
     disable_created_keys = "disable_created_keys" in request.POST
-    if not is_confirmed(request):
-        consequence = "The account is deactivated. Its keys, sessions and share links cannot be restored."
-        if disable_created_keys:
-            consequence += " Programs that use the keys that this person created for other apps stop working."
-        if buckets := user_access.replicated_buckets(person):
-            consequence += f" The replication of {', '.join(buckets)} stops until someone else saves the rules again."
-        question = Confirmation(f"End all access of {person.username}?", consequence, "End all access")
-        return confirmation_page(request, question)
+    consequence = "The account is deactivated. Its keys, sessions and share links cannot be restored."
+    if disable_created_keys:
+        consequence += " Programs that use the keys that this person created for other apps stop working."
+    if buckets := user_access.replicated_buckets(person):
+        consequence += f" The replication of {', '.join(buckets)} stops until someone else saves the rules again."
+    question = Confirmation(f"End all access of {person.username}?", consequence, "End all access")
+    end = partial(user_access.end_access, person, origin=origin_of(request), disable_created_keys=disable_created_keys)
     try:
-        user_access.end_access(person, origin=origin_of(request), disable_created_keys=disable_created_keys)
+        if not is_confirmed(request, question):
+            rehearse(end)
+            return confirmation_page(request, question)
+        end()
     except DomainError as error:
-        messages.error(request, str(error))
+        messages.error(request, error_text(error))
     else:
         messages.success(request, f"The access of {person.username} has ended.")
     return HttpResponseRedirect(request.path)

@@ -21,6 +21,8 @@ from control.admin.confirmation import (
     confirmation_page,
     is_confirmed,
 )
+from control.admin.form_errors import error_text
+from control.admin.rehearsal import rehearse
 from control.admin.tenancy import is_super_admin
 from control.deployment import get_deployment
 from control.management.cluster_rows import healing_row, redundancy_row, striping_row, striping_table
@@ -91,11 +93,12 @@ class ClusterView(View):
                 return self._confirm(request, action)
             messages.success(request, _perform_action(action, request.POST, _origin(request)))
         except DomainError as error:
-            messages.error(request, str(error))
+            messages.error(request, error_text(error))
         return HttpResponseRedirect(reverse(f"admin:{NAME}"))
 
     def _confirm(self, request: HttpRequest, action: str) -> HttpResponse:
-        """Render the confirmation page for an action. Raises `DomainError` if the node cannot be found."""
+        """Render the confirmation page for an action. Raises `DomainError` if the action would be refused."""
+        rehearse(lambda: _perform_action(action, request.POST, _origin(request)))
         question, consequence, button = _CONFIRMATIONS[action]
         named = request.POST.get("node", "")
         node = node_lifecycle.get_node(named, region=get_deployment().regional.region) if action != "pause" else None

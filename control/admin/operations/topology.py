@@ -22,7 +22,7 @@ from control.admin.monitoring.trace import trace_urls
 from control.admin.operations.cluster import cluster_urls
 from control.admin.operations.repair import repair_urls
 from control.management.store_rows import StoreHealth, performance_cells
-from control.models import Bucket, Cell, Node, Region, Store
+from control.models import Cell, Node, Region, Store
 from control.services.origin import AuditOrigin
 from control.services.topology import regions, stores
 from control.services.topology.drive_performance import slow_message
@@ -47,12 +47,6 @@ class RegionAdmin(ConsoleAdmin):
     add_form_class = RegionAddForm
     removable = True
     shared_by_tenants = True
-
-    def get_deleted_objects(self, objs: Any, request: HttpRequest) -> Any:
-        """Count the buckets that prevent the deletion, because Django would load and list every one of them."""
-        if count := Bucket.objects.filter(region__in=objs).count():
-            return [], {}, set(), [f"Buckets: {count:,}"]
-        return super().get_deleted_objects(objs, request)
 
     def remove(self, row: Region, origin: AuditOrigin) -> None:
         regions.delete(row, origin=origin)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from django.db import transaction
 from django.utils.functional import cached_property
 from drf_spectacular.utils import extend_schema
 from rest_framework import mixins, serializers, viewsets
@@ -162,6 +163,7 @@ class StoreViewSet(mixins.UpdateModelMixin, viewsets.ReadOnlyModelViewSet[Store]
     lookup_field = "store_id"
     filterset_fields: Any = {"region__name": ["exact"], "node__node_id": ["exact"], "read_only": ["exact"]}
 
+    @transaction.atomic
     def perform_update(self, serializer: serializers.BaseSerializer[Store]) -> None:
         assert serializer.instance is not None
         if "fixed_weight" in serializer.validated_data:

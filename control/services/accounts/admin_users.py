@@ -95,7 +95,7 @@ def update(
         if after != before:
             _ensure_app(row, origin)
             row.save()
-            if (app := _own_app(row)) is not None:
+            if (app := own_app(row)) is not None:
                 if row.is_active != before["is_active"]:
                     row.app = apps.set_enabled(app, enabled=row.is_active, origin=origin)
                 publish_invalidation(InvalidationKind.APP, app.pk)  # Its group access may have changed.
@@ -113,7 +113,7 @@ def suspend(user: AdminUser, *, origin: AuditOrigin) -> None:
         row, _ = _locked(user)
         if not row.is_active:
             return
-        before, app = _snapshot(row), _own_app(row)
+        before, app = _snapshot(row), own_app(row)
         # Lifting a suspension enables the app, which must not undo an administrator's decision to disable it.
         row.is_active, row.suspended = False, app is None or app.enabled
         row.provider_groups, row.generation = [], row.generation + 1
@@ -161,11 +161,11 @@ def delete(user: AdminUser, *, origin: AuditOrigin) -> None:
         if row.is_external:
             external_identities.revoke_sessions(row.issuer, row.subject, keep_grant=False)
         audit.record(origin, "user.delete", user.username, tenant=user.tenant_name, before=before)
-        if (app := _own_app(row)) is not None:
+        if (app := own_app(row)) is not None:
             apps.delete(app, origin=origin)
 
 
-def _own_app(user: AdminUser) -> App | None:
+def own_app(user: AdminUser) -> App | None:
     """Return the app that was created for the user. The account of an access key only borrows the key's app."""
     return None if user.credential_id else user.app
 

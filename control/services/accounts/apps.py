@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from django.db import IntegrityError, transaction
+from django.db.models import Q, QuerySet
 
-from control.models import App, AuditEntry, DisabledBy, Role, Tenant
+from control.models import AdminUser, App, AuditEntry, DisabledBy, Role, Tenant
 from control.naming import validate_name
 from control.services import audit
 from control.services.accounts import credentials, external_identities
@@ -93,9 +94,7 @@ def delete(app: App, *, origin: AuditOrigin) -> None:
         for credential in row.credentials.select_for_update(of=("self",)).order_by("pk"):
             credentials.record_revocation(credential, entry)
         publish_invalidation(InvalidationKind.APP, row.pk)
-        for member in row.console_users.filter(role=Role.MEMBER):
-            if member.is_external and not member.is_active:
-                continue  # Without the deactivated account, the person's next sign-in would create an active one.
+        for member in members_deleted_with(row):
             audit.record(
                 origin,
                 "user.delete",
@@ -108,6 +107,11 @@ def delete(app: App, *, origin: AuditOrigin) -> None:
                 external_identities.revoke_sessions(member.issuer, member.subject, keep_grant=False)
         row.delete()
         reuse.release(HeldName(NameKind.APP, row.tenant.name, row.name), origin=origin)
+
+
+def members_deleted_with(app: App) -> QuerySet[AdminUser]:
+    """Return the members who act as the app. A deactivated external account stays, or a sign-in would replace it."""
+    return app.console_users.filter(role=Role.MEMBER).exclude(~Q(issuer=""), credential=None, is_active=False)
 
 
 def _locked(app: App) -> App:

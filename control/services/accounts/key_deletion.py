@@ -28,14 +28,11 @@ def delete(key: EncryptionKey, *, region: str, origin: AuditOrigin) -> None:
         _require_no_default(_require_disabled(key))
         closed_at = closed_keys.close(key_id)
     # The search reads all of the tenant's versions, so the key's row is not locked meanwhile.
-    labels = _label_buckets(key.tenant_id, region)
-    if user := closed_keys.find_user(key_id, labels.keys()):
+    try:
+        _require_unused(key, region)
+    except Conflict:
         closed_keys.reopen(key_id)
-        raise Conflict(
-            f"The encryption key {str(key)!r} is needed by {'an unfinished upload' if user.is_upload else 'a version'} "
-            f"of {user.key!r} in {labels[user.bucket_id]}. Delete all versions and abort all uploads that "
-            "are encrypted with it, or leave it disabled."
-        )
+        raise
     with transaction.atomic():
         row = _require_disabled(key)
         if closed_keys.closed_since(key_id) != closed_at:
@@ -51,6 +48,13 @@ def delete(key: EncryptionKey, *, region: str, origin: AuditOrigin) -> None:
         f"No object in {region} needs the encryption key {str(key)!r}, but its tenant may also have buckets in "
         f"{', '.join(waiting)}. Delete the key through a node of each of those regions too. It stays until then."
     )
+
+
+def check_deletable(key: EncryptionKey, *, region: str) -> None:
+    """Raise the `Conflict` for which `delete` would not release the key in this region. Nothing is changed."""
+    with transaction.atomic():
+        _require_no_default(_require_disabled(key))
+    _require_unused(key, region)
 
 
 def reopen_if_enabled(key: NamedKey) -> None:
@@ -80,6 +84,16 @@ def _label_buckets(tenant_id: int, region: str) -> dict[int, str]:
     return {pk: f"the unclaimed bucket {name or str(pk)!r}" for pk, name in states.values_list("pk", "name")} | {
         pk: f"the bucket {name!r}" for pk, name in known.values_list("pk", "name")
     }
+
+
+def _require_unused(key: EncryptionKey, region: str) -> None:
+    labels = _label_buckets(key.tenant_id, region)
+    if user := closed_keys.find_user(str(key.pk), labels.keys()):
+        raise Conflict(
+            f"The encryption key {str(key)!r} is needed by {'an unfinished upload' if user.is_upload else 'a version'} "
+            f"of {user.key!r} in {labels[user.bucket_id]}. Delete all versions and abort all uploads that "
+            "are encrypted with it, or leave it disabled."
+        )
 
 
 def _require_disabled(key: EncryptionKey) -> EncryptionKey:

@@ -53,6 +53,15 @@ def get_inline(owner: PolicyOwner, name: str) -> IamInlinePolicy:
     return found
 
 
+def create_inline(owner: PolicyOwner, name: str, text: str, *, origin: AuditOrigin) -> IamInlinePolicy:
+    """Add an inline policy. Unlike `put_inline`, this raises `AlreadyExists` instead of replacing one."""
+    with transaction.atomic():
+        entities.lock_tenant(owner.tenant_id)
+        entities.check_name_available(owner.inline_policies.all(), "inline policy", name)
+        put_inline(owner, name, text, origin=origin)
+        return get_inline(owner, name)
+
+
 def delete_inline(owner: PolicyOwner, name: str, *, origin: AuditOrigin) -> None:
     with transaction.atomic():
         row = get_inline(owner, name)

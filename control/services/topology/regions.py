@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from django.db import transaction
-from django.db.models import F, Max, ProtectedError
+from django.db.models import F, Max
 
-from control.models import Node, NodeState, Region
+from control.models import Bucket, Cell, Node, NodeState, Region, Store
 from control.naming import validate_region_name
 from control.services import audit
 from control.services.origin import AuditOrigin
@@ -40,10 +40,13 @@ def delete(region: Region, *, origin: AuditOrigin) -> None:
         locked = Region.objects.select_for_update().filter(pk=region.pk).first()
         if locked is None:
             raise NoSuchResource("region", region.name)
-        try:
-            locked.delete()
-        except ProtectedError as error:
-            raise InUse("region", region.name, _count_kinds(error)) from error
+        counts = {
+            model._meta.verbose_name_plural: model.objects.filter(region=locked).count()
+            for model in (Bucket, Cell, Store, Node)
+        }
+        if dependents := ", ".join(f"{kind} ({count:,})" for kind, count in counts.items() if count):
+            raise InUse("region", region.name, dependents)
+        locked.delete()
         audit.record(origin, "region.delete", region.name, before=audit.snapshot(region, *_AUDITED))
 
 
@@ -63,8 +66,3 @@ def endpoints(*, exclude: str) -> dict[str, list[str]]:
         if url not in urls and len(urls) < _MAX_URLS_PER_REGION:
             urls.append(url)
     return found
-
-
-def _count_kinds(error: ProtectedError) -> str:
-    kinds = sorted({str(row._meta.verbose_name_plural) for row in error.protected_objects})
-    return ", ".join(kinds)

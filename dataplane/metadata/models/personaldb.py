@@ -67,6 +67,9 @@ class PersonalDbGroupRow(models.Model):
         verbose_name = "shared SQLite file"
         constraints = [models.UniqueConstraint(fields=["bucket_id", "name"], name="personaldb_group_name")]
 
+    def __str__(self) -> str:
+        return self.name
+
 
 class PersonalDbEntryRow(models.Model):
     pk = models.CompositePrimaryKey("group_id", "index")

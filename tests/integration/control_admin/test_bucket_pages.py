@@ -114,7 +114,7 @@ def test_publishing_and_deleting_ask_before_anything_changes(client: Client, ten
     assert Bucket.objects.get().generation == 1
     client.post(f"{url}/change/", dict(question.context["submitted_fields"]))
     assert Bucket.objects.get().public_read
-    assert "This cannot be undone. The bucket must be empty." in client.get(f"{url}/delete/").text
+    assert "This cannot be undone. The bucket is empty." in client.get(f"{url}/delete/").text
 
 
 @pytest.mark.parametrize("switch", ["enable_versioning", "enable_lock", "neither"])

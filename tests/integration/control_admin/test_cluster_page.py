@@ -77,6 +77,9 @@ def test_paused_repairs_are_shown_on_every_related_page(client: Client, url: str
 
 
 def test_pause_drain_and_remove_ask_for_confirmation(client: Client, url: str) -> None:
+    refused = client.post(url, {"action": "remove", "node": "node-1"}, follow=True).text
+    assert "still holds" in refused and "Remove anvil1?" not in refused
+    Store.objects.filter(number=1).update(state="removed")
     for action, question in (
         ("pause", "Pause all repairs"),
         ("drain", "Drain anvil1?"),

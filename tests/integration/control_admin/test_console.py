@@ -69,8 +69,8 @@ def test_nobody_is_shown_the_tokens_of_others(client: Client, viewer_client: Cli
 def test_a_region_with_buckets_cannot_be_deleted_and_does_not_list_them(client: Client) -> None:
     region, tenant = Region.objects.get(), tenants.create("acme", origin=ORIGIN)
     Bucket.objects.bulk_create(Bucket(name=f"photos-{number}", tenant=tenant, region=region) for number in range(3))
-    text = client.post(reverse("admin:control_region_delete", args=[region.pk]), {"post": "yes"}).content.decode()
-    assert "Buckets: 3" in text
+    text = client.get(reverse("admin:control_region_delete", args=[region.pk])).content.decode()
+    assert "buckets (3)" in text
     assert "photos-0" not in text
     assert Region.objects.exists()
 
@@ -172,7 +172,7 @@ def test_secret_is_reset_by_a_confirmed_post_only(
     assert viewer_client.post(url).status_code == 403
     assert client.get(url).status_code == 200
     assert bytes(Credential.objects.get().sealed_secret) == before
-    assert b"client-secret" in client.post(url).content
+    assert b"client-secret" in client.post(url, {"sure": "yes"}).content
     assert bytes(Credential.objects.get().sealed_secret) != before
 
 
