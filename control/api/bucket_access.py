@@ -9,28 +9,21 @@ from typing import Final
 from rest_framework.exceptions import APIException
 from rest_framework.request import Request
 
+from control.api.audit_origin import origin_of
 from control.api.authentication import scope_of
 from control.deployment import get_deployment
 from control.models import AdminUser, Bucket, TokenScope
 from control.object_access.client import BucketClient, GatewayError
-from control.object_access.identities import ActingIdentity, get_identity, list_identities, signing_key
+from control.object_access.identities import get_identity, signing_key
+from control.object_access.openings import record_opening
 from control.store_access import StoreTimeout
-from dataplane.errors import NoSuchResource, Unavailable
+from dataplane.errors import Unavailable
 
 SIGNED_SECONDS: Final = 60
 IDENTITY_HELP: Final = (
-    "`app:NAME` or `role:NAME` of the bucket's tenant, whose permissions count; else its app `root`, or the first that "
-    "has a credential."
+    "`app:NAME` or `role:NAME` of the bucket's tenant, whose permissions count, or `administrator`, who has every "
+    "grant. The default is the tenant's app `root` if it has a key, and otherwise `administrator`."
 )
-
-
-def resolve_identity(bucket: Bucket, identity: str) -> ActingIdentity:
-    """Return the named identity, or the tenant's default one if the name is empty. Raises `NoSuchResource`."""
-    if identity:
-        return get_identity(bucket.tenant_id, identity)
-    if found := list_identities(bucket.tenant_id):
-        return found[0]
-    raise NoSuchResource("app with an enabled credential in the tenant", bucket.tenant.name)
 
 
 def bucket_client(
@@ -43,7 +36,7 @@ def bucket_client(
     deployment = get_deployment()
     if deployment.store is None:
         raise Unavailable("This process does not serve objects.")
-    chosen = resolve_identity(bucket, identity)
+    chosen = get_identity(bucket.tenant_id, identity)
     assert isinstance(request.user, AdminUser), "only they are let in"
     key = signing_key(
         chosen,
@@ -53,6 +46,8 @@ def bucket_client(
         seconds=seconds,
         read_only=scope_of(request) is not TokenScope.ADMIN,
     )
+    if chosen.is_administrator:
+        record_opening(origin_of(request), bucket)
     return BucketClient(bucket.name, key, deployment.store, request.META.get("REMOTE_ADDR", ""))
 
 

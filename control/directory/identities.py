@@ -12,16 +12,17 @@ from typing import Any, Final, TypeVar
 from django.db.models import Q
 
 from control.directory.keyed_query import KeyedQuery
-from control.models import AdminUser, App, IamRole, OpenIdProvider, Role
+from control.models import AdminUser, App, IamRole, OpenIdProvider, Role, Tenant
 from control.models import Credential as CredentialRow
 from control.services.accounts import credentials, external_identities
 from control.services.accounts.app_entries import ENTRIES_SQL, read_entries
 from control.services.accounts.limits import RATE_FIELDS, rates_of
 from control.services.iam.policy_sources import APP_POLICIES_SQL, BOUNDARY_SQL, ROLE_POLICIES_SQL, read_sources
+from dataplane.access.actions import WILDCARD
 from dataplane.access.policy.identity import IdentityPolicies, merge_policies, read_stored_policy
 from dataplane.access.sessions import limited_policies
 from dataplane.contracts.identity import PrincipalKind, ServiceAccount
-from dataplane.contracts.principals import Credential, Grant, Principal
+from dataplane.contracts.principals import ADMINISTRATOR, Credential, Grant, Principal
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import NoSuchResource
 
@@ -86,6 +87,27 @@ def load_roles(
     ids: Sequence[str], accountless_tenant: str, *, prepare: bool = False
 ) -> dict[str, Principal | Exception]:
     return _build_enabled(_ROLES.rows(ids, prepare=prepare), lambda row: _principal(row, "", accountless_tenant))
+
+
+def load_administrator(tenant_id: str, accountless_tenant: str) -> Principal | None:
+    """Return the principal of a console administrator in a tenant, or None if the tenant is gone or disabled.
+
+    It has every grant there. The bucket's policy, the tenant's limits and object lock still apply to it.
+    """
+    tenant = Tenant.objects.filter(pk=tenant_id, enabled=True).first()
+    if tenant is None:
+        return None
+    return Principal(
+        tenant_id=tenant.pk,
+        tenant_name=tenant.name,
+        app_id=0,
+        app_name=ADMINISTRATOR,
+        access_key="",
+        grants=(Grant(WILDCARD, WILDCARD),),
+        accountless=tenant.name == accountless_tenant,
+        rates=rates_of(tenant),
+        quota_bytes=tenant.quota_bytes,
+    )
 
 
 def app_principal(app: App, access_key: str, *, accountless_tenant: str) -> Principal:

@@ -28,6 +28,7 @@ from control.directory.bucket_records import (
 )
 from control.directory.identities import (
     is_administrator,
+    load_administrator,
     load_apps,
     load_console_user,
     load_credentials,
@@ -104,6 +105,7 @@ class DjangoDirectory:
         self._credential_loader = self._loader("credentials", load_credentials, key_ring, accountless_tenant)
         self._app_loader = self._loader("apps", load_apps, accountless_tenant)
         self._role_loader = self._loader("roles", load_roles, accountless_tenant)
+        self._load_administrator = partial(load_administrator, accountless_tenant=accountless_tenant)
         session_bytes = capacity_bytes // _SESSION_SHARE
         cache: Callable[..., LookupCache[Any]] = partial(
             LookupCache,
@@ -150,7 +152,7 @@ class DjangoDirectory:
             self._encryption_keys, self._rewritten_for,
         )  # fmt: skip
 
-    def _session_resolver(self, cache: Callable[..., LookupCache[str]], capacity_bytes: int) -> SessionResolver:
+    def _session_resolver(self, cache: Callable[..., LookupCache[Any]], capacity_bytes: int) -> SessionResolver:
         # Changes of people and providers are not announced, so these entries always expire within a second.
         users = cache("console users", partial(self._readers.submit, load_console_user))
         external = cache("external identities", partial(self._readers.submit, load_external_source))
@@ -161,6 +163,7 @@ class DjangoDirectory:
             users.get,
             self._apps.get,
             external=external.get,
+            administrator=cache("administrators", partial(self._readers.submit, self._load_administrator)).get,
             capacity_bytes=capacity_bytes,
         )
 
@@ -190,6 +193,9 @@ class DjangoDirectory:
 
     async def is_administrator(self, user_id: int, tenant_id: int) -> bool:
         return await self._readers.submit(is_administrator, user_id, tenant_id)
+
+    async def administrator(self, tenant_id: int) -> Principal | None:
+        return await self._readers.submit(self._load_administrator, str(tenant_id))
 
     async def app(self, app_id: int) -> Principal | None:
         """Return the app with its rights, bypassing the cache. None means that it or its tenant is gone or disabled."""

@@ -32,14 +32,17 @@ class SessionResolver:
         app: Callable[[str], Awaitable[Principal | None]],
         *,
         external: Callable[[str], Awaitable[str | None]],
+        administrator: Callable[[str], Awaitable[Principal | None]],
         capacity_bytes: int,
     ) -> None:
         """Create the resolver.
 
-        The callables are cached lookups: `credential` by access key, `role` and `app` by ID, and `console_user` and
-        `external` by the keys that `load_console_user` and `load_external_source` take.
+        The callables are cached lookups: `credential` by access key, `role` and `app` by ID, `administrator` by the
+        tenant's ID, and `console_user` and `external` by the keys that `load_console_user` and
+        `load_external_source` take.
         """
         self._external = external
+        self._administrator = administrator
         self._console_user = console_user
         self._key_ring = key_ring
         self._credential = credential
@@ -86,6 +89,8 @@ class SessionResolver:
         version = claims.session.source.administrator_secret_version
         if claims.console_user and await self._console_user(f"{claims.console_user}/{version}") is None:
             return None
+        if claims.tenant_id:
+            return await self._administrator(str(claims.tenant_id))
         if claims.app_id:
             return await self._app(str(claims.app_id))
         if claims.kind is PrincipalKind.ROLE:

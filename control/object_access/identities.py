@@ -1,7 +1,8 @@
-"""Issues temporary credentials that let a console user access a bucket as one of its tenant's apps or roles.
+"""Issues temporary credentials with which a console user accesses a bucket.
 
-Administrators have no S3 permissions of their own and act with those of the selected identity. For read-only viewers, a
-session policy restricts access to listings and settings, excluding object contents. Members always act as their app.
+Administrators act as one of the tenant's apps or roles, or as themselves with every grant in that tenant. For read-only
+viewers, a session policy restricts access to listings and settings, excluding object contents. Members always act as
+their app.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from dataplane.access.policy.principals import ROOT_APP
 from dataplane.access.sessions import SessionClaims, seal_claims
 from dataplane.contracts.identity import PrincipalKind, Session, SessionSource
 from dataplane.crypto.keys import KeyRing
-from dataplane.errors import NoSuchResource
+from dataplane.errors import AccessDenied, NoSuchResource
 
 MAX_IDENTITIES = 200
 """The maximum number of identities offered for selection. Others can be specified in the URL."""
@@ -35,6 +36,7 @@ _VIEWER_POLICY = json.dumps(
     separators=(",", ":"),
 )
 """The session policy for read-only viewers, which allows only listing and reading bucket settings."""
+_ADMINISTRATOR = "administrator"
 _NAME_LIMIT = 64
 """The maximum length of a session name."""
 
@@ -44,14 +46,22 @@ class ActingIdentity:
     kind: PrincipalKind
     name: str
     behind: str
-    """An access key of the app, or the role's id. It is empty if `app_id` is set."""
+    """An access key of the app, or the role's id. It is empty if `app_id` or `tenant_id` is set."""
     app_id: int = 0
     """The ID of a member's app, which needs no access key."""
     credential_id: int = 0
+    tenant_id: int = 0
+    """The tenant in which an administrator acts as no app or role."""
+
+    @property
+    def is_administrator(self) -> bool:
+        return bool(self.tenant_id)
 
     @property
     def value(self) -> str:
         """The string that represents the identity in forms and URLs."""
+        if self.is_administrator:
+            return _ADMINISTRATOR
         return f"{'role' if self.kind is PrincipalKind.ROLE else 'app'}:{self.name}"
 
 
@@ -62,27 +72,37 @@ def member_identity(member: AdminUser) -> ActingIdentity:
     return ActingIdentity(PrincipalKind.USER, member.app.name, "", member.app.pk)
 
 
-def list_identities(tenant_id: int) -> list[ActingIdentity]:
-    """Return the tenant's selectable apps and roles.
+def administrator_identity(tenant_id: int) -> ActingIdentity:
+    return ActingIdentity(PrincipalKind.USER, _ADMINISTRATOR, "", tenant_id=tenant_id)
 
-    The `root` app comes first, because it has full access unless its grants were revoked.
-    """
-    found: dict[str, ActingIdentity] = {}
-    for row in _credentials(tenant_id)[: 2 * MAX_IDENTITIES]:
-        found.setdefault(row.app.name, _key_identity(row))
-    apps = sorted(found.values(), key=lambda identity: identity.name != ROOT_APP)
-    roles = IamRole.objects.filter(tenant_id=tenant_id).order_by("name").values_list("name", "pk")
-    return [*apps, *(ActingIdentity(PrincipalKind.ROLE, name, str(pk)) for name, pk in roles[:MAX_IDENTITIES])][
+
+def default_identity(tenant_id: int) -> ActingIdentity:
+    """Return the app `root`, which stands for the tenant, or the administrator if it has no usable key."""
+    root = _credentials(tenant_id).filter(app__name=ROOT_APP).first()
+    return administrator_identity(tenant_id) if root is None else _key_identity(root)
+
+
+def list_identities(tenant_id: int) -> list[ActingIdentity]:
+    """Return the identities that an administrator can choose in a tenant, the default first."""
+    found = {each.value: each for each in (default_identity(tenant_id), administrator_identity(tenant_id))}
+    for identity in map(_key_identity, _credentials(tenant_id)[: 2 * MAX_IDENTITIES]):
+        found.setdefault(identity.value, identity)
+    roles = IamRole.objects.filter(tenant_id=tenant_id).order_by("name").values_list("name", "pk")[:MAX_IDENTITIES]
+    return [*found.values(), *(ActingIdentity(PrincipalKind.ROLE, name, str(pk)) for name, pk in roles)][
         :MAX_IDENTITIES
     ]
 
 
 def get_identity(tenant_id: int, value: str) -> ActingIdentity:
-    """Return the identity for a form or URL value.
+    """Return the identity for a form or URL value, or the default one for an empty value.
 
     Raises `NoSuchResource` if there is none, for example because it was deleted or disabled after the page was
     rendered.
     """
+    if not value:
+        return default_identity(tenant_id)
+    if value == _ADMINISTRATOR:
+        return administrator_identity(tenant_id)
     kind, _, name = value.partition(":")
     if kind == "role":
         role_id = IamRole.objects.filter(tenant_id=tenant_id, name=name).values_list("pk", flat=True).first()
@@ -103,6 +123,8 @@ def signing_key(
     It is valid for `seconds`, but does not outlive the identity or the user's account, role and password.
     With `read_only`, it has only the rights of a read-only viewer.
     """
+    if identity.is_administrator and not (user.is_staff and user.tenant_id in (None, identity.tenant_id)):
+        raise AccessDenied(f"{user.get_username()} is not an administrator of this bucket's tenant.")
     now = int(time.time())
     # Policies can test the source identity, and a member may have chosen their user name at a provider.
     name = (identity.name if user.is_member else user.get_username())[:_NAME_LIMIT]
@@ -119,6 +141,7 @@ def signing_key(
         console_user=console_user_stamp(user),
         app_id=identity.app_id,
         credential_id=identity.credential_id,
+        tenant_id=identity.tenant_id,
     )
     return SigningKey(claims.access_key, claims.secret_key, seal_claims(key_ring, claims), region)
 

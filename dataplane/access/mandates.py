@@ -23,6 +23,8 @@ from dataplane.contracts.principals import Grant, Principal
 FORMAT: Final = 1
 SERVICE_ACCOUNT_FORMAT: Final = 2
 """Older nodes refuse this format. They would otherwise run the work with all rights of the app."""
+ADMINISTRATOR_FORMAT: Final = 3
+"""Older nodes refuse this format, whose kind they do not know."""
 
 
 class MandateKind(enum.StrEnum):
@@ -30,6 +32,8 @@ class MandateKind(enum.StrEnum):
 
     APP = "app"
     ROLE = "role"
+    ADMINISTRATOR = "administrator"
+    """A console administrator who acts as no app or role."""
     ANONYMOUS = "anonymous"
     """An anonymous caller that a public bucket policy allowed to request the work."""
     BUCKET_OWNER = "bucket-owner"
@@ -70,8 +74,9 @@ def mandate_of(principal: Principal | None, *, address: str | None, secure: bool
     if principal is None:
         return Mandate(MandateKind.ANONYMOUS, "anonymous", address=address, secure=secure, tls_version=tls_version)
     account = principal.service_account
+    mandator = MandateKind.ROLE if principal.kind is PrincipalKind.ROLE else MandateKind.APP
     return Mandate(
-        MandateKind.ROLE if principal.kind is PrincipalKind.ROLE else MandateKind.APP,
+        MandateKind.ADMINISTRATOR if principal.is_administrator else mandator,
         principal.actor,
         identity_id=principal.app_id,
         tenant_id=principal.tenant_id,
@@ -112,7 +117,7 @@ def acting_principal(mandate: Mandate, identity: Principal) -> Principal:
 def write_mandate(mandate: Mandate) -> dict[str, Any]:
     """Return the stored form, a JSON object."""
     stored: dict[str, Any] = {
-        "format": FORMAT,
+        "format": ADMINISTRATOR_FORMAT if mandate.mandator is MandateKind.ADMINISTRATOR else FORMAT,
         "mandator": mandate.mandator.value,
         "actor": mandate.actor,
         "identity_id": mandate.identity_id,
@@ -146,7 +151,7 @@ def write_mandate(mandate: Mandate) -> dict[str, Any]:
 def read_mandate(stored: Mapping[str, Any]) -> Mandate:
     """Return the mandate that `write_mandate` stored."""
     account = stored.get("service_account")
-    if stored.get("format") != (FORMAT if account is None else SERVICE_ACCOUNT_FORMAT):
+    if stored.get("format") not in ((FORMAT, ADMINISTRATOR_FORMAT) if account is None else (SERVICE_ACCOUNT_FORMAT,)):
         return Mandate(MandateKind.UNKNOWN, f"a mandate of format {stored.get('format')}")
     session = stored.get("session")
     return Mandate(

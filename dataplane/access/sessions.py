@@ -43,6 +43,8 @@ class SessionClaims:
     """The parent app of a member's session. `behind` is then empty, so earlier releases reject the session."""
     credential_id: int = 0
     """The ID of the parent credential, because another app can take its access key. Earlier releases omit it."""
+    tenant_id: int = 0
+    """The tenant of an administrator who acts as no app. `behind` is then empty, as for a member."""
 
 
 def seal_claims(key_ring: KeyRing, claims: SessionClaims) -> str:
@@ -64,6 +66,7 @@ def seal_claims(key_ring: KeyRing, claims: SessionClaims) -> str:
             **({"u": claims.console_user} if claims.console_user else {}),
             **({"m": claims.app_id} if claims.app_id else {}),
             **({"c": claims.credential_id} if claims.credential_id else {}),
+            **({"w": claims.tenant_id} if claims.tenant_id else {}),
             **({"o": source} if (source := write_source(session.source)) else {}),
         },
         separators=(",", ":"),
@@ -106,6 +109,7 @@ def open_claims(key_ring: KeyRing, token: str) -> SessionClaims:
         console_user=payload.get("u", ""),
         app_id=payload.get("m", 0),
         credential_id=payload.get("c", 0),
+        tenant_id=payload.get("w", 0),
     )
 
 

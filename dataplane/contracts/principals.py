@@ -4,9 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from typing import Final
 
 from dataplane.contracts.identity import Entitlements, PrincipalKind, ServiceAccount, Session
 from dataplane.contracts.tenant_limits import RateLimits
+
+ADMINISTRATOR: Final = "(administrator)"
+"""The app name of a console administrator who acts as no app. No app can have it, and no ARN in a policy names it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,6 +60,10 @@ class Principal:
         return (account is not None and account.has_policy) or (session is not None and session.policies is not None)
 
     @property
+    def is_administrator(self) -> bool:
+        return self.app_name == ADMINISTRATOR
+
+    @property
     def account(self) -> str:
         """The tenant as it appears in the account field of ARNs."""
         return "" if self.accountless else self.tenant_name
@@ -63,6 +71,8 @@ class Principal:
     @property
     def actor(self) -> str:
         """The principal's name in the audit trail, such as `app:acme/uploader` or `role:acme/reader/ann`."""
+        if self.is_administrator and self.session is not None:
+            return f"user:{self.session.name}"
         session = f"/{self.session.name}" if self.session is not None and self.session.name else ""
         kind = "role" if self.kind is PrincipalKind.ROLE else "app"
         return f"{kind}:{self.tenant_name}/{self.app_name}{session}"

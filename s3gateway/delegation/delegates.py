@@ -37,6 +37,8 @@ class IdentityLookup(Protocol):
 
     async def role(self, role_id: int) -> Principal | None: ...
 
+    async def administrator(self, tenant_id: int) -> Principal | None: ...
+
     async def has_access(self, source: SessionSource) -> bool: ...
 
     async def is_administrator(self, user_id: int, tenant_id: int) -> bool: ...
@@ -84,6 +86,8 @@ class GatewayDelegates:
                 identity = await self._identities.app(mandate.identity_id)
             case MandateKind.ROLE:
                 identity = await self._identities.role(mandate.identity_id)
+            case MandateKind.ADMINISTRATOR:
+                identity = await self._identities.administrator(mandate.tenant_id)
             case MandateKind.UNKNOWN:
                 raise AccessDenied(f"This node cannot read {mandate.actor}. Upgrade the node.")
         if identity is None or (identity.tenant_id, identity.tenant_name) != (mandate.tenant_id, mandate.tenant_name):

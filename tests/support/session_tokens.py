@@ -26,6 +26,7 @@ def is_accepted(claims: SessionClaims) -> bool:
         sync_to_async(load_console_user),
         nothing,
         external=sync_to_async(load_external_source),
+        administrator=nothing,
         capacity_bytes=2**20,
     )
     return async_to_sync(resolver.find)(claims.access_key, seal_claims(KEY_RING, claims)) is not None

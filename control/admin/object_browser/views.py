@@ -16,12 +16,14 @@ from django.urls import reverse
 from django.views.generic import View
 
 from anvil.s3.errors import S3ResponseError
+from control.admin.base import origin_of
 from control.deployment import get_deployment
 from control.models import AdminUser, Bucket, BucketPhase
 from control.object_access.client import DELIMITER, BucketClient, GatewayError
 from control.object_access.identities import ActingIdentity, get_identity, list_identities, member_identity, signing_key
 from control.object_access.listings import parent_folder
 from control.object_access.member_folders import MemberFolders, member_principal, tenant_buckets
+from control.object_access.openings import record_opening
 from control.object_access.signing import SigningKey
 from control.store_access import StoreAccess, StoreTimeout, browser_endpoint
 from dataplane.errors import NoSuchResource
@@ -158,12 +160,12 @@ class BucketView(View):
     def _select_identity(self, request: HttpRequest) -> None:
         require_store()
         self.identities = list_identities(self.bucket.tenant_id)
-        if chosen := request.GET.get(IDENTITY_PARAM):
-            self.identity = get_identity(self.bucket.tenant_id, chosen)
-        elif self.identities:
-            self.identity = self.identities[0]
-        else:
-            raise NoSuchResource("app with an enabled credential in the tenant", self.bucket.tenant.name)
+        self.identity = get_identity(self.bucket.tenant_id, request.GET.get(IDENTITY_PARAM, ""))
+        if not self.bucket.tenant.enabled:
+            message = f"The tenant {self.bucket.tenant.name} is disabled, so nobody can open its buckets."
+            raise GatewayError(HTTPStatus.CONFLICT, "", message)
+        if self.identity.is_administrator:
+            record_opening(origin_of(request), self.bucket)
         self.objects = self.bucket_client(request, SESSION_SECONDS)
 
     @property

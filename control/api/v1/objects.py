@@ -9,10 +9,11 @@ from rest_framework import serializers
 from rest_framework.request import Request
 
 from control.api.audit_origin import origin_of
-from control.api.bucket_access import IDENTITY_HELP, bucket_client, resolve_identity, translate_s3_errors
+from control.api.bucket_access import IDENTITY_HELP, bucket_client, translate_s3_errors
 from control.api.strict_fields import StrictFieldsMixin
 from control.models import Bucket
 from control.object_access import audit_trail
+from control.object_access.identities import get_identity
 from control.store_access import browser_endpoint
 
 PRESIGNED_LIMIT_SECONDS: Final = 7 * 86400
@@ -73,7 +74,7 @@ def presigned_url(request: Request, bucket: Bucket) -> dict[str, Any]:
     serializer.is_valid(raise_exception=True)
     data = serializer.validated_data
     seconds = data["expires_seconds"]
-    identity = resolve_identity(bucket, data["identity"]).value
+    identity = get_identity(bucket.tenant_id, data["identity"]).value
     objects = bucket_client(request, bucket, identity, seconds=seconds)
     endpoint = browser_endpoint(request.get_host(), objects.access)
     url = objects.url(endpoint, data["method"], data["key"], expires_seconds=seconds)

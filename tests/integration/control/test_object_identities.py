@@ -50,7 +50,7 @@ async def test_viewer_lists_what_the_app_may_list_and_reads_nothing(
         found = {}
         for role in (Role.READ_ONLY_VIEWER, Role.SUPER_ADMIN):
             person = await in_thread(partial(admin_users.update, person, role=role, origin=origin))
-            (identity,) = await in_thread(lambda: list_identities(app.tenant_id))
+            identity = await in_thread(lambda: get_identity(app.tenant_id, f"app:{app.name}"))
             key = signing_key(identity, person, region=regional.region, key_ring=key_ring, seconds=60)
             session = await directory.session(key.access_key, key.token)
             assert session is not None
@@ -67,14 +67,21 @@ async def test_viewer_lists_what_the_app_may_list_and_reads_nothing(
     assert found[Role.READ_ONLY_VIEWER] == (DecisionReason.GRANTED, *(DecisionReason.CAPPED,) * 3)
 
 
+@pytest.mark.parametrize("acts_as_app", [True, False])
 @pytest.mark.parametrize("change", ["deleted", "disabled", "demoted"])
 async def test_a_link_ends_with_the_account_of_its_maker(
-    issued: IssuedCredential, key_ring: KeyRing, regional: RegionalServices, origin: AuditOrigin, change: str
+    issued: IssuedCredential,
+    key_ring: KeyRing,
+    regional: RegionalServices,
+    origin: AuditOrigin,
+    *,
+    change: str,
+    acts_as_app: bool,
 ) -> None:
     tenant, now = issued.credential.app.tenant, [0.0]
     create_ann = partial(admin_users.create, "ann", password="correct-horse-battery", role=Role.TENANT_ADMIN)
     ann = await in_thread(lambda: create_ann(tenant=tenant, origin=origin))
-    (identity,) = await in_thread(lambda: list_identities(tenant.pk))
+    identity = (await in_thread(lambda: list_identities(tenant.pk)))[acts_as_app]
     key = signing_key(identity, ann, region=regional.region, key_ring=key_ring, seconds=3600)
     changes = {
         "deleted": lambda: (admin_users.delete(ann, origin=origin), create_ann(tenant=tenant, origin=origin)),
@@ -100,10 +107,11 @@ def test_only_who_has_a_usable_credential_is_offered(
     IamRole.objects.create(tenant=tenant, name="reader", trust_policy="{}")
     assert [identity.value for identity in list_identities(tenant.pk)] == [
         "app:root",
+        "administrator",
         f"app:{issued.credential.app.name}",
         "role:reader",
     ]
     credentials.set_enabled(issued.credential, enabled=False, origin=origin)
-    assert [identity.value for identity in list_identities(tenant.pk)] == ["app:root", "role:reader"]
+    assert [identity.value for identity in list_identities(tenant.pk)] == ["app:root", "administrator", "role:reader"]
     with pytest.raises(NoSuchResource, match="usable credential"):
         get_identity(tenant.pk, f"app:{issued.credential.app.name}")
