@@ -20,9 +20,10 @@ from control.services.names.applied_access import one_line
 from dataplane.access.acl import CANNED_BUCKET_ACLS, canned_acl, read_acl
 from dataplane.access.rules import read_public_access
 from dataplane.contracts.buckets import DocumentKind
+from dataplane.contracts.tags import MAX_KEY_CHARACTERS, MAX_VALUE_CHARACTERS, is_valid_tag_text
 from s3gateway.http.errors import S3Error
 from s3gateway.shapes.acl import acl_document
-from s3gateway.shapes.tagging import MAX_KEY_CHARACTERS, MAX_VALUE_CHARACTERS, is_valid_tag_text, validate_tags
+from s3gateway.shapes.tagging import validate_tags
 
 MINIMUM_SIZE: Final = "lifecycle_minimum_size"
 """The setting that S3 sends as a header of the lifecycle rules."""

@@ -14,6 +14,7 @@ from anvil.s3.backoff import Backoff
 from anvil.s3.bucket_requests import BucketResponse
 from anvil.s3.errors import S3ResponseError
 from anvil.s3.protocol import ObjectPage, VersionPage
+from control.object_access.file_names import is_addressable
 from control.object_access.signing import SigningKey, object_path, presign
 from control.store_access import StoreAccess, StoreRequest, StoreResponse
 
@@ -42,6 +43,12 @@ class GatewayError(Exception):
 
 class DamagedObjectError(GatewayError):
     """The stored content of an object cannot be read."""
+
+
+def require_addressable(key: str) -> None:
+    if not is_addressable(key):
+        message = f"A browser cannot transfer {key}, because its path has a name “.” or “..”. Rename that first."
+        raise GatewayError(400, "", message)
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,6 +139,8 @@ class BucketClient:
 
         `endpoint` is the URL of the S3 port. `origin` is the origin of the page whose scripts may read the response.
         """
+        if origin:
+            require_addressable(key)
         host = endpoint.partition("://")[2]
         params = [*query, (SIGNED_ORIGIN, origin)] if origin else query
         return endpoint + self._sign(method, key, {"host": host}, params, expires_seconds)

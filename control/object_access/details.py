@@ -9,14 +9,14 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from email.utils import parsedate_to_datetime
 from http import HTTPStatus
+from itertools import takewhile
 from typing import Final
 from urllib.parse import unquote
 
 from anvil.s3 import protocol
 from anvil.s3.protocol import LINK_HEADER, DeleteTarget, Version
-from anvil.s3.version_restore import acl_headers, restore_version, storage_headers
+from anvil.s3.version_restore import restore_version
 from control.object_access.client import BucketClient, GatewayError
-from control.object_access.signing import object_path
 
 METADATA_PREFIX: Final = "x-amz-meta-"
 EDITABLE_HEADERS: Final = (
@@ -28,7 +28,7 @@ EDITABLE_HEADERS: Final = (
 )
 """The standard headers that are returned with downloads and that users can edit along with the metadata."""
 _ENCODED: Final = re.compile(r"=\?UTF-8\?B\?([A-Za-z0-9+/=]*)\?=")
-_CONTROL: Final = re.compile(r"[\x00-\x1f\x7f]")
+CONTROL_CHARACTER: Final = re.compile(r"[\x00-\x1f\x7f]")
 MAX_VERSIONS: Final = 100
 """The maximum number of versions shown on an object's page."""
 MAX_DELETES: Final = 1_000
@@ -63,7 +63,7 @@ def _decode_header(value: str) -> str:
         text = value if encoded is None else base64.b64decode(encoded[1], validate=True).decode()
     except ValueError:
         return value
-    return value if _CONTROL.search(text) else text
+    return value if CONTROL_CHARACTER.search(text) else text
 
 
 def describe(objects: BucketClient, key: str, version: str = "") -> ObjectDetails:
@@ -106,23 +106,63 @@ def link_target(objects: BucketClient, found: ObjectDetails) -> str | None:
     return unquote(_decode_header(found.headers[LINK_HEADER]).partition("?")[0])
 
 
-def set_metadata(objects: BucketClient, key: str, headers: Mapping[str, str]) -> ObjectDetails:
-    """Replace all metadata by copying the object onto itself, and return its previous details.
+def current_etag(objects: BucketClient, key: str) -> str | None:
+    """Return the unquoted ETag of an object, or None if it does not exist or the identity may not know.
 
-    Raises `GatewayError` on failure, and for a link, which the copy would replace with its target.
+    A listing is preferred, because a 404 counts as an error in the statistics.
     """
-    found = describe(objects, key)
-    if (target := link_target(objects, found)) is not None:
-        raise GatewayError(HTTPStatus.CONFLICT, "", f"This is a link. Change the metadata of its target, {target}.")
-    source = {
-        "x-amz-copy-source": object_path(objects.bucket, key),
-        "x-amz-copy-source-if-match": found.headers["etag"],
-        "x-amz-metadata-directive": "REPLACE",
-    }
-    objects.request(
-        "PUT", key, headers={**headers, **storage_headers(found.headers), **acl_headers(objects, key), **source}
-    )
-    return found
+    try:
+        listed = objects.list_objects(protocol.objects_query(key, limit=1)).objects
+        return next((each.etag for each in listed if each.key == key), None)
+    except GatewayError as refusal:
+        if refusal.status != HTTPStatus.FORBIDDEN:
+            raise
+    try:
+        return objects.request("HEAD", key).headers["etag"].strip('"')
+    except GatewayError as refusal:
+        if refusal.status in (HTTPStatus.NOT_FOUND, HTTPStatus.FORBIDDEN):
+            return None
+        raise
+
+
+def require_no_hidden_loss(objects: BucketClient, key: str) -> None:
+    """Raise `GatewayError` if a change would destroy an earlier version. Call it while versioning is suspended.
+
+    Every write and deletion then replaces the version that has no ID, even if that is not the current one.
+    """
+    after = ("", "")
+    while True:
+        page = objects.list_versions(protocol.versions_query(key, limit=MAX_VERSIONS, after=after))
+        earlier = (each for each in page.versions if each.key == key and not (each.is_latest or each.is_marker))
+        if any(each.id == "null" for each in earlier):
+            message = (
+                f"Versioning is suspended, so this would destroy the earlier version of {key} that was saved without "
+                "versioning. Enable versioning in the bucket's settings."
+            )
+            raise GatewayError(HTTPStatus.CONFLICT, "", message)
+        if page.next_key != key:
+            return
+        after = page.next_key, page.next_version
+
+
+def hiding_markers(versions: Sequence[Version]) -> list[Version]:
+    """Return the delete markers above the newest content, newest first. There are none if no content is left."""
+    markers = list(takewhile(lambda version: version.is_marker, versions))
+    return markers if len(markers) < len(versions) else []
+
+
+def undelete(objects: BucketClient, key: str, marker: str) -> None:
+    """Remove all delete markers that hide an object, provided that `marker` is still the newest."""
+    markers = hiding_markers(versions_of(objects, key))
+    if not markers or markers[0].id != marker:
+        message = "Nothing was restored, because this object was changed after you opened the page."
+        raise GatewayError(HTTPStatus.CONFLICT, "", message)
+    delete_versions(objects, key, [each.id for each in markers])
+
+
+def delete_versions(objects: BucketClient, key: str, versions: Sequence[str]) -> None:
+    if refused := delete(objects, [(key, version) for version in versions]):
+        raise GatewayError(HTTPStatus.CONFLICT, "", refused[0])
 
 
 def restore(objects: BucketClient, key: str, version: str) -> None:

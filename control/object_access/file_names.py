@@ -1,4 +1,4 @@
-"""Builds Content-Disposition headers for arbitrary file names, following RFC 6266 and RFC 8187."""
+"""Checks the names of files and folders, and builds Content-Disposition headers (RFC 6266 and RFC 8187) for them."""
 
 from __future__ import annotations
 
@@ -17,3 +17,17 @@ def attachment(name: str) -> str:
     letters = unicodedata.normalize("NFKD", name)
     plain = _NOT_PLAIN.sub("_", "".join(letter for letter in letters if not unicodedata.combining(letter)))
     return f"attachment; filename=\"{plain}\"; filename*=UTF-8''{quote(name, safe=_ATTRIBUTE_CHARACTERS)}"
+
+
+def is_addressable(key: str) -> bool:
+    """Return whether a browser can request the key. It would resolve `.` and `..` in the URL to another key."""
+    return {".", ".."}.isdisjoint(key.split("/"))
+
+
+def name_problem(path: str) -> str:
+    """Return why a typed path, without a final slash, cannot name a new file or folder, or "" if it can."""
+    if not all(name.strip() for name in path.split("/")):
+        return "A name cannot be empty or consist only of spaces."
+    if not is_addressable(path):
+        return "“.” and “..” cannot be names, because browsers and file systems take them for other folders."
+    return "A name cannot contain the character NUL." if "\0" in path else ""

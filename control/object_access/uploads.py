@@ -7,11 +7,10 @@ connection.
 from __future__ import annotations
 
 from dataclasses import dataclass
-from http import HTTPStatus
 from typing import Any, Final
 
 from anvil.s3.protocol import objects_query, read_parts, read_write_result
-from control.object_access.client import DELIMITER, BucketClient, GatewayError
+from control.object_access.client import DELIMITER, BucketClient, GatewayError, require_addressable
 from control.object_access.previews import GENERIC_TYPES
 
 MIB: Final = 1024 * 1024
@@ -32,23 +31,9 @@ class BrowserUploads:
     origin: str
     """The origin of the uploading page."""
 
-    def exists(self, key: str) -> bool:
-        """Return whether the key exists. A listing is preferred, because a 404 counts as an error in the statistics."""
-        try:
-            return any(each.key == key for each in self.objects.list_objects(objects_query(key, limit=1)).objects)
-        except GatewayError as refusal:
-            if refusal.status != HTTPStatus.FORBIDDEN:
-                raise
-        try:
-            self.objects.request("HEAD", key)
-        except GatewayError as refusal:
-            if refusal.status in (HTTPStatus.NOT_FOUND, HTTPStatus.FORBIDDEN):
-                return False  # A write-only identity must not learn whether the object exists.
-            raise
-        return True
-
     def begin(self, key: str, size: int, content_type: str) -> dict[str, Any]:
         """Start an upload. Return a presigned URL for a small file, or the upload ID and part size for a large one."""
+        require_addressable(key)
         if size <= MULTIPART_THRESHOLD_BYTES:
             return self.whole(key)
         headers = {} if content_type in GENERIC_TYPES else {"content-type": content_type}

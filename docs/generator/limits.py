@@ -18,6 +18,7 @@ from control.services.buckets.bucket_documents import MAX_PER_KIND
 from control.sizes import format_exact_size, in_units
 from dataplane.access.acl import MAX_GRANTS
 from dataplane.access.policy.parse import MAX_POLICY_BYTES
+from dataplane.contracts import tags
 from dataplane.hashing.scheduler import MAX_BACKLOG_BYTES
 from dataplane.metadata.database import pool
 from dataplane.metadata.database.batcher import DEFAULT_LIMITS as BATCH
@@ -103,7 +104,7 @@ def _option(variable: str) -> str:
 
 def _s3() -> Rows:
     part = ObjectSettings().min_part_bytes
-    characters = f"{tagging.MAX_KEY_CHARACTERS} and {tagging.MAX_VALUE_CHARACTERS} characters each"
+    characters = f"{tags.MAX_KEY_CHARACTERS} and {tags.MAX_VALUE_CHARACTERS} characters each"
     return [
         ("an object", f"{in_units(MAX_OBJECT_BYTES)}, in {MAX_PARTS:,} parts", "EntityTooLarge"),
         ("one PutObject, POST form or part", _size(MAX_PART_BYTES), "EntityTooLarge"),
@@ -114,7 +115,7 @@ def _s3() -> Rows:
         ("user metadata of an object", _size(S3.max_user_metadata_bytes), "MetadataTooLarge"),
         (
             "tags of an object; of a bucket",
-            f"{tagging.MAX_OBJECT_TAGS}; {tagging.MAX_BUCKET_TAGS}, of {characters}",
+            f"{tags.MAX_OBJECT_TAGS}; {tagging.MAX_BUCKET_TAGS}, of {characters}",
             "InvalidTag",
         ),
         (

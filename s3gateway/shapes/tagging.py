@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
-import unicodedata
 from collections.abc import Iterable, Mapping
 from typing import Final
 
+from dataplane.contracts.tags import (
+    MAX_KEY_CHARACTERS,
+    MAX_OBJECT_TAGS,
+    MAX_VALUE_CHARACTERS,
+    RESERVED_PREFIX,
+    is_valid_tag_text,
+)
 from s3gateway.http.errors import S3Error
 from s3gateway.http.request import parse_query
 from s3gateway.xml.reader import Element
 from s3gateway.xml.writer import XmlWriter
 
-MAX_OBJECT_TAGS: Final = 10
-MAX_KEY_CHARACTERS: Final = 128
-MAX_VALUE_CHARACTERS: Final = 256
 MAX_BUCKET_TAGS: Final = 50
-_PUNCTUATION: Final = frozenset("_.:/=+-@")
 _MAX_HEADER_TAGS: Final = 64
 """The number of pairs above which the header is reported as malformed. At most ten tags are valid."""
 
@@ -29,7 +31,7 @@ def validate_tags(
     """
     tags: dict[str, str] = {}
     for key, value in pairs:
-        is_reserved = not is_foreign and key.lower().startswith("aws:")
+        is_reserved = not is_foreign and key.lower().startswith(RESERVED_PREFIX)
         if not key or len(key) > MAX_KEY_CHARACTERS or not is_valid_tag_text(key, is_foreign) or is_reserved:
             raise S3Error("InvalidTag", "The TagKey you have provided is invalid", fields={"TagKey": key})
         if len(value) > MAX_VALUE_CHARACTERS or not is_valid_tag_text(value, is_foreign):
@@ -43,13 +45,6 @@ def validate_tags(
         what = "Object" if limit == MAX_OBJECT_TAGS else "Bucket"
         raise S3Error("InvalidTag", f"{what} tags cannot be greater than {limit}")
     return tags
-
-
-def is_valid_tag_text(text: str, is_foreign: bool = False) -> bool:
-    return (is_foreign and text.isprintable()) or all(
-        character.isalnum() or character in _PUNCTUATION or unicodedata.category(character)[0] in "LZN"
-        for character in text
-    )
 
 
 def parse_tag_header(value: bytes, *, is_foreign: bool = False) -> dict[str, str]:

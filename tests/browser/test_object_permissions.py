@@ -7,11 +7,13 @@ import re
 import urllib.error
 import urllib.parse
 import urllib.request
+from functools import partial
 from typing import Any
 
 import boto3
 import pytest
 
+from tests.browser.test_object_edits import edit
 from tests.support.console_person import ConsolePerson
 from tests.support.node_process import RunningNode
 from tests.support.waiting import wait_until
@@ -57,7 +59,7 @@ def test_viewer_sees_names_and_no_contents(node: RunningNode, admin: ConsolePers
         assert viewer.request(PAGES + path, **question)[0] == 403, question
     assert viewer.post(f"{PAGES}zip/", items='[{"folder": ""}]')[0] == 403
     assert viewer.post(PAGES, name="folder")[0] == 403
-    assert viewer.post(f"{PAGES}object/?key=here", action="tag", tag_name="a", tag_value="b")[0] == 403
+    assert viewer.post(f"{PAGES}object/?key=here", action="edit", tag_name="a", tag_value="b")[0] == 403
 
 
 def test_app_without_a_grant_is_refused_by_the_store(node: RunningNode, admin: ConsolePerson, bucket: str) -> None:
@@ -104,8 +106,8 @@ def test_folder_tags_and_metadata_are_kept(admin: ConsolePerson, bucket: str) ->
     assert (status, url.partition("?")[2]) == (302, "prefix=a%2Fneu+%3C1%3E%2F")
     page = f"{PAGES}object/?key=here"
     metadata = {"metadata_name": "place", "metadata_value": "Köln & Kiel", "content-type": "text/x-notes"}
-    assert admin.post(page, action="describe", **metadata)[0] == 302
-    assert admin.post(page, action="tag", tag_name="größe", tag_value="a b")[0] == 302
+    assert edit(admin, page, **metadata)[0] == 302
+    assert edit(admin, page, tag_name="größe", tag_value="a b")[0] == 302
     _, shown = admin.get(page)
     for text in ("Köln &amp; Kiel", "text/x-notes", "größe", "a b"):
         assert f'value="{text}"' in shown
@@ -155,16 +157,18 @@ def test_saving_and_restoring_keep_acls_and_links(node: RunningNode, admin: Cons
     page = f"control/bucket/objects/{name}/object/?key="
     first = s3.put_object(Bucket=name, Key="public", Body=b"text", ACL="public-read")["VersionId"]
     grants = s3.get_object_acl(Bucket=name, Key="public")["Grants"]
-    for change in ({"action": "describe", "content-type": "text/x-new"}, {"action": "restore", "version": first}):
-        admin.post(f"{page}public", **change)
+    for send, change in (
+        (partial(edit, admin), {"content-type": "text/x-new", "metadata_name": ""}),
+        (admin.post, {"action": "restore", "version": first}),
+    ):
+        send(f"{page}public", **change)
         assert s3.get_object_acl(Bucket=name, Key="public")["Grants"] == grants
     assert len(s3.list_object_versions(Bucket=name, Prefix="public")["Versions"]) == 3
 
     link = s3.put_object(Bucket=name, Key="link", Metadata={"anvil-link": "public"})["VersionId"]
-    admin.post(f"{page}link", action="describe", metadata_name="a", metadata_value="b")
-    shown = admin.get(f"{page}link")[1]
+    shown = edit(admin, f"{page}link", metadata_name="a", metadata_value="b")[1]
     assert "This is a link. Change the metadata of its target, public." in shown
-    assert "Save metadata" not in shown
+    assert "metadata_name" not in shown
     admin.post(f"{page}link", action="restore", version=link)
     assert [each["Size"] for each in s3.list_object_versions(Bucket=name, Prefix="link")["Versions"]] == [0, 0]
     assert s3.get_object(Bucket=name, Key="link")["Body"].read() == b"text"
@@ -172,7 +176,7 @@ def test_saving_and_restoring_keep_acls_and_links(node: RunningNode, admin: Cons
     s3.put_object(Bucket=name, Key="private", Body=b"text", Metadata={"anvil-link": "is only metadata here"})
     node.manage("buckets_set_public_access", "--bucket", name, "--allow", "true")
     wait_until(lambda: len(s3.get_object_acl(Bucket=name, Key="private")["Grants"]) == 2, "the bucket is public")
-    admin.post(f"{page}private", action="describe", metadata_name="a", metadata_value="b")
+    edit(admin, f"{page}private", metadata_name="a", metadata_value="b")
     assert s3.head_object(Bucket=name, Key="private")["Metadata"] == {"a": "b"}
     node.manage("buckets_set_public_access", "--bucket", name, "--allow", "false")
     wait_until(lambda: len(s3.get_object_acl(Bucket=name, Key="private")["Grants"]) == 1, "the object is private")

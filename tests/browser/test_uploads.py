@@ -13,7 +13,7 @@ from selenium.webdriver.common.by import By
 from selenium.webdriver.remote.webdriver import WebDriver
 
 from tests.browser.test_console import await_text
-from tests.browser.test_objects import folder, names
+from tests.browser.test_objects import await_names, click, folder, names
 from tests.browser.waiting import DEADLINE_SECONDS, page_wait
 from tests.support.programs.cut_relay import CutRelay
 
@@ -86,3 +86,63 @@ def test_person_is_told_that_the_file_has_changed_meanwhile(
     await_text(console, "The file was changed, moved or deleted meanwhile. Choose it again.")
     await_text(console, "1 uploaded, 1 not uploaded")
     assert len(console.find_elements(By.CSS_SELECTOR, ".anvil-uploads progress")) == 1
+
+
+@pytest.mark.parametrize("browser", ["desktop"], indirect=True)
+def test_uploads_are_listed_without_a_reload_and_can_be_skipped(
+    console: WebDriver, s3: Any, bucket: str, tmp_path: Path
+) -> None:
+    files = [tmp_path / "new.txt", tmp_path / "old.txt"]
+    for each in files:
+        each.write_text("mine")
+    s3.put_object(Bucket=bucket, Key="old.txt", Body=b"theirs")
+    folder(console, bucket)
+    click(console, "[aria-label='Share old.txt']")
+    click(console, "#sharing [type=submit]")
+    await_text(console, "Valid for 1 hour")
+    console.find_element(By.ID, "files").send_keys("\n".join(map(str, files)))
+    await_names(console, ["new.txt", "old.txt"])
+    click(console, "[aria-label='Skip old.txt']")
+    await_text(console, "1 uploaded, 1 skipped")
+    assert console.find_element(By.ID, "shared").is_displayed()
+    assert s3.get_object(Bucket=bucket, Key="old.txt")["Body"].read() == b"theirs"
+
+
+@pytest.mark.parametrize("browser", ["desktop"], indirect=True)
+@pytest.mark.parametrize("reloads", [True, False], ids=["after a reload", "by itself"])
+def test_a_resumed_upload_asks_before_it_replaces_a_newer_file(
+    console: WebDriver, network: CutRelay, s3: Any, bucket: str, tmp_path: Path, *, reloads: bool
+) -> None:
+    file = tmp_path / "large.bin"
+    digest = make_file(file, 17)
+    folder(console, bucket)
+    network.cut_after(MIB)
+    try:
+        console.find_element(By.ID, "files").send_keys(str(file))
+        await_text(console, "was lost. Trying again")
+        s3.put_object(Bucket=bucket, Key=file.name, Body=b"theirs")
+        if reloads:
+            console.refresh()
+    finally:
+        network.mend()
+    if reloads:
+        console.find_element(By.ID, "files").send_keys(str(file))
+    await_text(console, "An object of this name exists.")
+    assert s3.get_object(Bucket=bucket, Key=file.name)["Body"].read() == b"theirs"
+    click(console, "[aria-label='Replace large.bin']")
+    await_text(console, "1 uploaded")
+    assert digest_of(s3, bucket, file.name) == digest
+    assert "Uploads" not in s3.list_multipart_uploads(Bucket=bucket)
+
+
+@pytest.mark.parametrize("browser", ["desktop"], indirect=True)
+def test_a_dropped_folder_keeps_its_empty_subfolders(console: WebDriver, s3: Any, bucket: str, tmp_path: Path) -> None:
+    (tmp_path / "top/empty").mkdir(parents=True)
+    (tmp_path / "top/file").write_text("text")
+    folder(console, bucket)
+    data = {"items": [], "files": [str(tmp_path / "top")], "dragOperationsMask": 1}
+    for event in ("dragEnter", "dragOver", "drop"):
+        console.execute_cdp_cmd("Input.dispatchDragEvent", {"type": event, "x": 700, "y": 400, "data": data})
+    await_names(console, ["top/"])
+    await_text(console, " uploaded")
+    assert [each["Key"] for each in s3.list_objects_v2(Bucket=bucket)["Contents"]] == ["top/empty/", "top/file"]

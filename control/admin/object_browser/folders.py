@@ -29,8 +29,8 @@ from control.admin.object_browser.views import FOLDER, SEARCH, BucketView, may_w
 from control.admin.search_indexes import index_urls
 from control.models import BucketPhase
 from control.object_access import audit_trail
-from control.object_access.client import DELIMITER, GatewayError
-from control.object_access.file_names import attachment
+from control.object_access.client import DELIMITER, GatewayError, require_addressable
+from control.object_access.file_names import attachment, name_problem
 from control.object_access.folder_sizes import with_deleted_objects
 from control.object_access.previews import download_name
 
@@ -133,8 +133,8 @@ class FolderView(ListingPage):
         if not may_write(request):
             raise PermissionDenied
         prefix, name = request.GET.get("prefix", ""), request.POST.get("name", "").strip("/")
-        if not name:
-            messages.error(request, "A folder needs a name.")
+        if problem := name_problem(name):
+            messages.error(request, f"The folder “{name}” was not created. {problem}")
             return HttpResponseRedirect(self.address(FOLDER, prefix=prefix))
         folder = f"{prefix}{name}{DELIMITER}"
         try:
@@ -151,6 +151,7 @@ class DownloadView(BucketView):
 
     def get(self, request: HttpRequest) -> HttpResponse:
         key, version = self.key_of(request), request.GET.get("version", "")
+        require_addressable(key)
         query = [("versionId", version)] if version else []
         try:  # The browser would show the store's error as XML, so the first byte is tried here.
             self.objects.request("GET", key, query=query, headers={"range": "bytes=0-0"})

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from datetime import datetime
 from email.utils import parsedate_to_datetime
+from http import HTTPStatus
+from itertools import starmap, zip_longest
 from typing import Any, NamedTuple
 
 from django.contrib import messages
@@ -16,16 +18,19 @@ from django.views.decorators.csrf import csrf_protect
 from anvil.s3.errors import S3ResponseError
 from anvil.s3.protocol import Version
 from control.admin.base import count_label, origin_of
-from control.admin.object_browser.pages import BrowserPage, classes_of, links_among
+from control.admin.object_browser.pages import BrowserPage, classes_of, links_among, require_versioning, versioning_of
 from control.admin.object_browser.views import FOLDER, may_write, page_origin, store_endpoint
 from control.object_access import audit_trail, details
 from control.object_access.client import DELIMITER, GatewayError
-from control.object_access.details import EDITABLE_HEADERS, METADATA_PREFIX, ObjectDetails
+from control.object_access.details import EDITABLE_HEADERS, ObjectDetails
 from control.object_access.file_icons import icon_of
+from control.object_access.file_names import is_addressable
 from control.object_access.listings import parent_folder
 from control.object_access.locks import MODES, parse_lock_headers, set_legal_hold, set_retention
+from control.object_access.object_edits import ObjectEdit, Pair, check_edit, fingerprint, save_edit
 from control.object_access.previews import TEXT_TYPE, download_name, preview_of
 from dataplane.contracts.objects import ARCHIVE_CLASSES
+from dataplane.contracts.tags import MAX_OBJECT_TAGS
 from dataplane.metadata.models import TierRow
 
 OBJECT = "control_object"
@@ -42,7 +47,6 @@ LINK_REFUSALS = {
 }
 IN_PLACE_ACTIONS = ("retain", "hold", "release", "restore_copy")
 """The actions that modify a version in place and redirect back to that version's page."""
-MAX_TAGS = 10
 BLANK_METADATA_FIELDS = 5
 """The number of empty fields offered for new metadata."""
 
@@ -59,6 +63,8 @@ class ObjectView(BrowserPage):
 
     shared_seconds = 0
     """The lifetime of the requested share link, or 0 if none was requested."""
+    refused_edit: ObjectEdit | None = None
+    """The metadata and tags that were typed and not saved."""
 
     def get(self, request: HttpRequest) -> HttpResponse:
         key, version = self.key_of(request), request.GET.get("version", "")
@@ -79,6 +85,7 @@ class ObjectView(BrowserPage):
         context = {
             "refusal": refusal,
             "is_old_version": any(each.id == version and not each.is_latest for each in versions),
+            "can_undelete": bool(details.hiding_markers(versions)),
             "has_more_versions": len(versions) == details.MAX_VERSIONS,
             "download_url": self.address("control_download", key=key, version=version),
             "versions": [self._row(key, each, classes.get(each.id, "")) for each in versions],
@@ -112,10 +119,9 @@ class ObjectView(BrowserPage):
             "found": found,
             "crumbs": self.crumbs(key.rstrip(DELIMITER)),
             "tags": tags,
-            "tag_fields": [*(tags or {}).items(), *[("", "")] * MAX_TAGS][:MAX_TAGS],
-            "metadata_fields": [*found.metadata.items(), *[("", "")] * BLANK_METADATA_FIELDS] if found else [],
+            "edit": self.refused_edit or (found and _blank_edit(found, tags)),
+            "is_edit_refused": self.refused_edit is not None,
             "properties": _properties(found) if found else [],
-            "descriptive": [(name, found.headers.get(name, "")) for name in EDITABLE_HEADERS] if found else [],
             "lock": parse_lock_headers(found.headers) if found and self.bucket.object_lock else None,
             "lock_modes": MODES,
         }
@@ -136,6 +142,8 @@ class ObjectView(BrowserPage):
         preview = preview_of(found.key, found.content_type)
         if preview is None or not found.size or (preview.kind == "parquet" and version):
             return {}  # S3 Select cannot read a specific version.
+        if not is_addressable(found.key):
+            return {}
         method, query = "GET", [("response-content-type", preview.content_type), *INLINE]
         if preview.kind == "parquet":
             method, query = "POST", [("select", ""), ("select-type", "2")]
@@ -169,6 +177,7 @@ class ObjectView(BrowserPage):
             raise PermissionDenied
         if action == "share":
             self.shared_seconds = _share_seconds(request.POST.get("share", ""), request.POST.get("unit", ""))
+            response = self.get(request)
             audit_trail.record(
                 origin_of(request),
                 "object.share",
@@ -177,7 +186,9 @@ class ObjectView(BrowserPage):
                 identity=self.acting_as,
                 seconds=self.shared_seconds,
             )
-            return self.get(request)
+            return response
+        if action == "edit":
+            return self._edit(request, key)
         try:
             message = self._apply_action(request, key, version, action)
         except S3ResponseError as refusal:
@@ -195,30 +206,49 @@ class ObjectView(BrowserPage):
             self.address(OBJECT, key=key, version=version if action in IN_PLACE_ACTIONS else "")
         )
 
+    def _edit(self, request: HttpRequest, key: str) -> HttpResponse:
+        """Save the form with the metadata and the tags, or show it again as it was typed."""
+        headers = [Pair(name, request.POST.get(name, "").strip()) for name in EDITABLE_HEADERS]
+        edit = check_edit(request.POST.get("seen", ""), headers, _pairs(request, "metadata"), _pairs(request, "tag"))
+        if not edit.is_valid:
+            return self._refuse_edit(edit, HTTPStatus.BAD_REQUEST, "Nothing was saved. Correct the marked rows.")
+        try:
+            saved = save_edit(self.objects, key, edit, is_suspended=versioning_of(self.bucket) == "suspended")
+        except S3ResponseError as refusal:
+            return self._refuse_edit(edit, refusal.http_status, refusal.message)
+        except GatewayError as refusal:
+            return self._refuse_edit(edit, refusal.status, str(refusal))
+        for part in saved:
+            action = "object.tag" if part == "tags" else "object.describe"
+            audit_trail.record(origin_of(request), action, self.bucket, key, identity=self.acting_as)
+        messages.success(request, f"Saved the {' and the '.join(saved)}." if saved else "There was no change to save.")
+        if "metadata" in saved and self.bucket.object_lock:
+            messages.info(request, "This made a new version. Retention and legal hold stay with the old one.")
+        return HttpResponseRedirect(self.address(OBJECT, key=key))
+
+    def _refuse_edit(self, edit: ObjectEdit, status: int, reason: str) -> HttpResponse:
+        self.refused_edit = edit
+        messages.error(self.request, reason)
+        response = self.get(self.request)
+        response.status_code = status
+        return response
+
     def _apply_action(self, request: HttpRequest, key: str, version: str, action: str) -> str:
         """Apply an action to the object and return a confirmation message."""
         match action:
-            case "tag":
-                details.set_tags(self.objects, key, _pairs(request, "tag"))
-                return "The tags were saved."
-            case "describe":
-                given = {f"{METADATA_PREFIX}{name}".lower(): value for name, value in _pairs(request, "metadata")}
-                given |= {name: value for name in EDITABLE_HEADERS if (value := request.POST.get(name, "").strip())}
-                before = details.set_metadata(self.objects, key, given)
-                if any(name.startswith("x-amz-object-lock-") for name in before.headers):
-                    return "The metadata was saved as a new version. Retention and legal hold stay with the old one."
-                return "The metadata was saved."
             case "restore":
+                require_versioning(self.bucket)
                 details.restore(self.objects, key, version)
                 return "The version is the newest one now."
             case "restore_copy":
                 details.restore_copy(self.objects, key, version, request.POST.get("days", ""))
                 return "The restore was requested. The property “Restore” shows when it is complete."
-            case "delete_version" | "undelete":  # Undeleting removes the delete marker.
-                refused = details.delete(self.objects, [(key, version)])
-                if refused:
-                    raise GatewayError(409, "", refused[0])
-                return "The object is back." if action == "undelete" else "The version was deleted."
+            case "undelete":
+                details.undelete(self.objects, key, version)
+                return "The object is back."
+            case "delete_version":
+                details.delete_versions(self.objects, key, [version])
+                return "The version was deleted."
             case "retain":
                 mode, until, bypass = (
                     request.POST.get("mode", ""),
@@ -274,7 +304,16 @@ def _local_time(moment: datetime) -> str:
     return f"{timezone.localtime(moment):%Y-%m-%d %H:%M:%S %Z}"
 
 
-def _pairs(request: HttpRequest, field: str) -> list[tuple[str, str]]:
-    """Return the submitted name and value pairs for `field`, skipping those without a name."""
+def _blank_edit(found: ObjectDetails, tags: dict[str, str] | None) -> ObjectEdit:
+    """Return the form's rows for an object as it is, with empty rows to add to."""
+    return ObjectEdit(
+        fingerprint(found, tags),
+        [Pair(name, found.headers.get(name, "")) for name in EDITABLE_HEADERS],
+        [*starmap(Pair, found.metadata.items()), *[Pair()] * BLANK_METADATA_FIELDS],
+        [*starmap(Pair, (tags or {}).items()), *[Pair()] * MAX_OBJECT_TAGS][:MAX_OBJECT_TAGS],
+    )
+
+
+def _pairs(request: HttpRequest, field: str) -> list[Pair]:
     names, values = request.POST.getlist(f"{field}_name"), request.POST.getlist(f"{field}_value")
-    return [(name.strip(), value.strip()) for name, value in zip(names, values, strict=False) if name.strip()]
+    return [Pair(name.strip(), value.strip()) for name, value in zip_longest(names, values, fillvalue="")]

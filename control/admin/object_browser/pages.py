@@ -33,6 +33,13 @@ def versioning_of(bucket: Bucket) -> str:
     return "unknown" if state is None else Versioning(state).name.lower()
 
 
+def require_versioning(bucket: Bucket) -> None:
+    """Raise `GatewayError` unless a restore would keep the version that it replaces."""
+    if versioning_of(bucket) != "enabled":
+        message = "Versioning is not enabled, so a restore could destroy versions. Enable it in the bucket's settings."
+        raise GatewayError(HTTPStatus.CONFLICT, "", message)
+
+
 def links_among(bucket: Bucket, listed_keys: list[str]) -> set[str]:
     """Return those of the keys that are links now. S3 lists a link as an empty object. Its target is not disclosed."""
     rows = ObjectVersionRow.objects.filter(bucket_id=bucket.pk, key__in=listed_keys, is_current=True, size=0)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime
-from http import HTTPStatus
+from functools import partial
 
 from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse, JsonResponse
@@ -13,11 +13,10 @@ from django.views.decorators.csrf import csrf_protect
 from anvil.s3.undo import PLANNERS
 from control.admin.base import origin_of
 from control.admin.object_browser.deletions import SHOWN_KEYS
-from control.admin.object_browser.pages import versioning_of
+from control.admin.object_browser.pages import require_versioning
 from control.admin.object_browser.views import BucketJsonView, may_write
 from control.json_input import parse_json
 from control.object_access import audit_trail
-from control.object_access.client import GatewayError
 from control.object_access.selections import parse_selection
 from control.object_access.undo_steps import SelectionUndo
 from control.time_zones import parse_form_time
@@ -50,7 +49,7 @@ class UndoView(BucketJsonView):
                 return self.malformed_request()
         except (ValueError, KeyError, TypeError, AttributeError, OverflowError):
             return self.malformed_request()
-        undo = SelectionUndo(self.objects, selection, mode, moment, self._require_versioning)
+        undo = SelectionUndo(self.objects, selection, mode, moment, partial(require_versioning, self.bucket))
         if newest is not None and not after and not links:
             keys = [item.key for item in selection.items]
             details = {"identity": self.acting_as, "time": moment.isoformat(), "keys": keys[:SHOWN_KEYS]}
@@ -58,10 +57,3 @@ class UndoView(BucketJsonView):
             audit_trail.record(origin_of(request), f"object.{mode}", self.bucket, target, **details)
         step = undo.plan(after) if newest is None else undo.apply(after, newest, links=links)
         return JsonResponse({"counts": step.counts, "lines": step.lines, "newest": step.newest, "next": step.next})
-
-    def _require_versioning(self) -> None:
-        if versioning_of(self.bucket) != "enabled":
-            message = (
-                "Versioning is not enabled, so a restore could destroy versions. Enable it in the bucket's settings."
-            )
-            raise GatewayError(HTTPStatus.CONFLICT, "", message)

@@ -13,6 +13,7 @@ from control.admin.base import origin_of
 from control.admin.object_browser.views import BucketJsonView, may_write, page_origin, store_endpoint
 from control.json_input import parse_json
 from control.object_access import audit_trail
+from control.object_access.details import current_etag
 from control.object_access.uploads import BrowserUploads
 from dataplane.objects.settings import MAX_OBJECT_BYTES
 
@@ -49,6 +50,8 @@ class UploadView(BucketJsonView):
         match step:
             case "begin":
                 return self._begin(request, uploads, key, size, body)
+            case "exists":
+                result: dict[str, Any] = {"exists": current_etag(self.objects, key) is not None}
             case "whole":
                 result = uploads.whole(key)
             case "part":
@@ -76,7 +79,7 @@ class UploadView(BucketJsonView):
         if not 0 <= size <= MAX_OBJECT_BYTES:
             reason = f"A file can have at most {MAX_OBJECT_BYTES / (1 << 40):.1f} TiB; this one has {size} bytes."
             return JsonResponse({"error": reason}, status=400)
-        if not asked.get("replace") and uploads.exists(key):
+        if not asked.get("replace") and current_etag(self.objects, key) is not None:
             return JsonResponse({"exists": True})
         begun = uploads.begin(key, size, str(asked.get("type", "")))
         audit_trail.record(origin_of(request), _REQUESTED, self.bucket, key, identity=self.acting_as, bytes=size)

@@ -10,6 +10,7 @@ from datetime import UTC, datetime, time
 from typing import Any, Final
 
 from dataplane.contracts.objects import STORAGE_CLASSES
+from dataplane.contracts.tags import MAX_KEY_CHARACTERS, MAX_VALUE_CHARACTERS
 from dataplane.lifecycle.rules import (
     Expiration,
     LifecycleConfig,
@@ -19,7 +20,6 @@ from dataplane.lifecycle.rules import (
     Transition,
 )
 from s3gateway.http.errors import S3Error, invalid_argument
-from s3gateway.shapes.tagging import MAX_KEY_CHARACTERS, MAX_VALUE_CHARACTERS
 from s3gateway.xml.reader import Element
 
 MAX_RULES: Final = 1000

@@ -10,6 +10,8 @@ let timer;
 let isLoading = false;
 let isSubmitted = false;
 
+const loadResults = (url) => fetchFragment(url, 'results').then((found) => found.childNodes, (error) => [errorNotice(error)]);
+
 /** Runs one request at a time, because the console would finish scanning for an aborted one. */
 async function filter() {
   if (isLoading || isSubmitted) return;
@@ -19,7 +21,7 @@ async function filter() {
   if (typed) url.searchParams.set('q', typed);
   const results = byId('results');
   results.setAttribute('aria-busy', 'true');
-  const content = await fetchFragment(url, 'results').then((found) => found.childNodes, (error) => [errorNotice(error)]);
+  const content = await loadResults(url);
   isLoading = false;
   results.removeAttribute('aria-busy');
   if (isSubmitted) return;
@@ -27,6 +29,15 @@ async function filter() {
   history.replaceState(null, '', url);
   updateSelectionBar();
   if (field.value !== typed) filter();
+}
+
+/** Loads the listing again, and leaves the rest of the page as it is. */
+export async function refreshResults() {
+  const url = location.href;
+  const content = await loadResults(url);
+  if (url !== location.href) return;
+  byId('results').replaceChildren(...content);
+  updateSelectionBar();
 }
 
 export function listenForSearch() {

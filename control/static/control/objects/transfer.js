@@ -11,6 +11,9 @@ export class Cancelled extends Error {}
 /** The store has an object of this name. */
 export class Exists extends Error {}
 
+/** The store does not take the file, for example because of a quota. */
+class Rejected extends Refusal {}
+
 /** Browsers read no file that has changed since it was chosen; to a request that looks like a lost connection. */
 async function checkReadable(body) {
   try {
@@ -32,14 +35,20 @@ export class Transfer {
   }
 
   async run(options) {
-    await this.upload(options);
+    await this.upload(options).catch(async (error) => {
+      if (error instanceof Rejected) await this.cancel(); // The parts would go on filling the quota.
+      throw error;
+    });
     // This is for the audit trail. The file has arrived, whatever the console answers.
     await ask('stored', { key: this.key, size: this.file.size }).catch(() => {});
   }
 
   async upload({ replace = false } = {}) {
     const { file, key } = this;
+    // The store itself keeps an object of this name, even one that arrives during the upload.
+    this.conditions = replace ? {} : { 'If-None-Match': '*' };
     const kept = this.remembered();
+    if (kept && !replace && (await this.persist(() => ask('exists', { key }))).exists) throw new Exists();
     if (kept && (await this.resume(kept))) return;
     const details = { key, size: file.size, type: file.type, replace };
     const begun = await this.persist(() => ask('begin', details));
@@ -50,7 +59,7 @@ export class Transfer {
         url ||= (await ask('whole', { key })).url;
         const used = url;
         url = '';
-        await this.send(used, file, 0);
+        await this.send(used, file, 0, this.conditions);
       });
       return;
     }
@@ -118,8 +127,9 @@ export class Transfer {
     const list = `<CompleteMultipartUpload>${parts.join('')}</CompleteMultipartUpload>`;
     await this.persist(async () => {
       const { url } = await ask('finish', { key: this.key, upload });
-      const reply = await this.request('POST', url, list);
-      if (reply.text.includes('<Error>')) throw new Refusal(reasonOf(reply.text, reply.status)); // S3 says so after a 200
+      const reply = await this.request('POST', url, list, this.conditions);
+      if (reply.text.includes('<Code>PreconditionFailed<')) throw new Exists();
+      if (reply.text.includes('<Error>')) throw new Rejected(reasonOf(reply.text, reply.status)); // S3 says so after a 200
     });
   }
 
@@ -154,8 +164,8 @@ export class Transfer {
   }
 
   /** Returns the ETag. */
-  async send(url, body, number) {
-    const sending = this.request('PUT', url, body, (bytes) => {
+  async send(url, body, number, headers = {}) {
+    const sending = this.request('PUT', url, body, headers, (bytes) => {
       this.sent.set(number, bytes);
       this.tell('');
     });
@@ -173,11 +183,12 @@ export class Transfer {
   }
 
   /** XMLHttpRequest, because fetch does not tell how much of a body was sent. */
-  request(method, url, body, progress) {
+  request(method, url, body, headers, progress) {
     return new Promise((resolve, reject) => {
       const request = new XMLHttpRequest();
       const abort = () => request.abort();
       request.open(method, url);
+      for (const [name, value] of Object.entries(headers)) request.setRequestHeader(name, value);
       if (progress) request.upload.onprogress = (event) => progress(event.loaded);
       request.onloadend = () => {
         this.stop.signal.removeEventListener('abort', abort);
@@ -185,7 +196,8 @@ export class Transfer {
         if (this.stop.signal.aborted) reject(new Cancelled());
         else if (!status) reject(new Interrupted('The connection to the store was lost.'));
         else if (status >= 500 || status === 408 || status === 429) reject(new Interrupted(reasonOf(text, status)));
-        else if (status >= 300) reject(new Refusal(reasonOf(text, status)));
+        else if (status === 412) reject(new Exists());
+        else if (status >= 300) reject(new Rejected(reasonOf(text, status)));
         else resolve({ status, text, etag: request.getResponseHeader('ETag') });
       };
       this.stop.signal.addEventListener('abort', abort);

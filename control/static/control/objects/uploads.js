@@ -1,6 +1,9 @@
 /* Uploads the files that are chosen or dropped on a folder's page, and shows their progress. */
 
 import { element, Refusal, sizeText, texts } from './console.js';
+import { countText } from './dialogs.js';
+import { forgetFolderSizes } from './folder_sizes.js';
+import { refreshResults } from './live_search.js';
 import { Cancelled, Exists, Transfer } from './transfer.js';
 
 const PARALLEL_FILES = 2;
@@ -10,9 +13,12 @@ const list = document.getElementById('uploads');
 const summary = document.getElementById('upload-summary');
 const waiting = [];
 const existing = new Set(); // rows whose object is there already
+const remarks = new Set(); // what was left out
 let running = 0;
 let done = 0;
 let failed = 0;
+let skipped = 0;
+let isListingStale = false;
 
 class Row {
   constructor(file, name) {
@@ -44,14 +50,24 @@ class Row {
     const position = waiting.indexOf(this);
     if (position >= 0) waiting.splice(position, 1);
     this.line.remove();
-    await this.transfer.cancel();
     settle();
+    await this.transfer.cancel();
+  }
+
+  skip() {
+    failed -= 1;
+    skipped += 1;
+    existing.delete(this);
+    this.cancel();
   }
 
   async run(options) {
     try {
-      await this.transfer.run(options);
+      await this.transfer.run(options).catch((error) => {
+        if (!(error instanceof Exists && this.name.endsWith('/'))) throw error; // The empty folder is there already.
+      });
       done += 1;
+      isListingStale = true;
       this.bar.value = this.bar.max;
       this.note.textContent = 'Done';
       this.button.remove();
@@ -69,6 +85,7 @@ class Row {
         this.line.remove();
         add(this.file, this.name, { replace });
       });
+      this.line.append(element('button', { type: 'button', class: 'anvil-button', 'aria-label': `Skip ${this.name}`, onclick: () => this.skip() }, 'Skip'));
     }
   }
 }
@@ -94,18 +111,29 @@ function next() {
 }
 
 function settle() {
-  list.hidden = !list.childElementCount;
   if (running || waiting.length) {
-    summary.textContent = `Uploading ${running + waiting.length} files`;
-  } else if (done && !failed) {
-    location.reload();
+    summary.textContent = `Uploading ${countText(running + waiting.length, 'file')}`;
   } else {
-    summary.textContent = failed ? `${done} uploaded, ${failed} not uploaded` : '';
-    if (existing.size > 1) {
-      const replaceAll = () => { for (const row of [...existing]) row.press(); };
-      summary.append(' ', element('button', { type: 'button', class: 'anvil-button', onclick: replaceAll }, 'Replace all'));
+    const counts = [[done, 'uploaded'], [skipped, 'skipped'], [failed, 'not uploaded']].filter(([count]) => count);
+    summary.textContent = [counts.map((each) => each.join(' ')).join(', '), ...remarks].filter(Boolean).join('. ');
+    if (existing.size > 1) summary.append(' ', buttonForAll('Replace all', 'press'), ' ', buttonForAll('Skip all', 'skip'));
+    if (!failed) {
+      list.replaceChildren();
+      remarks.clear();
+      done = skipped = 0;
+    }
+    if (isListingStale) {
+      isListingStale = false;
+      forgetFolderSizes();
+      refreshResults();
     }
   }
+  list.hidden = !list.childElementCount;
+}
+
+function buttonForAll(label, method) {
+  const onclick = () => { for (const row of [...existing]) row[method](); };
+  return element('button', { type: 'button', class: 'anvil-button', onclick }, label);
 }
 
 /** Files with their paths below what was dropped. */
@@ -119,8 +147,9 @@ async function* filesOf(entry, path = '') {
     return;
   }
   const reader = entry.createReader();
-  for (;;) {
+  for (let isFirst = true; ; isFirst = false) {
     const entries = await new Promise((resolve, reject) => reader.readEntries(resolve, reject));
+    if (!entries.length && isFirst) yield [new File([], ''), `${path}${entry.name}/`];
     if (!entries.length) return;
     for (const each of entries) yield* filesOf(each, `${path}${entry.name}/`);
   }
@@ -134,7 +163,7 @@ async function drop(event) {
     for await (const [file, name] of filesOf(entry)) {
       count += 1;
       if (count > MAX_FILES) {
-        summary.textContent = `Only the first ${MAX_FILES} files are uploaded at once.`;
+        remarks.add(`Only the first ${MAX_FILES} files are uploaded at once.`);
         return;
       }
       add(file, name);
@@ -148,6 +177,7 @@ export function listenForUploads() {
   for (const input of document.querySelectorAll('[data-upload]')) {
     input.hasChangeListener = true; // else unfold adds one, which looks for a text field beside it
     input.addEventListener('change', () => {
+      if (input.webkitdirectory) remarks.add('Browsers leave out empty subfolders here. To keep them, drop the folder on this page.');
       for (const file of input.files) add(file, file.webkitRelativePath || file.name);
       input.value = '';
     });
