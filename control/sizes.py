@@ -2,24 +2,33 @@
 
 from __future__ import annotations
 
+import re
+
 from dataplane.runtime.sizes import BINARY_UNITS, format_size, parse_size
 
 
 def format_exact_size(size: int) -> str:
     """Format a size for `parse_size`, using the largest binary unit that divides it exactly."""
-    return _format_exactly(size, ("TiB", "GiB", "MiB", "KiB"))
-
-
-def format_shortest_size(size: int) -> str:
-    """Format a size for `parse_size`, with a decimal unit if that needs a smaller number than a binary one."""
-    return _format_exactly(size, ("TiB", "TB", "GiB", "GB", "MiB", "MB", "KiB"))
-
-
-def _format_exactly(size: int, units: tuple[str, ...]) -> str:
-    for unit in units:
+    for unit in ("TiB", "GiB", "MiB", "KiB"):
         if size and size % (factor := parse_size(f"1{unit}")) == 0:
             return f"{size // factor}{unit}"
     return str(size)
+
+
+def format_shortest_size(size: int) -> str:
+    """Format a size for `parse_size` as a person would have typed it, such as 10GB or 1.5GiB."""
+    for unit in ("TiB", "TB", "GiB", "GB", "MiB", "MB", "KiB", "KB"):
+        if size >= (factor := parse_size(f"1{unit}")):
+            text = f"{size / factor:.2f}".rstrip("0").rstrip(".") + unit
+            if parse_size(text) == size:
+                return text
+    return str(size)
+
+
+def format_limit(size: int) -> str:
+    """Format a quota or a rate for display. One that was set in a decimal unit keeps it."""
+    decimal = re.fullmatch(r"([\d.]+)([MGT]B)", format_shortest_size(size))
+    return f"{decimal[1]} {decimal[2]}" if decimal else in_units(size)
 
 
 def in_units(size: float) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from django import template
-from django.utils.html import escape
+from django.utils.html import conditional_escape, escape
 from django.utils.safestring import SafeString
 
 from control.menu import page_title
@@ -32,6 +32,12 @@ def public_through(bucket: object) -> str:
 def menu_title(url: object) -> str:
     """Return the menu's title for a URL, so that a page's heading matches its menu entry."""
     return page_title(str(url))
+
+
+@register.filter
+def command_spans(text: str) -> SafeString:
+    """Show the commands between backticks as code. Other backticks stay, because they may be part of a name."""
+    return SafeString(re.sub(r"`((?:anvil|aws|mc) [^`]+)`", r"<code>\1</code>", conditional_escape(text)))
 
 
 @register.filter

@@ -451,8 +451,8 @@ class OverLimit(DomainError):
 
 
 class QuotaExceeded(OverLimit):
-    def __init__(self, what: str, limit: int) -> None:
-        super().__init__(f"{what} is limited to {limit}.")
+    def __init__(self, what: str, limit: int, advice: str = "") -> None:
+        super().__init__(f"{what} is limited to {limit}. {advice}".rstrip())
         self.what = what
         self.limit = limit
 

@@ -11,18 +11,16 @@ from typing import Final
 from anvil_site.apply.source import Entry
 from anvil_site.apply.transaction import Run
 from control.iam.table import OPERATIONS
-from control.models import Tenant
+from control.models import Bucket, Tenant
+from control.services.buckets import setting_mistakes
+from control.services.iam.policy_mistakes import S3_ACTIONS, folders_without_wildcard
 from dataplane.access.minio_admin import statements_of
-from dataplane.access.policy.catalog import ACTIONS
-from dataplane.access.policy.minio import LIST_BY_OBJECT_ACCESS, as_list
+from dataplane.access.policy.minio import as_list
 
 _CHILDREN: Final = {"policies": "iam_policies", "apps": "apps", "webhooks": "webhooks", "buckets": "buckets"}
 """The parts of a tenant in the file, with the relations that hold their rows."""
-_S3_ACTIONS: Final = (
-    *ACTIONS, "s3:ListAllMyBuckets", "s3:ListenBucketNotification", "s3:ListenNotification", LIST_BY_OBJECT_ACCESS,
-)  # fmt: skip
 _KNOWN_ACTIONS: Final = {
-    name.lower(): name for name in (*_S3_ACTIONS, *(f"iam:{each}" for each in OPERATIONS["iam"]), "iam:PassRole")
+    name.lower(): name for name in (*S3_ACTIONS, *(f"iam:{each}" for each in OPERATIONS["iam"]), "iam:PassRole")
 }
 _CHECKED_SERVICES: Final = ("s3:", "iam:", "object:", "bucket:")
 _SIMILARITY: Final = 0.8
@@ -66,6 +64,8 @@ def _check_siblings(run: Run, entries: dict[str, Entry], existing: Iterable[str]
 
 def check_policy(run: Run, entry: Entry, text: str) -> None:
     """Check the actions and resources of a valid policy."""
+    for mistake in folders_without_wildcard(statements_of(text)):
+        run.warn(entry, mistake)
     for statement in statements_of(text):
         for action in as_list(statement.get("Action") or statement.get("NotAction") or []):
             if not _is_known(action.lower()):
@@ -74,6 +74,15 @@ def check_policy(run: Run, entry: Entry, text: str) -> None:
         for resource in as_list(statement.get("Resource") or statement.get("NotResource") or []):
             if re.search(r"[,\s]arn:", resource):
                 _warn_of_list(run, entry, resource)
+
+
+def check_setting(run: Run, entry: Entry, bucket: Bucket, name: str, document: str) -> None:
+    """Check the S3 document of a bucket's setting."""
+    if name == "policy":
+        check_policy(run, entry, document)
+        return
+    for mistake in setting_mistakes.find(bucket, name, document):
+        run.warn(entry, mistake)
 
 
 def check_grant_resource(run: Run, entry: Entry, resource: str) -> None:

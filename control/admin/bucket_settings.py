@@ -1,13 +1,13 @@
 """Console pages for bucket settings. Each tab shows one S3 configuration as a form and as a raw document.
 
-Reads and writes go through the S3 API, which performs all validation and authorization.
+Reads and writes go through the S3 API, which validates and authorizes them. `setting_checks` refuses what S3 accepts
+although it cannot work.
 """
 
 from __future__ import annotations
 
 import hashlib
 import json
-from functools import partial
 from http import HTTPStatus
 from typing import Any, Final
 from xml.etree.ElementTree import Element
@@ -26,8 +26,10 @@ from control.admin.confirmation import (
     confirmation_page,
     is_confirmed,
 )
+from control.admin.form_errors import error_text
 from control.admin.object_browser.bucket_tabs import tab_links, url_name
 from control.admin.object_browser.views import IDENTITY_PARAM, BucketView, may_write
+from control.admin.setting_checks import fails_test_event, new_mistakes, stored_warnings
 from control.admin.setting_confirmations import confirmation_for
 from control.bucket_settings.cli_json import is_json, json_to_xml, unwrap
 from control.bucket_settings.elements import UnreadableDocument
@@ -39,19 +41,18 @@ from control.bucket_settings.fields import (
     rule_inputs,
     tab_for_bucket,
     tab_inputs,
+    with_choices,
 )
 from control.bucket_settings.quotas import parse_quota
-from control.bucket_settings.tabs import POLICY, QUOTA, TABS
+from control.bucket_settings.refusals import form_mistakes, in_words_of_form, without_position
+from control.bucket_settings.tabs import EVENTS, QUOTA, TABS
 from control.deployment import get_deployment
-from control.models import Webhook
+from control.models import Remote, Webhook
 from control.object_access import audit_trail
 from control.object_access.client import GatewayError
 from control.services.accounts.limits import QUOTA_FIELDS
 from control.services.buckets import buckets
-from control.services.buckets.table_lifecycle import lifecycle_warnings
 from control.services.tiers import RESERVED_NAMES
-from dataplane.access.policy.parse import parse_policy
-from dataplane.access.policy.version_gaps import version_gap_warnings
 from dataplane.contracts.buckets import DocumentKind
 from dataplane.contracts.objects import STORAGE_CLASSES
 from dataplane.errors import DomainError
@@ -94,13 +95,8 @@ class SettingsView(BucketView):
 
     def get(self, request: HttpRequest) -> HttpResponse:
         stored = self.stored()
-        if stored and self.tab.name == "lifecycle":
-            for warning in lifecycle_warnings(self.bucket):
-                messages.warning(request, warning)
-        if stored and self.tab is POLICY:
-            parse = partial(parse_policy, bucket=self.bucket.name, accountless=True)
-            for warning in version_gap_warnings("bucket policy", stored, parse):
-                messages.warning(request, warning)
+        for warning in stored_warnings(self.bucket, self.tab, stored) if stored else ():
+            messages.warning(request, warning)
         return self._render_tab(request, stored)
 
     @method_decorator(csrf_protect)
@@ -112,8 +108,9 @@ class SettingsView(BucketView):
         if request.POST.get("seen") != _digest(stored):
             refusal = "Your change was not saved, because someone else changed these settings. Review them and retry."
             return self._render_tab(request, stored, refusal=refusal, status=HTTPStatus.CONFLICT)
+        is_form = request.POST.get("what") == FORM
         try:
-            if request.POST.get("what") == FORM:
+            if is_form:
                 root = self._apply_form(request, submitted)
                 submitted = "" if self.tab.removable and is_empty_document(self.tab, root) else self.tab.write(root)
             elif request.POST.get("what") == DELETION:
@@ -121,18 +118,27 @@ class SettingsView(BucketView):
             document = unwrap(submitted)
             if self.tab.operation and is_json(document):
                 document = json_to_xml(self.tab.operation, document)
+            mistakes = [] if root is None else form_mistakes(self.tab, root, stored)
+            if refusal := " ".join(mistakes or new_mistakes(self.bucket, self.tab, stored, document)):
+                return self._render_tab(
+                    request, stored, submitted, root, refusal=refusal, status=HTTPStatus.BAD_REQUEST
+                )
             question = confirmation_for(self.bucket, self.tab, stored, document, removes_rule="remove" in request.POST)
             if question is not None and not is_confirmed(request):
                 return confirmation_page(request, question)
             self.save(request, document)
-        except GatewayError as refusal:
-            message = f"{refusal.code}: {refusal}" if refusal.code else str(refusal)
-            return self._render_tab(request, stored, submitted, root, refusal=message, status=refusal.status)
+        except GatewayError as error:
+            message = in_words_of_form(self.tab, submitted, str(error)) if is_form else str(error)
+            message = without_position(message) if is_json(unwrap(submitted)) and self.tab.operation else message
+            return self._render_tab(request, stored, submitted, root, refusal=message, status=error.status)
         except (UnreadableDocument, DomainError) as error:
-            return self._render_tab(request, stored, submitted, root, refusal=str(error), status=HTTPStatus.BAD_REQUEST)
-        messages.success(
-            request, f"{self.tab.title} settings {'saved' if document else 'deleted'} for {self.bucket.name}."
-        )
+            message = error_text(error) if isinstance(error, DomainError) else str(error)
+            return self._render_tab(request, stored, submitted, root, refusal=message, status=HTTPStatus.BAD_REQUEST)
+        if self.tab is EVENTS and fails_test_event(self.bucket, origin_of(request).request_id):
+            messages.error(request, "The settings are stored, but the test event failed. Events are retried for a day.")
+        else:
+            done = "saved" if document else "deleted"
+            messages.success(request, f"{self.tab.title} settings {done} for {self.bucket.name}.")
         return HttpResponseRedirect(self.address(url_name(self.tab.name)))
 
     def stored(self) -> str:
@@ -179,7 +185,8 @@ class SettingsView(BucketView):
         status: int = 200,
     ) -> HttpResponse:
         """Render the tab. After a failed save, `submitted` and `root` hold the rejected input as text and as a tree."""
-        tab: SettingsTab = tab_for_bucket(self.tab, self.bucket.name)
+        suggestions = self._suggestions()
+        tab = with_choices(tab_for_bucket(self.tab, self.bucket.name), suggestions)
         assert self.admin is not None
         text = stored if submitted is None else submitted
         is_readable = True
@@ -202,8 +209,9 @@ class SettingsView(BucketView):
             "inputs": tab_inputs(tab, root),
             "rules": list(rule_inputs(tab, root)),
             "new_rule": new_rule_inputs(tab),
-            "suggestions": self._suggestions(),
+            "suggestions": suggestions,
             "may_add_webhooks": self.admin.admin_site.get_model_admin(Webhook).has_add_permission(request),
+            "may_add_remotes": self.admin.admin_site.get_model_admin(Remote).has_add_permission(request),
         }
         return self.render(request, "control/admin/bucket_settings.html", context, status=status)
 
@@ -229,6 +237,8 @@ class SettingsView(BucketView):
                 return [
                     (row.minio_arn if ":" in row.lookup_name else prefix + row.name, row.redacted_url) for row in rows
                 ]
+            case "remotes":
+                return [(name, f"The remote {name}") for name in tenant.remotes.values_list("name", flat=True)]
             case "classes":
                 is_local = self.bucket.region.name == get_deployment().regional.region
                 tiers = TierRow.objects.values_list("name", flat=True)[:MAX_SUGGESTED] if is_local else ()

@@ -38,7 +38,7 @@ from control.services.accounts import limits
 from control.services.buckets import buckets, public_access
 from control.services.origin import AuditOrigin
 from control.services.topology.failure_tolerance import current_policy
-from control.sizes import in_units
+from control.sizes import format_limit, in_units
 from control.statistics.bucket_usage import attach_object_counts, attach_savings, saving_of
 from dataplane.contracts.buckets import Versioning
 from dataplane.metadata.models import BucketStateRow, UploadRow
@@ -70,6 +70,14 @@ class BucketAddForm(ServiceForm):
         model = Bucket
         fields = ["name", "tenant", "region"]
         help_texts = {"name": "Use 3 to 63 lowercase letters, digits, hyphens and dots. New buckets are private."}
+
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        super().__init__(*arguments, **options)
+        field: Any = self.fields["region"]
+        local = field.queryset.filter(name=get_deployment().regional.region)
+        if field.queryset.count() > 1:
+            field.help_text = "To create a bucket in another region, use the console of a node in that region."
+        field.queryset, field.initial = local, local.first()
 
     def create(self, given: dict[str, Any], origin: AuditOrigin) -> Bucket:
         quota = {field: given[field] for field in limits.QUOTA_FIELDS}
@@ -286,4 +294,4 @@ class BucketAdmin(ConsoleAdmin):
     @admin.display(description="Size")
     def size(self, row: Bucket) -> str | None:
         usage = usage_of(row)
-        return None if usage is None else format_with_quota(in_units(usage.bytes), row.quota_bytes, in_units)
+        return None if usage is None else format_with_quota(in_units(usage.bytes), row.quota_bytes, format_limit)

@@ -11,6 +11,7 @@ from django.http import HttpRequest
 from unfold.widgets import UnfoldAdminTextInputWidget
 
 from control.admin.base import ConsoleAdmin, ServiceForm, count_label
+from control.admin.confirmation import Confirmation, require_confirmation
 from control.deployment import get_deployment
 from control.models import EncryptionKey, Role
 from control.services.accounts import encryption_keys, key_deletion
@@ -41,6 +42,8 @@ class KeyChangeForm(ServiceForm):
         help_texts = {"enabled": "Objects under a disabled key can be neither read nor written."}
 
     def change(self, row: EncryptionKey, given: dict[str, Any], origin: AuditOrigin) -> EncryptionKey:
+        if row.enabled and not given["enabled"] and (warning := key_deletion.disabling_warning(row)):
+            require_confirmation(self.request, Confirmation(f"Disable the key {row}?", warning, "Disable the key"))
         return encryption_keys.set_enabled(row, enabled=given["enabled"], origin=origin)
 
 

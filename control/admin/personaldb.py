@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from contextlib import suppress
 from datetime import datetime
+from typing import Any
 
 from django.contrib import admin
-from django.db.models import CharField, Func, QuerySet
+from django.db.models import CharField, Func, Q, QuerySet
 from django.http import HttpRequest
 from django.utils import timezone
 from django.utils.html import format_html, format_html_join
@@ -32,6 +33,17 @@ class PersonalDbGroupAdmin(ConsoleAdmin):
     def get_queryset(self, request: HttpRequest) -> QuerySet[PersonalDbGroupRow]:
         rows: QuerySet[PersonalDbGroupRow] = super().get_queryset(request)
         return rows.exclude(bucket_id=None)  # Groups without a bucket are being deleted.
+
+    def get_search_results(self, request: HttpRequest, queryset: QuerySet[PersonalDbGroupRow], search_term: str) -> Any:
+        """Also find a group by its bucket's name, or by `bucket/name` as the list shows it."""
+        term = search_term.strip()
+        if not term or "\0" in term:
+            return super().get_search_results(request, queryset, search_term)
+        bucket, slash, name = term.partition("/")
+        buckets = Bucket.objects.filter(**{"name__iexact" if slash else "name__icontains": bucket})
+        in_bucket = Q(bucket_id__in=list(buckets.values_list("pk", flat=True)), name__icontains=name)
+        by_name, _ = super().get_search_results(request, queryset, term)
+        return by_name | queryset.filter(in_bucket), False
 
     @admin.display(description="Group")
     def shared_as(self, group: PersonalDbGroupRow) -> str:

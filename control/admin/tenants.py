@@ -6,6 +6,7 @@ from typing import Any
 
 from django.contrib import admin
 from django.db import transaction
+from django.http import HttpRequest
 
 from control.admin.base import ConsoleAdmin, ServiceForm, related_rows_link
 from control.admin.charts import ChartedAdmin
@@ -14,27 +15,44 @@ from control.models import Tenant
 from control.services.accounts import tenants
 from control.services.accounts.limits import QUOTA_FIELDS, RATE_FIELDS
 from control.services.origin import AuditOrigin
+from control.sizes import format_limit
+
+_SIZES = {
+    "quota_bytes": "size_quota",
+    "upload_bytes_per_second": "upload_rate",
+    "download_bytes_per_second": "download_rate",
+}
+"""The methods that show the sizes to users who cannot edit them, by field."""
 
 
-class TenantAddForm(ServiceForm):
+class _QuotaForm(ServiceForm):
+    quota_bytes = SizeField(
+        label="Size quota", help_text="The total for all buckets, such as 10GiB. Leave empty for no limit."
+    )
+
+
+class TenantAddForm(_QuotaForm):
     class Meta:
         model = Tenant
-        fields = ["name", "bucket_limit", "email"]
+        fields = ["name", "bucket_limit", "email", *QUOTA_FIELDS]
+        labels = {"quota_objects": "Object quota"}
+        help_texts = {"quota_objects": "Includes old versions and delete markers."}
 
+    @transaction.atomic
     def create(self, given: dict[str, Any], origin: AuditOrigin) -> Tenant:
-        return tenants.create(given["name"], bucket_limit=given["bucket_limit"], email=given["email"], origin=origin)
+        row = tenants.create(given["name"], bucket_limit=given["bucket_limit"], email=given["email"], origin=origin)
+        return tenants.set_quota(row, {field: given[field] for field in QUOTA_FIELDS}, origin=origin)
 
 
-class TenantChangeForm(ServiceForm):
-    quota_bytes = SizeField(help_text="The total for all buckets, such as 10GiB. Leave empty for no limit.")
+class TenantChangeForm(_QuotaForm):
     upload_bytes_per_second = SizeField(help_text="Per node, for example 100MiB. Faster uploads are throttled.")
     download_bytes_per_second = SizeField(help_text="Per node. Faster downloads are throttled.")
 
     class Meta:
         model = Tenant
         fields = ["enabled", "bucket_limit", "email", *QUOTA_FIELDS, *RATE_FIELDS]
-        help_texts = {
-            "quota_objects": "Includes old versions and delete markers.",
+        labels = TenantAddForm.Meta.labels
+        help_texts = TenantAddForm.Meta.help_texts | {
             "requests_per_second": "The average rate allowed per node.",
             "request_burst": "The number of requests allowed in a burst. The default is one second's worth.",
             "parallel_requests": "The number of concurrent requests allowed per node.",
@@ -47,6 +65,10 @@ class TenantChangeForm(ServiceForm):
         return tenants.update(
             row, enabled=given["enabled"], bucket_limit=given["bucket_limit"], email=given["email"], origin=origin
         )
+
+
+def _limit_label(size: int | None) -> str:
+    return "No limit" if size is None else format_limit(size)
 
 
 @admin.register(Tenant)
@@ -71,6 +93,21 @@ class TenantAdmin(ChartedAdmin, ConsoleAdmin):
     removable = True
     tenant_paths = ("pk",)
     editable_by_tenants = False
+
+    def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> Any:
+        return [_SIZES.get(name, name) for name in super().get_readonly_fields(request, obj)]
+
+    @admin.display(description="Size quota")
+    def size_quota(self, tenant: Tenant) -> str:
+        return _limit_label(tenant.quota_bytes)
+
+    @admin.display(description="Upload per second")
+    def upload_rate(self, tenant: Tenant) -> str:
+        return _limit_label(tenant.upload_bytes_per_second)
+
+    @admin.display(description="Download per second")
+    def download_rate(self, tenant: Tenant) -> str:
+        return _limit_label(tenant.download_bytes_per_second)
 
     @admin.display(description="Apps")
     def its_apps(self, tenant: Tenant) -> str:

@@ -14,7 +14,7 @@ from unfold.widgets import UnfoldAdminTextInputWidget
 from control.admin.base import count_label
 from control.deployment import get_deployment
 from control.models import Tenant
-from control.sizes import format_exact_size, in_units
+from control.sizes import format_limit, format_shortest_size, in_units
 from control.statistics.bucket_usage import USAGE_UNAVAILABLE, attach_usage, usage_of, usage_rows
 from dataplane.metadata.models import VectorIndexRow
 from dataplane.runtime.sizes import parse_size
@@ -40,7 +40,7 @@ class SizeField(forms.CharField):
             raise ValidationError(f"{text} {error}.") from error
 
     def prepare_value(self, value: Any) -> Any:
-        return format_exact_size(value) if isinstance(value, int) else value
+        return format_shortest_size(value) if isinstance(value, int) else value
 
 
 def format_tenant_usage(tenant: Tenant) -> str | None:
@@ -53,7 +53,9 @@ def format_tenant_usage(tenant: Tenant) -> str | None:
         logger.warning(USAGE_UNAVAILABLE, exc_info=True)
         return None
     versions = format_with_quota(count_label(usage["versions"] or 0, "version"), tenant.quota_objects, "{:,}".format)
-    size = format_with_quota(in_units((usage["bytes"] or 0) + (vectors["bytes"] or 0)), tenant.quota_bytes, in_units)
+    size = format_with_quota(
+        in_units((usage["bytes"] or 0) + (vectors["bytes"] or 0)), tenant.quota_bytes, format_limit
+    )
     of_vectors = f", including {in_units(vectors['bytes'])} of vectors" if vectors["bytes"] else ""
     return f"{size}{of_vectors}; {versions}"
 

@@ -32,7 +32,8 @@ class SettingField:
     choices: Mapping[str, str] = field(default_factory=dict)
     """The display label for each value."""
     suggests: str = ""
-    """The name of the list that provides autocomplete suggestions, such as `webhooks`."""
+    """The name of the list that provides autocomplete suggestions, such as `webhooks`. It extends a choice."""
+    required: bool = False
     kept: bool = False
     """Whether clearing the field leaves an empty element instead of removing it."""
     unset: str = ""
@@ -192,6 +193,16 @@ def _fill(fields: tuple[SettingField, ...], element: Element, given: Mapping[str
         elif each.kind is not SettingKind.TEXT:
             values = [text.strip() for text in values]
         each.write(element, [text for text in values if text])
+
+
+def with_choices(tab: SettingsTab, lists: Mapping[str, list[tuple[str, str]]]) -> SettingsTab:
+    """Return the tab with the named lists of values and labels added to the choices of its rules."""
+    if tab.rules is None:
+        return tab
+    fields = (
+        replace(each, choices={**each.choices, **dict(lists.get(each.suggests, ()))}) for each in tab.rules.fields
+    )
+    return replace(tab, rules=replace(tab.rules, fields=tuple(fields)))
 
 
 def tab_for_bucket(tab: SettingsTab, bucket: str) -> SettingsTab:

@@ -7,7 +7,7 @@ from typing import Final
 from xml.etree.ElementTree import Element, SubElement
 
 from control.bucket_settings.elements import UnreadableDocument
-from control.sizes import format_exact_size
+from control.sizes import format_shortest_size
 from dataplane.runtime.sizes import parse_size
 
 BYTES: Final = "quota_bytes"
@@ -32,7 +32,7 @@ def read_quota(text: str) -> Element:
     root = Element("Quota")
     for name, value in parse_quota(text).items():
         if value is not None:
-            SubElement(root, name).text = format_exact_size(value) if name == BYTES else str(value)
+            SubElement(root, name).text = format_shortest_size(value) if name == BYTES else str(value)
     return root
 
 
@@ -42,7 +42,7 @@ def write_quota(root: Element) -> str:
     try:
         quota = {BYTES: parse_size(size) if size else None}
     except ValueError as error:
-        raise UnreadableDocument(f"{size} {error}.") from None
+        raise UnreadableDocument(f"Size: {size} {error}.") from None
     if count and not (count.isascii() and count.isdecimal() and len(count) < 20):
-        raise UnreadableDocument(f"{count} is not a number of objects.")
+        raise UnreadableDocument(f"Objects: {count} is not a number of objects.")
     return json.dumps({**quota, OBJECTS: int(count) if count else None}, indent=2)

@@ -9,8 +9,10 @@ from xml.etree.ElementTree import Element, SubElement
 from control.bucket_settings.fields import RuleGroup, SettingField, SettingKind, SettingsTab
 from control.bucket_settings.policies import read_policy, write_policy
 from control.bucket_settings.quotas import read_quota, write_quota
+from control.bucket_settings.replication import assign_priorities, read_rules, write_rules
 
 _STATUS: Final = {"Enabled": "Enabled", "Disabled": "Disabled"}
+_SWITCH: Final = {"Disabled": "No", "Enabled": "Yes"}
 _PROTOCOLS: Final = {"": "Same as the request", "https": "https", "http": "http"}
 
 VERSIONING: Final = SettingsTab(
@@ -259,6 +261,7 @@ EVENTS: Final = SettingsTab(
                 "Webhook",
                 ("Topic", "Queue", "CloudFunction"),
                 suggests="webhooks",
+                required=True,
                 help="The webhook's ARN.",
             ),
             SettingField(
@@ -441,10 +444,72 @@ QUOTA: Final = SettingsTab(
 REPLICATION: Final = SettingsTab(
     name="replication",
     title="Replication",
-    about="Replication rules copy new versions to other buckets. Rules that you save here stop if you lose access.",
+    about="Replication rules copy new versions to another bucket of this tenant, or to a bucket at a remote. "
+    "Versioning must be enabled. Rules that you save here stop if you lose access.",
     parameter="replication",
     operation="PutBucketReplication",
-    empty="<ReplicationConfiguration/>",
+    empty="<ReplicationConfiguration><Role/></ReplicationConfiguration>",
+    read=read_rules,
+    write=write_rules,
+    tidy=assign_priorities,
+    rules=RuleGroup(
+        noun="rule",
+        tags=("Rule",),
+        new="<ReplicationConfiguration><Rule><Status>Enabled</Status><Filter><Prefix/></Filter>"
+        "<DeleteMarkerReplication><Status>Disabled</Status></DeleteMarkerReplication>"
+        "<ExistingObjectReplication><Status>Disabled</Status></ExistingObjectReplication>"
+        "</Rule></ReplicationConfiguration>",
+        fields=(
+            SettingField(
+                "remote",
+                "Replicate to",
+                ("Destination/Remote",),
+                SettingKind.CHOICE,
+                {"": "This region"},
+                suggests="remotes",
+            ),
+            SettingField(
+                "bucket",
+                "Destination bucket",
+                ("Destination/Bucket",),
+                suggests="buckets",
+                required=True,
+                help="The name of an existing bucket.",
+            ),
+            SettingField(
+                "prefix",
+                "Prefix",
+                ("Filter/Prefix", "Filter/And/Prefix", "Prefix"),
+                kept=True,
+                help="For example, reports/. Leave empty for all objects.",
+            ),
+            SettingField(
+                "existing",
+                "Copy existing objects",
+                ("ExistingObjectReplication/Status",),
+                SettingKind.CHOICE,
+                _SWITCH,
+            ),
+            SettingField(
+                "markers",
+                "Replicate deletions",
+                ("DeleteMarkerReplication/Status",),
+                SettingKind.CHOICE,
+                _SWITCH,
+                unset="Default",
+                help="Copies delete markers. Old versions stay in the destination.",
+            ),
+            SettingField("status", "Status", ("Status",), SettingKind.CHOICE, _STATUS),
+            SettingField("id", "Name", ("ID",), help="Generated if left empty."),
+            SettingField(
+                "priority",
+                "Priority",
+                ("Priority",),
+                SettingKind.NUMBER,
+                help="Among rules for one destination, the highest applies. Assigned if left empty.",
+            ),
+        ),
+    ),
 )
 
 TABS: Final[Mapping[str, SettingsTab]] = {

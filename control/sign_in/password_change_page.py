@@ -48,7 +48,7 @@ def password_change_page(request: HttpRequest) -> HttpResponseBase:
         if is_required:
             messages.info(request, "Replace the password that you were sent with one that only you know.")
         return view(request)
-    if is_required and request.POST.get("new_password1") == request.POST.get("old_password"):
+    if (new := request.POST.get("new_password1")) and new == request.POST.get("old_password"):
         messages.error(request, "The new password must differ from the old one.")
         return HttpResponseRedirect(request.path)
     try:

@@ -10,6 +10,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
+DEFAULT_KEY: Final = "aws/s3"
+"""The key for requests that name none. It is created on first use."""
 _MAX_KEY_NAME: Final = 128
 
 

@@ -8,11 +8,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import Final
 
 from dataplane.contracts.buckets import BucketRecord, DocumentKind
 from dataplane.contracts.objects import ObjectAttributes, ObjectVersion, UploadRecord
-from dataplane.contracts.seals import NamedKey, ObjectSeal, SealKind, key_reference
+from dataplane.contracts.seals import DEFAULT_KEY, NamedKey, ObjectSeal, SealKind, key_reference
 from dataplane.errors import NamedKeyDisabled, NamedKeyMissing, WrongCustomerKey
 from s3gateway.http.errors import S3Error, customer_key_required, invalid_argument, not_implemented
 from s3gateway.operations.call import Call
@@ -29,7 +28,6 @@ from s3gateway.shapes.encryption import (
     server_side_algorithm,
 )
 
-DEFAULT_KEY: Final = "aws/s3"
 """The tenant key used for `aws:kms` without a key ID. As on AWS, it is created on first use."""
 
 

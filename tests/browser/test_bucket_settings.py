@@ -20,7 +20,7 @@ from tests.support.console_person import ConsolePerson
 from tests.support.manual.blocks import shell_block
 from tests.support.node_process import RunningNode
 
-BUCKET = "settings"
+BUCKET, COPIES = "settings", "settings-copies"
 PAGES = f"control/bucket/settings/{BUCKET}/"
 HIDDEN = re.compile(r'<input type="hidden" name="(seen|document)" value="([^"]*)"')
 TYPED: dict[str, dict[str, str | list[str]]] = {
@@ -39,6 +39,7 @@ TYPED: dict[str, dict[str, str | list[str]]] = {
     "website": {"index": "index.html", "error": "404 <b>.html"},
     "logging": {"target": BUCKET, "prefix": "logs/"},
     "quota": {"bytes": "10GiB", "objects": "5"},
+    "replication": {"new-bucket": COPIES, "new-prefix": "shared/", "new-status": "Enabled", "new-markers": "Enabled"},
 }
 """Tab -> what a person types into its form."""
 
@@ -46,6 +47,8 @@ TYPED: dict[str, dict[str, str | list[str]]] = {
 @pytest.fixture(scope="module")
 def admin(admin: ConsolePerson, node: RunningNode, s3: Any) -> ConsolePerson:
     s3.create_bucket(Bucket=BUCKET)
+    s3.create_bucket(Bucket=COPIES)
+    s3.put_bucket_versioning(Bucket=COPIES, VersioningConfiguration={"Status": "Enabled"})
     node.manage("webhooks_create", "--tenant-name", "default", "--webhook-name", "hook", "--url", "http://127.0.0.1:9/")
     return admin
 
@@ -84,8 +87,65 @@ def test_refusal_is_the_one_of_the_s3_api(admin: ConsolePerson, s3: Any) -> None
     error = refused.value.response["Error"]
     status, page = save(admin, "lifecycle", **{"new-id": "a <b>", "new-status": "Enabled", "new-days": "0"})
     assert status == refused.value.response["ResponseMetadata"]["HTTPStatusCode"]
-    assert html.escape(f"{error['Code']}: {error['Message']}") in page
+    assert html.escape(error["Message"]) in page
     assert 'value="a &lt;b&gt;"' in page, "what was typed is gone"
+
+
+PUBLIC_FOLDER = {"new-effect": "Allow", "new-principals": "*", "new-actions": "s3:GetObject"}
+
+
+@pytest.mark.parametrize(
+    ("tab", "typed", "refusal"),
+    [
+        ("encryption", {"algorithm": "aws:kms", "key": "alias/absent"}, "has no encryption key alias/absent"),
+        ("encryption", {"algorithm": "aws:kms", "key": "arn:aws:kms:us-east-1:other:alias/aws/s3"}, "has no encr"),
+        ("cors", {"new-origins": "https://a.example/", "new-methods": "GET"}, "Write https://a.example instead"),
+        ("cors", {"new-origins": "a.example:8080", "new-methods": "GET"}, "Write https://a.example:8080 instead"),
+        ("cors", {"new-origins": "*"}, "Rule 1 needs “Origins” and “Methods”"),
+        ("policy", PUBLIC_FOLDER | {"new-resources": "arn:aws:s3:::BUCKET/public/"}, "/public/* instead"),
+        ("lifecycle", {"new-prefix": "logs/ ", "new-days": "1"}, "Rule 1: “Prefix” begins or ends with a space"),
+        ("lifecycle", {"new-status": "Enabled", "new-days": "ten"}, "Rule 1: “Delete objects after (days)” must be"),
+        ("object-lock", {"mode": "GOVERNANCE"}, "needs either “Period in days” or “Or period in years”"),
+        ("replication", {"new-status": "Enabled", "new-prefix": "a/"}, "Rule 1 needs “Destination bucket”"),
+        ("replication", {"new-status": "Enabled", "new-bucket": COPIES, "new-priority": "x"}, "1: “Priority” must"),
+    ],
+)
+def test_a_setting_that_cannot_work_is_refused_in_the_words_of_the_form(
+    admin: ConsolePerson, bucket: str, tab: str, typed: dict[str, str], refusal: str
+) -> None:
+    url = f"control/bucket/settings/{bucket}/{tab}/"
+    before, typed = hidden(admin.get(url)[1]), {name: text.replace("BUCKET", bucket) for name, text in typed.items()}
+    status, page = admin.post(url, what="form", sure="yes", **before, **typed)
+    [alert] = re.findall(r'role="alert".*', html.unescape(page))
+    assert (status, refusal in alert, "line " in alert) == (400, True, False), alert
+    assert hidden(admin.get(url)[1]) == before
+
+
+def test_a_mistake_that_s3_stored_is_shown_and_blocks_nothing(admin: ConsolePerson, bucket: str, s3: Any) -> None:
+    rule = {"AllowedMethods": ["GET"], "AllowedOrigins": ["a.example"]}
+    s3.put_bucket_cors(Bucket=bucket, CORSConfiguration={"CORSRules": [rule]})
+    _, page = admin.get(url := f"control/bucket/settings/{bucket}/cors/")
+    assert "No browser sends the origin a.example" in page
+    typed = {"new-origins": "*.b.example\nhttp://[::1]:3000\nhttps://*.c.example\nnull\n*", "new-methods": "PUT"}
+    assert admin.post(url, what="form", **hidden(page), **typed)[0] == 302
+
+
+def test_a_default_key_names_its_bucket_before_it_stops_working(admin: ConsolePerson, bucket: str) -> None:
+    [tenant_id] = set(
+        re.findall(r"/tenant/(\d+)/change/", admin.get("control/tenant/?q=default")[1].partition("<tbody")[2])
+    )
+    assert admin.post("control/encryptionkey/add/", tenant=tenant_id, name=bucket)[0] == 302
+    _, page = admin.get(url := f"control/bucket/settings/{bucket}/encryption/")
+    assert admin.post(url, what="form", **hidden(page), algorithm="aws:kms", key=f"alias/{bucket}")[0] == 302
+    key = re.findall(r"(control/encryptionkey/[0-9a-f-]{36})/", admin.get(f"control/encryptionkey/?q={bucket}")[1])[0]
+    assert f"is the default of the bucket '{bucket}'" in html.unescape(admin.get(f"{key}/delete/")[1])
+    assert f"whose uploads fail while it is disabled: {bucket}." in admin.post(f"{key}/change/")[1]
+
+
+@pytest.mark.parametrize(("typed", "shown"), [("10 GB", "10GB"), ("1.5GiB", "1.5GiB"), ("1000 MiB", "1000MiB")])
+def test_a_quota_reads_back_as_it_was_typed(admin: ConsolePerson, typed: str, shown: str) -> None:
+    assert save(admin, "quota", bytes=typed, objects="")[0] == 302
+    assert f'value="{shown}"' in admin.get(f"{PAGES}quota/")[1]
 
 
 def test_change_of_somebody_else_is_not_overwritten(admin: ConsolePerson, s3: Any) -> None:

@@ -46,7 +46,12 @@ def test_a_tiered_object_shows_its_class_its_outage_and_its_restore(
 
     tiers = admin_url(console, "metadata/tierrow/")
     wait_until(lambda: console.get(tiers) or "in 1 version" in console.page_source, "the object is on the tier")
+    console.find_element(By.LINK_TEXT, tier).click()
+    console.find_element(By.ID, "test").click()
+    await_text(console, "passed the test")
     proxy.fail(Fault.RESET)
+    console.find_element(By.ID, "test").click()
+    await_text(console, "State: failing")
     console.get(admin_url(console, f"control/bucket/objects/{bucket}/download/?key=film"))
     await_text(console, "film cannot be downloaded.")
     await_text(console, tier)

@@ -19,7 +19,7 @@ from control.admin.identity.fields import get_owner, owner_value
 from control.admin.identity.policy_warnings import PolicyWarningsAdmin
 from control.admin.tenancy import tenant_of
 from control.models import IamInlinePolicy, IamPolicy, IamPolicyVersion
-from control.services.iam import identity_policies, managed_policies, policy_problems
+from control.services.iam import identity_policies, managed_policies, policy_mistakes, policy_problems
 from control.services.iam.entities import PolicyOwner
 from control.services.origin import AuditOrigin
 from dataplane.errors import InvalidArgument, QuotaExceeded
@@ -61,6 +61,7 @@ class PolicyAddForm(ServiceForm):
 
     def create(self, given: dict[str, Any], origin: AuditOrigin) -> IamPolicy:
         text, description = given["document"], given["description"]
+        policy_mistakes.refuse_new(text)
         return managed_policies.create(
             given["tenant"].pk, given["name"], text, path="/", description=description, tags={}, origin=origin
         )
@@ -89,6 +90,7 @@ class PolicyChangeForm(ServiceForm):
         if text not in (present, pretty_json(present)):
             if number != row.default_version:
                 raise InvalidArgument("version", f"v{number}", "select a version or edit the document, but not both.")
+            policy_mistakes.refuse_new(text, present)
             try:
                 managed_policies.add_version(row, text, as_default=True, origin=origin)
             except QuotaExceeded as error:
@@ -185,6 +187,7 @@ class InlinePolicyAddForm(ServiceForm):
 
     def create(self, given: dict[str, Any], origin: AuditOrigin) -> IamInlinePolicy:
         owner = get_owner(given["owner"], tenant_of(self.request))
+        policy_mistakes.refuse_new(given["text"])
         return identity_policies.create_inline(owner, given["name"], given["text"], origin=origin)
 
 
@@ -200,6 +203,7 @@ class InlinePolicyChangeForm(ServiceForm):
         self.initial["text"] = pretty_json(self.instance.text)
 
     def change(self, row: IamInlinePolicy, given: dict[str, Any], origin: AuditOrigin) -> IamInlinePolicy:
+        policy_mistakes.refuse_new(given["text"], row.text)
         identity_policies.put_inline(_owner_of(row), row.name, given["text"], origin=origin)
         return row
 

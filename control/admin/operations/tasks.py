@@ -1,4 +1,4 @@
-"""Console pages for the background tasks and leases of this node's region. Tasks can be retried or discarded."""
+"""Console pages for the background tasks and leases of this node's region. Tasks can be retried or cancelled."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ class TaskChangeForm(ServiceForm):
     try_again = forms.BooleanField(
         required=False,
         widget=UnfoldBooleanSwitchWidget,
-        help_text="Retry the task now and reset its attempt count. To discard the task, delete it.",
+        help_text="Retry the task now and reset its attempt count. To cancel the task, delete it.",
     )
 
     class Meta:
@@ -58,10 +58,16 @@ class TaskAdmin(ConsoleAdmin):
     ordering = ("id",)
     change_form_class = TaskChangeForm
     removable = True
-    deletion_warning = "The task's work will not be done."
+
+    def render_delete_form(self, request: HttpRequest, context: dict[str, Any]) -> Any:
+        response = super().render_delete_form(request, context)
+        response.context_data["deletion_warning"] = (
+            f"The task is cancelled. {tasks.cost_of_cancelling(context['object'])}"
+        )
+        return response
 
     def remove(self, row: TaskRow, origin: AuditOrigin) -> None:
-        tasks.discard(row.pk, origin=origin)
+        tasks.cancel(row.pk, origin=origin)
 
     @label_column("State", {"pending": "info", "running": "success", "waiting": "warning", "dead": "danger"})
     def state(self, task: TaskRow) -> str:

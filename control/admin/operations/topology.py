@@ -41,12 +41,16 @@ class RegionAddForm(ServiceForm):
 
 @admin.register(Region)
 class RegionAdmin(ConsoleAdmin):
-    list_display = ("name", "created_at")
+    list_display = ("name", "state", "created_at")
     search_fields = ("name",)
-    readonly_fields = ("name", "created_at")
+    readonly_fields = ("name", "state", "created_at")
     add_form_class = RegionAddForm
     removable = True
     shared_by_tenants = True
+
+    @admin.display(description="State")
+    def state(self, region: Region) -> str:
+        return regions.missing_node_advice(region.name) or "In service"
 
     def remove(self, row: Region, origin: AuditOrigin) -> None:
         regions.delete(row, origin=origin)

@@ -18,6 +18,9 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.management.rows import key_row
-        from control.services.accounts import encryption_keys
+        from control.services.accounts import encryption_keys, key_deletion
 
-        self.show(key_row(encryption_keys.set_enabled(key_of(options), enabled=False, origin=self.origin(options))))
+        key = encryption_keys.set_enabled(key_of(options), enabled=False, origin=self.origin(options))
+        self.show(key_row(key))
+        if warning := key_deletion.disabling_warning(key):
+            self.stderr.write(warning)

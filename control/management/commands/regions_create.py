@@ -21,3 +21,5 @@ class Command(ControlCommand):
 
         region, _ = regions.ensure(options["name"], origin=self.origin(options))
         self.show(region_row(region))
+        if advice := regions.missing_node_advice(region.name):
+            self.stderr.write(advice)

@@ -36,6 +36,11 @@ def create(
 ) -> AdminUser:
     """Create a console user. `tenant` is required for a tenant admin or member, and not allowed for other roles."""
     user = AdminUser(username=username, email=email, role=role, tenant=tenant)
+    _validate_fields(user)
+    namesakes = list(AdminUser.objects.filter(username__iexact=user.username).values_list("username", flat=True))
+    if namesakes and user.username not in namesakes:
+        reason = f"it differs from the user {namesakes[0]} only in case. Choose another name."
+        raise InvalidArgument("username", username, reason)
     _validate_password(password, user)
     user.set_password(password)
     return insert(user, origin=origin)

@@ -161,6 +161,12 @@ def find(tenant_id: int, reference: str, *, key_ring: KeyRing) -> NamedKey | Non
     return NamedKey(str(key.pk), key.name, tenant_id, key.enabled, list(versions)[-1], versions)
 
 
+def find_row(tenant_id: int, reference: str) -> EncryptionKey | None:
+    """Return the row of the key with the given ID or name, or None."""
+    rows = EncryptionKey.objects.filter(tenant_id=tenant_id)
+    return (rows.filter(pk=reference) if is_key_id(reference) else rows.filter(name=reference)).first()
+
+
 def plaintext_versions(key: NamedKey, vault: VaultTransit | None) -> Mapping[str, bytes]:
     """Return the versions of a key from `find`, unwrapping them in Vault if necessary. Raises `VaultUnavailable`."""
     if not key.vault_key:

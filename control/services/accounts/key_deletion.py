@@ -6,12 +6,14 @@ separately: it closes the key to new objects, and finds no object under it. The 
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from xml.etree import ElementTree
 
 from django.db import transaction
 from django.db.models import Q
 
 from control.models import Bucket, BucketDocument, EncryptionKey, Region
+from control.naming import first_names
 from control.services.accounts import encryption_keys
 from control.services.origin import AuditOrigin
 from dataplane.contracts.buckets import DocumentKind
@@ -25,7 +27,8 @@ def delete(key: EncryptionKey, *, region: str, origin: AuditOrigin) -> None:
     """Release a disabled key in this node's `region`, and delete it. Raises `Conflict` if it remains."""
     key_id = str(key.pk)
     with transaction.atomic():
-        _require_no_default(_require_disabled(key))
+        _require_no_default(key)
+        _require_disabled(key)
         closed_at = closed_keys.close(key_id)
     # The search reads all of the tenant's versions, so the key's row is not locked meanwhile.
     try:
@@ -52,9 +55,25 @@ def delete(key: EncryptionKey, *, region: str, origin: AuditOrigin) -> None:
 
 def check_deletable(key: EncryptionKey, *, region: str) -> None:
     """Raise the `Conflict` for which `delete` would not release the key in this region. Nothing is changed."""
+    _require_no_default(key)
     with transaction.atomic():
-        _require_no_default(_require_disabled(key))
+        _require_disabled(key)
     _require_unused(key, region)
+
+
+def buckets_with_default(key: EncryptionKey) -> Iterator[str]:
+    """Yield the names of the buckets whose default encryption names the key."""
+    documents = BucketDocument.objects.filter(bucket__tenant=key.tenant, kind=DocumentKind.ENCRYPTION.value)
+    for bucket, text in documents.order_by("bucket__name").values_list("bucket__name", "text"):
+        given = ElementTree.fromstring(text).findtext(".//{*}KMSMasterKeyID")  # noqa: S314 - the gateway wrote it
+        if given and key_reference(given, key.tenant.name) in (str(key.pk), key.name):
+            yield bucket
+
+
+def disabling_warning(key: EncryptionKey) -> str:
+    """Name the buckets whose uploads fail while the key is disabled. Return an empty string if there are none."""
+    names = first_names(buckets_with_default(key))
+    return names and f"The key is the default of these buckets, whose uploads fail while it is disabled: {names}."
 
 
 def reopen_if_enabled(key: NamedKey) -> None:
@@ -104,11 +123,8 @@ def _require_disabled(key: EncryptionKey) -> EncryptionKey:
 
 
 def _require_no_default(key: EncryptionKey) -> None:
-    documents = BucketDocument.objects.filter(bucket__tenant=key.tenant, kind=DocumentKind.ENCRYPTION.value)
-    for bucket, text in documents.values_list("bucket__name", "text").iterator():
-        given = ElementTree.fromstring(text).findtext(".//{*}KMSMasterKeyID")  # noqa: S314 - the gateway wrote it
-        if given and key_reference(given, key.tenant.name) in (str(key.pk), key.name):
-            raise Conflict(
-                f"The encryption key {str(key)!r} is the default of the bucket {bucket!r}. Change that bucket's "
-                "default encryption first."
-            )
+    if bucket := next(buckets_with_default(key), None):
+        raise Conflict(
+            f"The encryption key {str(key)!r} is the default of the bucket {bucket!r}. Change that bucket's "
+            "default encryption first."
+        )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import copy
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from django.db import IntegrityError, transaction
 from django.db.models import Q
@@ -94,6 +94,12 @@ def recheck(remote: Remote, *, key_ring: KeyRing) -> str:
     fault = probe_remote(remote, decrypt_secret(remote, key_ring=key_ring), buckets)
     _store_outcome(remote, error := fault.message if fault else "")
     return error
+
+
+def refusal_of(remote: Remote, buckets: Collection[str], *, key_ring: KeyRing) -> str:
+    """Return the reason if the store rejects the key or lacks one of the buckets, or else an empty string."""
+    fault = probe_remote(remote, decrypt_secret(remote, key_ring=key_ring), buckets)
+    return fault.message if fault and fault.is_certain else ""
 
 
 def delete(remote: Remote, *, origin: AuditOrigin) -> None:

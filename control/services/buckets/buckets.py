@@ -17,12 +17,13 @@ from control.services.accounts.limits import LimitChanges
 from control.services.buckets import bucket_phases, public_access
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
-from control.services.topology import erasure_profiles
+from control.services.topology import erasure_profiles, regions
 from dataplane.contracts.buckets import EMPTY_DOCUMENTS, DocumentKind
 from dataplane.errors import (
     BucketAlreadyExists,
     BucketAlreadyOwnedByYou,
     BucketNotEmpty,
+    InvalidArgument,
     NoSuchBucket,
     OperationAborted,
 )
@@ -55,6 +56,8 @@ def create(
     `TooManyBuckets`, and `OperationAborted` while a deletion or conflicting creation is pending.
     """
     validate_bucket_name(name)
+    if region != regional.region and (advice := regions.missing_node_advice(region)):
+        raise InvalidArgument("region", region, f"this node serves the region {regional.region!r}. {advice}")
     regional.require(region)
     for _ in range(CLAIM_ATTEMPTS):
         holder = Bucket.objects.select_related("tenant", "region").filter(name=name).first()

@@ -82,7 +82,9 @@ def add_version(policy: IamPolicy, text: str, *, as_default: bool, origin: Audit
     with transaction.atomic():
         row = _locked(policy)
         if row.versions.count() >= MAX_VERSIONS:
-            raise QuotaExceeded("The number of versions of a policy", MAX_VERSIONS)
+            raise QuotaExceeded(
+                "The number of versions of a policy", MAX_VERSIONS, "Delete one of its older versions, and save again."
+            )
         row.last_version += 1
         created = row.versions.create(number=row.last_version, text=text)
         if as_default:

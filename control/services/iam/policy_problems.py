@@ -1,4 +1,4 @@
-"""Finds stored policies that do not work as written: they cannot be read or evaluated, or trust too much."""
+"""Finds stored policies that do not work as written: they are unreadable or mistaken, or trust too much."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from typing import NamedTuple
 from django.db.models import F, QuerySet
 
 from control.models import BucketDocument, IamInlinePolicy, IamPolicy, IamPolicyVersion, IamRole, OpenIdProvider, Tenant
+from control.services.iam import policy_mistakes
 from dataplane.access.policy.conditions import Effect
 from dataplane.access.policy.document import Policy
 from dataplane.access.policy.identity import parse_identity_policy, parse_service_policy, parse_trust_policy
@@ -109,3 +110,5 @@ def _problems(
         return
     for found in unsupported_keys(policy.statements, trust=trust):
         yield PolicyProblem(tenant, name, found.key, f"{found} {_CONSEQUENCES[found.effect]}")
+    for mistake in policy_mistakes.find(text):
+        yield PolicyProblem(tenant, name, "", mistake)

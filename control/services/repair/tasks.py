@@ -14,15 +14,27 @@ from django.db.models import Q, QuerySet
 
 from control.services import audit
 from control.services.origin import AuditOrigin
-from dataplane.errors import InvalidArgument, NoSuchResource, OperationAborted
+from dataplane.errors import Conflict, InvalidArgument, NoSuchResource, OperationAborted
 from dataplane.metadata.models import LeaseRow, TaskRow
 from dataplane.metadata.models.fields import ClockTimestamp
+from dataplane.metadata.tasks.kinds import TaskKind
 from dataplane.metadata.tasks.task_admin import RegionalTasks
 
 MAX_AT_ONCE = 10_000
 """The maximum number of tasks that one bulk operation processes."""
 
 BATCH_SIZE = 500
+
+_LOST_EVENTS = "Its events are never delivered."
+_COSTS_OF_CANCELLING: dict[str, str] = {
+    TaskKind.NOTIFY_WEBHOOK: _LOST_EVENTS,
+    TaskKind.PUBLISH_EVENTS: _LOST_EVENTS,
+    TaskKind.REPLICATE_OBJECT: "The object is not replicated until it changes or the bucket's rules are saved again.",
+    TaskKind.REPLICATE_BUCKET: "The remaining objects are not replicated until the bucket's rules are saved again.",
+    TaskKind.REPAIR_BLOB: "The data keeps its reduced redundancy until a scrub or a read finds the damage again.",
+    TaskKind.DELETE_OBJECT: "The deleted data may keep its space on the drives.",
+    TaskKind.DELETE_TIER_COPY: "The deleted data may stay in the tier.",
+}
 
 
 class TaskDisplayState(StrEnum):
@@ -96,6 +108,17 @@ def discard(task_id: int, *, origin: AuditOrigin, even_alive: bool = False) -> N
         if not RegionalTasks().discard(task_id, even_alive=even_alive):
             state = state_of(get_task(task_id))
             raise InvalidArgument("id", task_id, f"the task is {state}, not dead; use force to discard it anyway.")
+
+
+def cancel(task_id: int, *, origin: AuditOrigin) -> None:
+    """Discard a task that is waiting, due or dead. Raises `NoSuchResource`, or `Conflict` if it is running."""
+    if state_of(get_task(task_id)) is TaskDisplayState.RUNNING:
+        raise Conflict(f"The task {task_id} is running. It can be cancelled if this attempt fails.")
+    discard(task_id, origin=origin, even_alive=True)
+
+
+def cost_of_cancelling(task: TaskRow) -> str:
+    return _COSTS_OF_CANCELLING.get(task.kind, "Its work will not be done.")
 
 
 def requeue_dead(kind: str, *, origin: AuditOrigin, include_waiting: bool = False) -> int:

@@ -50,6 +50,14 @@ def delete(region: Region, *, origin: AuditOrigin) -> None:
         audit.record(origin, "region.delete", region.name, before=audit.snapshot(region, *_AUDITED))
 
 
+def missing_node_advice(name: str) -> str:
+    """Say what a region without a node needs. Return an empty string if it has a node or does not exist."""
+    nodes = Node.objects.filter(region__name=name).exclude(state=NodeState.REMOVED)
+    if nodes.exists() or not Region.objects.filter(name=name).exists():
+        return ""
+    return f"The region has no node, so it cannot hold buckets. Start a node with REGION={name}."
+
+
 def endpoints(*, exclude: str) -> dict[str, list[str]]:
     """Return the advertised API URLs of every region except `exclude`, with the most recently seen nodes first."""
     rows = (

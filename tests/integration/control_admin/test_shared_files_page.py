@@ -10,7 +10,11 @@ from django.test import Client
 from django.urls import reverse
 
 from anvil.personaldb.format.entries import GENESIS, EntryKind, EntryStatement, sha256
+from control.deployment import Deployment
+from control.services.accounts import tenants
+from control.services.buckets import buckets
 from dataplane.metadata.models import PersonalDbEntryRow, PersonalDbGroupRow, PersonalDbKeyRow
+from tests.support.console import ORIGIN
 
 pytestmark = pytest.mark.django_db(databases=["default", "regional"])
 
@@ -29,6 +33,17 @@ def test_who_changed_a_file_last(viewer_client: Client) -> None:
     assert "2001-09-09 01:46 UTC by app:acme/&lt;phone&gt;" in listing
     page = viewer_client.get(reverse("admin:metadata_personaldbgrouprow_change", args=[group.pk])).content.decode()
     assert "app:acme/laptop" in page
+
+
+def test_a_group_is_found_as_the_list_names_it(viewer_client: Client, installed: Deployment) -> None:
+    tenant, regional = tenants.create("acme", origin=ORIGIN), installed.regional
+    bucket = buckets.create(
+        "phones", tenant_id=tenant.pk, region=regional.region, object_lock=False, origin=ORIGIN, regional=regional
+    )
+    PersonalDbGroupRow.objects.create(bucket_id=bucket.pk, name="ann/notes", uid=uuid.uuid4(), head_index=0, tables={})
+    url = reverse("admin:metadata_personaldbgrouprow_changelist")
+    terms = ("phones/ann/notes", "phones", "ann/notes", "tablets/ann/notes", "phones/bob")
+    assert [viewer_client.get(url, {"q": term}).context["cl"].result_count for term in terms] == [1, 1, 1, 0, 0]
 
 
 def test_the_chain_is_checked(viewer_client: Client, monkeypatch: pytest.MonkeyPatch) -> None:

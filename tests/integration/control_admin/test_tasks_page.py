@@ -62,11 +62,16 @@ def test_a_task_is_discarded_by_deleting_it(client: Client, viewer_client: Clien
     assert AuditEntry.objects.get(action="task.discard").target == f"Probe/{dead.pk}"
 
 
-def test_a_living_task_is_not_discarded(client: Client) -> None:
-    living = TaskRow.objects.create(kind="Probe", payload={})
-    answer = client.post(page("taskrow_delete", living.pk), {"post": "yes"}, follow=True)
-    assert "pending, not dead" in answer.content.decode()
-    assert TaskRow.objects.exists()
+def test_a_waiting_task_can_be_cancelled_but_a_running_one_cannot(client: Client) -> None:
+    waiting, running = (
+        TaskRow.objects.create(kind="NotifyWebhook", payload={}, due="2100-01-01T00:00:00Z", holder=holder)
+        for holder in (None, "a worker")
+    )
+    assert "Its events are never delivered" in text(client, page("taskrow_delete", waiting.pk))
+    assert client.post(page("taskrow_delete", waiting.pk), {"post": "yes"}).status_code == 302
+    answer = client.post(page("taskrow_delete", running.pk), {"post": "yes"}, follow=True)
+    assert "is running" in answer.content.decode()
+    assert list(TaskRow.objects.all()) == [running]
 
 
 def test_leases_are_shown_and_nothing_else(client: Client, viewer_client: Client) -> None:

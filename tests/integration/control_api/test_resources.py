@@ -212,8 +212,21 @@ def test_remotes_never_show_their_secret(client: APIClient) -> None:
     changed = client.patch(path, {"region": "eu", "secret_key": "other"}, format="json").json()
     assert (changed["region"], changed["access_key"], "secret_key" in changed) == ("eu", "AK", False)
     assert [client.patch(path, {"paused": to}, format="json").json()["paused"] for to in (True, False)] == [True, False]
+    tested = client.post(f"{path}run-test/")
+    assert (tested.status_code, "does not answer" in tested.json()["detail"]) == (409, True)
+    assert client.get(path).json()["health"]["state"] == "failing"
     assert client.patch(path, {"url": "s3.example.com"}, format="json").status_code == 400
     assert client.delete(path).status_code == 204
+
+
+def test_a_policy_with_a_misspelt_action_is_refused(client: APIClient) -> None:
+    made(client, "tenants", name="acme")
+    made(client, "iam/users", tenant="acme", name="web")
+    statement = {"Effect": "Deny", "Action": "s3:DeleteObjects", "Resource": "*"}
+    policy = {"name": "keep", "document": {"Version": "2012-10-17", "Statement": [statement]}}
+    for path, body in (("policies", policy | {"tenant": "acme"}), ("users/acme/web/put-inline-policy", policy)):
+        refused = client.post(f"/api/v1/iam/{path}/", body, format="json")
+        assert (refused.status_code, "Did you mean s3:DeleteObject?" in refused.json()["detail"]) == (400, True)
 
 
 def test_quotas_and_rates_are_fields_that_change_together_or_not_at_all(client: APIClient) -> None:

@@ -15,7 +15,7 @@ from control.api.name_lookup import NameLookupMixin
 from control.api.strict_fields import StrictFieldsMixin
 from control.api.v1.iam.fields import DocumentField, InlinePoliciesField, PolicyNameField, TagsField
 from control.models import App, IamPolicy, IamRole, Tenant
-from control.services.iam import entities, identity_policies, managed_policies, minio_policies
+from control.services.iam import entities, identity_policies, managed_policies, minio_policies, policy_mistakes
 from control.services.origin import AuditOrigin
 
 READ_ONLY_TENANT: Any = serializers.SlugRelatedField[Tenant](slug_field="name", read_only=True)
@@ -87,6 +87,8 @@ class OwnerViewSet(NameLookupMixin, viewsets.ModelViewSet[Any]):
     def put_inline_policy(self, request: Request, pk: str | None = None) -> Response:
         """Add an inline policy, or replace the one with the same name."""
         row, given = self.get_object(), validate_body(InlinePolicySerializer, request)
+        stored = row.inline_policies.filter(name=given["name"]).values_list("text", flat=True).first()
+        policy_mistakes.refuse_new(given["document"], stored or "")
         identity_policies.put_inline(row, given["name"], given["document"], origin=origin_of(request))
         return self._reload_response(row)
 

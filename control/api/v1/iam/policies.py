@@ -21,7 +21,7 @@ from control.api.strict_fields import StrictFieldsMixin
 from control.api.v1.iam.fields import DocumentField, TagsField
 from control.api.v1.iam.owners import changed_fields, validate_body
 from control.models import IamPolicy, IamPolicyVersion, Tenant
-from control.services.iam import entities, managed_policies
+from control.services.iam import entities, managed_policies, policy_mistakes
 from control.services.iam.aws_policies import AWS_POLICIES
 
 _DEFAULT_VERSION_TEXT: Final = Case(
@@ -121,6 +121,7 @@ class IamPolicyViewSet(NameLookupMixin, viewsets.ModelViewSet[IamPolicy]):
 
     def perform_create(self, serializer: serializers.BaseSerializer[IamPolicy]) -> None:
         given = serializer.validated_data
+        policy_mistakes.refuse_new(given["document"])
         created = managed_policies.create(
             given["tenant"].pk,
             given["name"],
@@ -138,6 +139,7 @@ class IamPolicyViewSet(NameLookupMixin, viewsets.ModelViewSet[IamPolicy]):
         assert policy is not None
         present = json.loads(policy.document)  # type: ignore[attr-defined]
         if "document" in given and json.loads(given["document"]) != present:
+            policy_mistakes.refuse_new(given["document"], managed_policies.text_of(policy))
             managed_policies.add_version(policy, given["document"], as_default=True, origin=origin)
         elif changed_fields(policy, given, "default_version"):
             managed_policies.set_default(policy, given["default_version"], origin=origin)
