@@ -10,12 +10,13 @@ from typing import Any
 
 from dataplane.errors import DomainError
 from dataplane.telemetry import metrics, tracing
+from dataplane.telemetry.failed_requests import FailureLog, kind_of
 from dataplane.telemetry.metric_values import fast_inc, fast_observe
 from dataplane.telemetry.traffic import TrafficCounter
 from s3gateway.auth.attempted_key import attempted_key
 from s3gateway.authorization.context import RequestContext
-from s3gateway.authorization.denial_log import DenialLog
 from s3gateway.error_map import to_s3_error
+from s3gateway.failure_log import log_failure
 from s3gateway.http.client_address import Network, audited_address
 from s3gateway.http.errors import S3Error
 from s3gateway.http.memo import MEMO_LIMIT
@@ -84,7 +85,7 @@ class RequestAccounting:
         self._seconds: dict[str, MetricUpdate] = {}
         self._first_byte_seconds = fast_observe(metrics.S3_TTFB_SECONDS)
         self._received_bytes = fast_inc(metrics.S3_RECEIVED_BYTES)
-        self._denials = DenialLog()
+        self._failures = FailureLog()
         self._sent_bytes = fast_inc(metrics.S3_SENT_BYTES)
 
     def record(self, context: RequestContext, outcome: RequestOutcome, received_bytes: int) -> None:
@@ -124,12 +125,20 @@ class RequestAccounting:
                 self._traffic.watcher(_trace_fields(context, outcome) | line)
         if outcome.error_code == "UnauthorizedReservedNamespace":
             metrics.S3_RESERVED_REFUSALS.inc()
-        if outcome.code == "403":
-            self._denials.add(context, outcome.error_code, self._address(context.request))
+        if outcome.code >= "4" or context.failure is not None:
+            self._log_failure(context, outcome.code, operation)
         if tracing.tracer.is_traced():
             _describe_span(context, outcome, operation)
         if access_log.isEnabledFor(logging.INFO):
             access_log.info("request", extra=self._line(context, outcome, operation, received_bytes, seconds))
+
+    def _log_failure(self, context: RequestContext, code: str, operation: str) -> None:
+        if code == "499" and operation in _STREAMS:
+            return  # This is how they end.
+        status = int(code) if "4" <= code < "6" else 500  # The others failed after their status was sent.
+        kind = kind_of(status, is_anonymous=context.principal is None)
+        if self._failures.admits(kind):
+            log_failure(self._failures, kind, context, code, self._address(context.request))
 
     def _line(
         self, context: RequestContext, outcome: RequestOutcome, operation: str, received_bytes: int, seconds: float

@@ -23,6 +23,7 @@ from dataplane.runtime.system_limits.shortages import shortage_of
 from dataplane.runtime.tracebacks import drop_tracebacks
 from dataplane.telemetry import metrics
 from dataplane.telemetry.current_client import current_client
+from dataplane.telemetry.failed_requests import Failure
 from s3gateway.accounting import RequestAccounting, RequestOutcome, log_fields
 from s3gateway.admission.inflight import (
     CLIENT_AT_FAULT,
@@ -175,7 +176,7 @@ class S3Gateway:
         except ClientDisconnected:
             outcome.code = "499"
         except TruncatedResponseError as error:
-            outcome.code = "cut"
+            outcome.code, context.failure = "cut", context.failure or Failure.of(error, 500)
             logger.error("Response aborted: %s", error, exc_info=error.__cause__, extra=log_fields(context))
         except asyncio.CancelledError:
             outcome.code = "499" if inflight.ending is CancelReason.CLIENT_GONE else "cut"
@@ -209,6 +210,7 @@ class S3Gateway:
             inflight.task.uncancel()
             stream.given_up = True
             failure = S3Error("RequestTimeout" if inflight.ending in CLIENT_AT_FAULT else "ServiceUnavailable")
+            outcome.reason = inflight.ending.value
             logger.warning("Request aborted: %s", inflight.ending.value, extra=log_fields(context))
         except Exception as error:
             if shortage := shortage_of(error):
@@ -218,6 +220,7 @@ class S3Gateway:
             else:
                 logger.exception("Unhandled exception in a request", extra=log_fields(context))
                 failure = S3Error("InternalError")
+                outcome.reason = type(error).__name__
         return self._error_response(failure, context, outcome)
 
     def _error_response(self, error: S3Error, context: RequestContext, outcome: RequestOutcome) -> Response:
@@ -230,6 +233,8 @@ class S3Gateway:
             headers.append(self._retry_after)
         if error.status == 304:
             return Response(304, headers)
+        if error.status >= 400:
+            context.failure = Failure(error.code, error.message, outcome.reason)
         if context.for_browser:
             return error_page(error, headers, context.request_id)
         headers.append((b"content-type", b"application/xml"))

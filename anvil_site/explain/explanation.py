@@ -16,13 +16,14 @@ from asgiref.sync import async_to_sync
 from anvil_site.explain.simulated_request import S3Action, SimulatedRequest, s3_action
 from anvil_site.explain.table_call import table_call
 from control.deployment import get_deployment_or_none
-from control.directory.identities import app_principal, credential_principal, role_principal
+from control.directory.identities import app_principal, credential_principal, load_apps, load_roles, role_principal
 from control.directory.lookups import load_bucket
 from control.explanations import AccessQuery, Explanation, MatchedRule
 from control.iam import sts
 from control.iam.session_tags import SessionAttributes
-from control.models import App
+from control.models import App, Credential
 from control.relations import checks
+from control.services.accounts.standing import obstacle
 from control.services.iam import managed_policies
 from control.services.iam.policy_sources import PolicySource, policies_of
 from control.services.names import stored_policies
@@ -61,6 +62,21 @@ from s3gateway.vectors.call import SERVICE, read_vector_policy
 def explain(query: AccessQuery, *, accountless: str, region: str) -> Explanation:
     """Authorize and explain a simulated request with a source address and no headers. `region` is the local region."""
     _check(query)
+    found, key = _explain_rules(query, accountless, region), _key_of(query)
+    load = load_apps if isinstance(query.owner, App) else load_roles  # The gateway finds no disabled ones.
+    if load([str(query.owner.pk)], accountless) and (key is None or key.is_usable):
+        return found
+    cause = obstacle(key or query.owner) or "disabled"  # It may have been disabled since its row was read.
+    otherwise = "allow" if found.decision.allowed else "refuse"
+    note = f"{cause.capitalize()}. Otherwise, the rules would {otherwise} the request."
+    return Explanation(Decision(False, DecisionReason.DISABLED), found.voices, note)
+
+
+def _key_of(query: AccessQuery) -> Credential | None:
+    return query.owner.credentials.filter(access_key=query.access_key).first() if isinstance(query.owner, App) else None
+
+
+def _explain_rules(query: AccessQuery, accountless: str, region: str) -> Explanation:
     principal, sources = _principal(query, accountless)
     if query.owner.boundary is not None:
         boundary = query.owner.boundary
@@ -241,7 +257,7 @@ def _explain_assume_role(
 def _principal(query: AccessQuery, accountless: str) -> tuple[Principal, list[PolicySource]]:
     """Return the principal of the app or role, and the identity policies that apply to it."""
     owner, sources = query.owner, policies_of(query.owner)
-    if isinstance(owner, App) and (key := owner.credentials.filter(access_key=query.access_key).first()):
+    if key := _key_of(query):
         principal = credential_principal(key, accountless_tenant=accountless)
         if key.policy:
             sources.append(PolicySource(f"policy of the service account {key.access_key}", key.policy))

@@ -21,7 +21,7 @@ from typing import Any, TextIO
 
 from anvil_site.observability.log_files import LogFile
 from anvil_site.observability.repeated_lines import RepeatFilter
-from dataplane.contracts.log_lines import DENIAL_LOGGER
+from dataplane.contracts.log_lines import FAILURE_LOGGER
 
 if "rich" not in sys.modules:
     # If rich is installed, structlog imports it for tracebacks that a node never uses, which costs 5% of startup time.
@@ -124,13 +124,13 @@ def configure(
     handler = BoundedQueueHandler(stream)
     as_text = form == "text" or (form == "auto" and stream.isatty())
     handler.setFormatter(_formatter(process, _TEXT if as_text else _JSON))
-    root, denials = logging.getLogger(), logging.getLogger(DENIAL_LOGGER)
-    for logger in (root, denials):
+    root, failures = logging.getLogger(), logging.getLogger(FAILURE_LOGGER)
+    for logger in (root, failures):
         for old in logger.handlers[:]:
             logger.removeHandler(old)
             old.close()
-    denials.propagate = False  # These lines only go to the database, whatever the log level.
-    denials.setLevel(logging.INFO)
+    failures.propagate = False  # These lines only go to the database, whatever the log level.
+    failures.setLevel(logging.INFO)
     handler.addFilter(RepeatFilter())
     root.addHandler(handler)
     if folder is not None:
@@ -139,9 +139,9 @@ def configure(
         copy.addFilter(lambda record: record.name != ACCESS_LOGGER)
         copy.addFilter(RepeatFilter())
         root.addHandler(copy)
-        spool = BoundedQueueHandler(LogFile(folder / f"{process}-denials.jsonl"))
+        spool = BoundedQueueHandler(LogFile(folder / f"{process}-failures.jsonl"))
         spool.setFormatter(copy.formatter)
-        denials.addHandler(spool)
+        failures.addHandler(spool)
     set_level(level, access_log=access_log)
     logging.captureWarnings(capture=True)
     # Silence verbose libraries. Anvil logs the relevant events itself.

@@ -15,8 +15,9 @@ from rest_framework import exceptions, status
 from rest_framework.renderers import JSONRenderer
 from rest_framework.response import Response
 
-from control.request_ids import request_id_of
+from control.request_ids import note_failure, request_id_of
 from dataplane import errors
+from dataplane.telemetry.failed_requests import Failure
 
 logger = logging.getLogger("control.api.problems")
 
@@ -70,7 +71,9 @@ def handle(error: Exception, context: dict[str, Any]) -> Response | None:
         )
         error = errors.Unavailable("The database does not answer. Try again; the node's log has the cause.")
     if isinstance(error, errors.DomainError):
-        return _problem(context, status_of(error), type(error).__name__, str(error))
+        response = _problem(context, status_of(error), type(error).__name__, str(error))
+        note_failure(context["request"]._request, Failure.of(error, response.status_code))
+        return response
     if isinstance(error, TooManyFieldsSent):
         error = exceptions.ParseError(f"A form or query may have {settings.DATA_UPLOAD_MAX_NUMBER_FIELDS:,} fields.")
     elif isinstance(error, Http404):
@@ -127,6 +130,8 @@ def _problem(
     body = problem_document(request_id_of(request._request), http_status, name, detail)
     if fields is not None:
         body["fields"] = fields
+        detail = f"{detail} {', '.join(map(str, fields)) if isinstance(fields, dict) else ''}"
+    note_failure(request._request, Failure(name, detail))
     headers = dict(headers or {})
     if http_status == status.HTTP_503_SERVICE_UNAVAILABLE:
         headers.setdefault("Retry-After", str(RETRY_AFTER_SECONDS))

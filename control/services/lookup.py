@@ -112,6 +112,6 @@ def get_member_app(username: str, tenant_id: int | None = None) -> App:
         )
     if user.credential_id:
         raise InvalidArgument("user", username, "this account belongs to an access key; name the key or its app.")
-    if not user.can_sign_in:
-        raise InvalidArgument("user", username, "the account, its app or its tenant is disabled, so all is denied.")
+    if not user.is_active and user.app.enabled:
+        raise InvalidArgument("user", username, f"the account is deactivated. For its access keys, name {user.app}.")
     return user.app

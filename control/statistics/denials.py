@@ -1,4 +1,4 @@
-"""Finds a denied S3 request by its ID, and evaluates it again with the present rules."""
+"""Finds a failed request by its ID. A denied S3 request is evaluated again with the present rules."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from urllib.parse import unquote
 
 from control.explanations import AccessQuery, Explainer, Explanation
 from control.models import App, IamRole
-from dataplane.contracts.log_lines import DENIAL_LOGGER
+from dataplane.contracts.log_lines import FailureKind
 from dataplane.errors import InvalidArgument, NotFound
 from dataplane.metadata.models.trace import LogLineRow
 from dataplane.metadata.statistics.log_rows import RETAINED_LINES, RETENTION_DAYS
@@ -25,18 +25,21 @@ class ExplainedDenial(NamedTuple):
 def explain_denial(
     request_id: str, explain: Explainer, *, policy: str = "", tenant_id: int | None = None
 ) -> ExplainedDenial:
-    """Explain a denied request. With `tenant_id`, only requests of that tenant's apps and roles are found."""
-    line = _find(request_id.strip().upper(), tenant_id)
-    fields, resource = line.fields, unquote(line.fields["resource"])
+    """Explain a failed request. With `tenant_id`, only requests of that tenant's callers are found."""
+    line = _find(request_id.strip(), tenant_id)
+    fields = {"status": "403", "actions": (), **line.fields, "kind": line.node}
+    resource = unquote(fields["resource"])
     request = {
         "time": line.at,
         "caller": fields.get("caller", "not authenticated"),
         "address": fields["client"],
         "operation": fields["operation"],
         "resource": resource,
+        "status": fields["status"],
         "error": fields["error"],
+        "detail": fields.get("detail", ""),
         "needed": ", ".join(fields["actions"]),
-        "recorded_reason": fields["reason"],
+        "recorded_reason": fields.get("reason", ""),
     }
     owner = (
         App.objects.filter(pk=fields.get("app_id", 0)).first()
@@ -53,21 +56,25 @@ def explain_denial(
 
 
 def _find(request_id: str, tenant_id: int | None) -> LogLineRow:
-    if not re.fullmatch("[0-9A-F]{16}", request_id):
-        raise InvalidArgument("request ID", request_id[:64], "give the 16 hexadecimal digits of x-amz-request-id.")
-    wanted: dict[str, object] = {"request_id": request_id}
+    if not re.fullmatch("[A-Za-z0-9._:-]{1,64}", request_id):
+        raise InvalidArgument("request ID", request_id[:64], "give the value of x-amz-request-id or x-request-id.")
+    lines = LogLineRow.with_denials.filter(node__in=FailureKind, fields__request_id__iexact=request_id)
     if tenant_id is not None:
-        wanted["tenant_id"] = tenant_id
-    if (line := LogLineRow.with_denials.filter(node=DENIAL_LOGGER, fields__contains=wanted).first()) is None:
+        lines = lines.filter(fields__tenant_id=tenant_id)
+    if (line := lines.first()) is None:
         raise NotFound(
-            f"No request with status 403 and the ID {request_id} is recorded in this region. A request appears after "
-            f"about five seconds, and the last {RETAINED_LINES:,} are kept for {RETENTION_DAYS} days. "
+            f"No failed request with the ID {request_id} is recorded in this region. A request appears after about "
+            f"five seconds, and the last {RETAINED_LINES:,} of each kind are kept for {RETENTION_DAYS} days. "
             "Try again, or give the caller, action and resource instead."
         )
     return line
 
 
 def _why_not_evaluated(fields: dict[str, Any]) -> str:
+    if fields["kind"] == FailureKind.SERVER:
+        return "Anvil could not serve the request. A super admin finds the cause under this ID in the logs."
+    if fields["status"] != "403" or "reason" not in fields:
+        return "No missing S3 permission was recorded."
     if "caller" not in fields:
         if fields["actions"]:
             return "The request was anonymous. Sign it, or allow public access."

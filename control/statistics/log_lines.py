@@ -9,6 +9,7 @@ from typing import Any, Final
 from django.db.models import Q, QuerySet
 
 from control.services.topology.node_lifecycle import get_node
+from dataplane.contracts.log_lines import FailureKind
 from dataplane.errors import InvalidArgument
 from dataplane.metadata.models.trace import LogLineRow
 
@@ -25,19 +26,23 @@ def log_lines(
     """Return the log lines that match the filters, newest first.
 
     `level` is the minimum level, `text` is searched in the message and fields, and `before` is the last ID of the
-    previous page. Raises `InvalidArgument` or `NoSuchResource`.
+    previous page. A `text` that is the ID of a failed request also finds that request.
+
+    Raises `InvalidArgument` or `NoSuchResource`.
     """
     if level and level not in LEVELS:
         raise InvalidArgument("level", level, f"give one of {', '.join(LEVELS)}.")
-    found = LogLineRow.objects.order_by("-id")
+    of_nodes, failed = ~Q(node__in=FailureKind), Q(node__in=FailureKind, fields__request_id__iexact=text)
     if node:
-        found = found.filter(node=get_node(node).node_id)
+        node_id = get_node(node).node_id
+        of_nodes, failed = Q(node=node_id), failed & Q(fields__node=node_id)
+    if text:
+        of_nodes &= Q(message__icontains=text) | Q(fields__icontains=text)
+    found = LogLineRow.with_denials.filter(of_nodes | failed if text else of_nodes).order_by("-id")
     if process:
         found = found.filter(process__startswith=process)
     if level:
         found = found.filter(level__gte=LEVELS[level])
-    if text:
-        found = found.filter(Q(message__icontains=text) | Q(fields__icontains=text))
     return found.filter(pk__lt=before) if before else found
 
 

@@ -56,6 +56,7 @@ class DecisionReason(enum.Enum):
     NO_GRANT = "no grant of the app covers this"
     TRUSTED = "the role's trust policy allows it"
     UNTRUSTED = "the role does not exist, or its trust policy does not allow it"
+    DISABLED = "the caller cannot authenticate"
 
     @property
     def is_denial(self) -> bool:

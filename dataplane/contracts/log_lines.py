@@ -2,11 +2,24 @@
 
 from __future__ import annotations
 
+import enum
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
-DENIAL_LOGGER: Final = "anvil.denials"
-"""The logger for denied requests. Its lines are stored under this name instead of a node's, with their own limit."""
+FAILURE_LOGGER: Final = "anvil.failures"
+"""The logger for failed requests."""
+
+
+class FailureKind(enum.StrEnum):
+    """A kind of failed request. Its lines are stored under this name instead of a node's, with their own limit."""
+
+    DENIED = "anvil.denials"
+    ANONYMOUS = "anvil.failures.anonymous"
+    """A client error of an unauthenticated request."""
+    ROUTINE = "anvil.failures.routine"
+    """An answer that programs provoke on purpose, such as 404."""
+    CLIENT = "anvil.failures.client"
+    SERVER = "anvil.failures.server"
 
 
 class LogDestination(NamedTuple):

@@ -12,6 +12,7 @@ from typing import NamedTuple
 
 from dataplane.contracts.buckets import BucketRecord
 from dataplane.contracts.principals import Principal
+from dataplane.telemetry.failed_requests import Failure
 from s3gateway.auth.payload import UNSIGNED, PayloadAuthentication
 from s3gateway.http.request import S3Request
 from s3gateway.routing.spec import Operation
@@ -57,6 +58,8 @@ class RequestContext:
     """The source of a copy, if its bucket has access logging enabled."""
     denied: DeniedAccess | None = None
     """The most recently checked access, if it was refused. It can be other than the URL's, such as a copy's source."""
+    failure: Failure | None = None
+    """The error that the request ended with, even if its status of 200 had already been sent."""
     by_acl: bool = False
     """Whether the request was allowed only by an ACL."""
     logged_entries: bool = False

@@ -13,6 +13,7 @@ from dataplane.errors import DomainError, Unavailable
 from dataplane.ports import AccountCall, Accounts
 from dataplane.runtime.budget import ByteBudget
 from dataplane.runtime.fairness.loop_turns import in_turns
+from dataplane.telemetry.failed_requests import Failure
 from s3gateway.admission.body_buffer import read_full_body
 from s3gateway.admission.inflight import InflightRequest
 from s3gateway.auth.authenticate import Authenticator
@@ -84,6 +85,7 @@ class AccountAdapter:
             if isinstance(error, Unavailable):
                 logger.warning("%s request failed: %s", service, error)
             code, status, message = to_iam_error(error, service)
+            context.failure = Failure.of(error, status, code)
             if service == "sts":
                 report_sts_failure(context, caller, parameters, code)
             document = error_document(service, code, message, status, context.request_id)

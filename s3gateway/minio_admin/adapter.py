@@ -22,6 +22,7 @@ from dataplane.contracts.minio_admin import (
 from dataplane.contracts.principals import Credential, Principal
 from dataplane.errors import DomainError, Unavailable
 from dataplane.ports import Accounts, Directory
+from dataplane.telemetry.failed_requests import Failure
 from s3gateway.admission.body_buffer import read_full_body
 from s3gateway.admission.inflight import InflightRequest
 from s3gateway.auth.authenticate import Authenticator, find_credential
@@ -88,6 +89,7 @@ class MinioAdminAdapter:
             if isinstance(error, Unavailable):
                 logger.warning("An admin request failed: %s", error)
             failure = to_admin_error(error)
+            context.failure = Failure.of(error, failure.status, failure.code)
             document = {
                 "Code": failure.code,
                 "Message": str(failure),

@@ -14,6 +14,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Final
 
 from dataplane.errors import DomainError
+from dataplane.telemetry.failed_requests import Failure
 from s3gateway.error_map import to_s3_error
 from s3gateway.http.errors import S3Error
 from s3gateway.http.request import header_text
@@ -109,6 +110,7 @@ async def _result_document(call: Call, response: Response) -> bytes:
 
 def _failure(call: Call, error: DomainError | S3Error) -> bytes:
     failure = error if isinstance(error, S3Error) else to_s3_error(error)
+    call.context.failure = Failure(failure.code, failure.message, str(error) if failure.status >= 500 else "")
     resource = header_text(call.request.raw_path)
     return error_document(failure, resource, call.context.request_id, call.settings.host_id)
 

@@ -19,6 +19,7 @@ from dataplane.tables.errors import CatalogError, ErrorKind, StaleTableError, ba
 from dataplane.tables.files import MetadataFiles
 from dataplane.tables.rows import CatalogRows
 from dataplane.tables.warehouse import Warehouse
+from dataplane.telemetry.failed_requests import Failure
 from s3gateway.admission.body_buffer import read_full_body
 from s3gateway.admission.inflight import InflightLimits, InflightRequests
 from s3gateway.auth.authenticate import Authenticator
@@ -63,6 +64,7 @@ class CatalogAdapter:
             return await self._perform(call, now_seconds)
         except (CatalogError, DomainError, S3Error) as error:
             response = error_response(error)
+            call.context.failure = Failure.of(error, response.status)
             return Response(response.status) if call.request.method == "HEAD" else response
 
     async def _perform(self, call: Call, now_seconds: float) -> Response:

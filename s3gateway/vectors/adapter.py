@@ -24,6 +24,7 @@ from dataplane.objects.store import ObjectStore
 from dataplane.ports import Directory
 from dataplane.runtime.fairness.loop_turns import in_turns
 from dataplane.search.vectors.store import VectorStore
+from dataplane.telemetry.failed_requests import Failure
 from dataplane.usage.quotas import NO_RESERVATION, QuotaReservation
 from s3gateway.admission.body_buffer import read_full_body
 from s3gateway.admission.inflight import InflightRequest
@@ -94,6 +95,7 @@ class VectorAdapter:
             if isinstance(error, Unavailable):
                 logger.warning("%s failed: %s", name, error)
             kind, status, document = to_vector_error(error)
+            context.failure = Failure.of(error, status, kind)
             return _reply(status, document, (b"x-amzn-errortype", kind.encode()))
 
     async def _perform(

@@ -25,7 +25,7 @@ class Command(ControlCommand):
 
     def arguments(self, parser: ArgumentParser) -> None:
         subject = parser.add_mutually_exclusive_group(required=True)
-        subject.add_argument("--request-id", help="x-amz-request-id of an S3 request that got status 403")
+        subject.add_argument("--request-id", help="x-amz-request-id of a failed request")
         subject.add_argument("--user", help="a member's user name, as the console shows it")
         subject.add_argument("--client-id", help="client id of the app, its S3 access key")
         parser.add_argument("--action", help="an action as in policies: s3:GetObject, iam:CreateUser")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from functools import partial
 from typing import Any, Final
 
@@ -20,7 +21,7 @@ from control.admin.identity.fields import get_owner, owner_value
 from control.admin.tenancy import tenant_of
 from control.deployment import get_deployment
 from control.explanations import AccessQuery, Explanation
-from control.models import AdminUser, App, Bucket, IamGroup, IamRole, Role
+from control.models import AdminUser, App, Bucket, Credential, IamGroup, IamRole, Role
 from control.services.lookup import get_member_app
 from control.statistics.denials import explain_denial
 from dataplane.access.actions import WILDCARD
@@ -29,6 +30,7 @@ from dataplane.errors import DomainError, InvalidArgument, NoSuchResource
 
 ACCESS_CHECK: Final = "control_access_check"
 MAX_SUGGESTED: Final = 500
+_MAX_NAMED: Final = 5
 _FIELDS: Final = ("who", "action", "resource", "source_ip", "policy", "request_id")
 
 
@@ -77,11 +79,37 @@ class AccessCheckView(View):
 
 
 def _query(asked: dict[str, str], tenant_id: int | None) -> AccessQuery:
-    who = asked["who"].strip()
-    owner = get_owner(who, tenant_id) if "/" in who else get_member_app(who, tenant_id)
-    if isinstance(owner, IamGroup):
-        raise InvalidArgument("identity", who, "a group sends no requests; choose one of its apps.")
-    return AccessQuery(owner, asked["action"], asked["resource"], asked["source_ip"], policy=asked["policy"])
+    caller = _find_caller(asked["who"].strip().replace("\0", ""), tenant_id)
+    owner, key = (caller.app, caller.access_key) if isinstance(caller, Credential) else (caller, "")
+    return AccessQuery(
+        owner, asked["action"].strip(), asked["resource"], asked["source_ip"].strip(), key, asked["policy"]
+    )
+
+
+def _find_caller(who: str, tenant_id: int | None) -> App | IamRole | Credential:
+    """Find a caller by any name that the console prints for it. A member precedes the apps and roles of its name."""
+    if re.match(r"(app|role|group) .*/", who):
+        owner = get_owner(who, tenant_id)
+        if isinstance(owner, IamGroup):
+            raise InvalidArgument("identity", who, "a group sends no requests; choose one of its apps.")
+        return owner
+    visible = Q() if tenant_id is None else Q(tenant=tenant_id)
+    person = AdminUser.objects.filter(visible, username=who, credential=None).first()
+    if person is not None and person.is_member:
+        return get_member_app(who, tenant_id)
+    tenant, _, name = who.rpartition("/")
+    named = visible & Q(name=name) & (Q(tenant__name=tenant) if tenant else Q())
+    owners: list[App | IamRole] = [*App.objects.filter(named)[:_MAX_NAMED], *IamRole.objects.filter(named)[:_MAX_NAMED]]
+    if len(owners) > 1:
+        choices = ", ".join(map(owner_value, owners))
+        raise InvalidArgument("identity", who, f"several have this name; enter one of {choices}.")
+    if owners:
+        return owners[0]
+    if key := Credential.objects.filter(access_key=who, app__in=App.objects.filter(visible)).first():
+        return key
+    if person is not None:
+        return get_member_app(who, tenant_id)  # It says why an administrator cannot be checked.
+    raise NoSuchResource("member, app, role or access key", who[:128])
 
 
 def _explain(tenant_id: int | None, question: AccessQuery) -> Explanation:

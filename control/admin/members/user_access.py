@@ -22,6 +22,7 @@ from control.admin.rehearsal import rehearse
 from control.models import AdminUser, Credential
 from control.services import user_access
 from control.services.accounts import external_identities, rest_tokens, unconfirmed_people
+from control.services.accounts.standing import obstacle
 from control.sign_in.provider_accounts import current_config
 from control.sign_in_config import LDAP_ISSUER
 from dataplane.errors import DomainError
@@ -123,7 +124,7 @@ def _session_items(person: AdminUser) -> list[AccessEntry]:
 
 
 def _key_item(key: Credential) -> AccessEntry:
-    detail = f"{key.access_key} of {key.app}{'' if key.is_usable and key.app.enabled else ' (disabled)'}"
+    detail = f"{key.access_key} of {key.app}{f' ({cause})' if (cause := obstacle(key)) else ''}"
     url = reverse("admin:control_credential_change", args=[key.pk])
     return AccessEntry("Service account" if key.service_account else "Access key", detail, url)
 

@@ -54,7 +54,7 @@ class AuditEntryAdmin(ConsoleAdmin):
     list_display = ("created_at", "actor_name", "client_address", "action", "target_name", "change", "why")
     list_filter = (("created_at", DaysFilter), TenantFilter, "action")
     search_fields = ("action",)  # This only makes the box appear. `get_search_results` searches.
-    search_help_text = "Search for an action, a person, a bucket or a request ID"
+    search_help_text = "Action, person, bucket or request ID"
     readonly_fields = (
         "created_at",
         "actor",

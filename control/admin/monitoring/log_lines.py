@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from typing import Any
-from urllib.parse import urlencode
+from urllib.parse import unquote, urlencode
 
 from django.contrib.admin import ModelAdmin
 from django.core.exceptions import PermissionDenied
@@ -16,12 +16,17 @@ from django.views.generic import View
 from control.admin.tenancy import is_super_admin
 from control.models import Node
 from control.statistics.log_lines import LEVELS, level_name, log_lines
+from dataplane.contracts.log_lines import FAILURE_LOGGER
 from dataplane.errors import DomainError
 from dataplane.metadata.models.trace import LogLineRow
 
 NAME = "control_logs"
 PAGE_SIZE = 100
 FIELDS = ("node", "process", "level", "text")
+_FAILURE_FIELDS = (
+    "status", "error", "detail", "cause", "reason", "actions", "operation", "resource", "caller", "access_key",
+    "client", "request_id",
+)  # fmt: skip
 
 
 def log_urls(admin: ModelAdmin[Any]) -> list[URLPattern]:
@@ -58,7 +63,17 @@ class LogView(View):
             "levels": LEVELS,
             "nodes": nodes,
             "problem": problem,
-            "lines": [(line, level_name(line.level), hosts.get(line.node) or line.node[:8]) for line in shown],
+            "lines": [_row(line, hosts) for line in shown],
             "older": urlencode({**next_params, "before": shown[-1].pk}) if len(lines) > PAGE_SIZE else "",
         }
         return TemplateResponse(request, "control/admin/logs.html", context)
+
+
+def _row(line: LogLineRow, hosts: dict[str, str]) -> tuple[LogLineRow, str, str, dict[str, Any]]:
+    """Return a line with its level, its host and the fields to display."""
+    node, fields = line.node, {name: value for name, value in line.fields.items() if name != "exception"}
+    if fields.get("logger") == FAILURE_LOGGER:
+        node, fields["resource"] = fields.get("node", node), unquote(fields["resource"])
+        fields["actions"] = ", ".join(fields.get("actions", ()))
+        fields = {name: fields[name] for name in _FAILURE_FIELDS if fields.get(name)}
+    return line, level_name(line.level), hosts.get(node) or node[:8], fields

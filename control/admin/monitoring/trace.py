@@ -15,10 +15,11 @@ from django.utils.decorators import method_decorator
 from django.views.decorators.csrf import csrf_protect
 from django.views.generic import View
 
+from control.admin.base import error_text
 from control.admin.tenancy import is_super_admin
 from control.json_input import parse_json
 from control.statistics.busiest import busiest_buckets, busiest_clients
-from control.statistics.tracing import parse_filter, poll_trace, start_trace
+from control.statistics.tracing import parse_filter, poll_trace, start_trace, stop_trace
 from dataplane.errors import DomainError
 
 NAME = "control_trace"
@@ -49,10 +50,12 @@ class TraceView(View):
         try:
             body = parse_json(request.body)
             if "watcher" not in body:
+                if body.get("replaces"):  # Editing a filter must not use up the watchers.
+                    stop_trace(int(body["replaces"]))
                 return JsonResponse({"watcher": start_trace(parse_filter(body)), "after": 0})
             after, lines, dropped = poll_trace(int(body["watcher"]), int(body["after"]))
         except DomainError as error:
-            return JsonResponse({"error": str(error)}, status=400)
+            return JsonResponse({"error": error_text(error)}, status=400)
         except (ValueError, TypeError, AttributeError, KeyError):
             return JsonResponse({"error": "The request is invalid. Reload the page."}, status=400)
         except (DatabaseError, InterfaceError):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from django.db import models
 
-from dataplane.contracts.log_lines import DENIAL_LOGGER
+from dataplane.contracts.log_lines import FailureKind
 from dataplane.metadata.models.fields import ClockTimestamp
 
 
@@ -38,7 +38,7 @@ class TracedRow(models.Model):
 
 class NodeLogManager(models.Manager["LogLineRow"]):
     def get_queryset(self) -> models.QuerySet[LogLineRow]:
-        return super().get_queryset().exclude(node=DENIAL_LOGGER)
+        return super().get_queryset().exclude(node__in=FailureKind)
 
 
 class LogLineRow(models.Model):
@@ -54,6 +54,7 @@ class LogLineRow(models.Model):
     fields = models.JSONField()
 
     with_denials = models.Manager["LogLineRow"]()
+    """All lines, including those of failed requests."""
     objects = NodeLogManager()
 
     class Meta:

@@ -16,6 +16,7 @@ import grpc.aio
 
 from dataplane.native.interceptors.decoding import CheckedMessages, lenient_decoder, require_decoded
 from dataplane.native.interceptors.errors import abort_with_error
+from dataplane.native.interceptors.failure_log import log_failed_call
 from dataplane.native.interceptors.metrics import count_call, status_name
 from dataplane.native.interceptors.request_id import REQUEST_ID_KEY, choose_request_id, request_id
 from dataplane.native.zero_copy import wrap_deserializer, wrap_serializer
@@ -120,3 +121,4 @@ async def _fail(method: str, context: Any, began: float, error: BaseException) -
         else:
             code = status_name(context.code(), grpc.StatusCode.UNKNOWN)
         count_call(method, code, time.monotonic() - began)
+        log_failed_call(method, code, error)

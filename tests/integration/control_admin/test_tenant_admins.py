@@ -37,7 +37,7 @@ from control.services.accounts.credentials import IssuedCredential
 from control.services.buckets import buckets
 from control.services.iam import groups, identity_policies, managed_policies, roles
 from control.store_access import StoreAccess, StoreRequest, StoreResponse, StoreTimeout
-from dataplane.contracts.log_lines import DENIAL_LOGGER
+from dataplane.contracts.log_lines import FailureKind
 from dataplane.metadata.models import TierRow
 from dataplane.metadata.models.trace import LogLineRow
 from tests.support import console
@@ -304,7 +304,7 @@ def test_denials_of_other_tenants_are_not_found(tenant_client: Client, ours: Iss
     for request_id, tenant_id in (("A" * 16, own), ("B" * 16, own + 1000)):
         fields: dict[str, object] = dict.fromkeys(("client", "operation", "error", "reason", "actions", "caller"), "")
         fields |= {"request_id": request_id, "tenant_id": tenant_id, "resource": "b/dismissal"}
-        LogLineRow.objects.create(at=timezone.now(), node=DENIAL_LOGGER, level=20, fields=fields)
+        LogLineRow.objects.create(at=timezone.now(), node=FailureKind.DENIED, level=20, fields=fields)
         page = tenant_client.get(reverse("admin:control_access_check"), {"request_id": request_id}).content.decode()
         assert ("dismissal" in page) == (tenant_id == own)
     assert not LogLineRow.objects.exists(), "denials are not part of the nodes' logs"

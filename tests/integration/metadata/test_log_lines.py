@@ -12,6 +12,7 @@ import pytest
 
 from anvil_site.node.features.monitoring.log_delivery import BATCH_SIZE, NodeLogShipper
 from anvil_site.observability.log_files import LogFile
+from dataplane.contracts.log_lines import FAILURE_LOGGER, FailureKind
 from dataplane.errors import MetadataUnavailable
 from dataplane.metadata.statistics import log_rows
 from dataplane.metadata.statistics.log_rows import LogRows
@@ -63,3 +64,18 @@ async def test_a_retry_does_not_repeat_stored_lines(store: MetadataStore, region
     for _ in range(4):
         await delivery.run()
     assert [int(message) for _, _, message, _ in rows(regional_url, SHOWN, ["node-4"])] == list(range(BATCH_SIZE + 2))
+
+
+async def test_each_kind_of_failed_request_has_its_own_limit(
+    store: MetadataStore, regional_url: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    few = log_rows.PRUNE.replace(str(log_rows.RETAINED_LINES).encode(), b"5")
+    monkeypatch.setattr(log_rows, "PRUNE", type(log_rows.PRUNE)(few))
+    logged(tmp_path / "worker-1.jsonl", "Started")
+    for kind in (FailureKind.SERVER, *[FailureKind.ANONYMOUS] * 20):
+        logged(tmp_path / "worker-1.jsonl", "A request failed", logger=FAILURE_LOGGER, kind=kind)
+    delivery = NodeLogShipper(LogRows(store.pool), "node-5", tmp_path)
+    await delivery.run()
+    await delivery.run()
+    sources = ("node-5", FailureKind.SERVER.value, FailureKind.ANONYMOUS.value)
+    assert [len(rows(regional_url, SHOWN, [source])) for source in sources] == [1, 1, 5]

@@ -44,8 +44,7 @@ class NodeLogShipper:
             for start in range(self._delivered, len(lines), BATCH_SIZE):
                 await self._rows.add(self._node, lines[start : start + BATCH_SIZE])
                 self._delivered = min(start + BATCH_SIZE, len(lines))
-            if lines:
-                await self._rows.clean(self._node)
+            await self._rows.clean(self._node, lines)
         except DomainError:
             return  # Keep the files until the database is back. Other jobs log the outage.
         self._delivered = 0
