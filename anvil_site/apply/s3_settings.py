@@ -104,8 +104,8 @@ def apply_setting(run: Run, bucket: str, name: str, fields: Mapping[str, Entry])
         if name in _ACCESS_SETTINGS:
             widens = _widens_access(name, before, _access_document(row, name), row.tenant.name)
             run.guard_access(entry, "this setting", entry.json_value(), widens=widens)
-        if name == "policy" and document:
-            cautions.check_policy(run, entry, document)
+        if document:
+            cautions.check_setting(run, entry, row, name, document)
         return
     wanted = entry.mapping()
     for each in _ids(row, setting):

@@ -12,7 +12,8 @@ from control.management.output import EXIT_FAILURE, ControlCommand
 class Command(ControlCommand):
     help = (
         "List stored IAM, trust, bucket and vector bucket policies that cannot be read, have a condition key that "
-        "cannot be evaluated, or trust too many users of a provider. Exits with 1 if there are any."
+        "cannot be evaluated, name an unknown S3 action or a folder without its final *, or trust too many users of a "
+        "provider. Exits with 1 if there are any."
     )
 
     def run(self, **options: Any) -> None:

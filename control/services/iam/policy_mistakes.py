@@ -24,7 +24,7 @@ S3_ACTIONS: Final = (
 
 _SPELLINGS: Final = {name.lower(): name for name in (*S3_ACTIONS, *MINIO_ONLY_ACTIONS)}
 _OTHER_FEATURES: Final = re.compile(
-    "accesspoint|accessgrant|account|dataaccess|job|multiregion|pausereplication|storagelens"
+    "accesspoint|accessgrant|account|dataaccess|describe|job|multiregion|pausereplication|storagelens"
 )
 """Matches the actions for features of AWS that Anvil lacks. They are harmless in a policy that was copied."""
 _GRANT_FAMILIES: Final = ("object:", "bucket:")

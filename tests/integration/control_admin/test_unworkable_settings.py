@@ -58,9 +58,32 @@ def test_a_policy_that_matches_nothing_is_refused(client: Client, tenant: Tenant
 def test_a_stored_mistake_is_shown_and_blocks_no_other_edit(client: Client, tenant: Tenant) -> None:
     row = managed_policies.create(tenant.pk, "p", deny("s3:Typo"), path="/", description="", tags={}, origin=ORIGIN)
     assert b"There is no action s3:Typo" in client.get(page("iampolicy_change", row.pk)).content
-    valid = ("S3:getobject", "s3:Put*", "s3:CreateAccessPoint", "s3:ForceDeleteBucket", "ec2:RunInstances")
+    valid = (
+        "S3:getobject",
+        "s3:Put*",
+        "s3:Describe*",
+        "s3:CreateAccessPoint",
+        "s3:ForceDeleteBucket",
+        "ec2:RunInstances",
+    )
     document = deny("s3:Typo", *valid, resource=["arn:aws:s3:::photos/a/", "arn:aws:s3:::photos/a/*"])
     assert client.post(page("iampolicy_change", row.pk), {"document": document, "version": 1}).status_code == 302
+
+
+def test_the_edit_beyond_the_last_version_says_what_to_do(client: Client, tenant: Tenant) -> None:
+    row = managed_policies.create(tenant.pk, "p", deny("s3:*"), path="/", description="", tags={}, origin=ORIGIN)
+    for version in range(1, managed_policies.MAX_VERSIONS + 1):
+        given = {"document": deny("s3:*", resource=f"arn:aws:s3:::b{version}"), "version": version}
+        answer = client.post(page("iampolicy_change", row.pk), given)
+    assert b"Delete an old one under Versions" in answer.content
+
+
+def test_a_command_in_a_message_is_code_and_the_rest_is_text(client: Client, tenant: Tenant) -> None:
+    document = deny(*(f"s3:Typo{number}" for number in range(6)), resource="arn:aws:s3:::a/<b>`c`/")
+    row = managed_policies.create(tenant.pk, "p", document, path="/", description="", tags={}, origin=ORIGIN)
+    assert b"<code>anvil policy check</code>" in client.get(page("iampolicy_change", row.pk)).content
+    refused = client.post(page("iampolicy_add"), {"tenant": tenant.pk, "name": "q", "document": document})
+    assert b"The resource arn:aws:s3:::a/&lt;b&gt;`c`/ does not" in refused.content
 
 
 def test_user_names_must_differ_in_more_than_case() -> None:

@@ -285,6 +285,20 @@ def test_lines_that_do_less_or_more_than_they_seem_to_get_a_warning(operator: Op
     assert all(expected[number] in line for number, line in found.items()), done.stderr
 
 
+def test_bucket_settings_that_cannot_work_get_a_warning(operator: Operator) -> None:
+    text = """tenants:
+  typos:
+    buckets:
+      typos:
+        cors: {CORSRules: [{AllowedOrigins: a.example, AllowedMethods: GET}]}
+        encryption: {Rules: [{ApplyServerSideEncryptionByDefault: {SSEAlgorithm: "aws:kms", KMSMasterKeyID: gone}}]}
+        policy: {Statement: [{Effect: Deny, Principal: "*", Action: "s3:GetObject", Resource: "arn:aws:s3:::typos/a/"}]}
+"""
+    done = operator.run("apply", "-", "--dry-run", text=text)
+    expected = ("Write https://a.example", "has no encryption key gone", "typos/a/* instead")
+    assert (done.returncode, [each for each in expected if each not in done.stderr]) == (0, []), done.stderr
+
+
 def test_the_example_of_the_manual(operator: Operator) -> None:
     (operator.directory / "hook.secret").write_text(HOOK_SECRET)
     [text] = code_blocks("operate/automate.md", "yaml")
