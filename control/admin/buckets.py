@@ -24,7 +24,7 @@ from control.admin.confirmation import (
 from control.admin.members.urls import member_urls
 from control.admin.object_browser.bucket_tabs import tab_links
 from control.admin.object_browser.folders import object_urls
-from control.admin.object_browser.pages import versioning_of
+from control.admin.object_browser.pages import UNFINISHED, versioning_of
 from control.admin.object_browser.views import FOLDER
 from control.admin.tables.views import table_urls
 from control.admin.tenancy import tenant_of
@@ -32,14 +32,13 @@ from control.admin.usage import SizeField, attach_usage, format_with_quota, usag
 from control.deployment import get_deployment
 from control.models import Bucket, BucketPhase
 from control.models.bucket import BucketCompression
-from control.object_access.identities import list_identities
 from control.relations import bucket_relations
 from control.services.accounts import limits
 from control.services.buckets import buckets, public_access
 from control.services.origin import AuditOrigin
 from control.services.topology.failure_tolerance import current_policy
 from control.sizes import format_limit, in_units
-from control.statistics.bucket_usage import attach_object_counts, attach_savings, saving_of
+from control.statistics.bucket_usage import attach_object_counts, attach_savings, attach_upload_bytes, saving_of
 from dataplane.contracts.buckets import Versioning
 from dataplane.metadata.models import BucketStateRow, UploadRow
 
@@ -217,6 +216,7 @@ class BucketAdmin(ConsoleAdmin):
         if (row := self.get_object(request, str(pk))) is None:
             raise Http404("There is no such bucket.")
         attach_usage([row])
+        attach_upload_bytes([row])
         attach_object_counts([row])
         attach_savings([row])
         facts = {
@@ -244,9 +244,9 @@ class BucketAdmin(ConsoleAdmin):
         return [AccessFilter, *super().get_list_filter(request)]
 
     def response_add(self, request: HttpRequest, obj: Bucket, post_url_continue: str | None = None) -> HttpResponse:
-        """Open the new bucket's objects, or its settings if the tenant has no identity that could list them."""
+        """Open the new bucket's objects."""
         messages.success(request, f"The bucket {obj.name} was created.")
-        return HttpResponseRedirect(_objects_url(obj) if list_identities(obj.tenant_id) else _settings_url(obj))
+        return HttpResponseRedirect(_objects_url(obj))
 
     @admin.display(description="Name", ordering="name")
     def objects_link(self, row: Bucket) -> str:
@@ -268,6 +268,7 @@ class BucketAdmin(ConsoleAdmin):
         listing = super().get_changelist_instance(request)
         listing.result_list = list(listing.result_list)
         attach_usage(listing.result_list)
+        attach_upload_bytes(listing.result_list)
         attach_object_counts(listing.result_list)
         public_access.attach_public_objects(listing.result_list)
         return listing
@@ -294,4 +295,11 @@ class BucketAdmin(ConsoleAdmin):
     @admin.display(description="Size")
     def size(self, row: Bucket) -> str | None:
         usage = usage_of(row)
-        return None if usage is None else format_with_quota(in_units(usage.bytes), row.quota_bytes, format_limit)
+        if usage is None:
+            return None
+        parts = getattr(row, "upload_bytes", 0)
+        total = format_with_quota(in_units(usage.bytes + parts), row.quota_bytes, format_limit)
+        if not parts:
+            return total
+        link = '{}, including <a class="anvil-link" href="{}">{} of unfinished uploads</a>'
+        return format_html(link, total, reverse(f"admin:{UNFINISHED}", args=[row.name]), in_units(parts))

@@ -106,14 +106,19 @@ def link_target(objects: BucketClient, found: ObjectDetails) -> str | None:
     return unquote(_decode_header(found.headers[LINK_HEADER]).partition("?")[0])
 
 
+def listed_object(objects: BucketClient, key: str) -> protocol.ListedObject | None:
+    listed = objects.list_objects(protocol.objects_query(key, limit=1)).objects
+    return next((each for each in listed if each.key == key), None)
+
+
 def current_etag(objects: BucketClient, key: str) -> str | None:
     """Return the unquoted ETag of an object, or None if it does not exist or the identity may not know.
 
     A listing is preferred, because a 404 counts as an error in the statistics.
     """
     try:
-        listed = objects.list_objects(protocol.objects_query(key, limit=1)).objects
-        return next((each.etag for each in listed if each.key == key), None)
+        listed = listed_object(objects, key)
+        return None if listed is None else listed.etag
     except GatewayError as refusal:
         if refusal.status != HTTPStatus.FORBIDDEN:
             raise

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from django.utils import timezone
@@ -27,6 +27,10 @@ class ObjectLockStatus:
     """The retention mode, or an empty string if there is no retention."""
     until: datetime | None
     is_held: bool
+
+    @property
+    def is_locked(self) -> bool:
+        return self.is_held or (self.until is not None and self.until > datetime.now(UTC))
 
     @property
     def field_value(self) -> str:

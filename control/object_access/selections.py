@@ -25,6 +25,9 @@ class Selection:
             base = parent_folder(base)
         return base
 
+    def contains(self, key: str) -> bool:
+        return any(key.startswith(item.key) if item.is_folder else key == item.key for item in self.items)
+
     def scan(self, scanner: Scanner, after: Cursor = START) -> Iterator[Entry]:
         """Yield the selected objects and all objects in the selected folders, in key order."""
         for item in self.items:

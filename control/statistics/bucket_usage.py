@@ -6,13 +6,20 @@ import logging
 from collections.abc import Iterable
 
 from django.db import DatabaseError, InterfaceError
-from django.db.models import Count, QuerySet
+from django.db.models import Count, OuterRef, QuerySet, Subquery, Sum
 from django.db.models.expressions import RawSQL
 
 from control.deployment import get_deployment, get_deployment_or_none
 from control.models import Bucket
 from dataplane.contracts.buckets import Versioning
-from dataplane.metadata.models import BucketStateRow, BucketUsageRow, CompressionSavingRow, ObjectVersionRow
+from dataplane.metadata.models import (
+    BucketStateRow,
+    BucketUsageRow,
+    CompressionSavingRow,
+    ObjectVersionRow,
+    UploadPartRow,
+    UploadRow,
+)
 
 logger = logging.getLogger("control.statistics.bucket_usage")
 
@@ -31,6 +38,22 @@ def attach_usage(rows: Iterable[Bucket]) -> None:
         return
     for bucket_id, row in local.items():
         row.usage = usage.get(bucket_id) or BucketUsageRow(bucket_id=bucket_id, versions=0, bytes=0)  # type: ignore[attr-defined]
+
+
+def attach_upload_bytes(rows: Iterable[Bucket]) -> None:
+    """Set `upload_bytes` to the size of the parts of unfinished uploads, which quotas count. Attach usage first."""
+    local = {row.pk: row for row in rows if usage_of(row) is not None}
+    parts = (
+        UploadPartRow.objects.filter(upload_row_id=OuterRef("pk")).values("upload_row_id").annotate(total=Sum("size"))
+    )
+    uploads = UploadRow.objects.filter(bucket_id__in=local, completed=None).values_list("bucket_id")
+    try:
+        sizes = dict(uploads.annotate(total=Sum(Subquery(parts.values("total")))))
+    except (DatabaseError, InterfaceError):
+        logger.warning(USAGE_UNAVAILABLE, exc_info=True)
+        return
+    for bucket_id, row in local.items():
+        row.upload_bytes = sizes.get(bucket_id) or 0  # type: ignore[attr-defined]
 
 
 def attach_object_counts(rows: Iterable[Bucket]) -> None:

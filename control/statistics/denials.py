@@ -79,6 +79,8 @@ def _why_not_evaluated(fields: dict[str, Any]) -> str:
         if fields["actions"]:
             return "The request was anonymous. Sign it, or allow public access."
         return "Authentication failed. Check the client's keys and clock, and whether a presigned URL has expired."
+    if fields["actions"] and fields["caller"].startswith("user:"):
+        return "A console user acted as an administrator, whom only their role and the buckets' policies limit."
     if fields["actions"]:
         return "The app or role no longer exists."
     return "No missing S3 permission was recorded. See the client's error message, which can name a lock or a quota."

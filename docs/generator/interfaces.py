@@ -54,6 +54,8 @@ THINGS: Final = (
             "archive",
             "archive_check",
             "usage",
+            "move",
+            "unfinished_uploads",
         ),
         ("ls", "cp", "mv", "sync", "rm", "cat", "stat", "du", "find", "diff", "share", "mb", "rb", "import"),
         "use `buckets/NAME/objects/` and `presign/`; object data is transferred only through S3",

@@ -768,7 +768,8 @@ paths:
           minLength: 1
           default: ''
         description: '`app:NAME` or `role:NAME` of the bucket''s tenant, whose permissions
-          count; else its app `root`, or the first that has a credential.'
+          count, or `administrator`, who has every grant. The default is the tenant''s
+          app `root` if it has a key, and otherwise `administrator`.'
       - in: query
         name: limit
         schema:
@@ -9721,7 +9722,8 @@ components:
           minLength: 1
           default: ''
           description: '`app:NAME` or `role:NAME` of the bucket''s tenant, whose permissions
-            count; else its app `root`, or the first that has a credential.'
+            count, or `administrator`, who has every grant. The default is the tenant''s
+            app `root` if it has a key, and otherwise `administrator`.'
       required:
       - key
       example:
@@ -10427,7 +10429,8 @@ components:
           type: string
           minLength: 1
           description: '`app:NAME` or `role:NAME` of the bucket''s tenant, whose permissions
-            count; else its app `root`, or the first that has a credential.'
+            count, or `administrator`, who has every grant. The default is the tenant''s
+            app `root` if it has a key, and otherwise `administrator`.'
         prefix:
           type: string
           default: ''

@@ -12,9 +12,11 @@ import pytest
 from selenium.webdriver.common.by import By
 from selenium.webdriver.remote.webdriver import WebDriver
 
-from tests.browser.test_console import await_text
+from tests.browser.test_console import admin_url, await_text, broken_rules
+from tests.browser.test_moves import set_quota
 from tests.browser.test_objects import await_names, click, folder, names
 from tests.browser.waiting import DEADLINE_SECONDS, page_wait
+from tests.support.node_process import RunningNode
 from tests.support.programs.cut_relay import CutRelay
 
 MIB = 1024 * 1024
@@ -146,3 +148,40 @@ def test_a_dropped_folder_keeps_its_empty_subfolders(console: WebDriver, s3: Any
     await_names(console, ["top/"])
     await_text(console, " uploaded")
     assert [each["Key"] for each in s3.list_objects_v2(Bucket=bucket)["Contents"]] == ["top/empty/", "top/file"]
+
+
+def test_unfinished_uploads_are_shown_and_discarded(console: WebDriver, s3: Any, bucket: str) -> None:
+    s3.put_object(Bucket=bucket, Key="a", Body=b"stored")
+    for key in ("a", "in/b", "in/c"):
+        upload = s3.create_multipart_upload(Bucket=bucket, Key=key)["UploadId"]
+        s3.upload_part(Bucket=bucket, Key=key, UploadId=upload, PartNumber=1, Body=bytes(1024))
+    console.get(admin_url(console, f"control/bucket/?q={bucket}"))
+    await_text(console, "including 3.0 KiB of unfinished uploads")
+    folder(console, bucket)
+    click(console, "#folder-sizes a")
+    await_text(console, "1.0 KiB")
+    assert not broken_rules(console)
+    click(console, "[aria-label='Discard a']")
+    await_text(console, "Discard 1 unfinished upload in")
+    click(console, "#confirm")
+    await_text(console, "Discarded 1 unfinished upload.")
+    click(console, "#discard-all")
+    await_text(console, "in/b\nin/c")
+    s3.create_multipart_upload(Bucket=bucket, Key="later")
+    click(console, "#confirm")
+    await_text(console, "Discarded 2 unfinished uploads.")
+    assert [each["Key"] for each in s3.list_multipart_uploads(Bucket=bucket)["Uploads"]] == ["later"]
+    assert s3.get_object(Bucket=bucket, Key="a")["Body"].read() == b"stored"
+
+
+@pytest.mark.parametrize("browser", ["desktop"], indirect=True)
+def test_an_upload_that_a_quota_refuses_frees_its_parts(
+    console: WebDriver, node: RunningNode, s3: Any, bucket: str, tmp_path: Path
+) -> None:
+    set_quota(node, bucket, 16 * MIB)
+    make_file(tmp_path / "large.bin", 17)
+    folder(console, bucket)
+    console.find_element(By.ID, "files").send_keys(str(tmp_path / "large.bin"))
+    await_text(console, "1 not uploaded")
+    await_text(console, "The quota of")
+    assert "Uploads" not in s3.list_multipart_uploads(Bucket=bucket)

@@ -56,13 +56,11 @@ def version_usage(objects: BucketRequests, prefix: str, depth: int, after: Posit
 
 
 def upload_usage(objects: BucketRequests, prefix: str, depth: int, after: Position) -> UsagePage:
-    query = {"uploads": "", "prefix": prefix, "encoding-type": "url", **_usage_query(depth, after)}
-    query |= {name: value for name, value in zip(("key-marker", "upload-id-marker"), after, strict=True) if value}
-    body = objects.send("GET", "", query).body
+    body = objects.send("GET", "", protocol.uploads_query(prefix, after) | _usage_query(depth, after)).body
     if (sums := protocol.read_usage(body)) is not None:
         return _page(*sums, after)
     uploads, position = protocol.read_uploads(body)
-    return _page([(key, _usage_of_upload(objects, key, upload_id)) for key, upload_id in uploads], position, after)
+    return _page([(key, usage_of_upload(objects, key, upload_id)) for key, upload_id, _ in uploads], position, after)
 
 
 def _usage_query(depth: int, after: Position) -> dict[str, str]:
@@ -76,7 +74,7 @@ def _page(amounts: list[tuple[str, Usage]], position: Position | None, after: Po
     return UsagePage(amounts, position)
 
 
-def _usage_of_upload(objects: BucketRequests, key: str, upload_id: str) -> Usage:
+def usage_of_upload(objects: BucketRequests, key: str, upload_id: str) -> Usage:
     usage, query = Counter(uploads=1), {"uploadId": upload_id}
     while True:
         try:

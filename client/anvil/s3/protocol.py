@@ -106,6 +106,12 @@ class VersionPage(NamedTuple):
         return {"key-marker": self.next_key, "version-id-marker": self.next_version}
 
 
+class ListedUpload(NamedTuple):
+    key: str
+    id: str
+    started: datetime
+
+
 class StoredPart(NamedTuple):
     number: int
     size: int
@@ -183,6 +189,11 @@ def versions_query(
     """Return the query for ListObjectVersions. `after` is a key and a version ID."""
     position = {"key-marker": after[0], "version-id-marker": after[1]} if after[0] else {}
     return {"versions": "", **_listing_query(prefix, delimiter, limit, position)}
+
+
+def uploads_query(prefix: str, after: tuple[str, str]) -> dict[str, str]:
+    """Return the query for ListMultipartUploads. `after` is a key and an upload ID."""
+    return {"uploads": "", **_listing_query(prefix, "", 0, {"key-marker": after[0], "upload-id-marker": after[1]})}
 
 
 def _listing_query(prefix: str | None, delimiter: str, limit: int, position: Mapping[str, str]) -> dict[str, str]:
@@ -351,11 +362,14 @@ def read_versions(body: bytes) -> VersionPage:
     return VersionPage(versions, _folders(root), _is_truncated(root), next_key, next_version, root.tag)
 
 
-def read_uploads(body: bytes) -> tuple[list[tuple[str, str]], tuple[str, str] | None]:
-    """Return the key and ID of each upload in a page, and the markers of the next page if there is one."""
+def read_uploads(body: bytes) -> tuple[list[ListedUpload], tuple[str, str] | None]:
+    """Return the uploads in a page, and the markers of the next page if there is one."""
     root = read_document(body)
     decode = _key_decoder(root)
-    uploads = [(decode(item.findtext("Key", "")), item.findtext("UploadId", "")) for item in root.iter("Upload")]
+    uploads = [
+        ListedUpload(decode(item.findtext("Key", "")), item.findtext("UploadId", ""), _time(item, "Initiated"))
+        for item in root.iter("Upload")
+    ]
     markers = decode(root.findtext("NextKeyMarker", "")), root.findtext("NextUploadIdMarker", "")
     return uploads, markers if _is_truncated(root) else None
 

@@ -51,13 +51,13 @@ def restore_version(
     found = _head(objects, key, version)
     acl = acl_headers(objects, key, version)
     if is_empty and LINK_HEADER in found:
-        link = {LINK_HEADER: found[LINK_HEADER], **_tag_headers(objects, key, version)}
+        link = {LINK_HEADER: found[LINK_HEADER], **tag_headers(objects, key, version)}
         objects.send("PUT", key, {}, {**link, **acl, **conditions, **protocol.content_md5(b"")})
     elif int(found.get("content-length", 0)) <= MAX_COPY_BYTES:
         source = protocol.copy_source_headers(objects.bucket, key, version)
         objects.send("PUT", key, {}, {**storage_headers(found), **acl, **source, **conditions})
     else:
-        headers = storage_headers(found) | _metadata(found) | acl | _tag_headers(objects, key, version)
+        headers = storage_headers(found) | metadata_headers(found) | acl | tag_headers(objects, key, version)
         upload = {
             "uploadId": protocol.read_write_result(objects.send("POST", key, {"uploads": ""}, headers).body).upload_id
         }
@@ -73,8 +73,8 @@ def restore_version(
 def version_attributes(objects: BucketRequests, key: str, version: str) -> dict[str, str]:
     """Return the metadata, tags and ACL, in which two versions with the same content can differ."""
     return (
-        _metadata(_head(objects, key, version))
-        | _tag_headers(objects, key, version)
+        metadata_headers(_head(objects, key, version))
+        | tag_headers(objects, key, version)
         | acl_headers(objects, key, version)
     )
 
@@ -108,10 +108,11 @@ def _copy_parts(objects: BucketRequests, key: str, version: str, size: int, uplo
     return protocol.complete_upload_body(parts)
 
 
-def _metadata(found: Mapping[str, str]) -> dict[str, str]:
+def metadata_headers(found: Mapping[str, str]) -> dict[str, str]:
     return {name: value for name, value in found.items() if name in CONTENT_HEADERS or name.startswith("x-amz-meta-")}
 
 
-def _tag_headers(objects: BucketRequests, key: str, version: str) -> dict[str, str]:
-    tags = protocol.read_tags(objects.send("GET", key, {"tagging": "", "versionId": version}).body)
+def tag_headers(objects: BucketRequests, key: str, version: str = "") -> dict[str, str]:
+    query = {"tagging": "", "versionId": version} if version else {"tagging": ""}
+    tags = protocol.read_tags(objects.send("GET", key, query).body)
     return {"x-amz-tagging": urlencode(sorted(tags.items()), quote_via=quote)} if tags else {}

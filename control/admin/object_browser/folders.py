@@ -20,10 +20,21 @@ from control.admin.object_browser.archives import ArchiveCheckView, ArchiveView
 from control.admin.object_browser.deletions import DeletionCountView, DeletionView
 from control.admin.object_browser.folder_sizes import FolderSizesView
 from control.admin.object_browser.listing import ListingPage
+from control.admin.object_browser.moves import MoveView
 from control.admin.object_browser.object_detail import OBJECT, ObjectView
-from control.admin.object_browser.pages import ARCHIVE, ARCHIVE_CHECK, DELETION_COUNT, UNDO, USAGE, last_deletion
+from control.admin.object_browser.pages import (
+    ARCHIVE,
+    ARCHIVE_CHECK,
+    DELETION_COUNT,
+    MOVE,
+    UNDO,
+    UNFINISHED,
+    USAGE,
+    last_deletion,
+)
 from control.admin.object_browser.search import SearchView
 from control.admin.object_browser.undo import UndoView
+from control.admin.object_browser.unfinished_uploads import UnfinishedUploadsView
 from control.admin.object_browser.uploads import UploadView
 from control.admin.object_browser.views import FOLDER, SEARCH, BucketView, may_write, store_endpoint
 from control.admin.search_indexes import index_urls
@@ -57,6 +68,8 @@ def object_urls(admin: ModelAdmin[Any]) -> list[URLPattern]:
         page("<str:bucket>/upload/", UploadView, UPLOAD),
         page("<str:bucket>/delete/", DeletionView, DELETION),
         page("<str:bucket>/delete/count/", DeletionCountView, DELETION_COUNT),
+        page("<str:bucket>/move/", MoveView, MOVE),
+        page("<str:bucket>/unfinished/", UnfinishedUploadsView, UNFINISHED),
         page("<str:bucket>/undo/", UndoView, UNDO),
         page("<str:bucket>/usage/", FolderSizesView, USAGE),
         page("<str:bucket>/zip/", ArchiveView, ARCHIVE),

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Container
 from datetime import datetime
-from typing import Any, Final, NamedTuple
+from functools import cached_property
+from typing import Any, Final, NamedTuple, cast
 
 from django.http import HttpRequest
 
 from anvil.s3.errors import S3ResponseError
 from anvil.s3.past_time import PastTime
 from control.admin.object_browser.object_detail import OBJECT
-from control.admin.object_browser.pages import BrowserPage, links_among, past_time
+from control.admin.object_browser.pages import UNFINISHED, BrowserPage, destination_buckets, links_among, past_time
 from control.admin.object_browser.views import FOLDER, SEARCH, Breadcrumb, may_write
+from control.models import AdminUser
 from control.object_access.client import GatewayError
 from control.object_access.file_icons import icon_of
 from control.object_access.listings import (
@@ -26,9 +29,11 @@ from control.object_access.listings import (
     take,
 )
 from control.object_access.name_filter import NameFilter, Stage
+from control.services.buckets.public_folders import public_places
 
 ROWS_PER_PAGE: Final = 100
 MAX_QUERY_LENGTH: Final = 1000
+MAX_SUGGESTED_BUCKETS: Final = 200
 
 
 class EntryRow(NamedTuple):
@@ -60,10 +65,18 @@ class ListingPage(BrowserPage):
         self.order = order if order != "name" and order.removeprefix("-") in SORT_COLUMNS else ""
         self.start = Cursor(given.get("start", ""), given.get("start_version", ""))
 
+    @cached_property
+    def public(self) -> list[str]:
+        return public_places(self.bucket)
+
     def toolbar_context(self) -> dict[str, Any]:
         at = past_time(self.request)
         searches_contents = may_write(self.request) and at is None
+        destinations = destination_buckets(cast(AdminUser, self.request.user), self.bucket)
         return {
+            "is_public": any(map(self.prefix.startswith, self.public)),
+            "destinations": destinations.values_list("name", flat=True)[:MAX_SUGGESTED_BUCKETS],
+            "unfinished_url": self.address(UNFINISHED, prefix=self.prefix),
             "prefix": self.prefix,
             "typed": self.typed,
             "order": self.order,
@@ -78,13 +91,14 @@ class ListingPage(BrowserPage):
             "deleted_url": self.address(FOLDER, prefix=self.prefix, deleted="1"),
         }
 
-    def table_context(self) -> dict[str, Any]:
-        """Read a batch of entries, and return one page of it.
+    def table_context(self, without: Container[str] = ()) -> dict[str, Any]:
+        """Read a batch of entries, and return one page of it, less the keys in `without`.
 
         S3 lists only by ascending name, so any other order needs a batch of up to `SCAN_LIMIT` entries.
         """
         stage = next((each for each in Stage if each == self.request.GET.get("stage")), Stage.PREFIX)
         batch, names = self._read_batch(stage)
+        batch = batch._replace(entries=[entry for entry in batch.entries if entry.key not in without])
         entries = sort_entries(batch.entries, self.order or "name")
         text = self.request.GET.get("offset", "")
         offset = int(text) if self.order and text.isdecimal() and len(text) < 9 else 0
@@ -93,6 +107,11 @@ class ListingPage(BrowserPage):
         is_continued = bool(self.start.key) or stage is not Stage.PREFIX
         empty = [entry.key for entry in entries[offset:end] if not (entry.size or entry.is_folder or entry.version)]
         return {
+            "public_folders": {
+                each.key
+                for each in entries[offset:end]
+                if each.is_folder and any(map(each.key.startswith, self.public))
+            },
             "links": links_among(self.bucket, empty),
             "entries": [self._entry_row(entry) for entry in entries[offset:end]],
             "shows_classes": any(entry.storage_class for entry in entries[offset:end]),

@@ -6,20 +6,20 @@ from datetime import datetime
 from http import HTTPStatus
 from typing import Any, cast
 
-from django.db.models import Max
+from django.db.models import Max, QuerySet
 from django.http import HttpRequest
 from django.template.response import TemplateResponse
 
 from control.admin.object_browser.bucket_tabs import member_tab_links, tab_links
 from control.admin.object_browser.views import FOLDER, BucketView, may_write
-from control.models import AdminUser, Bucket
+from control.models import AdminUser, Bucket, BucketPhase
 from control.object_access.client import GatewayError
 from control.time_zones import parse_form_time
 from dataplane.contracts.buckets import Versioning
 from dataplane.contracts.objects import LINK_METADATA
 from dataplane.metadata.models import BucketStateRow, ObjectVersionRow
 
-UNDO, USAGE = "control_undo", "control_usage"
+UNDO, USAGE, MOVE, UNFINISHED = "control_undo", "control_usage", "control_move", "control_unfinished_uploads"
 ARCHIVE, ARCHIVE_CHECK, DELETION_COUNT = "control_archive", "control_archive_check", "control_deletion_count"
 
 
@@ -38,6 +38,12 @@ def require_versioning(bucket: Bucket) -> None:
     if versioning_of(bucket) != "enabled":
         message = "Versioning is not enabled, so a restore could destroy versions. Enable it in the bucket's settings."
         raise GatewayError(HTTPStatus.CONFLICT, "", message)
+
+
+def destination_buckets(user: AdminUser, bucket: Bucket) -> QuerySet[Bucket]:
+    """Return the buckets to which the user can copy from this one. A member must not learn of the tenant's others."""
+    rows = Bucket.objects.filter(tenant_id=bucket.tenant_id, region_id=bucket.region_id)
+    return (rows.filter(pk=bucket.pk) if user.is_member else rows.exclude(state=BucketPhase.CREATING)).order_by("name")
 
 
 def links_among(bucket: Bucket, listed_keys: list[str]) -> set[str]:
@@ -92,6 +98,7 @@ class BrowserPage(BucketView):
             "archive_url": self.address(ARCHIVE, **past),
             "archive_check_url": self.address(ARCHIVE_CHECK, **past),
             "undo_url": self.address(UNDO),
+            "move_url": self.address(MOVE),
             "usage_url": self.address(USAGE),
             "deletion_count_url": self.address(DELETION_COUNT),
         }

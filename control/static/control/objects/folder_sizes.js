@@ -54,7 +54,9 @@ function render(box, rows, state) {
   box.querySelector('dl').replaceChildren(...KINDS.map((kind) => {
     const count = (state.totals[0][kind.count] ?? 0).toLocaleString('en');
     const text = state.denied[kind.listing] ? 'No access' : `${sizeOf(state, 0, kind)} (${count})`;
-    return element('div', {}, element('dt', {}, kind.title), element('dd', {}, text));
+    const isLink = kind.listing === 'uploads' && state.totals[0].uploads;
+    const value = isLink ? element('a', { href: box.dataset.unfinishedUrl, class: 'underline' }, text) : text;
+    return element('div', {}, element('dt', {}, kind.title), element('dd', {}, value));
   }));
   rows.forEach((row, index) => {
     const others = KINDS.slice(1)
