@@ -2,6 +2,7 @@
 
 late invoice -draft "past due" pay*      words of the text, in the syntax of `dataplane/search/model/query_tree.py`
 team:blue pages>10 -team:red             tags, metadata and built-in object fields
+"due date":friday tag:blue               a tag with a space in its name, and any tag's name or value
 size>1mb modified:2026-01 *.pdf          sizes with units, whole days, months and years, key suffixes
 """
 
@@ -14,11 +15,14 @@ from typing import Any, Final
 
 from dataplane.errors import InvalidArgument
 from dataplane.runtime.sizes import parse_size
+from dataplane.search.model.object_fields import ANY_TAG, BUILTIN_FIELDS
 from dataplane.search.model.query_tree import QUOTES
 
-_TOKEN: Final = re.compile(r'-?"[^"]*(?:"|$)|(?:[^\s"]|"[^"]*(?:"|$))+')
+_TOKEN: Final = re.compile(r'-?"[^"]*(?:"(?![:=<>]\S)|$)|(?:[^\s"]|"[^"]*(?:"|$))+')
 _CONDITION: Final = re.compile(
-    r"(?P<minus>-?)(?P<name>(?:tag:)?[^\W\d][\w.-]*)(?P<operator>!=|>=|<=|:|=|>|<)(?!//)(?P<value>.+)", re.DOTALL
+    r"(?P<minus>-?)(?P<name>(?:tag:)?(?:[^\W\d][\w.-]*|\"[^\"]+\"))"
+    r"(?P<operator>!=|>=|<=|:|=|>|<)(?!//)(?P<value>.+)",
+    re.DOTALL,
 )
 _OPERATORS: Final[Mapping[str, str]] = {
     ":": "$eq", "=": "$eq", "!=": "$ne", ">": "$gt", ">=": "$gte", "<": "$lt", "<=": "$lte",
@@ -26,6 +30,7 @@ _OPERATORS: Final[Mapping[str, str]] = {
 _OPPOSITES: Final[Mapping[str, str]] = {
     "$eq": "$ne", "$ne": "$eq", "$gt": "$lte", "$gte": "$lt", "$lt": "$gte", "$lte": "$gt",
 }  # fmt: skip
+_DAY: Final = re.compile("[0-9]{4}-[0-9]{2}-[0-9]{2}")
 _NUMBER: Final = re.compile(r"-?[0-9]{1,15}(\.[0-9]{1,15})?")
 
 
@@ -37,11 +42,8 @@ class SearchBoxQuery:
 
     def document(self) -> dict[str, Any]:
         """Return the query as the JSON body of `POST /BUCKET?search`."""
-        return {
-            "text": self.text,
-            "suffix": self.suffix,
-            "filter": {"$and": self.conditions} if self.conditions else None,
-        }
+        conditions = [*self.conditions, *([{"key": {"$like": f"*{self.suffix}"}}] if self.suffix else [])]
+        return {"text": self.text, "filter": {"$and": conditions} if conditions else None}
 
 
 def parse_search_box(text: str) -> SearchBoxQuery:
@@ -61,13 +63,31 @@ def parse_search_box(text: str) -> SearchBoxQuery:
     return SearchBoxQuery(" ".join(words), "".join(suffixes), conditions)
 
 
+def tag_readings(text: str) -> list[str]:
+    """Return the input rewritten as searches for a tag, the most likely first.
+
+    Words can be a tag as the console prints it, as in `due date: next week`, or only its name or value.
+    """
+    tokens = list(split_tokens(text))
+    filters = [each for each in tokens if _CONDITION.fullmatch(each) or each.startswith("*.")]
+    words = " ".join(each for each in tokens if each not in filters).replace('"', "")
+    if not words:
+        return []
+    name, colon, value = (part.strip() for part in words.partition(":"))
+    if colon and name:
+        return [" ".join([f'"{name}":"{value or "*"}"', *filters]), re.sub(r":\s+", ":", text)]
+    readings = [" ".join([f'tag:"{words}"', *filters])]
+    name, colon, value = (part.strip() for part in text.replace('"', "").partition(":"))
+    return [*readings, f'"{name}":"{value}"'] if name and value else readings
+
+
 def split_tokens(text: str) -> Iterator[str]:
     """Split the input into words, quoted phrases and conditions."""
     yield from (found[0] for found in _TOKEN.finditer(text.translate(QUOTES)))
 
 
 def _condition(found: re.Match[str]) -> dict[str, Any]:
-    name, value = found["name"], found["value"].strip('"')
+    name, value = found["name"].replace('"', ""), found["value"].strip('"')
     operator = _OPERATORS[found["operator"]]
     if found["minus"]:
         operator = _OPPOSITES[operator]
@@ -76,6 +96,8 @@ def _condition(found: re.Match[str]) -> dict[str, Any]:
             return {name: {operator: _parse_size(value)}}
         case "modified":
             return {name: {operator: value}}
+    if operator in ("$eq", "$ne") and name not in BUILTIN_FIELDS and not _DAY.fullmatch(value):
+        return {ANY_TAG if name == "tag" else name: {"$like" if operator == "$eq" else "$notLike": value}}
     if value.endswith("*") and operator == "$eq":
         return {name: {"$startsWith": value[:-1]}}
     if operator in ("$eq", "$ne") or not _NUMBER.fullmatch(value):

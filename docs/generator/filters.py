@@ -19,13 +19,15 @@ MEANINGS: Final[Mapping[FilterOperator, str]] = {
     FilterOperator.NIN: "is not in a list",
     FilterOperator.EXISTS: "is present (`true`) or missing (`false`)",
     FilterOperator.STARTS_WITH: "starts with a string",
+    FilterOperator.LIKE: "matches a string in any letter case, in which `*` stands for any characters",
+    FilterOperator.NOT_LIKE: "does not match it, or is missing",
 }
 FIELDS: Final = (
     (
         "`key`, `size`, `modified`, `etag`, `content_type`, `storage_class`",
         "the object's attributes. Write dates as `2026-01-31` or `2026-01-31T12:00:00Z`",
     ),
-    ("`tag:NAME`", "a tag"),
+    ("`tag:NAME`", "a tag. `$like` ignores the case of its name, and with `tag:*` tests all names and values"),
     ("`x-amz-meta-NAME`", "user metadata"),
     ("any other name", "the tag with this name or, if there is none, the user metadata"),
 )

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
+from urllib.parse import quote
 
 import pytest
 from selenium.webdriver.common.by import By
@@ -100,3 +102,35 @@ def test_a_person_finds_what_the_chosen_app_may_read(node: RunningNode, s3: Any,
     assert "open/" not in shown
     assert "2.txt" in viewer.get(page.replace("q=late", "q=.tx"))[1]
     assert viewer.post(page)[0] == 403
+
+
+def test_tags_and_endings_are_found_as_people_type_them(s3: Any, admin: ConsolePerson, bucket: str) -> None:
+    s3.put_object(Bucket=bucket, Key="one.bin", Tagging="team=blue&due%20date=next%20week&Gr%C3%B6%C3%9Fe=%C3%9C.1")
+    s3.put_object(Bucket=bucket, Key="two.bin", Tagging="team=bluer&size=%C3%9Cx1")
+    for key in ("SCAN.PDF", "elephant.txt"):
+        s3.put_object(Bucket=bucket, Key=key, Body=b"an elephant", ContentType="text/plain")
+    page = f"control/bucket/objects/{bucket}/search/?q="
+
+    def found(typed: str) -> list[str]:
+        names = re.findall(
+            r'<bdi class="anvil-name">(.*?)</bdi>|data-item="(.+?)" data-version', admin.get(page + quote(typed))[1]
+        )
+        return sorted(map("".join, names))
+
+    for typed in (
+        "team: blue",
+        "blue",
+        "TEAM:Blue",
+        "due date",
+        "due date: next week",
+        '"due date":next*',
+        "größe: ü.1",
+        "ü.1",
+        "one team: blue",
+    ):
+        assert found(typed) == ["one.bin"], typed
+    assert found("team") == found("team:") == ["one.bin", "two.bin"]
+    assert found("-team:BLUE *.bin") == ["two.bin"]
+    assert admin.post(page)[0] == 302
+    wait_until(lambda: found("*.pdf elephant") == ["SCAN.PDF"], "the text index")
+    assert found("elephant") == ["SCAN.PDF", "elephant.txt"]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
 from django.contrib import messages
@@ -18,7 +19,7 @@ from control.admin.search_indexes import documents_built
 from control.object_access import audit_trail
 from control.object_access.client import DELIMITER, GatewayError
 from control.object_access.file_icons import icon_of
-from control.object_access.search_box import SearchBoxQuery, parse_search_box
+from control.object_access.search_box import SearchBoxQuery, parse_search_box, tag_readings
 from control.object_access.searches import ConsoleHit, ConsoleSearchPage, create_index, get_index, search
 from dataplane.errors import InvalidArgument
 from dataplane.search.model.languages import DEFAULT_LANGUAGE, LANGUAGES
@@ -60,9 +61,8 @@ class SearchView(ListingPage):
             query_text, prefix, token, any_word=request.GET.get(ANY_WORD_PARAM) == "1"
         )
         any_word = "1" if found and found.any_word else ""
-        table = self.table_context() if self.typed and not token else {}
-        named = {row.entry.key for row in table.get("entries", ())}
-        hits = [hit for hit in found.hits if hit.snippet or hit.key not in named] if found else []
+        reading, tagged = self._tagged(query_text, prefix) if found else ("", ConsoleSearchPage())
+        hits, table = self._listed_once(tagged, found, is_first_page=not token)
         context = {
             **self.toolbar_context(),
             **table,
@@ -70,9 +70,13 @@ class SearchView(ListingPage):
             "mistake": query_error,
             "has_words": bool(query.text),
             "found": found,
-            "is_ranked": bool(query.text and found and not found.names_only),
+            "has_some_words": bool(any_word and not tagged.hits),
+            "is_ranked": bool(query.text and found and not found.names_only and not tagged.hits),
             "notices": [text for code, text in found.notices.items() if code not in REWORDED_NOTICES] if found else [],
             "rows": [self._row(hit, prefix) for hit in hits],
+            "more_tagged_url": self.address(SEARCH, prefix=prefix, q=reading)
+            if tagged.next_token and not token
+            else "",
             "index": index,
             "index_refusal": index_refusal,
             "built": built,
@@ -112,6 +116,27 @@ class SearchView(ListingPage):
             if refusal.status != 400:
                 raise
             return query, None, str(refusal)
+
+    def _tagged(self, typed: str, prefix: str) -> tuple[str, ConsoleSearchPage]:
+        """Return the first reading of the words as a tag that finds objects, and its first page."""
+        for reading in tag_readings(typed):
+            with suppress(InvalidArgument, GatewayError):  # The words cannot be a tag, or tags may not be read.
+                found = search(self.objects, parse_search_box(reading), prefix=prefix, token="", limit=HITS_PER_PAGE)
+                if found and found.hits:
+                    return reading, found
+        return "", ConsoleSearchPage()
+
+    def _listed_once(
+        self, tagged: ConsoleSearchPage, found: ConsoleSearchPage | None, *, is_first_page: bool
+    ) -> tuple[list[ConsoleHit], dict[str, Any]]:
+        """Return the page's hits and its table of names, with no object twice. A hit with a snippet is preferred."""
+        own = {hit.key: hit for hit in found.hits} if found else {}
+        with_snippet = {key for key, hit in own.items() if hit.snippet and is_first_page}
+        table = self.table_context(without=with_snippet) if self.typed else {}
+        named = {row.entry.key for row in table.get("entries", ())}
+        first = {hit.key: hit for hit in tagged.hits}
+        hits = first | own if is_first_page else {key: hit for key, hit in own.items() if key not in first}
+        return [hit for key, hit in hits.items() if key not in named], table if is_first_page else {}
 
     def _row(self, hit: ConsoleHit, prefix: str) -> HitRow:
         folder, slash, name = hit.key[len(prefix) :].rpartition(DELIMITER)

@@ -11,6 +11,7 @@ Unlike in S3 Vectors, `$gt` and the other range operators also compare strings, 
 from __future__ import annotations
 
 import enum
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final, TypeAlias
@@ -40,6 +41,8 @@ class FilterOperator(enum.StrEnum):
     NIN = "$nin"
     EXISTS = "$exists"
     STARTS_WITH = "$startsWith"
+    LIKE = "$like"
+    NOT_LIKE = "$notLike"
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,6 +70,7 @@ MATCH_ALL: Final = AllOf(())
 
 _GROUPS: Final[Mapping[str, type[AllOf | AnyOf]]] = {"$and": AllOf, "$or": AnyOf}
 _RANGES: Final = frozenset((FilterOperator.GT, FilterOperator.GTE, FilterOperator.LT, FilterOperator.LTE))
+_ON_TEXTS: Final = frozenset((FilterOperator.STARTS_WITH, FilterOperator.LIKE, FilterOperator.NOT_LIKE))
 _LISTS: Final = frozenset((FilterOperator.IN, FilterOperator.NIN))
 _MAX_NUMBER: Final = 1e300
 
@@ -83,6 +87,21 @@ def fields_of(wanted: SearchFilter) -> frozenset[str]:
     if isinstance(wanted, FieldCondition):
         return frozenset((wanted.field,))
     return frozenset[str]().union(*map(fields_of, wanted.filters))
+
+
+def like_expression(pattern: str) -> str:
+    """Return the PostgreSQL regular expression for an operand of `$like`.
+
+    It spells out both cases of each letter, because a database with the locale C knows only those of ASCII.
+    """
+
+    def expression(character: str) -> str:
+        if character == "*":
+            return ".*"
+        forms = sorted({character, character.lower(), character.upper()})
+        return re.escape(character) if len(forms) == 1 else f"(?:{'|'.join(forms)})"
+
+    return f"^{''.join(map(expression, re.sub(r'[*]+', '*', pattern)))}$"
 
 
 def _count_conditions(node: SearchFilter) -> int:
@@ -132,7 +151,7 @@ def _operands(operator: FilterOperator, operand: object, path: str) -> tuple[Sca
     value = _scalar(operand, path)
     if operator is FilterOperator.EXISTS and not isinstance(value, bool):
         raise InvalidArgument(path, _abbreviate(operand), "it must be true or false")
-    if operator is FilterOperator.STARTS_WITH and not isinstance(value, str):
+    if operator in _ON_TEXTS and not isinstance(value, str):
         raise InvalidArgument(path, _abbreviate(operand), "it must be a text")
     if operator in _RANGES and isinstance(value, bool):
         raise InvalidArgument(path, _abbreviate(operand), "it must be a number or a text")

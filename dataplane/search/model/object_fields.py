@@ -15,6 +15,8 @@ from dataplane.contracts.seals import SealKind
 
 BUILTIN_FIELDS: Final = frozenset(("key", "size", "modified", "etag", "content_type", "storage_class"))
 TAG: Final = "tag:"
+ANY_TAG: Final = "tag:*"
+"""The field with which `$like` tests the names and values of all tags."""
 METADATA: Final = "x-amz-meta-"
 DEFAULT_CONTENT_TYPE: Final = "binary/octet-stream"
 """The content type that S3 reports for an object without one."""

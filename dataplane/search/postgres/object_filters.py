@@ -13,8 +13,8 @@ from typing import Any, Final
 from dataplane.contracts.objects import LINK_METADATA
 from dataplane.errors import InvalidArgument
 from dataplane.metadata.records.rows import STANDARD
-from dataplane.search.model.filters import AllOf, FieldCondition, FilterOperator, Scalar, SearchFilter
-from dataplane.search.model.object_fields import DEFAULT_CONTENT_TYPE, METADATA, TAG
+from dataplane.search.model.filters import AllOf, FieldCondition, FilterOperator, Scalar, SearchFilter, like_expression
+from dataplane.search.model.object_fields import ANY_TAG, DEFAULT_CONTENT_TYPE, METADATA, TAG
 from dataplane.search.model.periods import Period, parse_period
 
 _TEXT_COLUMNS: Final[Mapping[str, str]] = {
@@ -57,6 +57,8 @@ class FilterSql:
         return f"({connective.join(map(self._compile, search_filter.filters))})"
 
     def _compare(self, condition: FieldCondition) -> str:
+        if condition.operator in (FilterOperator.LIKE, FilterOperator.NOT_LIKE):
+            return _negated(condition.operator, self._like(condition))
         match condition.field:
             case "size":
                 return self._ordered(condition, "size", "numeric", _size)
@@ -64,6 +66,21 @@ class FilterSql:
                 return self._ordered(condition, "created", "timestamptz", _period)
             case name:
                 return self._text(condition, self._text_of(name))
+
+    def _like(self, condition: FieldCondition) -> str:
+        """Return the SQL for `$like`, which also ignores the case of a tag's name."""
+        name = condition.field
+        if name in ("size", "modified"):
+            raise _invalid_condition(condition, f"{name} is no text; compare it with $gte and $lt")
+        matches = f"~ {self._bind(like_expression(str(condition.values[0])))}::text"
+        if name in _TEXT_COLUMNS or name.lower().startswith(METADATA):
+            return f"{self._text_of(name)} {matches}"
+        if name == ANY_TAG:
+            wanted = f"tag.name {matches} OR tag.value {matches}"
+        else:
+            wanted = f"tag.name ~ {self._bind(like_expression(name.removeprefix(TAG)))}::text AND tag.value {matches}"
+        tagged = f"EXISTS (SELECT FROM jsonb_each_text(tags) AS tag (name, value) WHERE {wanted})"
+        return tagged if name.startswith(TAG) else f"{tagged} OR {self._text_of(name)} {matches}"
 
     def _text_of(self, name: str) -> str:
         if name in _TEXT_COLUMNS:
@@ -136,9 +153,8 @@ class FilterSql:
 
 
 def _negated(operator: FilterOperator, condition: str) -> str:
-    return (
-        f"NOT coalesce({condition}, false)" if operator in (FilterOperator.NIN, FilterOperator.NE) else f"({condition})"
-    )
+    is_negation = operator in (FilterOperator.NIN, FilterOperator.NE, FilterOperator.NOT_LIKE)
+    return f"NOT coalesce({condition}, false)" if is_negation else f"({condition})"
 
 
 def _as_text(value: str | bool) -> str:

@@ -9,7 +9,15 @@ import json
 from typing import Any, Final
 
 from dataplane.errors import InvalidArgument
-from dataplane.search.model.filters import AllOf, FieldCondition, FilterOperator, Scalar, SearchFilter, fields_of
+from dataplane.search.model.filters import (
+    AllOf,
+    FieldCondition,
+    FilterOperator,
+    Scalar,
+    SearchFilter,
+    fields_of,
+    like_expression,
+)
 from dataplane.search.vectors.values import VectorIndex
 
 _RANGES: Final = {FilterOperator.GT: ">", FilterOperator.GTE: ">=", FilterOperator.LT: "<", FilterOperator.LTE: "<="}
@@ -41,6 +49,10 @@ class VectorFilterSql:
                 return f"{'' if values[0] else 'NOT '}metadata ? {self._bind(name)}::text"
             case FilterOperator.STARTS_WITH:
                 return self._if_type("string", name, lambda text: f"starts_with({text}, {self._bind(values[0])}::text)")
+            case FilterOperator.LIKE | FilterOperator.NOT_LIKE:
+                pattern = self._bind(like_expression(str(values[0])))
+                found = self._if_type("string", name, lambda text: f"{text} ~ {pattern}::text")
+                return found if condition.operator is FilterOperator.LIKE else f"NOT coalesce({found}, false)"
             case operator:
                 return self._in_range(name, _RANGES[operator], values[0])
 

@@ -19,9 +19,10 @@ MEGABYTE = 1024**2
     [
         ("late invoice", "late invoice", []),
         ('"past due" -draft pay*', '"past due" -draft pay*', []),
-        ("late team:blue invoice", "late invoice", [{"team": {"$eq": "blue"}}]),
-        ('team:"deep blue" -stage:draft', "", [{"team": {"$eq": "deep blue"}}, {"stage": {"$ne": "draft"}}]),
-        ("tag:size:XL größe:groß", "", [{"tag:size": {"$eq": "XL"}}, {"größe": {"$eq": "groß"}}]),
+        ("late team:blue invoice", "late invoice", [{"team": {"$like": "blue"}}]),
+        ('team:"deep blue" -stage:draft', "", [{"team": {"$like": "deep blue"}}, {"stage": {"$notLike": "draft"}}]),
+        ("tag:size:XL größe:groß", "", [{"tag:size": {"$like": "XL"}}, {"größe": {"$like": "groß"}}]),
+        ('"due date":2026-01-31 tag:b*', "", [{"due date": {"$eq": "2026-01-31"}}, {"tag:*": {"$like": "b*"}}]),
         ("content_type:image/*", "", [{"content_type": {"$startsWith": "image/"}}]),
         ("pages>=10 x-amz-meta-pages<7.5", "", [{"pages": {"$gte": 10}}, {"x-amz-meta-pages": {"$lt": 7.5}}]),
         ("size>1mib size<=2.5GB", "", [{"size": {"$gt": MEGABYTE}}, {"size": {"$lte": 2_500_000_000}}]),
