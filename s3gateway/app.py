@@ -50,6 +50,7 @@ from s3gateway.pipeline import Pipeline
 from s3gateway.response_sender import ResponseSender, TruncatedResponseError
 from s3gateway.s3_control import is_control_request
 from s3gateway.services import GatewayServices
+from s3gateway.website.share_links import refusal_text
 from s3gateway.website.site import error_page
 from s3gateway.xml.error_document import error_document
 
@@ -237,6 +238,8 @@ class S3Gateway:
             context.failure = Failure(error.code, error.message, outcome.reason)
         if context.for_browser:
             return error_page(error, headers, context.request_id)
+        if (text := refusal_text(context.request, error, context.request_id)) is not None:
+            return Response(error.status, [*headers, (b"content-type", b"text/plain; charset=utf-8")], text)
         headers.append((b"content-type", b"application/xml"))
         if context.request.method == "HEAD":
             return Response(error.status, headers + minio_error_headers(context.request, error))

@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 GENERIC_TYPES: Final = frozenset(("", "application/octet-stream", "binary/octet-stream"))
 TEXT_TYPE: Final = "text/plain; charset=utf-8"
+_GZIP_TYPES: Final = ("application/gzip", "application/x-gzip")
 _PARQUET_TYPES: Final = ("application/vnd.apache.parquet", "application/x-parquet", "application/parquet")
 
 
@@ -94,7 +95,11 @@ def preview_of(key: str, content_type: str) -> Preview | None:
     The content type decides, or the file extension if the type is generic.
     """
     kind = content_type.partition(";")[0].strip().lower()
-    if kind in GENERIC_TYPES:
+    if key.lower().endswith(".gz") and (kind in GENERIC_TYPES or kind in _GZIP_TYPES):
+        inner = preview_of(key[: -len(".gz")], "")
+        return inner if inner is not None and inner.content_type == TEXT_TYPE else None
+    # Windows gives CSV files the type of Excel.
+    if kind in GENERIC_TYPES or (kind == "application/vnd.ms-excel" and key.lower().endswith((".csv", ".tsv"))):
         return _BY_EXTENSION.get(key.rpartition("/")[2].rpartition(".")[2].lower())
     if kind in _MEDIA:
         return Preview(kind.partition("/")[0], kind)

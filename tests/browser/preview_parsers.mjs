@@ -44,6 +44,8 @@ test('random tables survive every separator, line ending and preamble', () => {
 });
 
 test('irregular and incomplete tables', () => {
+  assert.deepEqual(parseCsv('Region,,\nNorth,1,2\nSouth,3,4', 9).names, ['Region', '', '']);
+  assert.deepEqual(parseCsv('Sales,,\nRegion,2025,2026\nNorth,1,2', 9).titles, ['Sales']);
   assert.deepEqual(parseCsv('1,5;2,5\n3,5;4,5', 9).rows, [['3,5', '4,5']]);
   assert.deepEqual(parseCsv('name\nAnn\nLee, Bo', 9).rows, [['Ann'], ['Lee, Bo']]);
   assert.deepEqual(parseCsv('a,b\n1,2\n3,4,5', 9).names, ['a', 'b', '']);

@@ -145,6 +145,8 @@ class ObjectView(BrowserPage):
         if not is_addressable(found.key):
             return {}
         method, query = "GET", [("response-content-type", preview.content_type), *INLINE]
+        if preview.content_type == TEXT_TYPE and found.headers.get("content-encoding") == "gzip":
+            query.append(("response-content-encoding", "identity"))  # The script decodes it, since it gets only a part.
         if preview.kind == "parquet":
             method, query = "POST", [("select", ""), ("select-type", "2")]
         elif version:
@@ -153,8 +155,7 @@ class ObjectView(BrowserPage):
         url = self.objects.url(
             endpoint, method, found.key, query=query, origin=page_origin(request), expires_seconds=PREVIEW_SECONDS
         )
-        truncated = preview.content_type == TEXT_TYPE and found.size > TEXT_PREVIEW_BYTES
-        return {"preview": preview, "preview_url": url, "text_bytes": TEXT_PREVIEW_BYTES, "preview_is_cut": truncated}
+        return {"preview": preview, "preview_url": url, "text_bytes": TEXT_PREVIEW_BYTES}
 
     def _shared_url(self, request: HttpRequest, key: str, version: str) -> str:
         """Return the presigned share link, if one was requested.

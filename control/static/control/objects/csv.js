@@ -4,6 +4,8 @@
 const SEPARATORS = ['\t', ';', ',', '|']; // In order of preference. Commas are also decimal marks.
 const SAMPLE_ROWS = 50;
 const MAX_TITLE_LINES = 10;
+const NUMBER = /^[-+]?\d[\d.,]*%?$/;
+const YEAR = /^(19|20)\d\d$/;
 
 /** Returns up to `limit` RFC 4180 records, skipping empty lines. Lines may end with LF, CRLF or CR. */
 function readRecords(text, separator, limit, truncated) {
@@ -64,7 +66,10 @@ function countTitleLines(records) {
   const { width } = commonWidth(records.slice(0, SAMPLE_ROWS));
   const isTitle = (record) => 2 * record.length <= width || record.slice(1).every((field) => !field.trim());
   const header = records.slice(0, MAX_TITLE_LINES + 1).findIndex((record) => !isTitle(record));
-  return Math.max(header, 0);
+  if (header <= 0) return 0;
+  // Numbers other than years are data, so a padded line above them is a header with unnamed columns.
+  const isData = records[header].some((field) => NUMBER.test(field.trim()) && !YEAR.test(field.trim()));
+  return isData && records[header - 1].length === width ? header - 1 : header;
 }
 
 /**

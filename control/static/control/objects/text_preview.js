@@ -6,6 +6,8 @@ import { indentJson } from './json_text.js';
 import { MAX_ROWS, noticeOf, tablePreview } from './table.js';
 import { decodeText } from './text_decoding.js';
 
+const GZIP_PIECE_BYTES = 4096;
+
 function csvPreview(text, name, truncated) {
   const table = parseCsv(text, MAX_ROWS, truncated);
   const notices = table.unclosedQuote ? ['A quote is never closed, so the last cell holds the rest of the file.'] : [];
@@ -20,6 +22,24 @@ export function textPreview(bytes, kind, name, truncated) {
   return [...notices.map(noticeOf), element('pre', {}, shown.replace(/\r\n?/g, '\n'))];
 }
 
+/** Returns what the beginning of a gzip file decodes to, stopping soon after `limit` bytes. */
+async function gunzip(bytes, limit) {
+  let offset = 0;
+  // Small pieces bound the memory. A cut file ends in an error, which discards whatever has not been read yet.
+  const pull = (source) => (offset < bytes.length ? source.enqueue(bytes.subarray(offset, offset += GZIP_PIECE_BYTES)) : source.close());
+  const reader = new ReadableStream({ pull }).pipeThrough(new DecompressionStream('gzip')).getReader();
+  const pieces = [];
+  let isComplete = false;
+  for (let size = 0; size <= limit && !isComplete;) {
+    const { value, done } = await reader.read().catch(() => ({}));
+    isComplete = done;
+    if (!value) break;
+    pieces.push(value);
+    size += value.length;
+  }
+  return { bytes: new Uint8Array(await new Blob(pieces).arrayBuffer()), isComplete };
+}
+
 /** Fills `box` with the first `data-bytes` bytes from `data-url`. It also needs `data-kind` and `data-name`. */
 export async function showText(box) {
   const { url, kind, name } = box.dataset;
@@ -27,8 +47,11 @@ export async function showText(box) {
   try {
     const reply = await fetch(url, { headers: { Range: `bytes=0-${limit}` } }); // The extra byte reveals truncation.
     if (reply.ok) {
-      const bytes = new Uint8Array(await reply.arrayBuffer());
-      box.append(...textPreview(bytes.subarray(0, limit), kind, name, bytes.length > limit));
+      const stored = new Uint8Array(await reply.arrayBuffer());
+      const isGzip = stored[0] === 0x1f && stored[1] === 0x8b;
+      const { bytes, isComplete } = isGzip ? await gunzip(stored, limit) : { bytes: stored, isComplete: stored.length <= limit };
+      box.append(...textPreview(bytes.subarray(0, limit), kind, name, !isComplete));
+      if (!isComplete) box.after(element('p', { class: 'anvil-subtle' }, 'Only the beginning is shown.'));
     } else showFailure(box, reasonOf(await reply.text(), reply.status));
   } catch {
     showFailure(box, '');
@@ -38,5 +61,4 @@ export async function showText(box) {
 
 function showFailure(box, reason) {
   box.append(`The preview could not be loaded. ${reason}`);
-  box.nextElementSibling?.remove(); // The note that only the beginning is shown.
 }

@@ -4,6 +4,7 @@
 import { ask, Interrupted, reasonOf, Refusal } from './console.js';
 
 const PARALLEL_PARTS = 3;
+const CHARSET_SAMPLE_BYTES = 4 * 1024 * 1024;
 const LONGEST_WAIT_SECONDS = 30;
 
 export class Cancelled extends Error {}
@@ -20,6 +21,18 @@ async function checkReadable(body) {
     await body.slice(0, 1).arrayBuffer();
   } catch {
     throw new Refusal('The file was changed, moved or deleted meanwhile. Choose it again.');
+  }
+}
+
+/** Returns the file's type. Browsers show text that has no charset as Windows-1252, so UTF-8 is declared. */
+async function typeOf(file) {
+  if (!file.type.startsWith('text/') || file.type.includes(';')) return file.type;
+  try {
+    const bytes = await file.slice(0, CHARSET_SAMPLE_BYTES).arrayBuffer();
+    const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes, { stream: file.size > bytes.byteLength });
+    return text.length < bytes.byteLength || file.size > bytes.byteLength ? `${file.type}; charset=utf-8` : file.type;
+  } catch {
+    return file.type;
   }
 }
 
@@ -50,7 +63,8 @@ export class Transfer {
     const kept = this.remembered();
     if (kept && !replace && (await this.persist(() => ask('exists', { key }))).exists) throw new Exists();
     if (kept && (await this.resume(kept))) return;
-    const details = { key, size: file.size, type: file.type, replace };
+    const type = await typeOf(file);
+    const details = { key, size: file.size, type, replace };
     const begun = await this.persist(() => ask('begin', details));
     if (begun.exists) throw new Exists();
     if (begun.url) {
@@ -59,7 +73,7 @@ export class Transfer {
         url ||= (await ask('whole', { key })).url;
         const used = url;
         url = '';
-        await this.send(used, file, 0, this.conditions);
+        await this.send(used, file, 0, { ...this.conditions, ...(type && { 'Content-Type': type }) });
       });
       return;
     }
