@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -57,6 +57,11 @@ class StoreAccess:
     """The file of initial credentials for local shells, which exists only if the node generated them."""
     scheme: str = "http"
     """The scheme of the S3 listener."""
+    find_problem: Callable[[str, bytes, Collection[str]], str] | None = None
+    """A function that says why the gateway would refuse a bucket's `lifecycle` or `object-lock` document, if it would.
+
+    Its last argument holds the names of the tiers.
+    """
 
 
 def browser_endpoint(console_host: str, access: StoreAccess) -> str:

@@ -7,7 +7,7 @@ import re
 from django import forms
 from django.utils.text import capfirst
 
-from dataplane.errors import BadInput, DomainError, InvalidArgument, MalformedPolicy
+from dataplane.errors import BadInput, DomainError, InvalidArgument, MalformedPolicy, WrongRegion
 
 
 def error_text(error: DomainError, label: str = "") -> str:
@@ -27,6 +27,8 @@ def add_service_error(form: forms.BaseForm, error: DomainError) -> None:
 
 def _field_by_name(form: forms.BaseForm, error: DomainError) -> str | None:
     """Match the name of an argument, such as `tenant name` or `weight`, with that of a field or with its label."""
+    if isinstance(error, WrongRegion) and "region" in form.fields:
+        return "region"
     if not isinstance(error, InvalidArgument):
         return None
     name = _words(error.name).lower().replace(" ", "_")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from django.contrib import admin
 from django.http import HttpRequest
 from django.urls import reverse
 
@@ -31,6 +32,7 @@ def setup_context(request: HttpRequest, *, access_key: str = "", secret_key: str
         "setup_blocks": setup_snippets(store),
         "setup_file": file if file is not None and is_super_admin(request) and file.exists() else None,
         "setup_key_url": reverse(f"admin:control_{'credential' if apps.exists() else 'app'}_add"),
+        "setup_may_add_key": admin.site.get_model_admin(App).has_add_permission(request),
         "setup_has_key": bool(access_key),
         "setup_has_api": tenant_id is None,
     }

@@ -2,12 +2,22 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+from http import HTTPStatus
+
 from control.admin.confirmation import Confirmation
+from control.admin.object_browser.pages import versioning_of
 from control.bucket_settings.elements import read_xml
 from control.bucket_settings.fields import SettingsTab
 from control.bucket_settings.tabs import LIFECYCLE, OBJECT_LOCK, POLICY
+from control.deployment import get_deployment
 from control.models import Bucket
+from control.object_access.client import GatewayError
 from control.services.buckets import public_access
+from dataplane.access.policy.minio_syntax import rewrite_bucket_policy
+from dataplane.access.policy.parse import parse_policy
+from dataplane.errors import AccessDenied, MalformedPolicy, VersioningRequired
+from dataplane.metadata.models import TierRow
 
 _EXPIRY_PATHS = ("Expiration/Days", "Expiration/Date", "NoncurrentVersionExpiration")
 
@@ -15,7 +25,41 @@ _EXPIRY_PATHS = ("Expiration/Days", "Expiration/Date", "NoncurrentVersionExpirat
 def confirmation_for(
     bucket: Bucket, tab: SettingsTab, stored: str, submitted: str, *, removes_rule: bool
 ) -> Confirmation | None:
-    """Return the question to ask before `submitted` replaces `stored`, if any. Raises `UnreadableDocument`."""
+    """Return the question to ask before `submitted` replaces `stored`, if any.
+
+    Instead of a question about a change that cannot succeed, this raises `DomainError`, `GatewayError` or
+    `UnreadableDocument`.
+    """
+    question = _question(bucket, tab, stored, submitted, removes_rule=removes_rule)
+    if question is not None and submitted:
+        _require_acceptable(bucket, tab, submitted)
+    return question
+
+
+def _require_acceptable(bucket: Bucket, tab: SettingsTab, document: str) -> None:
+    access = get_deployment().store
+    if (tab is LIFECYCLE or tab is OBJECT_LOCK) and access is not None and access.find_problem is not None:
+        tiers = set(TierRow.objects.values_list("name", flat=True))
+        if problem := access.find_problem(tab.parameter, document.encode(), tiers):
+            raise GatewayError(HTTPStatus.BAD_REQUEST, "", problem)
+    if tab is OBJECT_LOCK and versioning_of(bucket) in ("suspended", "unversioned"):
+        raise VersioningRequired(bucket.name)
+    if tab is POLICY and public_access.blocks_policy(bucket, _as_stored(bucket, document)):
+        raise AccessDenied("The bucket's public access block (BlockPublicPolicy) forbids this policy.")
+
+
+def _as_stored(bucket: Bucket, policy: str) -> str:
+    """Return a policy as the gateway stores it, which rewrites one in MinIO's syntax. Raises `MalformedPolicy`."""
+    try:
+        parse_policy(policy, bucket.name, accountless=True)
+    except MalformedPolicy:
+        return rewrite_bucket_policy(policy, bucket.name) or ""
+    return policy
+
+
+def _question(
+    bucket: Bucket, tab: SettingsTab, stored: str, submitted: str, *, removes_rule: bool
+) -> Confirmation | None:
     if tab is POLICY and (publishing := _public_policy(bucket, submitted)):
         return publishing
     if not submitted:
@@ -44,6 +88,8 @@ def confirmation_for(
 
 def _public_policy(bucket: Bucket, policy: str) -> Confirmation | None:
     """Ask whenever the result is public, because any edit can widen the access, even the removal of a Deny."""
+    with suppress(MalformedPolicy):  # The gateway refuses it.
+        policy = _as_stored(bucket, policy)
     sources = public_access.public_settings(bucket, policy=policy)
     if not sources:
         return None

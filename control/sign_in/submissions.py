@@ -52,6 +52,8 @@ class _Result(NamedTuple):
 
     def response(self) -> HttpResponse:
         """Return the response without its cookies."""
+        if not self.is_page:
+            return HttpResponseRedirect(self.headers["Location"], status=self.status)
         response = HttpResponse(self.body.encode("latin-1"), status=self.status, headers=self.headers)
         add_never_cache_headers(response)
         return response

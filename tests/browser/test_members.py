@@ -132,7 +132,7 @@ def test_a_reader_learns_no_other_name(node: RunningNode, admin: ConsolePerson, 
     assert [each["Name"] for each in client.list_buckets()["Buckets"]] == [bucket]
     assert (can_list(client, bucket, "teams/blue/"), can_list(client, bucket)) == (True, False)
     [entry] = re.findall(r'name="remove" value="(\d+)"', admin.get(f"{pages}access/")[1])
-    admin.post(f"{pages}access/", remove=entry)
+    admin.post(f"{pages}access/", remove=entry, sure="yes")
     wait_until(lambda: not can_list(client, bucket, "teams/blue/"), "the credentials lose the folder")
     assert bea.get(pages)[0] == 404
 

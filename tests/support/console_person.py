@@ -45,9 +45,11 @@ class ConsolePerson:
         status, text = self._send(path, json.dumps(question).encode(), "application/json")
         return status, json.loads(text) if text.startswith("{") else text
 
-    def download(self, path: str, **fields: str) -> Any:
+    def download(self, path: str, /, **fields: str | list[str]) -> Any:
         """Submit a form and return the unread response, which the caller must close."""
-        return self._open(path, urllib.parse.urlencode(fields).encode(), "application/x-www-form-urlencoded")
+        return self._open(
+            path, urllib.parse.urlencode(fields, doseq=True).encode(), "application/x-www-form-urlencoded"
+        )
 
     def _send(self, path: str, body: bytes | None, content_type: str) -> tuple[int, str]:
         with self._open(path, body, content_type) as reply:

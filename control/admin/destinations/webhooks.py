@@ -109,12 +109,13 @@ class WebhookAdmin(DestinationAdmin, CredentialIssueAdmin):
         row = self.get_row(request, pk)
         if not self._may_reset_secret(request, row):
             raise PermissionDenied
-        if not is_confirmed(request):
-            consequence = (
-                "All later messages, including queued ones, are signed with a new secret. A receiver that checks "
-                "signatures rejects them until it has that secret."
-            )
-            question = Confirmation(f"Reset the signing secret of the webhook {row}?", consequence, "Reset the secret")
+        consequence = (
+            "All later messages, including queued ones, are signed with a new secret. A receiver that checks "
+            "signatures rejects them until it has that secret."
+        )
+        title, state = f"Reset the signing secret of the webhook {row}?", bytes(row.sealed_secret).hex()
+        question = Confirmation(title, consequence, "Reset the secret", state=state)
+        if not is_confirmed(request, question):
             return confirmation_page(request, question, cancel_url=self.page_url(row))
         issued = webhooks.reset_secret(row, key_ring=get_deployment().key_ring, origin=origin_of(request))
         return render_secret(self, request, issued, back_url=self.page_url(row))

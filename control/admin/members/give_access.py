@@ -18,7 +18,9 @@ from django.urls import reverse
 from django.utils import timezone
 from django.views.generic import View
 
-from control.admin.base import error_text, origin_of
+from control.admin.base import origin_of
+from control.admin.confirmation import Confirmation, confirmation_page, is_confirmed
+from control.admin.form_errors import error_text
 from control.admin.object_browser.bucket_tabs import tab_links
 from control.admin.object_browser.views import FolderLink
 from control.models import AccessLevel, Bucket, BucketPhase
@@ -114,6 +116,11 @@ class GiveAccessView(View):
         entry = self.bucket.access_entries.filter(pk=number).first() if is_number else None
         if entry is None:
             raise NoSuchResource("access entry", number[:20])
+        recipient, place = bucket_access.describe(entry)["recipient"], f"{self.bucket.name}/{entry.folder}"
+        consequence = f"This ends the {entry.get_level_display().lower()} access that this entry gives."
+        question = Confirmation(f"Remove the access of {recipient} to {place}?", consequence, "Remove access")
+        if not is_confirmed(self.request, question):
+            return confirmation_page(self.request, question)
         bucket_access.remove(entry, origin=origin_of(self.request))
         messages.success(self.request, "The access was removed.")
         return HttpResponseRedirect(self.request.get_full_path())

@@ -14,6 +14,7 @@ from django.urls import path
 
 from control.admin.base import origin_of
 from control.admin.confirmation import Confirmation, confirmation_page, is_confirmed
+from control.admin.form_errors import error_text
 from control.models import AdminUser, TokenScope
 from control.services.accounts import rest_tokens
 from dataplane.errors import DomainError
@@ -36,7 +37,7 @@ def rest_tokens_page(request: HttpRequest) -> HttpResponse:
             issued = _create(request, user)
             context["issued"] = [("rest-token", f"Token {issued.token.name}", issued.secret)]
         except DomainError as error:
-            context = {"error": error, "values": request.POST}
+            context = {"error": error_text(error), "values": request.POST}
     tokens = rest_tokens.managed_by(user).order_by("-is_named", "-id")
     context |= {
         **admin.site.each_context(request),
@@ -64,12 +65,13 @@ def _revoke(request: HttpRequest, user: AdminUser) -> HttpResponse:
         raise BadRequest("The token's ID is not a number.") from None
     if token is None:
         messages.error(request, "There is no such token. It may have been revoked already.")
-    elif is_confirmed(request):
-        rest_tokens.revoke(token, origin=origin_of(request))
-        messages.success(request, f"The token {token} is revoked.")
-    else:
-        consequence = "Programs that use it, or a token that was created with it, stop working at once."
-        return confirmation_page(request, Confirmation(f"Revoke the token {token}?", consequence, "Revoke"))
+        return HttpResponseRedirect(request.path)
+    consequence = "Programs that use it, or a token that was created with it, stop working at once."
+    question = Confirmation(f"Revoke the token {token}?", consequence, "Revoke")
+    if not is_confirmed(request, question):
+        return confirmation_page(request, question)
+    rest_tokens.revoke(token, origin=origin_of(request))
+    messages.success(request, f"The token {token} is revoked.")
     return HttpResponseRedirect(request.path)
 
 

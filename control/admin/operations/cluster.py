@@ -89,32 +89,36 @@ class ClusterView(View):
             raise PermissionDenied
         action = request.POST.get("action", "")
         try:
-            if action in _CONFIRMATIONS and not is_confirmed(request):
-                return self._confirm(request, action)
+            if action in _CONFIRMATIONS and not is_confirmed(request, question := _question(action, request.POST)):
+                return self._confirm(request, action, question)
             messages.success(request, _perform_action(action, request.POST, _origin(request)))
         except DomainError as error:
             messages.error(request, error_text(error))
         return HttpResponseRedirect(reverse(f"admin:{NAME}"))
 
-    def _confirm(self, request: HttpRequest, action: str) -> HttpResponse:
+    def _confirm(self, request: HttpRequest, action: str, question: Confirmation) -> HttpResponse:
         """Render the confirmation page for an action. Raises `DomainError` if the action would be refused."""
         rehearse(lambda: _perform_action(action, request.POST, _origin(request)))
-        question, consequence, button = _CONFIRMATIONS[action]
-        named = request.POST.get("node", "")
-        node = node_lifecycle.get_node(named, region=get_deployment().regional.region) if action != "pause" else None
         try:
             now = str(cluster_status.status().redundancy)
         except (DatabaseError, InterfaceError):
             now = ""  # The action itself will report the database error.
-        question = question.format(node=(node.hostname or node.node_id) if node else "")
         return confirmation_page(
             request,
-            Confirmation(question, consequence, button),
+            question,
             "control/admin/cluster_question.html",
             redundancy=now,
             action=action,
             reason=request.POST.get("reason", ""),
         )
+
+
+def _question(action: str, given: Any) -> Confirmation:
+    question, consequence, button = _CONFIRMATIONS[action]
+    if action == "pause":
+        return Confirmation(question, consequence, button)
+    node = node_lifecycle.get_node(given.get("node", ""), region=get_deployment().regional.region)
+    return Confirmation(question.format(node=node.hostname or node.node_id), consequence, button, state=node.state)
 
 
 def _origin(request: HttpRequest) -> AuditOrigin:

@@ -85,6 +85,13 @@ def public_settings(
     return public_sources(_rules(bucket, documents), public_read=bucket.public_read, public_objects=counts)
 
 
+def blocks_policy(bucket: Bucket, policy: str) -> bool:
+    """Return whether the bucket's public access block forbids saving the policy."""
+    block = bucket.documents.filter(kind=DocumentKind.PUBLIC_ACCESS_BLOCK).values_list("kind", "text")
+    rules = _rules(bucket, {**dict(block), DocumentKind.POLICY: policy})
+    return rules.block.block_public_policy and rules.policy is not None and rules.policy.is_public
+
+
 def public_ids(buckets: QuerySet[Bucket]) -> Iterator[int]:
     """Yield the IDs of the public buckets among `buckets`."""
     by_settings = set(_public_by_settings(buckets))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import threading
+from collections.abc import Collection
 from concurrent.futures import wait
 
 from starlette.types import ASGIApp, Message
@@ -13,6 +14,11 @@ from anvil_site.configuration.options import Options
 from anvil_site.node.processes.running_node import RunningNode
 from control.store_access import StoreAccess, StoreRequest, StoreResponse, StoreResponseAborted, StoreTimeout, user_tls
 from dataplane.contracts.connection import TLS_VERSION
+from s3gateway.http.errors import S3Error
+from s3gateway.operations.bucket_lifecycle import new_rule_id
+from s3gateway.shapes.object_lock import parse_lock_configuration
+from s3gateway.shapes.rules.lifecycle import parse_lifecycle
+from s3gateway.xml.request_documents import parse_request
 
 TIMEOUT_SECONDS = 60.0
 """The timeout for a request, which occupies a console thread. It is extended while a slow copy sends whitespace."""
@@ -37,7 +43,18 @@ def store_access(gateway: ASGIApp, node: RunningNode, options: Options) -> Store
 
     port = int(node.api_address.rpartition(":")[2])
     credentials = find_layout(options.storage_paths).credentials.absolute()
-    return StoreAccess(node.region, options.public_api or "", port, send, credentials, node.scheme)
+    return StoreAccess(node.region, options.public_api or "", port, send, credentials, node.scheme, _find_problem)
+
+
+def _find_problem(setting: str, document: bytes, tiers: Collection[str]) -> str:
+    try:
+        if setting == "lifecycle":
+            parse_lifecycle(parse_request(document), None, new_rule_id, tiers)
+        else:
+            parse_lock_configuration(parse_request(document))
+    except S3Error as error:
+        return error.message
+    return ""
 
 
 def _tls_version(options: Options) -> str:
