@@ -26,9 +26,9 @@ from control.services.cluster_status import current_impairments
 from control.services.topology.capacity import total_capacity
 from control.services.topology.drive_performance import slow_notices
 from control.services.topology.failure_tolerance import current_policy
+from control.services.topology.lost_stores import usable_stores
 from control.sizes import in_units
 from control.statistics.bucket_usage import usage_rows
-from dataplane.contracts.storage import StoreState
 from dataplane.metadata.models import BucketUsageRow
 from dataplane.telemetry.auth_events import ACTION_PREFIX
 
@@ -114,10 +114,9 @@ def _stored_card(usage: dict[str, int] | None) -> dict[str, Any]:
 
 
 def _free_space_card() -> dict[str, Any]:
-    """Return the card that shows the free space for new shards. Stores that are being removed do not count."""
-    stores = list(
-        Store.objects.filter(state=StoreState.ACTIVE, capacity_bytes__gt=0).exclude(last_seen_at=None, drive="")
-    )
+    """Return the card that shows the region's free space for new shards, as the status page does."""
+    rows = Store.objects.select_related("node").filter(region__name=get_deployment().regional.region)
+    stores = usable_stores(rows.filter(capacity_bytes__gt=0).exclude(last_seen_at=None, drive=""))
     capacity = total_capacity(stores)
     if not capacity.capacity_bytes:
         return _card("Free space", "unknown", "drives are measured within a minute of their start", "store")

@@ -14,6 +14,7 @@ def status_document(status: RepairStatus) -> dict[str, Any]:
         "summary": {
             "known_short": status.known_short,
             "repairs_waiting": status.repairs_waiting,
+            "degraded": status.redundancy.short.degraded,
             "without_spare": status.without_spare,
             "unreadable": status.unreadable,
             "shards_out_of_reach": status.unreachable,
@@ -50,7 +51,8 @@ def summary_table(status: RepairStatus) -> dict[str, Any]:
     """Return the summary with labels for people. `status_document` has the stable field names for scripts."""
     return {
         "Objects awaiting repair": status.repairs_waiting,
-        "Of these, with no redundancy left": status.without_spare,
+        "Degraded objects": status.redundancy.short.degraded,
+        "Of these, with no redundancy left": status.redundancy.short.no_redundancy,
         "Unreadable objects": status.unreadable,
         "Unreachable shards": status.unreachable,
         "Repairs per second": _rounded(status.repairs_per_second),
@@ -71,8 +73,8 @@ def detail_tables(status: RepairStatus) -> list[list[dict[str, Any]]]:
             "state": store.label,
             "last seen": store.last_seen,
             "free": None if store.free_bytes is None else in_units(store.free_bytes),
-            "missing": store.found_missing,
-            "corrupt": store.found_corrupt,
+            "missing": store.missing,
+            "corrupt": store.corrupt,
             "orphans kept": store.orphans_held,
             "scrub": scan_progress(store.scrub),
             "last scrub": store.scrub.ended,
@@ -129,6 +131,8 @@ def _store_row(store: StoreStatus) -> dict[str, Any]:
         "last_seen": store.last_seen,
         "capacity_bytes": store.capacity_bytes,
         "free_bytes": store.free_bytes,
+        "missing": store.missing,
+        "corrupt": store.corrupt,
         "found_missing": store.found_missing,
         "found_corrupt": store.found_corrupt,
         "orphans_held": store.orphans_held,

@@ -8,6 +8,7 @@ from typing import Any
 from control.deployment import get_deployment_or_none
 from control.embedded_database import EmbeddedDatabase
 from control.models import Store
+from control.services.topology import stuck_removals
 from control.services.topology.lost_stores import HEALTHY, LostStore, down_nodes, loss_of
 from control.services.topology.store_labels import rebuilding_stores, store_label
 from control.statistics.number_format import seconds_text
@@ -43,7 +44,9 @@ class StoreHealth:
 
     def problem(self, store: Store) -> str | None:
         lost = loss_of(store, self._down)
-        return None if lost is None else lost.message
+        if lost is not None:
+            return lost.message
+        return f"{stuck} {stuck_removals.ADVICE}" if (stuck := stuck_removals.problem(store)) else None
 
     def database_role(self, store: Store) -> str | None:
         # A path that now holds another store says nothing about this one.

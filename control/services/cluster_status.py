@@ -20,7 +20,7 @@ from control.services.repair import lost_objects, repair_status, repair_totals
 from control.services.repair.protection import Protection, protection
 from control.services.repair.redundancy import Redundancy
 from control.services.repair.repair_pause import RepairPauseInfo
-from control.services.repair.repair_status import RepairStatus, StoreStatus
+from control.services.repair.repair_status import HealthIssue, RepairStatus, StoreStatus
 from control.services.repair.repair_totals import RepairTotals
 from control.services.topology import (
     clock_skew,
@@ -29,13 +29,14 @@ from control.services.topology import (
     secret_rotation,
     shard_counts,
     striping,
+    stuck_removals,
 )
 from control.services.topology.capacity import Capacity, total_capacity
+from control.services.topology.lost_stores import recorded_loss, usable_stores
 from control.services.topology.node_names import name_of
 from control.services.topology.shard_counts import ShardCount
 from control.services.topology.striping import Striping
 from dataplane.contracts.storage import RepairReason, StoreState
-from dataplane.metadata.redundancy import shard_counts as counting
 from dataplane.metadata.redundancy.shard_counts import ShardTotal
 from dataplane.placement.domains import SMALLEST_CLUSTER
 from gossip.health.impairment import Impairment
@@ -114,7 +115,7 @@ class ClusterStatus:
     nodes: Sequence[NodeStatus]
     """The nodes in this region, excluding removed nodes that have stopped."""
     room: Capacity
-    """The combined capacity of all active stores."""
+    """The combined capacity of the active stores that are not lost."""
     healing: HealingProgress
     repair: RepairStatus
     redundancy: Redundancy
@@ -159,7 +160,7 @@ class ClusterStatus:
         # The description of the redundancy below includes the unreadable objects.
         known = self.repair.unreadable_issue if self.redundancy.short.unreadable else None
         concerns = [concern for concern in self.repair.concerns if concern.away not in reported and concern != known]
-        found += [each.text if each.away is None else f"{each.text} {each.advice}" for each in concerns]
+        found += [f"{each.text} {each.advice}" if _needs_advice(each) else each.text for each in concerns]
         if self.database is not None:
             found += self.database.problems
         if self.cluster_database is not None:
@@ -180,6 +181,10 @@ class ClusterStatus:
         if text := str(self.redundancy):
             found.append(f"{text}.")
         return [*(str(each) for each in self.impairments if not each.is_accepted), *filter(None, found)]
+
+
+def _needs_advice(concern: HealthIssue) -> bool:
+    return concern.away is not None or concern.advice == stuck_removals.ADVICE
 
 
 def store_condition(store: StoreStatus) -> str:
@@ -217,7 +222,7 @@ def _node(row: Node, states: Mapping[str, str] | None, count: ShardCount | None)
         stores = [store for store in stores if store.state != StoreState.REMOVED]
     held = count.on([store.number for store in stores]) if count is not None else None
     member = "" if states is None else states.get(row.node_id, "unknown")
-    return NodeStatus(row, member, stores, total_capacity(stores), held)
+    return NodeStatus(row, member, stores, total_capacity(each for each in stores if recorded_loss(each) is None), held)
 
 
 def status() -> ClusterStatus:
@@ -225,14 +230,13 @@ def status() -> ClusterStatus:
     region = get_deployment().regional.region
     repair = repair_status.status(region)
     found = [node for node in nodes(region) if node.state != "removed" or node.member in ("alive", "suspect")]
-    active_stores = [store for node in found for store in node.stores if store.state == StoreState.ACTIVE]
     lost, count = [store.number for store in repair.away], repair.count
     stripes = striping.describe(region, count)
-    healing = _healing(repair, count, lost)
+    healing = _healing(repair, count)
     impairments, just_stopped = current_impairments(), _just_stopped()
     return ClusterStatus(
         found,
-        total_capacity(active_stores),
+        total_capacity(usable_stores(store for node in found for store in node.stores)),
         healing,
         repair,
         repair.redundancy,
@@ -272,11 +276,11 @@ def current_impairments() -> Sequence[Impairment]:
     return () if view is None else view.impairments
 
 
-def _healing(repair: RepairStatus, count: ShardCount | None, lost: Sequence[int]) -> HealingProgress:
+def _healing(repair: RepairStatus, count: ShardCount | None) -> HealingProgress:
     leaving = [store.number for store in repair.stores if store.state == StoreState.LEAVING]
     moving, rebalance_seconds = _rebalancing(repair, count)
-    waiting = counting.shards_awaiting_repair(lost)
-    on_leaving, on_lost = (count.on(numbers) if count is not None else ShardTotal() for numbers in (leaving, lost))
+    waiting, on_lost = repair.waiting, repair.on_lost
+    on_leaving = count.on(leaving) if count is not None else ShardTotal()
     shards = (_missing_amount(waiting) + on_lost + on_leaving).shards
     return HealingProgress(
         pause=repair.pause,

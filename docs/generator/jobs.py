@@ -18,8 +18,7 @@ from control.services.topology.shard_counts import NAME as HELD_SHARDS
 from dataplane.jobs.cleanup.inherited_status import NAME as INHERITED_STATUS
 from dataplane.jobs.cleanup.lifecycle.schedule import NAME as LIFECYCLE
 from dataplane.jobs.key_usage import NAME as SERVER_KEY
-from dataplane.jobs.redundancy.move_shards import MOVES
-from dataplane.jobs.scans.pass_names import LOSSES, REBALANCE
+from dataplane.jobs.scans.pass_names import LOSSES, MOVES, REBALANCE
 from dataplane.jobs.verify.recheck import RECHECK
 from dataplane.metadata.buckets.lifecycle_queue import COUNTS_LEASE as LIFECYCLE_COUNTS
 from dataplane.metadata.journal.usage_rows import NAME as USAGE

@@ -10186,6 +10186,7 @@ components:
         summary:
           known_short: false
           repairs_waiting: 0
+          degraded: 0
           without_spare: 0
           unreadable: 0
           shards_out_of_reach: 0
@@ -10736,6 +10737,12 @@ components:
         free_bytes:
           type: integer
           nullable: true
+        missing:
+          type: integer
+          description: Missing shards that still await repair.
+        corrupt:
+          type: integer
+          description: Corrupt shards that still await repair.
         found_missing:
           type: integer
           description: Shards that the last scans of the store did not find; repaired
@@ -10751,10 +10758,12 @@ components:
           $ref: '#/components/schemas/Pass'
       required:
       - capacity_bytes
+      - corrupt
       - found_corrupt
       - found_missing
       - free_bytes
       - last_seen
+      - missing
       - node
       - number
       - orphan_pass
@@ -10772,6 +10781,8 @@ components:
         last_seen: null
         capacity_bytes: 4000787030016
         free_bytes: 3100000000000
+        missing: 0
+        corrupt: 0
         found_missing: 0
         found_corrupt: 0
         orphans_held: 0
@@ -10859,6 +10870,9 @@ components:
           description: As of the last scans; `anvil verify` checks the drives.
         repairs_waiting:
           type: integer
+        degraded:
+          type: integer
+          description: Objects and parts that lack at least one shard.
         without_spare:
           type: integer
           description: 'No redundancy left: one more lost shard makes them unreadable.'
@@ -10901,6 +10915,7 @@ components:
           type: integer
       required:
       - coded_anew
+      - degraded
       - known_short
       - loss_sweep
       - losses_looked_for
@@ -10917,6 +10932,7 @@ components:
       example:
         known_short: false
         repairs_waiting: 0
+        degraded: 0
         without_spare: 0
         unreadable: 0
         shards_out_of_reach: 0

@@ -118,7 +118,7 @@ def test_subvolumes_of_one_drive_count_as_one_drive(tmp_path: Path) -> None:
                 subprocess.run(["btrfs", "subvolume", "create", path], check=True)
             node.start()
             status = node.command("cluster", "status", check=False).stdout
-            assert "3 stores share 1 drive" in status
+            assert "3 data directories share 1 drive" in status
             assert "usable capacity 2.7 GiB" in " ".join(status.split())
     finally:
         subprocess.run(["umount", "--lazy", drive], check=True)

@@ -85,7 +85,7 @@ def test_a_removed_drive_is_reported_until_it_is_replaced_and_refilled(node: Dam
     shutil.rmtree(path)
     until_lost(node, path, "missing")
     assert node.metric("anvil_store_up", store="4") == 0
-    assert f"Store 4 at {path} on the node" in node.command("cluster", "status").stdout
+    assert f"Drive 4 at {path} on the node" in node.command("cluster", "status").stdout
     listed = json.loads(node.command("admin", "stores", "list", "--format", "json").stdout)
     assert [(row["path"], row["health"]) for row in listed if row["health"] != "ok"] == [(str(path), "missing")]
     assert [lost["path"] for lost in node.verified("--quick")["lost_stores"]] == [str(path)]

@@ -133,7 +133,7 @@ def test_without_a_spare_store_a_removal_waits_for_one(node: DamagedNode) -> Non
     on_it = len(node.shards(4))
     refused = node.command("admin", "stores", "remove", "--number", "4")
     assert refused.returncode == 2
-    assert "5 stores would be left" in refused.stderr
+    assert "5 drives would be left" in refused.stderr
     with node.read_throughout():
         admin(node, "remove", "--number", "4", "--force")
         wait_until(

@@ -2,21 +2,24 @@
 
 from __future__ import annotations
 
+import asyncio
 import socket
 from collections.abc import Mapping, Sequence
+from pathlib import Path
 
 from anvil_durability.databases.in_thread import in_thread
+from anvil_durability.node_state.drive_replacement import DriveReplacementFailed, replace_drive
 from anvil_site.node.drives.drive_meter import DriveMeter
 from anvil_site.node.drives.store_states import StoreHeartbeat, StoreStateCache
 from anvil_site.node.processes.running_node import RunningNode
 from control.services.origin import AuditOrigin
 from control.services.repair import repair
-from control.services.topology import store_faults, stores
+from control.services.topology import drive_replacement, store_faults, stores
 from dataplane.contracts.storage import StoreRecord, StoreState
 from dataplane.jobs.scans.pass_names import REBALANCE
 from dataplane.jobs.scans.passes import PassRows, request_pass
 from dataplane.jobs.scans.store_scans import StoreScanScheduler
-from dataplane.shards.store.store_health import StoreFault
+from dataplane.shards.store.store_health import FaultReason, StoreFault
 from dataplane.tasks.registry import LONG_IDLE_INTERVAL_SECONDS, PeriodicJob
 from dataplane.telemetry import metrics
 
@@ -71,6 +74,10 @@ class DriveReporter:
     async def probed(self) -> None:
         if self._meter.has_changed:
             await in_thread(self._meter.record)
+        for store in self._node.stores:
+            fault = self._faults.get(store.number)
+            if fault is not None and fault.reason is FaultReason.EMPTY:
+                await self._replace_if_requested(store)
 
     async def faults_changed(self, faults: Mapping[int, StoreFault]) -> None:
         self._faults = faults
@@ -91,6 +98,19 @@ class DriveReporter:
             # Objects that were written without these stores have less parity, and the next drive may fail any time.
             await request_pass(self._passes, REBALANCE, self._node.node_id)
         await in_thread(repair.retry_now)
+
+    async def _replace_if_requested(self, store: StoreRecord) -> None:
+        """Do what `anvil admin stores replace` does, for the console of any node."""
+        origin = await in_thread(drive_replacement.requester, store.number)
+        if origin is None or not self._is_own(store):
+            return
+        try:
+            await asyncio.to_thread(replace_drive, Path(store.path), store.id)
+        except DriveReplacementFailed as error:
+            await in_thread(drive_replacement.answer, store.number, store_faults.escape_text(str(error)))
+            return
+        await in_thread(lambda: stores.record_replacement(store.id, origin=origin, path=store.path))
+        await in_thread(drive_replacement.answer, store.number, "")
 
     def _is_own(self, store: StoreRecord) -> bool:
         """Return whether the store still counts as this node's: it was neither removed nor moved to another node."""

@@ -1,7 +1,8 @@
-"""The repair page, which shows redundancy, pending repairs and failures, and lets operators start or retry repairs."""
+"""The repair page, which shows redundancy and pending repairs, and lets operators repair and replace drives."""
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 from django.contrib import messages
@@ -12,20 +13,26 @@ from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.template.response import TemplateResponse
 from django.urls import URLPattern, path, reverse
 from django.utils.decorators import method_decorator
+from django.utils.text import capfirst
 from django.utils.timesince import timesince
 from django.views.decorators.csrf import csrf_protect
 from django.views.generic import View
 
 from control.admin.base import count_label, origin_of
+from control.admin.confirmation import Confirmation, confirmation_page, is_confirmed
+from control.admin.form_errors import error_text
 from control.admin.tenancy import is_super_admin
 from control.deployment import get_deployment
 from control.management.repair_rows import scan_progress
 from control.services import tiers
 from control.services.repair import lost_objects, repair, repair_status
 from control.services.repair.protection import Protection, current_protection
+from control.services.repair.redundancy import Redundancy
 from control.services.repair.repair_status import format_blob_count
+from control.services.topology import drive_replacement, stores, stuck_removals
+from control.services.topology.lost_stores import lost_stores
 from control.statistics.number_format import format_duration
-from dataplane.errors import DomainError
+from dataplane.errors import DomainError, NoSuchResource
 
 NAME = "control_repair"
 _SINGLE_STORE = "There is only one drive, so its failure loses data."
@@ -40,33 +47,23 @@ def repair_urls(admin: ModelAdmin[Any]) -> list[URLPattern]:
 
 def headline(status: repair_status.RepairStatus, protection: Protection) -> dict[str, str]:
     """Return a one-sentence summary of the repair status, with a severity of `success`, `warning` or `danger`."""
-    waiting = (
-        f"{format_blob_count(status.repairs_waiting)} {_pluralize(status.repairs_waiting, 'needs', 'need')} repair"
-    )
-    if status.unreadable:
-        return {
-            "kind": "danger",
-            "text": f"{format_blob_count(status.unreadable)} cannot be read: too few shards are left or reachable.",
-            "more": f"{waiting} in total. Nothing is deleted: the objects become readable when their drives return.",
-        }
-    if status.without_spare:
-        has = _pluralize(status.without_spare, "has", "have")
-        return {
-            "kind": "danger",
-            "text": f"{format_blob_count(status.without_spare)} {has} no redundancy left.",
-            "more": f"{waiting}; those without redundancy come first.",
-        }
+    redundancy = status.redundancy
+    if redundancy.short.degraded:
+        more = "Each is readable and can lose another shard."
+        if redundancy.short.unreadable:
+            more = "Nothing is deleted: the objects become readable when their drives return."
+        elif redundancy.short.no_redundancy:
+            more = "Bring back or replace lost drives now. Objects without redundancy are repaired first."
+        return {"kind": _severity(redundancy), "text": _describe(redundancy), "more": more}
+    if lost_objects_problem := lost_objects.problem():
+        return {"kind": "danger", "text": "Some objects are lost.", "more": lost_objects_problem}
     if status.repairs_waiting:
-        return {
-            "kind": "warning",
-            "text": f"{waiting}.",
-            "more": "Each is readable and can lose another shard.",
-        }
+        return {"kind": "warning", "text": _describe_waiting(status.repairs_waiting), "more": ""}
     if status.known_short:
         return {
             "kind": "warning",
-            "text": "Some shards are unreachable.",
-            "more": ("A drive is lost. Its objects are degraded until it returns or its shards are rebuilt elsewhere."),
+            "text": f"{_describe_stores(len(status.away), 'unreachable')}.",
+            "more": "No object is known to be degraded, but new objects may get less redundancy.",
         }
     if status.lost:
         return {
@@ -74,6 +71,8 @@ def headline(status: repair_status.RepairStatus, protection: Protection) -> dict
             "text": f"{_describe_stores(len(status.lost), 'lost')}.",
             "more": "Shards on a read-only drive are still read, but new objects may get less redundancy.",
         }
+    if stuck := next((store.stuck for store in status.stores if store.stuck), ""):
+        return {"kind": "warning", "text": stuck, "more": stuck_removals.ADVICE}
     if status.full:
         return {
             "kind": "warning",
@@ -102,37 +101,35 @@ def repair_card() -> dict[str, Any]:
     url = reverse(f"admin:{NAME}")
     try:
         summary = repair_status.summarize(get_deployment().regional.region)
-        protection = current_protection(get_deployment().regional.region)
         tier_problems = "\n".join(tiers.problems())
         lost_objects_problem = lost_objects.problem()
     except (DatabaseError, InterfaceError):
         return {"kind": "danger", "url": url, "text": "The regional database is unreachable."}
-    text = ""
-    if summary.waiting == repair_status.SUMMARY_LIMIT:
+    text, protection = "", summary.protection
+    if summary.redundancy.short.degraded:
+        text = _describe(summary.redundancy)
+    elif summary.waiting == repair_status.SUMMARY_LIMIT:
         text = f"{summary.waiting:,} or more objects or parts need repair."
     elif summary.waiting:
-        text = f"{format_blob_count(summary.waiting)} {_pluralize(summary.waiting, 'needs', 'need')} repair."
+        text = _describe_waiting(summary.waiting)
     elif summary.single_store:
         text = f"{_SINGLE_STORE} {_MORE_STORES}"
     elif summary.lost:
-        text = "Objects may have less redundancy."
+        text = "New objects may get less redundancy."
     elif not tier_problems and not lost_objects_problem:
         text = "No objects need repair."
-    if summary.unreadable:
-        text = f"Some objects cannot be read. {text}"
+    if summary.stuck:
+        text = f"{text} {' '.join(summary.stuck)} {stuck_removals.ADVICE}"
     if summary.lost:
         text = f"{_describe_stores(len(summary.lost), 'lost')}. {text}"
     if summary.full:
         text = f"{_describe_stores(summary.full, 'full')}. {text}"
     if summary.paused:
         text = f"Repairs are paused. {text}"
-    kind = (
-        "danger"
-        if summary.without_spare or summary.unreadable
-        else "warning"
-        if summary.waiting or summary.lost or summary.full or summary.paused or not protection.overall.drives
-        else "success"
-    )
+    kind = _severity(summary.redundancy)
+    has_warning = summary.waiting or summary.lost or summary.full or summary.paused or summary.stuck
+    if kind == "success" and (has_warning or not protection.overall.drives):
+        kind = "warning"
     if tier_problems:
         kind, text = "danger", f"{tier_problems}\n{text}"
         if not (summary.lost or summary.waiting):
@@ -176,19 +173,58 @@ class RepairView(View):
             if request.POST.get("action") == "requeue":
                 count = repair.requeue(origin=origin_of(request))
                 messages.success(request, f"{count_label(count, 'task')} will be retried.")
+            elif request.POST.get("action") == "replace":
+                if (question := self._replace(request)) is not None:
+                    return question
             else:
                 self._run(request)
         except DomainError as error:
-            messages.error(request, str(error))
+            messages.error(request, error_text(error))
         return HttpResponseRedirect(reverse(f"admin:{NAME}"))
+
+    def _replace(self, request: HttpRequest) -> HttpResponse | None:
+        """Replace a drive, or return the question that must be answered first."""
+        number = request.POST.get("store", "")
+        if not re.fullmatch(r"[0-9]{1,5}", number):
+            raise NoSuchResource("drive", number[:20])
+        store = stores.get_store(int(number), region=get_deployment().regional.region)
+        lost = drive_replacement.require_replaceable(store)
+        question = Confirmation(
+            f"Replace drive {store.number}?",
+            f"The empty directory {store.path} on the node {lost.node_name} becomes drive {store.number}, and its "
+            "shards are rebuilt there. If the old drive is only not mounted, mount it instead: the shards would fill "
+            "the disk below its mount point.",
+            "Replace drive",
+        )
+        if not is_confirmed(request, question):
+            return confirmation_page(request, question)
+        drive_replacement.replace(store, origin=origin_of(request))
+        messages.success(request, f"Drive {store.number} was replaced. Its shards are being rebuilt.")
+        return None
 
     def _run(self, request: HttpRequest) -> None:
         numbers = [int(number) for number in request.POST.getlist("store") if number.isdigit()]
-        busy = repair.run(get_deployment().regional.region, origin=origin_of(request), numbers=numbers)
+        region = get_deployment().regional.region
+        busy = repair.run(region, origin=origin_of(request), numbers=numbers)
+        if not numbers and (lost := lost_stores(region)):
+            messages.warning(request, f"Lost drives cannot be scrubbed: {', '.join(map(str, sorted(lost)))}.")
         if busy:
             messages.warning(request, f"Already running: {', '.join(busy)}. The others start within seconds.")
         else:
             messages.success(request, "The scrub starts within seconds.")
+
+
+def _severity(redundancy: Redundancy) -> str:
+    return "danger" if redundancy.short.no_redundancy else "warning" if redundancy.short.degraded else "success"
+
+
+def _describe(redundancy: Redundancy) -> str:
+    text = f"{capfirst(str(redundancy))}."
+    return f"Some objects cannot be read. {text}" if redundancy.short.unreadable else text
+
+
+def _describe_waiting(repairs: int) -> str:
+    return f"{format_blob_count(repairs)} {_pluralize(repairs, 'needs', 'need')} repair."
 
 
 def _describe_stores(count: int, state: str) -> str:

@@ -26,8 +26,8 @@ from control.models import Cell, Node, Region, Store
 from control.services.origin import AuditOrigin
 from control.services.topology import regions, stores
 from control.services.topology.drive_performance import slow_message
-from control.services.topology.lost_stores import down_nodes, loss_of
 from control.sizes import in_units
+from control.template_filters import code_spans
 
 
 class RegionAddForm(ServiceForm):
@@ -105,7 +105,10 @@ class StoreChangeForm(ServiceForm):
         if given["removal"] in ("remove", "force"):
             consequence = f"The shards in {row.path or 'this drive'} move to the other drives."
             if given["removal"] == "force":
-                consequence += " If too few drives remain, objects may have less redundancy."
+                consequence += (
+                    " If too few drives remain, new objects may have less redundancy, and the removal cannot finish "
+                    "until you add another drive."
+                )
             require_confirmation(self.request, Confirmation(f"Remove drive {row.number}?", consequence, "Remove drive"))
         row = stores.reweight(row, given["fixed_weight"], origin=origin)
         row = stores.set_drive_type(row, given["fixed_type"], origin=origin)
@@ -186,10 +189,7 @@ class StoreAdmin(ConsoleAdmin):
 
     @admin.display(description="Problem")
     def problem(self, store: Store) -> str:
-        lost = loss_of(store, down_nodes())
-        if lost is not None:
-            return lost.message
-        return slow_message(store) if store.is_slow else "none"
+        return code_spans(StoreHealth().problem(store) or (slow_message(store) if store.is_slow else "none"))
 
     @admin.display(description="Node", ordering="node__hostname")
     def host(self, store: Store) -> str:

@@ -39,6 +39,8 @@ class StoreRepairSerializer(serializers.Serializer[Any]):
     last_seen = serializers.DateTimeField(allow_null=True)
     capacity_bytes = serializers.IntegerField()
     free_bytes = serializers.IntegerField(allow_null=True)
+    missing = serializers.IntegerField(help_text="Missing shards that still await repair.")
+    corrupt = serializers.IntegerField(help_text="Corrupt shards that still await repair.")
     found_missing = serializers.IntegerField(
         help_text="Shards that the last scans of the store did not find; repaired since, unless repairs are waiting."
     )
@@ -76,6 +78,7 @@ class ConcernSerializer(serializers.Serializer[Any]):
 class SummarySerializer(serializers.Serializer[Any]):
     known_short = serializers.BooleanField(help_text="As of the last scans; `anvil verify` checks the drives.")
     repairs_waiting = serializers.IntegerField()
+    degraded = serializers.IntegerField(help_text="Objects and parts that lack at least one shard.")
     without_spare = serializers.IntegerField(help_text="No redundancy left: one more lost shard makes them unreadable.")
     unreadable = serializers.IntegerField(help_text="Unreadable: too few of their shards are left or reachable.")
     shards_out_of_reach = serializers.IntegerField()

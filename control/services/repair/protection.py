@@ -74,7 +74,7 @@ def protection(policy: StripePolicy, lost: Collection[int], count: ShardCount | 
     shards = logical.on_hardware(nodes_per_machine, stores_per_drive)
     shared = ""
     if shards.drives < logical.drives and len(stores_per_drive) < len(working):
-        shared = f"{len(working)} stores share {format_count(len(stores_per_drive), 'drive')}"
+        shared = f"{len(working)} data directories share {format_count(len(stores_per_drive), 'drive')}"
     elif shards.machines < logical.machines and len(nodes_per_machine) < len(nodes):
         shared = f"{len(nodes)} nodes share {format_count(len(nodes_per_machine), 'machine')}"
     metadata, failover_drives = _metadata_survival(working, nodes_per_machine)

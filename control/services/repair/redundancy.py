@@ -4,6 +4,8 @@ When a store (a node's data directory) is lost, the figures are available immedi
 are grouped by the objects' number of parity shards. With several lost stores they are an upper bound until
 `shard_counts.refresh` has examined each object again. An object counts as unreadable only when that is certain.
 Objects awaiting repair for other reasons are added.
+
+The console, the REST API, the commands and the metrics all take their figures from `redundancy`.
 """
 
 from __future__ import annotations
@@ -11,14 +13,22 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import astuple, dataclass
 
+from django.db.models import Count, Q
+
 from control.services.repair.protection import protection
 from control.services.topology import shard_counts
 from control.services.topology.failure_tolerance import current_policy
 from control.services.topology.lost_stores import lost_stores
 from control.services.topology.shard_counts import ShardCount
+from dataplane.jobs.redundancy.repair_plan import RepairFailureReason
+from dataplane.metadata.models import TaskRow
 from dataplane.metadata.redundancy import shard_counts as counting
 from dataplane.metadata.redundancy.shard_counts import NONE_DEGRADED, DegradedCounts
+from dataplane.metadata.tasks.kinds import TaskKind
 from dataplane.telemetry import metrics
+
+_UNREADABLE = Q(last_error__contains=RepairFailureReason.TOO_FEW_GOOD.value)
+"""A filter for repairs that found too few good shards. Their error gives that reason for each shard not rebuilt."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,9 +37,10 @@ class Redundancy:
     is_exact: bool = True
     """Whether the counts are exact. Otherwise `unreadable` is a lower bound, and the others are upper bounds."""
 
-    def with_failed_repairs(self, unreadable: int) -> Redundancy:
-        """Account for repairs that found too few good shards, which may be damage that nobody has reported."""
-        return Redundancy(DegradedCounts(*(max(each, unreadable) for each in astuple(self.short))), self.is_exact)
+    @property
+    def without_spare(self) -> int:
+        """The number of readable objects that one more lost shard would make unreadable."""
+        return self.short.no_redundancy - self.short.unreadable
 
     def __str__(self) -> str:
         """Describe the degraded objects, or return "" if there are none."""
@@ -49,6 +60,21 @@ class Redundancy:
 
 def redundancy(lost: Collection[int], count: ShardCount | None) -> Redundancy:
     """Return the current redundancy, given the numbers of the unreachable stores. Raises django.db.Error."""
+    known = _from_shards(lost, count)
+    return Redundancy(DegradedCounts(*map(max, astuple(known.short), astuple(_from_failed_repairs()))), known.is_exact)
+
+
+def _from_failed_repairs() -> DegradedCounts:
+    """Count the repairs that were given up, or found too few good shards and thus damage that nobody has reported."""
+    found = TaskRow.objects.filter(_UNREADABLE | Q(dead=True), kind=TaskKind.REPAIR_BLOB).aggregate(
+        degraded=Count("id"),
+        no_redundancy=Count("id", filter=_UNREADABLE | Q(priority__lte=0)),
+        unreadable=Count("id", filter=_UNREADABLE),
+    )
+    return DegradedCounts(**found)
+
+
+def _from_shards(lost: Collection[int], count: ShardCount | None) -> Redundancy:
     waiting = counting.degraded_awaiting_repair(lost)
     if not lost or count is None:
         return Redundancy(waiting, is_exact=not lost)

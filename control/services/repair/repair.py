@@ -15,8 +15,9 @@ from control.models import Store
 from control.services import audit
 from control.services.origin import AuditOrigin
 from control.services.repair import tasks
+from control.services.topology.lost_stores import find_lost
 from dataplane.contracts.storage import StoreState
-from dataplane.errors import NoSuchResource
+from dataplane.errors import Conflict, NoSuchResource
 from dataplane.jobs.scans.pass_names import LOSSES, REMOVE_ORPHANS, orphans_name, scrub_name
 from dataplane.jobs.scans.passes import PassState, request_pass
 from dataplane.metadata.models import LeaseRow, TaskRow
@@ -60,9 +61,12 @@ def request(names: Sequence[str], *, holder: str, remove_orphans: bool = False) 
 def run(region: str, *, origin: AuditOrigin, numbers: Sequence[int] = (), remove_orphans: bool = False) -> list[str]:
     """Request all scan passes and retry failed repairs. Return the names of the passes that are already running.
 
-    Raises `NoSuchResource` for an unknown store.
+    Raises `NoSuchResource` for an unknown store, and `Conflict` if a named store is lost.
     """
     names = pass_names(region, numbers)
+    for lost in find_lost(region):
+        if lost.number in numbers and not lost.is_readable:
+            raise Conflict(f"{lost.text} It cannot be scrubbed. {lost.advice}")
     record_run(region, origin=origin, numbers=numbers, remove_orphans=remove_orphans)
     retry_now()
     return request(names, holder=origin.actor, remove_orphans=remove_orphans)

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from django.db import transaction
+from django.utils.timezone import localtime
 
 from control.models import Region
 from control.services import audit
@@ -28,7 +29,7 @@ class RepairPauseInfo:
     def __str__(self) -> str:
         """Describe the pause in a sentence without a final period."""
         why = f" ({self.reason})" if self.reason else ""
-        since = self.since.astimezone(UTC).strftime("%Y-%m-%d %H:%M UTC")
+        since = f"{localtime(self.since):%Y-%m-%d %H:%M %Z}"
         return f"Repairs are paused since {since} by {self.by}{why}: no shards are rebuilt or moved"
 
 

@@ -6,6 +6,7 @@ module does not inspect shard files.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
@@ -14,23 +15,23 @@ from django.db.models import Count, Min, Q
 
 from control.models import Store
 from control.services.repair import repair, repair_pause, repair_rate
+from control.services.repair.protection import Protection, protection
 from control.services.repair.redundancy import Redundancy, redundancy
 from control.services.repair.repair_pause import RepairPauseInfo
-from control.services.topology import shard_counts
+from control.services.topology import shard_counts, stuck_removals
+from control.services.topology.failure_tolerance import current_policy
 from control.services.topology.lost_stores import LostStore, find_lost
 from control.services.topology.shard_counts import ShardCount
-from control.services.topology.store_labels import rebuilding_stores, store_label
-from dataplane.contracts.storage import StoreState
-from dataplane.jobs.redundancy.repair_plan import RepairFailureReason
+from control.services.topology.store_labels import store_label
+from dataplane.contracts.storage import RepairReason, StoreState
 from dataplane.jobs.scans.pass_names import LOSSES, REBALANCE, orphans_name, scrub_name
 from dataplane.jobs.scans.passes import PassState
 from dataplane.jobs.store_metrics import FULL_BYTES
 from dataplane.metadata.models import TaskRow
 from dataplane.metadata.models.fields import ClockTimestamp
+from dataplane.metadata.redundancy import shard_counts as counting
+from dataplane.metadata.redundancy.shard_counts import ShardTotal
 from dataplane.metadata.tasks.kinds import TaskKind
-
-_UNREADABLE = Q(kind=TaskKind.REPAIR_BLOB, last_error__contains=RepairFailureReason.TOO_FEW_GOOD.value)
-"""A filter for repairs that found too few good shards. Their error gives that reason for each shard not rebuilt."""
 
 FAILING_SHOWN = 20
 SUMMARY_LIMIT = 1_000
@@ -80,6 +81,11 @@ class StoreStatus:
     lost: LostStore | None = None
     label: str = ""
     """The condition for display. See `store_label`."""
+    missing: int = 0
+    """The number of missing shards that still await repair."""
+    corrupt: int = 0
+    stuck: str = ""
+    """The reason why a store that is being removed cannot be emptied."""
 
     @property
     def is_full(self) -> bool:
@@ -105,8 +111,6 @@ class QueueCounts:
     failing: int
     """The number of pending tasks that have failed and await a retry."""
     dead: int
-    unreadable: int
-    """The number of repairs, in any state, that last found too few good shards to read the blob."""
     oldest_seconds: float | None
     """The time for which the oldest pending task has been due."""
 
@@ -146,6 +150,8 @@ class RepairStatus:
     pause: RepairPauseInfo | None = None
     count: ShardCount | None = None
     redundancy: Redundancy = field(default_factory=Redundancy)
+    waiting: Mapping[RepairReason, ShardTotal] = field(default_factory=dict)
+    """The shards queued for repair, by reported reason, excluding those on lost stores."""
 
     @property
     def left_seconds(self) -> float | None:
@@ -169,11 +175,7 @@ class RepairStatus:
     @property
     def without_spare(self) -> int:
         """The number of readable blobs that one more lost shard would make unreadable."""
-        return sum(
-            line.pending + line.running + line.dead - line.unreadable
-            for line in self.queue
-            if line.kind == TaskKind.REPAIR_BLOB and line.priority <= 0
-        )
+        return self.redundancy.without_spare
 
     @property
     def away(self) -> Sequence[StoreStatus]:
@@ -190,18 +192,22 @@ class RepairStatus:
 
     @property
     def unreachable(self) -> int:
-        """The number of shards on stores that did not respond to the last scan."""
-        return sum(number for name, number in self.losses.counts.items() if name.endswith("/unreachable"))
+        """The number of shards that are on lost stores, or were reported as unreachable."""
+        return (self.waiting.get(RepairReason.UNREACHABLE, ShardTotal()) + self.on_lost).shards
+
+    @property
+    def on_lost(self) -> ShardTotal:
+        return ShardTotal() if self.count is None else self.count.on([store.number for store in self.away])
 
     @property
     def known_short(self) -> bool:
-        return bool(self.repairs_waiting or self.away or self.unreachable)
+        return bool(self.repairs_waiting or self.away or self.redundancy.short.degraded)
 
     @property
     def unreadable_issue(self) -> HealthIssue:
         return HealthIssue(
             f"{format_blob_count(self.unreadable)} cannot be read: too few shards are left or reachable.",
-            "Bring back any unreachable stores, or restore the objects from a backup with `anvil backup restore "
+            "Bring back any unreachable drives, or restore the objects from a backup with `anvil backup restore "
             "--bucket NAME --repair`; nothing is deleted meanwhile. `anvil verify` names the objects.",
         )
 
@@ -216,11 +222,12 @@ class RepairStatus:
         found += [HealthIssue(store.text, store.advice, store.number) for store in self.lost]
         found += [
             HealthIssue(
-                f"Store {store.number} is full.",
-                "Add a store, or delete objects. Writes fail with 507 if the others cannot give them full parity.",
+                f"Drive {store.number} is full.",
+                "Add a drive, or delete objects. Writes fail with 507 if the others cannot give them full parity.",
             )
             for store in self.full
         ]
+        found += [HealthIssue(store.stuck, stuck_removals.ADVICE) for store in self.stores if store.stuck]
         for store in self.stores:
             found += _orphan_issues(store)
         dead = sum(line.dead for line in self.queue)
@@ -244,7 +251,7 @@ def _orphan_issues(store: StoreStatus) -> list[HealthIssue]:
     if held := store.orphans.count("held"):
         found.append(
             HealthIssue(
-                f"Store {store.number} has {held:,} orphan files that are kept because they look like lost metadata.",
+                f"Drive {store.number} has {held:,} orphan files that are kept because they look like lost metadata.",
                 "They may be the only copy of objects that the database has lost. Keep them, and restore a later "
                 "database if there is one: see docs/operate/recover.md.",
             )
@@ -252,15 +259,15 @@ def _orphan_issues(store: StoreStatus) -> list[HealthIssue]:
     if foreign := store.orphans.count("foreign"):
         found.append(
             HealthIssue(
-                f"Store {store.number} has {foreign:,} files that are older than its registration.",
-                "Its drive comes from another deployment, or its registration was lost with the database.",
+                f"Drive {store.number} has {foreign:,} files that are older than its registration.",
+                "It comes from another deployment, or its registration was lost with the database.",
             )
         )
     if stuck := store.orphans.count("stuck"):
         found.append(
             HealthIssue(
-                f"Store {store.number} has {stuck:,} orphan files that cannot be removed.",
-                "The log says why; mount the store read-write, or repair its file system.",
+                f"Drive {store.number} has {stuck:,} orphan files that cannot be removed.",
+                "The log says why; mount the drive read-write, or repair its file system.",
             )
         )
     return found
@@ -278,7 +285,7 @@ def status(region: str) -> RepairStatus:
     unreachable = [number for number, each in lost.items() if not each.is_readable]
     queue, count = _queue(), shard_counts.current(unreachable)
     passes = _scan_statuses(names, now, blobs=sum(each.blobs for each in count.layouts) if count else 0)
-    losses, rebuilding = passes[LOSSES], rebuilding_stores(region)
+    losses, queued = passes[LOSSES], counting.awaiting_repair_by_store()
     return RepairStatus(
         stores=[
             _store_status(
@@ -287,7 +294,7 @@ def status(region: str) -> RepairStatus:
                 passes[scrub_name(store.number)],
                 passes[orphans_name(store.number)],
                 lost=lost.get(store.number),
-                rebuilding=rebuilding,
+                queued=queued,
             )
             for store in stores
             if store.state != StoreState.REMOVED
@@ -296,7 +303,8 @@ def status(region: str) -> RepairStatus:
         rebalance=passes[REBALANCE],
         queue=queue,
         count=count,
-        redundancy=redundancy(unreachable, count).with_failed_repairs(sum(line.unreadable for line in queue)),
+        redundancy=redundancy(unreachable, count),
+        waiting=counting.shards_awaiting_repair(unreachable),
         failing=_failing(),
         repairs_per_second=repair_rate.per_second(now),
         pause=repair_pause.current(region),
@@ -309,25 +317,29 @@ class RepairSummary:
 
     waiting: int
     """The number of queued repairs, capped at `SUMMARY_LIMIT`."""
-    without_spare: bool
-    unreadable: bool
+    redundancy: Redundancy
+    protection: Protection
     lost: Sequence[LostStore]
     full: int
     """The number of full stores."""
     paused: bool
     single_store: bool
+    stuck: Sequence[str]
 
 
 def summarize(region: str) -> RepairSummary:
     repairs = TaskRow.objects.filter(kind=TaskKind.REPAIR_BLOB)
-    errors = repairs.order_by("-dead", "priority").values_list("last_error", flat=True)[:SUMMARY_LIMIT]
     lost = find_lost(region)
+    unreachable = [store.number for store in lost if not store.is_readable]
+    count = shard_counts.current(unreachable)
+    leaving = Store.objects.filter(region__name=region, state=StoreState.LEAVING)
     writable = Store.objects.filter(region__name=region, state=StoreState.ACTIVE, read_only=False)
     writable = writable.exclude(number__in=[store.number for store in lost])
     return RepairSummary(
-        waiting=len(errors),
-        without_spare=repairs.filter(dead=False, priority__lte=0).exists(),
-        unreadable=any(RepairFailureReason.TOO_FEW_GOOD in (error or "") for error in errors),
+        waiting=repairs.order_by()[:SUMMARY_LIMIT].count(),
+        redundancy=redundancy(unreachable, count),
+        protection=protection(current_policy(region), unreachable, count),
+        stuck=[text for store in leaving if (text := stuck_removals.problem(store))],
         lost=lost,
         full=writable.filter(last_seen_at__isnull=False, free_bytes__lt=FULL_BYTES).count(),
         paused=repair_pause.current(region) is not None,
@@ -380,7 +392,7 @@ def _store_status(
     orphans: ScanStatus,
     *,
     lost: LostStore | None,
-    rebuilding: frozenset[int],
+    queued: Counter[tuple[int, str]],
 ) -> StoreStatus:
     seen, away = store.last_seen_at, lost is not None and not lost.is_readable
     return StoreStatus(
@@ -389,7 +401,7 @@ def _store_status(
         state="away" if away else store.state,
         read_only=store.read_only,
         last_seen=seen,
-        label=store_label(store, is_lost=lost is not None, rebuilding=rebuilding),
+        label=store_label(store, is_lost=lost is not None, rebuilding=counting.stores_awaiting_repair(queued)),
         capacity_bytes=store.capacity_bytes,
         free_bytes=store.free_bytes if seen and not away else None,
         found_missing=max(losses.count(f"{store.number}/missing"), scrub.count("missing")),
@@ -398,6 +410,9 @@ def _store_status(
         orphans=orphans,
         path=store.path,
         lost=lost,
+        missing=queued[store.number, RepairReason.MISSING] + queued[store.number, RepairReason.OWED],
+        corrupt=queued[store.number, RepairReason.CORRUPT],
+        stuck=stuck_removals.problem(store),
     )
 
 
@@ -411,7 +426,6 @@ def _queue() -> list[QueueCounts]:
             running=Count("id", filter=running),
             pending=Count("id", filter=Q(dead=False) & ~running),
             failing=Count("id", filter=Q(dead=False, last_error__isnull=False) & ~running),
-            unreadable=Count("id", filter=_UNREADABLE),
             oldest=Min("due", filter=Q(dead=False) & ~running),
         )
         .order_by("kind", "priority")
@@ -425,7 +439,6 @@ def _queue() -> list[QueueCounts]:
             running=row["running"],
             failing=row["failing"],
             dead=row["dead_ones"],
-            unreadable=row["unreadable"],
             oldest_seconds=max(0.0, (at - row["oldest"]).total_seconds()) if row["oldest"] else None,
         )
         for row in rows

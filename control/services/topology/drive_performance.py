@@ -54,6 +54,6 @@ def slow_notices(region: str) -> list[str]:
 
 def slow_message(store: Store) -> str:
     return (
-        f"Store {store.number} at {store.path} on the node {name_of(store.node)} is slow: a read "
+        f"Drive {store.number} at {store.path} on the node {name_of(store.node)} is slow: a read "
         f"takes {1000 * (store.read_latency_seconds or 0):,.0f} ms. Reads avoid it. Check the drive and the kernel log."
     )

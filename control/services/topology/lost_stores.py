@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Final
+
+from django.utils.timezone import localtime
 
 from control.deployment import get_deployment_or_none
 from control.models import Store
@@ -18,21 +21,20 @@ NODE_DOWN: Final = "node_down"
 UNSEEN: Final = "unseen"
 REASONS: Final = (*(reason.value for reason in FaultReason), NODE_DOWN, UNSEEN)
 
-_REPLACE = "If the drive has failed, mount an empty one at this path, or remove the store (anvil admin stores remove)."
+_REPLACE = "If the drive has failed, mount an empty one at this path, or remove it (`anvil admin stores remove`)."
+_CONFIRM = "Then choose Replace on the console's Repair page, or run `anvil admin stores replace` with this path."
 _ADVICE: Final[dict[str, str]] = {
-    FaultReason.MISSING: "Mount its drive. If the drive has failed, create the directory on a new one and run "
-    "`anvil admin stores replace` with this path.",
-    FaultReason.EMPTY: "Mount its drive. If the drive is new, give it to the node's account and run "
-    "`anvil admin stores replace` with this path.",
+    FaultReason.MISSING: f"Mount it. If it has failed, create the directory on a new drive. {_CONFIRM}",
+    FaultReason.EMPTY: f"Mount it. If the drive is new, give it to the node's account. {_CONFIRM}",
     FaultReason.FOREIGN: "Mount the right drive at this path, and keep the other one as it is.",
     FaultReason.DAMAGED: f"Check its file system. {_REPLACE}",
     FaultReason.READ_ONLY: f"Check the kernel log, repair the file system and mount it read-write. {_REPLACE}",
     FaultReason.IO_ERROR: f"Check the kernel log and the directory's permissions. {_REPLACE}",
     FaultReason.HANGING: f"Check the kernel log, and thaw the file system if it is frozen. {_REPLACE}",
-    FaultReason.DETACHED: "Mount its drive, list it in STORAGE_PATH and restart the node, or remove the store "
-    "(anvil admin stores remove).",
+    FaultReason.DETACHED: "Mount it, list it in STORAGE_PATH and restart the node, or remove it "
+    "(`anvil admin stores remove`).",
 }
-_GENERAL_ADVICE = "Mount its drive or start its node; if it is lost, replace or remove it (anvil admin stores)."
+_GENERAL_ADVICE = "Mount it or start its node; if it is lost, replace or remove it (`anvil admin stores`)."
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +59,7 @@ class LostStore:
     @property
     def text(self) -> str:
         where = f" at {self.path}" if self.path else ""
-        return f"Store {self.number}{where} on the node {self.node_name or self.node} is lost: {self.detail}."
+        return f"Drive {self.number}{where} on the node {self.node_name or self.node} is lost: {self.detail}."
 
     @property
     def advice(self) -> str:
@@ -100,7 +102,7 @@ def loss_of(store: Store, down: frozenset[str]) -> LostStore | None:
         return recorded
     seen = store.last_seen_at
     if (datetime.now(UTC) - (seen or store.created_at)).total_seconds() > LOST_AFTER_SECONDS:
-        since = "it was registered" if seen is None else seen.astimezone(UTC).strftime("%Y-%m-%d %H:%M UTC")
+        since = "it was registered" if seen is None else f"{localtime(seen):%Y-%m-%d %H:%M %Z}"
         return lost_store(store, UNSEEN, f"it has not been seen since {since}")
     return recorded
 
@@ -121,3 +123,9 @@ def lost_store(store: Store, reason: str, detail: str) -> LostStore:
     return LostStore(
         store.number, node.hostname or node.node_id, node.node_id, store.path, reason, detail, name_of(node)
     )
+
+
+def usable_stores(stores: Iterable[Store]) -> list[Store]:
+    """Return those of the stores whose free space counts: they are active and not lost."""
+    down = down_nodes()
+    return [each for each in stores if each.state == StoreState.ACTIVE and loss_of(each, down) is None]

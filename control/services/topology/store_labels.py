@@ -10,7 +10,7 @@ from control.deployment import get_deployment_or_none
 from control.models import Store
 from dataplane.contracts.storage import StoreState
 from dataplane.jobs.store_metrics import FULL_BYTES
-from dataplane.metadata.redundancy.shard_counts import stores_awaiting_repair
+from dataplane.metadata.redundancy.shard_counts import awaiting_repair_by_store, stores_awaiting_repair
 
 
 def store_label(store: Store, *, is_lost: bool, rebuilding: Collection[int] = ()) -> str:
@@ -32,6 +32,6 @@ def rebuilding_stores(region: str) -> frozenset[int]:
     if deployment is None or deployment.regional.region != region:
         return frozenset()
     try:
-        return stores_awaiting_repair()
+        return stores_awaiting_repair(awaiting_repair_by_store())
     except (DatabaseError, InterfaceError):
         return frozenset()

@@ -27,7 +27,7 @@ from dataplane.transport.base import StoreSpace
 MAX_WEIGHT = 1e6
 _AUDITED = ("store_id", "number", "state", "read_only", "fixed_weight", "fixed_type")
 _WITHOUT_ROOM = {
-    "store": "there is no other store for the shards on this one, and they stay where they are",
+    "drive": "there is no other drive for the shards on this one, and they stay where they are",
     "node": "those on this node would stay there, or go to nodes that have one already",
 }
 
@@ -62,7 +62,7 @@ def reweight(store: Store, weight: float | None, *, origin: AuditOrigin) -> Stor
     """
     if weight is not None and not 0 < weight <= MAX_WEIGHT:
         raise InvalidArgument(
-            "weight", weight, f"it must be more than 0 and at most {MAX_WEIGHT:,.0f}; to empty a store, remove it."
+            "weight", weight, f"it must be more than 0 and at most {MAX_WEIGHT:,.0f}; to empty a drive, remove it."
         )
     effective = weight_of(store.capacity_bytes) if weight is None else weight
     return _change(store, "store.reweight", origin, fixed_weight=weight, weight=effective)
@@ -80,9 +80,9 @@ def begin_removal(store: Store, *, force: bool = False, origin: AuditOrigin) -> 
         active = _lock_active(store.region)
         remaining = [record for record in active if record.id != store.store_id]
         if not remaining:
-            raise InvalidArgument("store", store.number, "it is the region's last store; add another one before.")
+            raise InvalidArgument("drive", store.number, "it is the region's last drive; add another one before.")
         if not force:
-            _require_room("store", store.number, store.region, remaining)
+            _require_room("drive", store.number, store.region, remaining)
         return _change(store, "store.remove", origin, state=StoreState.LEAVING.value)
 
 
@@ -98,7 +98,7 @@ def check_drainable(node: Node, *, force: bool) -> None:
     if len(remaining) == len(active):
         return
     if not remaining:
-        raise InvalidArgument("node", node.node_id, "no other node of the region has a store; add another one before.")
+        raise InvalidArgument("node", node.node_id, "no other node of the region has a drive; add another one before.")
     if not force:
         _require_room("node", node.node_id, node.region, remaining)
 
@@ -133,10 +133,10 @@ def _require_room(name: str, value: object, region: Region, remaining: list[Stor
         # acceptable only at the lowest tolerance, where the operator has no cheaper choice.
         is_affordable = then.profile.k >= then.profile.m or before.goal == Tolerance(1)
         survives_cell = then.cell_cap <= then.profile.m or now.cell_cap > now.profile.m
-        is_safe = before.meets_goal(then) and survives_cell and (name == "store" or left >= SMALLEST_CLUSTER)
+        is_safe = before.meets_goal(then) and survives_cell and (name == "drive" or left >= SMALLEST_CLUSTER)
         if now.fits(after.topology) or (is_safe and is_affordable):
             return
-        problem = f"need {now.profile.shards} stores with at most {now.node_cap} on a node"
+        problem = f"need {now.profile.shards} drives with at most {now.node_cap} on a node"
         if now.cell_cap < now.profile.shards:
             problem += f" and {now.cell_cap} in a cell"
         problem += f", to survive the loss of {before.goal} (see `anvil cluster set-tolerance` and MIN_PROFILE)"
@@ -156,7 +156,7 @@ def cancel_removal(store: Store, *, origin: AuditOrigin) -> Store:
     """Make a store active again. This does not move back the shards that have already left."""
     if store.left_with_node:
         raise InvalidArgument(
-            "store",
+            "drive",
             store.number,
             f"it leaves with its node; end that: anvil admin nodes drain --node {store.node} --cancel",
         )

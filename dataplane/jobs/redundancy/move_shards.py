@@ -14,6 +14,7 @@ from typing import Protocol
 from dataplane.contracts.storage import BlobRecord, RepairReason, StoreCondition, StoreRecord, StoreState
 from dataplane.jobs.redundancy.repair_plan import has_destination
 from dataplane.jobs.scans.findings import DamageReporter
+from dataplane.jobs.scans.pass_names import MOVES, STUCK
 from dataplane.jobs.scans.passes import PassProgress, PassRunner, PassState
 from dataplane.jobs.scans.risk_order import StoreBlobRows, pages_by_risk, wait_for_queue_space
 from dataplane.metadata.redundancy.store_blobs import BlobSelection
@@ -21,9 +22,6 @@ from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
 
 logger = logging.getLogger("dataplane.jobs.redundancy.move_shards")
-
-MOVES = "moves"
-"""The name of the region-wide pass and its lease."""
 
 POLL_SECONDS = 5.0
 REPEAT_SECONDS = 5.0
@@ -34,8 +32,6 @@ INTERVAL_SECONDS = 6 * 3600.0
 """The delay after a pass that found nothing. A very slow write could still add a shard later."""
 SETTLE_SECONDS = 10.0
 """The time needed for all processes to stop placing new shards on a store that has started leaving."""
-
-_STUCK = "stuck"
 
 
 class WritableStores(Protocol):
@@ -113,7 +109,7 @@ class EvacuationJob:
             for blob in page.counted:
                 for number in draining.keys() & blob.stores:
                     progress.count(str(number))
-                    progress.count(f"{number}/{_STUCK}", not has_destination(blob, usable))
+                    progress.count(f"{number}/{STUCK}", not has_destination(blob, usable))
             if page.due:
                 await progress.settle()  # The buffer of reports holds only a few pages.
                 await wait_for_queue_space(self._rows, self._passes.monotonic, page.spare)

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
@@ -81,10 +82,11 @@ _NAMED_SHARDS = f"""
 """
 """The SQL for the shards named in repair tasks. Shards on lost stores are excluded and counted separately."""
 
-STORES_AWAITING_REPAIR = statement(
+COUNT_QUEUED_BY_STORE = statement(
     f"""
-    SELECT DISTINCT b.stores[shard.index::int + 1]
-    FROM {_NAMED_SHARDS} AND shard.reason IN ('{RepairReason.MISSING}', '{RepairReason.CORRUPT}')
+    SELECT b.stores[shard.index::int + 1], shard.reason, count(*)
+    FROM {_NAMED_SHARDS}
+    GROUP BY 1, 2
     """
 )
 
@@ -221,11 +223,16 @@ def shards_awaiting_repair(lost: Collection[int] = (), alias: str = "regional") 
         }
 
 
-def stores_awaiting_repair(alias: str = "regional") -> frozenset[int]:
-    """Return the numbers of the stores whose missing or corrupt shards are queued. Raises `django.db.Error`."""
+def awaiting_repair_by_store(alias: str = "regional") -> Counter[tuple[int, str]]:
+    """Count the queued shards by store number and `RepairReason`. Raises `django.db.Error`."""
     with connections[alias].cursor() as cursor:
-        cursor.execute(STORES_AWAITING_REPAIR.decode(), {"lost": []})
-        return frozenset(number for (number,) in cursor.fetchall())
+        cursor.execute(COUNT_QUEUED_BY_STORE.decode(), {"lost": []})
+        return Counter({(number, reason): count for number, reason, count in cursor.fetchall()})
+
+
+def stores_awaiting_repair(queued: Counter[tuple[int, str]]) -> frozenset[int]:
+    """Return the numbers of the stores whose missing or corrupt shards are queued."""
+    return frozenset(number for number, reason in queued if reason in (RepairReason.MISSING, RepairReason.CORRUPT))
 
 
 def degraded_awaiting_repair(lost: Collection[int] = (), alias: str = "regional") -> DegradedCounts:

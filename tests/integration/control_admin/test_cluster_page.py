@@ -100,7 +100,7 @@ def test_degraded_objects_and_full_stores_are_shown(client: Client, url: str) ->
     Store.objects.filter(number=5).update(free_bytes=1 << 20)
     shown = client.get(url).content.decode()
     assert "2 objects or parts are degraded; 2 of them have no redundancy left" in shown
-    assert "Store 5 is full." in shown
+    assert "Drive 5 is full." in shown
     assert "1 drive is full. 1 drive is lost." in client.get(reverse("admin:index")).content.decode()
 
 
@@ -112,7 +112,7 @@ def test_only_a_drive_that_is_slower_than_the_others_is_named(client: Client, ur
     assert drive_performance.record("us-east-1", {2: slow}) == {2}
     assert stores.conditions("us-east-1", grace_seconds=60)[2].is_slow
     for page in (url, "/admin/"):
-        assert "Store 2 at /data on the node anvil2 is slow: a read takes 200 ms" in client.get(page).content.decode()
+        assert "Drive 2 at /data on the node anvil2 is slow: a read takes 200 ms" in client.get(page).content.decode()
     listed = client.get("/admin/control/store/").content.decode()
     assert "200 ms" in listed and "97%" in listed
     assert not drive_performance.record("us-east-1", dict.fromkeys(range(1, 6), slow)), "all drives are busy"

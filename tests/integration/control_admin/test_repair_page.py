@@ -69,10 +69,10 @@ def test_the_headline_reports_the_worst_condition(client: Client, viewer_client:
     assert "is lost: it has not been seen since" in text_of(client, url)
     TaskRow.objects.create(kind="RepairBlob", key="a", payload={}, priority=1)
     assert "1 object or part needs repair" in text_of(client, url)
-    TaskRow.objects.create(kind="RepairBlob", key="b", payload={}, priority=0, last_error="<b>no room</b>")
-    assert "1 object or part has no redundancy left" in text_of(client, url)
+    TaskRow.objects.create(kind="RepairBlob", key="b", payload={}, priority=0, last_error="<b>no room</b>", dead=True)
+    assert "1 of them have no redundancy left" in text_of(client, url)
     TaskRow.objects.create(kind="RepairBlob", key="c", payload={}, last_error="shard 0 is lost: too_few_good")
-    assert "1 object or part cannot be read" in text_of(client, url)
+    assert "Some objects cannot be read" in text_of(client, url)
     assert "&lt;b&gt;no room" in text_of(viewer_client, url)
 
 
@@ -102,7 +102,7 @@ def test_stores_on_one_drive_are_not_shown_as_safe(client: Client, url: str) -> 
     Store.objects.update(drive="machine/1")
     response = client.get(url)
     assert response.context["headline"]["kind"] == "warning"
-    assert "2 stores share 1 drive" in response.content.decode()
+    assert "2 data directories share 1 drive" in response.content.decode()
 
 
 def test_buttons_are_for_super_admins(client: Client, viewer_client: Client, url: str) -> None:

@@ -68,7 +68,7 @@ def page(client: Client, name: str) -> str:
 def test_a_lost_store_is_reported_everywhere_with_its_path_escaped(client: Client, rest: APIClient) -> None:
     store_faults.record("n", PROBED, {3: MISSING})
     for name in ("index", "control_cluster", "control_repair"):
-        assert "Store 3 at /data/&lt;b&gt;d3" in page(client, name)
+        assert "Drive 3 at /data/&lt;b&gt;d3" in page(client, name)
         assert "on the node anvil1 is lost: the directory does not exist." in page(client, name)
     assert "/<wbr>data/<wbr>&lt;b&gt;d3" in page(client, "control_store_changelist")
     assert "No objects need repair" not in page(client, "index")

@@ -39,7 +39,7 @@ def test_a_store_is_changed_through_its_service(client: Client, store: Store) ->
     assert (store.read_only, store.state) == (True, "active")
 
     refused = client.post(page(store), {"read_only": "on", "removal": "remove", "sure": "yes"})
-    assert "5 stores would be left" in refused.content.decode()
+    assert "5 drives would be left" in refused.content.decode()
     assert client.post(page(store), {"read_only": "on", "removal": "force", "sure": "yes"}).status_code == 302
     store.refresh_from_db()
     assert store.state == "leaving"

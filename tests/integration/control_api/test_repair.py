@@ -22,7 +22,7 @@ def store(installed: object) -> Store:
 
 
 def test_status_is_for_everybody(client: APIClient, viewer_client: APIClient) -> None:
-    TaskRow.objects.create(kind="RepairBlob", key="k", payload={}, priority=0)
+    TaskRow.objects.create(kind="RepairBlob", key="k", payload={}, priority=0, dead=True)
     for reader in (client, viewer_client):
         document = reader.get(URL).json()
         assert document["summary"]["repairs_waiting"] == 1

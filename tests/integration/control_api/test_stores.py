@@ -37,7 +37,7 @@ def test_a_store_is_removed_and_kept(client: APIClient, store: Store) -> None:
     url = f"/api/v1/stores/{store.store_id}"
     refused = client.post(f"{url}/remove/", {}, format="json")
     assert refused.status_code == 400
-    assert "5 stores would be left" in refused.content.decode()
+    assert "5 drives would be left" in refused.content.decode()
     assert client.post(f"{url}/remove/", {"force": True}, format="json").json()["state"] == "leaving"
     assert client.post(f"{url}/keep/").json()["state"] == "active"
     assert client.post("/api/v1/stores/nobody/remove/", {}, format="json").status_code == 404

@@ -369,7 +369,7 @@ def test_stores_on_one_drive_share_its_room(make_nodes: MakeNodes, region: Regio
     assert (status.room.capacity_bytes, status.room.drives) == (150 << 30, 2)
     assert status.room.free_bytes == (40 << 30) + (10 << 20)
     assert [node.room.capacity_bytes >> 30 for node in status.nodes] == [100, 150]
-    assert status.troubles == ["Store 4 is full."]
+    assert status.troubles == ["Drive 4 is full."]
 
 
 def test_shard_lengths_are_those_of_the_files(region: Region) -> None:

@@ -81,17 +81,17 @@ def test_a_quiet_region_is_whole_as_far_as_is_known(stores: list[Store]) -> None
 
 
 def test_repairs_count_by_what_a_blob_can_still_lose(stores: list[Store]) -> None:
-    add_repair(0)
+    add_repair(0, dead=True, last_error="given up")
+    add_repair(1)
     add_repair(1, holder="steward", due=now() + HOUR)
     add_repair(1, last_error="a store is full", due=now() + HOUR)
-    add_repair(1, dead=True, last_error="given up")
     TaskRow.objects.create(kind="DeleteObject", payload={})
     status = status_of("here")
     assert status.known_short
     assert (status.repairs_waiting, status.without_spare) == (4, 1)
     lines = {(line.kind, line.priority): line for line in status.queue}
     line = lines["RepairBlob", 1]
-    assert (line.pending, line.running, line.failing, line.dead) == (1, 1, 1, 1)
+    assert (line.pending, line.running, line.failing, line.dead) == (2, 1, 1, 0)
     assert [task.error for task in status.failing] == ["given up", "a store is full"]
     assert [concern.text for concern in status.concerns] == ["1 task failed permanently."]
 
@@ -109,7 +109,7 @@ def test_a_store_that_nobody_sees_is_away(stores: list[Store]) -> None:
     status = status_of("here")
     assert [(store.number, store.state) for store in status.stores] == [(1, "active"), (2, "away")]
     assert status.known_short
-    assert "Store 2" in status.concerns[0].text
+    assert "Drive 2" in status.concerns[0].text
 
 
 def test_passes_tell_how_far_they_are_and_what_they_found(stores: list[Store]) -> None:
@@ -118,7 +118,7 @@ def test_passes_tell_how_far_they_are_and_what_they_found(stores: list[Store]) -
     leave_pass("scrub/1", held=True, began=began, counts={"bytes": 250, "corrupt": 2}, last=last)
     leave_pass("scrub/2", began=began, counts={"bytes": 10})
     leave_pass("orphans/3", last=ended(5, files=5000, held=4000, foreign=7, stuck=1))
-    leave_pass("losses", last=ended(5, **{"2/missing": 4, "2/unreachable": 9}))
+    leave_pass("losses", last=ended(5, **{"2/missing": 4}))
     status = status_of("here")
     one, two, three = status.stores
     assert (one.scrub.state, one.scrub.share, one.found_corrupt) == ("running", 0.25, 2)
@@ -126,8 +126,6 @@ def test_passes_tell_how_far_they_are_and_what_they_found(stores: list[Store]) -
     assert 150 <= one.scrub.left_seconds < 3_000
     assert one.scrub.ended == datetime.fromtimestamp(last["ended"], UTC)
     assert (two.scrub.state, two.scrub.share, two.found_missing) == ("waiting", None, 4)
-    assert status.unreachable == 9
-    assert status.known_short
     assert three.orphans_held == 4007
     assert [concern.text.split()[3] for concern in status.concerns] == ["4,000", "7", "1"]
     assert "only copy" in status.concerns[0].advice

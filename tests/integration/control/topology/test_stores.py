@@ -101,7 +101,7 @@ def test_a_removal_can_be_ended(make_stores: Any, region: Region, origin: AuditO
 
 def test_shards_need_somewhere_to_go(make_stores: Any, origin: AuditOrigin) -> None:
     store = make_stores(6)[0]
-    with pytest.raises(InvalidArgument, match=r"5 stores would be left.*profile 4\+2.*on 6.*get the profile 2\+2"):
+    with pytest.raises(InvalidArgument, match=r"5 drives would be left.*profile 4\+2.*on 6.*get the profile 2\+2"):
         stores.begin_removal(store, origin=origin)
     store.refresh_from_db()
     assert store.state == StoreState.ACTIVE
@@ -111,14 +111,14 @@ def test_shards_need_somewhere_to_go(make_stores: Any, origin: AuditOrigin) -> N
 def test_stores_that_are_leaving_do_not_count(make_stores: Any, origin: AuditOrigin) -> None:
     first, second, *_ = make_stores(7)
     stores.begin_removal(first, origin=origin)
-    with pytest.raises(InvalidArgument, match="5 stores would be left"):
+    with pytest.raises(InvalidArgument, match="5 drives would be left"):
         stores.begin_removal(second, origin=origin)
 
 
 def test_the_last_store_is_never_removed(make_stores: Any, origin: AuditOrigin) -> None:
     first, second = make_stores(2)
     stores.begin_removal(first, force=True, origin=origin)
-    with pytest.raises(InvalidArgument, match="last store"):
+    with pytest.raises(InvalidArgument, match="last drive"):
         stores.begin_removal(second, force=True, origin=origin)
 
 
@@ -138,7 +138,7 @@ def test_the_commands(make_stores: Any, region: Region) -> None:
     assert run_json("stores_set_read_only", "--number", "2", "--off", "--region", region.name)["read_only"] is False
     assert run_json("stores_remove", "--number", "3", "--reason", "it rattles")["state"] == "leaving"
     assert AuditEntry.objects.order_by("-pk")[0].reason == "it rattles"
-    with pytest.raises(CommandError, match="5 stores would be left") as refused:
+    with pytest.raises(CommandError, match="5 drives would be left") as refused:
         run_json("stores_remove", "--number", "4")
     assert refused.value.returncode == 2
     assert run_json("stores_remove", "--number", "4", "--force")["state"] == "leaving"

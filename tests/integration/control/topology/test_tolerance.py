@@ -117,7 +117,7 @@ def test_a_single_node_counts_current_mirrors_and_physical_drives(build: Build) 
     assert may_fail() == (0, 1)
     Store.objects.update(disk="sda")
     assert status()["protection"]["summary"] == (
-        "Now, no drive and no machine may fail without data loss, because 6 stores share 1 drive."
+        "Now, no drive and no machine may fail without data loss, because 6 data directories share 1 drive."
     )
 
 

@@ -16,8 +16,9 @@ from dataplane.contracts.storage import (
     StoreRecord,
     StoreState,
 )
-from dataplane.jobs.redundancy.move_shards import MOVES, SETTLE_SECONDS, EvacuationJob
+from dataplane.jobs.redundancy.move_shards import SETTLE_SECONDS, EvacuationJob
 from dataplane.jobs.scans import risk_order
+from dataplane.jobs.scans.pass_names import MOVES
 from dataplane.jobs.scans.passes import PassRunner
 from dataplane.metadata.redundancy.store_blobs import BlobPage, BlobSelection
 from dataplane.tasks.leased import LeaseManager
