@@ -64,7 +64,7 @@ def _webhooks_of(bucket: Bucket, *, s3_format_only: bool = False) -> list[Webhoo
         for each in read_subscriptions(found.document)
         if not (s3_format_only and each.minio_format)
     }
-    return list(bucket.tenant.webhooks.filter(pk__in=ids - {None}))
+    return list(bucket.tenant.webhooks.filter(pk__in=list(filter(None, ids))))
 
 
 def _unusable_remotes(bucket: Bucket, destinations: set[tuple[str, str]]) -> Iterator[str]:

@@ -6,6 +6,7 @@ import html
 import json
 import re
 from collections.abc import Callable, Iterator
+from operator import iadd
 from pathlib import Path
 from typing import Any
 
@@ -102,6 +103,21 @@ def test_a_person_tests_a_webhook_and_resets_its_secret(console: WebDriver, add:
         assert [is_signed(secret, header, body) for _, header, body in receiver.requests] == [False, True]
 
 
+def test_a_person_cancels_a_waiting_message(console: WebDriver, admin: ConsolePerson, add: Add, bucket: str) -> None:
+    hook = add("webhook", bucket, url="http://127.0.0.1:9/")
+    admin.post(f"{hook}change/", url="http://127.0.0.1:9/", enabled="on", paused="on")
+    subscribe(admin, bucket, f"arn:aws:sns:us-east-1:default:{bucket}")
+    waiting = "metadata/taskrow/?state=waiting&kind=NotifyWebhook"
+    wait_until(lambda: f"default/{bucket} is paused" in text_of(admin, waiting), "the test event waits")
+    console.get(admin_url(console, waiting))
+    console.find_element(By.XPATH, f"//tr[contains(., '{bucket} is paused')]//a").click()
+    console.find_element(By.PARTIAL_LINK_TEXT, "Delete").click()
+    await_text(console, "Its events are never delivered")
+    console.find_element(By.ID, "confirm").click()
+    await_text(console, "was deleted")
+    assert f"default/{bucket} is paused" not in text_of(admin, waiting)
+
+
 def test_a_broker_is_tested_and_receives_events(
     admin: ConsolePerson, node: RunningNode, add: Add, *, bucket: str, s3: Any, tmp_path: Path
 ) -> None:
@@ -118,7 +134,7 @@ def test_a_broker_is_tested_and_receives_events(
         assert "settings saved" in subscribe(admin, bucket, f"arn:minio:sqs::{bucket}:nats")
         s3.put_object(Bucket=bucket, Key="a", Body=b"")
         received: list[Any] = []
-        wait_until(lambda: received.extend(broker.receive()) or len(received) > 1, "the event arrives")
+        wait_until(lambda: len(iadd(received, broker.receive())) > 1, "the event arrives")
     assert [each["EventName"] for each in received] == ["s3:TestEvent", "s3:ObjectCreated:Put"]
 
 

@@ -11,7 +11,8 @@ from django.urls import URLPattern, path, reverse
 from django.utils.text import Truncator
 from django.views.decorators.http import require_POST
 
-from control.admin.base import ConsoleAdmin, error_text, label_column, origin_of
+from control.admin.base import ConsoleAdmin, label_column, origin_of
+from control.admin.form_errors import error_text
 from control.admin.tenancy import tenant_of
 from control.services import destination_health
 from control.services.destination_health import Destination, DestinationState

@@ -75,7 +75,7 @@ class TaskAdmin(ConsoleAdmin):
 
     @admin.display(description="Last error")
     def error(self, task: TaskRow) -> str:
-        return (task.last_error or "")[:ERROR_SHOWN_CHARACTERS]
+        return (task.last_error or "").replace("`", "")[:ERROR_SHOWN_CHARACTERS]
 
     @admin.display(description="Payload")
     def work(self, task: TaskRow) -> str:
