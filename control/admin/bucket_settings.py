@@ -124,7 +124,7 @@ class SettingsView(BucketView):
                     request, stored, submitted, root, refusal=refusal, status=HTTPStatus.BAD_REQUEST
                 )
             question = confirmation_for(self.bucket, self.tab, stored, document, removes_rule="remove" in request.POST)
-            if question is not None and not is_confirmed(request):
+            if question is not None and not is_confirmed(request, question):
                 return confirmation_page(request, question)
             self.save(request, document)
         except GatewayError as error:

@@ -16,7 +16,7 @@ from django.utils.decorators import method_decorator
 from django.views.decorators.csrf import csrf_protect
 from django.views.generic import View
 
-from control.admin.base import error_text
+from control.admin.form_errors import error_text
 from control.admin.identity.fields import get_owner, owner_value
 from control.admin.tenancy import tenant_of
 from control.deployment import get_deployment

@@ -15,7 +15,7 @@ from django.utils.decorators import method_decorator
 from django.views.decorators.csrf import csrf_protect
 from django.views.generic import View
 
-from control.admin.base import error_text
+from control.admin.form_errors import error_text
 from control.admin.tenancy import is_super_admin
 from control.json_input import parse_json
 from control.statistics.busiest import busiest_buckets, busiest_clients

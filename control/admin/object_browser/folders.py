@@ -97,6 +97,7 @@ class BucketsView(View):
         context = {
             **self.admin.admin_site.each_context(request),
             "title": "Object browser",
+            "may_add": self.admin.has_add_permission(request),
             "find": find,
             "after": after,
             "buckets": found[:PAGE_LENGTH],

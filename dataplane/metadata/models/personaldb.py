@@ -68,7 +68,7 @@ class PersonalDbGroupRow(models.Model):
         constraints = [models.UniqueConstraint(fields=["bucket_id", "name"], name="personaldb_group_name")]
 
     def __str__(self) -> str:
-        return self.name
+        return str(self.name)
 
 
 class PersonalDbEntryRow(models.Model):

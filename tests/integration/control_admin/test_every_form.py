@@ -121,7 +121,9 @@ def users(installed: Deployment, closed_url: str) -> dict[Role, AdminUser]:
     bucket_access.give(
         bucket, bucket_access.RecipientKind.USER, "member", folder="", level=AccessLevel.READ, origin=ORIGIN
     )
-    rest_tokens.create(made[Role.SUPER_ADMIN], name="ci", scope=TokenScope.values[0], seconds=3600, origin=ORIGIN)
+    rest_tokens.create(
+        made[Role.SUPER_ADMIN], name="ci", scope=TokenScope(TokenScope.values[0]), seconds=3600, origin=ORIGIN
+    )
     assert set(made) == set(Role)
     return made
 
@@ -274,7 +276,7 @@ def test_as_each_role(users: dict[Role, AdminUser], closed_url: str) -> None:
 def test_everything_that_is_deleted_with_a_row_has_a_wording() -> None:
     admin.autodiscover()
     waiting = [model for model, page in admin.site._registry.items() if getattr(page, "removable", False)]
-    reached = set()
+    reached: set[type] = set()
     while waiting:
         found = {relation.related_model for relation in cascading_relations(waiting.pop())} - reached
         reached |= found

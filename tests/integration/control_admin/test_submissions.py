@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
+from typing import Any
 
 import pytest
 from django.db import connections
@@ -69,7 +70,7 @@ def test_a_secret_is_shown_again_only_to_its_browser_and_not_for_long(browser: B
     [secret], url = SECRET.findall(shown.text), shown.redirect_chain[-1][0]
     assert secret in browser.client.get(url).text and "no-store" in shown["Cache-Control"]
     [stored] = FormSubmission.objects.values_list()
-    assert url.rpartition("=")[2] not in str(stored) and secret.encode() not in bytes(stored[-1])
+    assert url.rpartition("=")[2] not in str(stored) and secret.encode() not in bytes(stored[-1] or b"")
 
     other_browser, signed_out = Browser(AdminUser.objects.get()), Client()
     other_browser.forms(form.url)
@@ -152,10 +153,16 @@ def test_a_deletion_names_the_rules_that_it_rewrites_and_is_refused_if_more_woul
     trust = (
         '{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"sts:AssumeRole","Principal":{"AWS":"%s"}}]}'
     )
-    options = {"path": "/", "description": "", "max_session_seconds": 3600, "tags": {}, "boundary": None}
+    options: dict[str, Any] = {
+        "path": "/",
+        "description": "",
+        "max_session_seconds": 3600,
+        "tags": {},
+        "boundary": None,
+    }
     roles.create(
         app.tenant_id, "reader", trust % "arn:aws:iam::acme:user/web", accountless=False, origin=ORIGIN, **options
-    )  # type: ignore[arg-type]
+    )
     before = stored_state()
     assert "policies or ACLs of acme/reader" in browser.client.get(f"/admin/control/app/{app.pk}/delete/").text
     assert stored_state() == before
