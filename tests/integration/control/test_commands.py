@@ -149,6 +149,7 @@ def test_the_three_formats(capsys: pytest.CaptureFixture[str]) -> None:
     header, *lines = run("regions_list").splitlines()
     assert header.split() == ["NAME", "NODES", "STORES", "BUCKETS", "CREATED", "AT"]
     assert [line.split()[0] for line in lines] == ["eu-west-1", "us-east-1"]
+    assert "Start a node with REGION=eu-west-1." in capsys.readouterr().err
     code, out, err = run_from_shell(capsys, "regions_show", "--name", "eu-west-1")
     assert (code, err) == (0, "")
     assert out.splitlines()[1].split() == ["name", "eu-west-1"]
