@@ -49,7 +49,7 @@ def test_a_caller_is_refused_if_the_gateway_would_refuse_it(client: Client, key:
     for who in ("dora", "acme/dora", "app acme/dora", key.access_key):
         expected = f"Refused: the caller cannot authenticate. {cause.capitalize()}." if cause else "Allowed"
         assert answer(client, who).startswith(expected)
-    for model, name in (("credential", key.access_key), ("app", "dora")):
+    for model, name in (("credential", key.access_key), ("app", "dora"), ("adminuser", "dora")):
         assert (cause or "active") in row_of(client, model, name)
 
 
