@@ -101,7 +101,7 @@ def errors_page() -> str:
     return page(
         "Errors",
         "## What to look at",
-        "This table suggests what to check for common errors. To find a failed request in the console's logs, search for the "
+        "This table suggests what to check for common errors. To find a failed request, search the logs for the "
         "value of the response's `x-amz-request-id` header.",
         table(("S3 code", "status", "look at"), common),
         "## S3",
