@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable
 from contextlib import closing
 from http.client import HTTPConnection
@@ -38,6 +39,11 @@ def contents(s3: Any, bucket: str) -> dict[str, str]:
 
 def set_quota(node: RunningNode, bucket: str, size: int) -> None:
     node.manage("buckets_set_quota", "--bucket", bucket, "--bytes", str(size))
+
+
+def access_page(admin: ConsolePerson, bucket: str) -> str:
+    page = admin.get(f"control/bucket/objects/{bucket}/")[1]
+    return str(re.findall(r'href="([^"]+)"[^>]*>Give access', page)[0])
 
 
 def start(console: WebDriver, **fields: str) -> None:
@@ -168,6 +174,27 @@ def test_locks_denies_and_quotas_keep_the_source(
     s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps({"Statement": [denial]}))
     assert "copied, but not deleted. Access Denied" in step(admin, bucket, "guarded", name="copy")["failures"][0]
     assert contents(s3, bucket).keys() == {"copy", "file", "guarded"}
+
+
+def test_a_member_moves_only_within_their_access(
+    admin: ConsolePerson, node: RunningNode, s3: Any, bucket: str, plain: str
+) -> None:
+    fill(s3, bucket, {"team/a/file": "text", "secret": "hidden"})
+    given = {"recipient_type": "new-user", "recipient": "mover", "folder": "team/", "access": "read-write"}
+    page = admin.post(access_page(admin, bucket), **given)[1]
+    password = re.findall(r'id="new-password"[^>]*>([^<]+)', page)[0]
+    member = ConsolePerson(node, "mover", password)
+    member.replace_password(password)
+    assert step(member, bucket, "team/a/", folder="team", name="b")["counts"]["done"] == 1
+    assert step(member, bucket, "team/b/file", name="outside")["failures"] == ["team/b/file: Access Denied"]
+    assert "Access Denied" in str(step(member, bucket, "secret", folder="team", name="mine"))
+    assert "There is no bucket" in step(member, bucket, "team/b/file", bucket=plain, name="file")["error"]
+    for key in ("team/own", "foreign"):
+        s3.create_multipart_upload(Bucket=bucket, Key=key)
+    unfinished = f"control/bucket/objects/{bucket}/unfinished/"
+    assert "team/own" in member.get(f"{unfinished}?prefix=team/")[1]
+    assert "foreign" not in member.get(unfinished)[1]
+    assert contents(s3, bucket) == {"secret": "hidden", "team/b/file": "text"}
 
 
 def test_a_move_destroys_no_earlier_version_and_no_table(admin: ConsolePerson, s3: Any, plain: str) -> None:

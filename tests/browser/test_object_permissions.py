@@ -54,10 +54,12 @@ def test_viewer_sees_names_and_no_contents(node: RunningNode, admin: ConsolePers
         ("upload/", {"step": "finish", "key": "here", "upload": "x"}),
         ("delete/", {"keys": ["here"]}),
         ("delete/", {"folder": ""}),
+        ("move/", {"step": "apply", "items": [{"key": "here"}], "moves": True, "bucket": BUCKET, "name": "there"}),
         ("zip/check/", {"items": [{"folder": ""}]}),
     ):
         assert viewer.request(PAGES + path, **question)[0] == 403, question
     assert viewer.post(f"{PAGES}zip/", items='[{"folder": ""}]')[0] == 403
+    assert viewer.post(f"{PAGES}unfinished/", only='["here", "x"]', sure="yes")[0] == 403
     assert viewer.post(PAGES, name="folder")[0] == 403
     assert viewer.post(f"{PAGES}object/?key=here", action="edit", tag_name="a", tag_value="b")[0] == 403
 
