@@ -26,6 +26,7 @@ from control.admin.object_browser.views import FolderLink
 from control.models import AccessLevel, Bucket, BucketPhase
 from control.services.accounts import bucket_access
 from control.services.accounts.bucket_access import GivenAccess, RecipientKind
+from control.services.buckets import public_folders
 from dataplane.errors import DomainError, NoSuchResource
 
 ENTRIES_PER_PAGE: Final = 100
@@ -76,6 +77,10 @@ class GiveAccessView(View):
         if not self.may_change:
             raise PermissionDenied
         try:
+            if "publish" in request.POST:
+                return self._publish(request.POST["publish"])
+            if "unpublish" in request.POST:
+                return self._unpublish(request.POST["unpublish"])
             return self._remove(request.POST["remove"]) if "remove" in request.POST else self._give()
         except DomainError as error:
             return self._refuse(error_text(error))
@@ -100,6 +105,35 @@ class GiveAccessView(View):
         messages.success(self.request, f"Gave {values['recipient']} {level} access to {place}.")
         return HttpResponseRedirect(self.request.get_full_path())
 
+    def _publish(self, typed: str) -> HttpResponse:
+        folder = typed.strip("/") + "/"
+        place = f"{self.bucket.name}/{folder}"
+        public_folders.check_publishing(self.bucket, folder)
+        consequence = (
+            "Anyone who can reach this server and knows a name can then download every object in this folder and its "
+            "subfolders without signing in, including those added later. The rest of the bucket is not affected."
+        )
+        question = Confirmation(f"Make {place} public?", consequence, "Make public")
+        if not is_confirmed(self.request, question):
+            return confirmation_page(self.request, question)
+        public_folders.publish(self.bucket, folder, origin=origin_of(self.request))
+        messages.success(self.request, f"{place} is public.")
+        if public_folders.has_denials(self.bucket):
+            messages.warning(self.request, "The bucket's policy has Deny statements, which still apply.")
+        self._warn_about_folder(folder)
+        return HttpResponseRedirect(self.request.get_full_path())
+
+    def _unpublish(self, folder: str) -> HttpResponse:
+        public_folders.unpublish(self.bucket, folder, origin=origin_of(self.request))
+        name = self.bucket.name
+        places = public_folders.public_places(self.bucket)
+        if related := [each for each in places if folder.startswith(each) or each.startswith(folder)]:
+            remaining = f"{name}/{related[0]}"
+            messages.warning(self.request, f"{name}/{folder} is not private yet, because {remaining} is still public.")
+        else:
+            messages.success(self.request, f"{name}/{folder} is no longer a public folder.")
+        return HttpResponseRedirect(self.request.get_full_path())
+
     def _warn_about_folder(self, folder: str) -> None:
         """Point out a likely typing mistake. Such folders are valid, so the entry is kept."""
         if folder.startswith(f"{self.bucket.name}/"):
@@ -108,7 +142,7 @@ class GiveAccessView(View):
             problem = "has a name that begins or ends with a space"
         else:
             return
-        advice = "If that is a mistake, remove the entry and give access again."
+        advice = "If that is a mistake, remove the entry and add it again."
         messages.warning(self.request, f"The path “{self.bucket.name}/{folder}” {problem}. {advice}")
 
     def _remove(self, number: str) -> HttpResponse:
@@ -136,7 +170,9 @@ class GiveAccessView(View):
         ]
 
     def _refuse(self, error: str) -> HttpResponse:
-        typed = {} if "remove" in self.request.POST else {"values": self.request.POST}
+        sent = self.request.POST
+        typed: dict[str, Any] = {"values": sent} if "recipient_type" in sent else {}
+        typed |= {"public_folder": sent["publish"]} if "publish" in sent else {}
         return self._render({"error": error, **typed}, HTTPStatus.BAD_REQUEST)
 
     def _suggestions(self) -> dict[str, list[tuple[str, str]]]:
@@ -168,6 +204,8 @@ class GiveAccessView(View):
             "suggestions": self._suggestions(),
             "page": page,
             "entries": [bucket_access.describe(entry) for entry in page],
+            "public_folder": folder,
+            "public_places": [FolderLink(self.bucket.name, each) for each in public_folders.public_places(self.bucket)],
             "now": timezone.now(),
         }
         return TemplateResponse(request, "control/admin/give_access.html", defaults | context, status=status)

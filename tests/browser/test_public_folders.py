@@ -1,0 +1,77 @@
+"""A person makes one folder public, sees that it is, and makes it private again."""
+
+from __future__ import annotations
+
+import json
+import urllib.error
+import urllib.request
+from typing import Any
+from urllib.parse import quote
+
+from selenium.webdriver.common.by import By
+from selenium.webdriver.remote.webdriver import WebDriver
+
+from tests.browser.test_console import await_text, broken_rules
+from tests.browser.test_moves import access_page, contents, fill, start
+from tests.browser.test_objects import click, folder
+from tests.support.console_person import ConsolePerson
+from tests.support.node_process import RunningNode
+from tests.support.waiting import wait_until
+
+
+def is_public(node: RunningNode, bucket: str, key: str) -> bool:
+    try:
+        with urllib.request.urlopen(f"{node.url}/{bucket}/{quote(key)}"):
+            return True
+    except urllib.error.HTTPError as error:
+        with error:
+            assert error.code == 403
+        return False
+
+
+def test_one_folder_becomes_public_and_private(console: WebDriver, node: RunningNode, s3: Any, bucket: str) -> None:
+    fill(s3, bucket, dict.fromkeys(("a*/open", "ab/closed", "top"), "text"))
+    own = {"Effect": "Deny", "Principal": "*", "Action": "s3:PutObject", "Resource": f"arn:aws:s3:::{bucket}/x"}
+    s3.put_bucket_policy(Bucket=bucket, Policy=json.dumps({"Statement": own}))
+    folder(console, bucket, "a*/")
+    console.find_element(By.LINK_TEXT, "Give access").click()
+    page = console.current_url
+    assert not console.find_elements(By.LINK_TEXT, "Public read")
+    click(console, "#publish-folder")
+    await_text(console, f"Make {bucket}/a*/ public?")
+    assert not is_public(node, bucket, "a*/open")
+    click(console, "#confirm")
+    await_text(console, f"{bucket}/a*/ is public.")
+    assert not broken_rules(console)
+    wait_until(lambda: is_public(node, bucket, "a*/open"), "the folder is public")
+    assert not any(is_public(node, bucket, key) for key in ("ab/closed", "top", ""))
+
+    folder(console, bucket)
+    assert [each.text.split() for each in console.find_elements(By.CSS_SELECTOR, "tbody .is-name")] == [
+        ["a*/", "Public"],
+        ["ab/"],
+        ["top"],
+    ]
+    click(console, "[aria-label='Select top']")
+    click(console, "#copy-selected")
+    start(console, folder="a*/")
+    await_text(console, f"Anyone can download what is in {bucket}/a*/")
+    assert "a*/top" not in contents(s3, bucket)
+
+    console.get(page)
+    click(console, "[name=unpublish]")
+    await_text(console, "No folder is public.")
+    wait_until(lambda: not is_public(node, bucket, "a*/open"), "the folder is private")
+    assert json.loads(s3.get_bucket_policy(Bucket=bucket)["Policy"])["Statement"] == [own]
+
+
+def test_what_cannot_become_public_or_private_says_so(admin: ConsolePerson, s3: Any, bucket: str) -> None:
+    page = access_page(admin, bucket)
+    assert admin.post(page, publish="/", sure="yes")[0] == 400
+    for name in ("a", "a/b"):
+        assert admin.post(page, publish=name, sure="yes")[0] == 302
+    admin.post(page, unpublish="a/b/")
+    assert f"because {bucket}/a/ is still public" in admin.get(page)[1]
+    s3.put_public_access_block(Bucket=bucket, PublicAccessBlockConfiguration={"BlockPublicPolicy": True})
+    status, refused = admin.post(page, publish="c/")
+    assert (status, "public access block" in refused, 'value="c/"' in refused) == (400, True, True)
