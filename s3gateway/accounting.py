@@ -15,8 +15,8 @@ from dataplane.telemetry.metric_values import fast_inc, fast_observe
 from dataplane.telemetry.traffic import TrafficCounter
 from s3gateway.auth.attempted_key import attempted_key
 from s3gateway.authorization.context import RequestContext
+from s3gateway.authorization.failure_log import log_failure
 from s3gateway.error_map import to_s3_error
-from s3gateway.failure_log import log_failure
 from s3gateway.http.client_address import Network, audited_address
 from s3gateway.http.errors import S3Error
 from s3gateway.http.memo import MEMO_LIMIT

@@ -26,7 +26,7 @@ from control.admin.identity.fields import (
     update_boundary,
 )
 from control.admin.secrets import IssuedSecret, render_secret
-from control.admin.standing import standing
+from control.admin.standing import StandingColumn
 from control.deployment import get_deployment
 from control.models import AccessLevel, App, Credential, Grant
 from control.services.accounts import apps, credentials, grant_checks, grants
@@ -114,13 +114,14 @@ class CredentialIssueAdmin(ConsoleAdmin):
 
 
 @admin.register(App)
-class AppAdmin(OwnerAdmin, CredentialIssueAdmin):
-    list_display = ("name", "tenant", standing, "created_at")
+class AppAdmin(StandingColumn, OwnerAdmin, CredentialIssueAdmin):
+    list_display = ("name", "tenant", "standing", "created_at")
     list_filter = ("enabled", "tenant")
     list_select_related = ("tenant",)
     search_fields = ("name", "tenant__name")
     readonly_fields = (
-        "tenant", "name", "enabled", standing, "keys", "rights", "access_entries_list", "attached", "inline", "bounded",
+        "tenant", "name", "enabled", "standing", "keys", "rights", "access_entries_list", "attached", "inline",
+        "bounded",
         "groups", "created_at",
     )  # fmt: skip
     add_form_class = AppAddForm
@@ -193,12 +194,12 @@ class CredentialChangeForm(ServiceForm):
 
 
 @admin.register(Credential)
-class CredentialAdmin(CredentialIssueAdmin):
-    list_display = ("access_key", "app", standing, "rotated_at", "expires_at")
+class CredentialAdmin(StandingColumn, CredentialIssueAdmin):
+    list_display = ("access_key", "app", "standing", "rotated_at", "expires_at")
     list_filter = ("enabled", "app__tenant")
     list_select_related = ("app__tenant",)
     search_fields = ("access_key", "app__name")
-    readonly_fields = ("access_key", "app", "enabled", standing, "server_key", "secret", "created_at", "rotated_at")
+    readonly_fields = ("access_key", "app", "enabled", "standing", "server_key", "secret", "created_at", "rotated_at")
     add_form_class = CredentialAddForm
     change_form_class = CredentialChangeForm
     removable = True

@@ -7,6 +7,9 @@ from control.models import AdminUser, App, Credential
 from control.services.accounts.standing import obstacle
 
 
-@label_column("State", {"active": "success"})
-def standing(row: AdminUser | App | Credential) -> str:
-    return obstacle(row) or "active"
+class StandingColumn:
+    """A mixin for the admins of these models."""
+
+    @label_column("State", {"active": "success"})
+    def standing(self, row: AdminUser | App | Credential) -> str:
+        return obstacle(row) or "active"

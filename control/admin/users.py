@@ -15,7 +15,7 @@ from unfold.widgets import UnfoldAdminPasswordWidget, UnfoldBooleanWidget
 
 from control.admin.base import ConsoleAdmin, ServiceForm
 from control.admin.members.user_access import user_access_page
-from control.admin.standing import standing
+from control.admin.standing import StandingColumn
 from control.models import AdminUser, App, Role
 from control.services.accounts import admin_users, apps, second_factors
 from control.services.origin import AuditOrigin
@@ -82,8 +82,8 @@ class UserChangeForm(ServiceForm):
 
 
 @admin.register(AdminUser)
-class AdminUserAdmin(ConsoleAdmin):
-    list_display = ("username", "email", "role", "tenant", "signs_in_with", standing, "last_login")
+class AdminUserAdmin(StandingColumn, ConsoleAdmin):
+    list_display = ("username", "email", "role", "tenant", "signs_in_with", "standing", "last_login")
     list_select_related = ("tenant", "app__tenant", "credential__app__tenant")
     list_filter = ("role", "is_active")
     search_fields = ("username", "email")
@@ -93,7 +93,7 @@ class AdminUserAdmin(ConsoleAdmin):
         "role",
         "tenant",
         "is_active",
-        standing,
+        "standing",
         "signs_in_with",
         "subject",
         "groups_at_provider",

@@ -8,7 +8,7 @@ from typing import Any
 from control.deployment import get_deployment_or_none
 from control.embedded_database import EmbeddedDatabase
 from control.models import Store
-from control.services.topology import stuck_removals
+from control.services.repair import stuck_removals
 from control.services.topology.lost_stores import HEALTHY, LostStore, down_nodes, loss_of
 from control.services.topology.store_labels import rebuilding_stores, store_label
 from control.statistics.number_format import seconds_text

@@ -16,7 +16,7 @@ from control.models import Node, NodeState, Store
 from control.services import copy_pause, destination_health, import_records, skipped_settings, tiers
 from control.services.accounts import unconfirmed_people, webhooks
 from control.services.buckets import regional_states, unclaimed_buckets
-from control.services.repair import lost_objects, repair_status, repair_totals
+from control.services.repair import lost_objects, repair_status, repair_totals, stuck_removals
 from control.services.repair.protection import Protection, protection
 from control.services.repair.redundancy import Redundancy
 from control.services.repair.repair_pause import RepairPauseInfo
@@ -29,7 +29,6 @@ from control.services.topology import (
     secret_rotation,
     shard_counts,
     striping,
-    stuck_removals,
 )
 from control.services.topology.capacity import Capacity, total_capacity
 from control.services.topology.lost_stores import recorded_loss, usable_stores

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import urllib.error
 import urllib.request
+from functools import partial
 from typing import Any
 from urllib.parse import urljoin
 
@@ -81,7 +82,7 @@ def test_the_logs_find_any_failed_request_and_keep_no_secret(
         return page.partition("A request failed")[2].partition("</td>")[0]
 
     for request_id, texts in expected.items():
-        page = wait_until(lambda wanted=request_id: page_of(wanted), f"{texts} is stored")
+        page = wait_until(partial(page_of, request_id), f"{texts} is stored")
         assert [text for text in texts if text not in page] == [], page
         assert "my-secret" not in page and "Signature=" not in page
     assert "A request failed" not in admin.get(LOGS)[1], "requests do not crowd out the nodes' messages"

@@ -25,11 +25,11 @@ from control.admin.tenancy import is_super_admin
 from control.deployment import get_deployment
 from control.management.repair_rows import scan_progress
 from control.services import tiers
-from control.services.repair import lost_objects, repair, repair_status
+from control.services.repair import lost_objects, repair, repair_status, stuck_removals
 from control.services.repair.protection import Protection, current_protection
 from control.services.repair.redundancy import Redundancy
 from control.services.repair.repair_status import format_blob_count
-from control.services.topology import drive_replacement, stores, stuck_removals
+from control.services.topology import drive_replacement, stores
 from control.services.topology.lost_stores import lost_stores
 from control.statistics.number_format import format_duration
 from dataplane.errors import DomainError, NoSuchResource

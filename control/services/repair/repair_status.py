@@ -14,11 +14,11 @@ from datetime import UTC, datetime
 from django.db.models import Count, Min, Q
 
 from control.models import Store
-from control.services.repair import repair, repair_pause, repair_rate
+from control.services.repair import repair, repair_pause, repair_rate, stuck_removals
 from control.services.repair.protection import Protection, protection
 from control.services.repair.redundancy import Redundancy, redundancy
 from control.services.repair.repair_pause import RepairPauseInfo
-from control.services.topology import shard_counts, stuck_removals
+from control.services.topology import shard_counts
 from control.services.topology.failure_tolerance import current_policy
 from control.services.topology.lost_stores import LostStore, find_lost
 from control.services.topology.shard_counts import ShardCount
