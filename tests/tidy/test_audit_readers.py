@@ -9,6 +9,7 @@ from tests.tidy import repository
 
 READERS = {
     # These display entries.
+    "control/admin/base.py": {"ConsoleAdmin"},  # A confirmation shows what its rehearsal has recorded.
     "control/admin/dashboard.py": {"*"},
     "control/api/v1/audit.py": {"*"},
     "control/management/commands/audit_list.py": {"*"},
