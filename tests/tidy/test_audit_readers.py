@@ -17,6 +17,8 @@ READERS = {
     "control/services/user_access.py": {"sts_sessions", "_revoked_at", "_actions_of"},
     # This keeps the entries of sign-ins free of duplicates, and limits their number.
     "control/services/auth_event_writer.py": {"*"},
+    # This avoids repeating the entry for an opened bucket.
+    "control/object_access/openings.py": {"record_opening"},
     # These ask whether a restore has committed, or whether a backup is from this deployment's past.
     "anvil_durability/backup/deployment.py": {"*"},
     "anvil_durability/backup/restore.py": {"_is_audited"},
