@@ -121,8 +121,7 @@ class AppAdmin(StandingColumn, OwnerAdmin, CredentialIssueAdmin):
     search_fields = ("name", "tenant__name")
     readonly_fields = (
         "tenant", "name", "enabled", "standing", "keys", "rights", "access_entries_list", "attached", "inline",
-        "bounded",
-        "groups", "created_at",
+        "bounded", "groups", "created_at",
     )  # fmt: skip
     add_form_class = AppAddForm
     change_form_class = AppChangeForm
