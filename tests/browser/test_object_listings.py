@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 
 from control.object_access.client import BucketClient
+from control.object_access.details import current_etag
 from control.object_access.listings import START, Cursor, Entry, Scanner, take
 from control.object_access.name_filter import NameFilter, Stage
 from control.object_access.selections import parse_selection
 from control.object_access.signing import SigningKey
-from control.object_access.uploads import BrowserUploads
 from control.store_access import StoreAccess, StoreRequest, StoreResponse
 from tests.support.node_process import RunningNode
 from tests.support.waiting import wait_until
@@ -99,6 +99,6 @@ def test_folder_without_subfolders_is_searched_once(node: RunningNode) -> None:
 
 def test_check_before_an_upload_causes_no_error_response(node: RunningNode) -> None:
     statuses: list[int] = []
-    uploads = BrowserUploads(client_of(node, statuses), "", "")
-    assert [uploads.exists(key) for key in ("dog", "do", "gone/1")] == [True, False, False]
+    checking = client_of(node, statuses)
+    assert [current_etag(checking, key) is not None for key in ("dog", "do", "gone/1")] == [True, False, False]
     assert set(statuses) == {200}

@@ -126,6 +126,8 @@ FILTERS: dict[str, tuple[Any, set[str]]] = {
     "there": ({"year": {"$exists": True}}, {"a", "b", "c"}),
     "not there": ({"year": {"$exists": False}}, {"d"}),
     "begins": ({"title": {"$startsWith": "Пу"}}, {"a"}),
+    "like": ({"title": {"$like": "пУ*"}}, {"a"}),
+    "not like": ({"title": {"$notLike": "пУ*"}}, {"b", "c", "d"}),
     "all": ({"$and": [{"genre": "love"}, {"good": True}]}, {"b"}),
     "any": ({"$or": [{"good": False}, {"year": {"$lt": 1960}}]}, {"a", "c"}),
     "quotes": ({"title": "'; DROP TABLE vector_item; --"}, {"d"}),
