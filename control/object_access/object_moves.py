@@ -87,10 +87,14 @@ class ObjectMover:
         condition = {"if-match": f'"{replaces}"'} if replaces else {"if-none-match": "*"}
         is_folder = key.endswith(DELIMITER) and not size
         is_there = is_folder and details.current_etag(self.target.objects, new_key) is not None
+        if replaces and not size and self.is_one_bucket and self._link_target(key) == new_key:
+            raise _conflict("It is a link to the object that it would replace, so both were kept.")
         if self.renames and not is_there:
             self._write("PUT", new_key, {"renameObject": ""}, condition | {"x-amz-rename-source": quote(key)})
             return None
         found = self._read(key)
+        if is_there and found.size:
+            raise _conflict(_CHANGED)
         self._require_harmless(found, new_key)
         is_link = not size and LINK_HEADER in found.headers
         if is_link:
@@ -108,6 +112,9 @@ class ObjectMover:
         """Free the parts of a copy. If that fails, they are listed with the bucket's unfinished uploads."""
         with suppress(S3ResponseError):
             self.target.objects.send("DELETE", new_key, {"uploadId": upload_id})
+
+    def _link_target(self, key: str) -> str | None:
+        return details.link_target(self.source.objects, details.describe(self.source.objects, key))
 
     def _read(self, key: str) -> _Source:
         objects = self.source.objects

@@ -207,6 +207,26 @@ def test_a_move_destroys_no_earlier_version_and_no_table(admin: ConsolePerson, s
     assert s3.get_object(Bucket=plain, Key="file", VersionId="null")["Body"].read() == b"first"
 
 
+@pytest.mark.parametrize("moves", [True, False])
+def test_a_link_does_not_replace_its_own_target(admin: ConsolePerson, s3: Any, plain: str, moves: bool) -> None:
+    fill(s3, plain, {"2026/a b": "only copy"})
+    s3.put_object(Bucket=plain, Key="latest/a b", Metadata={"anvil-link": "2026/a%20b"})
+    request = {"folder": "2026", "name": "a b", "moves": moves}
+    [(key, _, etag)] = step(admin, plain, "latest/a b", step="plan", **request)["conflicts"]
+    failures = step(admin, plain, key, conflicts={key: etag}, **request)["failures"]
+    assert contents(s3, plain) == dict.fromkeys(("2026/a b", key), "only copy")
+    assert "link to the object that it would replace" in failures[0]
+
+
+def test_unusual_keys_are_not_mistaken_for_others(admin: ConsolePerson, s3: Any, bucket: str, plain: str) -> None:
+    keys = ("/a", "a", "a?versionId=null", "a%2Fb", "a+b", "a b", "d//e", "d/e")
+    for name in (bucket, plain):
+        fill(s3, name, {key: key for key in keys})
+        for number, key in enumerate(keys):
+            assert step(admin, name, key, folder="to", name=str(number))["failures"] == []
+        assert contents(s3, name) == {f"to/{number}": key for number, key in enumerate(keys)}
+
+
 def test_a_copy_is_encrypted_and_private(admin: ConsolePerson, s3: Any, bucket: str, plain: str) -> None:
     assert admin.request("/api/v1/encryption-keys/", tenant="default", name=bucket)[0] == 201
     named = {"SSEAlgorithm": "aws:kms", "KMSMasterKeyID": f"alias/{bucket}"}
@@ -257,6 +277,14 @@ def test_a_source_that_changes_after_its_copy_is_kept(node: RunningNode, s3: Any
     with pytest.raises(GatewayError, match=r"copied, but not deleted\. It was changed meanwhile"):
         transfer(mover(node, bucket, interfere))
     assert contents(s3, bucket) == {"file": "first" if change == "tags" else "second", "moved": "first"}
+
+
+def test_a_folder_marker_that_has_gained_content_is_kept(node: RunningNode, s3: Any, bucket: str) -> None:
+    stored = {"old/": "written after the listing", "new/": ""}
+    fill(s3, bucket, stored)
+    with pytest.raises(GatewayError, match="changed meanwhile"):
+        mover(node, bucket).transfer("old/", "new/", size=0, replaces="", begun=None, deadline=0)
+    assert contents(s3, bucket) == stored
 
 
 def test_a_large_object_moves_in_steps(node: RunningNode, s3: Any, bucket: str) -> None:
