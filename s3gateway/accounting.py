@@ -136,7 +136,9 @@ class RequestAccounting:
         if code == "499" and operation in _STREAMS:
             return  # This is how they end.
         status = int(code) if "4" <= code < "6" else 500  # The others failed after their status was sent.
-        kind = kind_of(status, is_anonymous=context.principal is None)
+        kind = kind_of(
+            status, is_anonymous=context.principal is None, code=context.failure.code if context.failure else ""
+        )
         if self._failures.admits(kind):
             log_failure(self._failures, kind, context, code, self._address(context.request))
 

@@ -19,6 +19,8 @@ class FailureKind(enum.StrEnum):
     ROUTINE = "anvil.failures.routine"
     """An answer that programs provoke on purpose, such as 404."""
     CLIENT = "anvil.failures.client"
+    THROTTLED = "anvil.failures.throttled"
+    """A refusal because of a limit, which one client can cause at any rate."""
     SERVER = "anvil.failures.server"
 
 

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from urllib.parse import quote
 
 from dataplane.contracts.log_lines import FAILURE_LOGGER, FailureKind
-from dataplane.errors import InvalidArgument
+from dataplane.errors import InvalidArgument, Overloaded
 from dataplane.runtime.token_bucket import TokenBucket
 
 PER_SECOND: Final = 10
@@ -21,6 +21,7 @@ BURST: Final = 200
 _MAX_RESOURCE_CHARACTERS: Final = 1100
 _MAX_TEXT_CHARACTERS: Final = 500
 _ROUTINE_STATUSES: Final = frozenset((404, 412, 416, 499))
+_THROTTLED_CODES: Final = frozenset(("SlowDown", Overloaded.__name__))
 _QUOTED_DOCUMENT: Final = re.compile(r"""[\[{]\s*["'].*""", re.DOTALL)
 """A part of a request that a message repeats, such as a condition of an upload form. It can contain a secret."""
 _logger = logging.getLogger(FAILURE_LOGGER)
@@ -41,7 +42,9 @@ class Failure(NamedTuple):
         return cls(code, cause=text) if status >= 500 else cls(code, text)
 
 
-def kind_of(status: int, *, is_anonymous: bool) -> FailureKind:
+def kind_of(status: int, *, is_anonymous: bool, code: str = "") -> FailureKind:
+    if code in _THROTTLED_CODES:
+        return FailureKind.THROTTLED
     if status >= 500:
         return FailureKind.SERVER
     if is_anonymous:

@@ -23,7 +23,7 @@ def log_failed_call(method: str, code: str, error: BaseException) -> None:
     if not isinstance(error, Exception):
         return  # A cancellation is how a stream ends.
     status = _HTTP_STATUSES.get(code, 400)
-    kind = kind_of(status, is_anonymous=status == 401)
+    kind = kind_of(status, is_anonymous=status == 401, code=type(error).__name__)
     if _log.admits(kind):
         failure = Failure.of(error, status) if isinstance(error, DomainError) else Failure(type(error).__name__)
         _log.add(kind, request_id.get(), failure, resource="", operation=method, status=code, client=current_address())

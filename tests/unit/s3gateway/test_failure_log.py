@@ -39,6 +39,15 @@ def test_a_flood_of_anonymous_failures_is_cut_off_and_hides_no_server_error(line
     assert Counter(line["kind"] for line in lines) == {FailureKind.ANONYMOUS: BURST, FailureKind.SERVER: 2}
 
 
+def test_a_throttled_client_hides_no_server_error(lines: list[dict[str, Any]]) -> None:
+    accounting = RequestAccounting()
+    for _ in range(2 * BURST):
+        finish(accounting, "503", Failure("SlowDown"))
+    finish(accounting, "500", Failure("InternalError"))
+    assert [line["error"] for line in lines if line["kind"] == FailureKind.SERVER] == ["InternalError"]
+    assert len(lines) == BURST + 1
+
+
 def test_a_quoted_condition_of_an_upload_form_is_not_kept(lines: list[dict[str, Any]]) -> None:
     detail = 'Policy Condition failed: ["eq", "$x-amz-server-side-encryption-customer-key", "c2VjcmV0"]'
     finish(RequestAccounting(), "403", Failure("AccessDenied", detail))
