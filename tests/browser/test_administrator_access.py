@@ -92,6 +92,16 @@ def test_roles_tenants_and_denies_limit_an_administrator(admin: ConsolePerson, n
         send(admin, name, "GET", "secret")
 
 
+def test_looking_into_the_destination_of_a_copy_is_audited(admin: ConsolePerson, node: RunningNode) -> None:
+    source, target = "copied", "copied-to"
+    new_tenant(admin, node, source)
+    new_bucket(admin, node, source, target)
+    request = {"step": "plan", "items": [{"key": "guess"}], "moves": False, "bucket": target, "name": "guess"}
+    assert openings(admin, target) == []
+    assert admin.request(f"control/bucket/objects/{source}/move/", **request)[0] == 200
+    assert len(openings(admin, target)) == 1
+
+
 def test_a_replication_rule_of_an_administrator_runs(admin: ConsolePerson, node: RunningNode) -> None:
     source, target = "mirrored", "mirrored-copy"
     new_tenant(admin, node, source)

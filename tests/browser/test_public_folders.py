@@ -8,11 +8,12 @@ import urllib.request
 from typing import Any
 from urllib.parse import quote
 
+import pytest
 from selenium.webdriver.common.by import By
 from selenium.webdriver.remote.webdriver import WebDriver
 
 from tests.browser.test_console import await_text, broken_rules
-from tests.browser.test_moves import access_page, contents, fill, start
+from tests.browser.test_moves import access_page, contents, fill, start, step
 from tests.browser.test_objects import click, folder
 from tests.support.console_person import ConsolePerson
 from tests.support.node_process import RunningNode
@@ -75,3 +76,35 @@ def test_what_cannot_become_public_or_private_says_so(admin: ConsolePerson, s3: 
     s3.put_public_access_block(Bucket=bucket, PublicAccessBlockConfiguration={"BlockPublicPolicy": True})
     status, refused = admin.post(page, publish="c/")
     assert (status, "public access block" in refused, 'value="c/"' in refused) == (400, True, True)
+
+
+@pytest.mark.parametrize(
+    "scope",
+    [
+        {"Resource": "BUCKET/a/*.pdf"},
+        {"Resource": "BUCKET/a/new.pdf"},
+        {"NotResource": "BUCKET/b/*"},
+        {"Resource": "BUCKET/a/*", "Condition": {"Bool": {"aws:SecureTransport": "false"}}},
+    ],
+)
+def test_other_public_statements_are_not_overlooked(
+    admin: ConsolePerson, node: RunningNode, s3: Any, bucket: str, scope: dict[str, Any]
+) -> None:
+    fill(s3, bucket, {"b/secret": "text"})
+    policy = json.dumps({"Statement": {"Effect": "Allow", "Principal": "*", "Action": "s3:GetObject"} | scope})
+    s3.put_bucket_policy(Bucket=bucket, Policy=policy.replace("BUCKET", f"arn:aws:s3:::{bucket}"))
+
+    def warning(key: str, folder: str, name: str) -> str:
+        return str(step(admin, bucket, key, step="plan", folder=folder, name=name)["notes"]["public"])
+
+    assert "without signing in" in warning("b/secret", "a", "new.pdf")
+    assert "without signing in" in warning("b/", "", "a")
+    assert (warning("b/secret", "b", "new.pdf"), warning("c/", "b", "c")) == ("", "")
+    step(admin, bucket, "b/secret", folder="a", name="new.pdf")
+    wait_until(lambda: is_public(node, bucket, "a/new.pdf"), "the warning was right")
+
+    page = access_page(admin, bucket)
+    assert "No folder is public" not in admin.get(page)[1]
+    admin.post(page, publish="a/", sure="yes")
+    admin.post(page, unpublish="a/")
+    assert f"{bucket}/a/ is not private yet" in admin.get(page)[1]

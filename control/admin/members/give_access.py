@@ -130,6 +130,9 @@ class GiveAccessView(View):
         if related := [each for each in places if folder.startswith(each) or each.startswith(folder)]:
             remaining = f"{name}/{related[0]}"
             messages.warning(self.request, f"{name}/{folder} is not private yet, because {remaining} is still public.")
+        elif public_folders.policy_may_publish(self.bucket, folder):
+            reason = "another statement of the bucket's policy may let anyone download from it"
+            messages.warning(self.request, f"{name}/{folder} is not private yet, because {reason}.")
         else:
             messages.success(self.request, f"{name}/{folder} is no longer a public folder.")
         return HttpResponseRedirect(self.request.get_full_path())
@@ -205,6 +208,7 @@ class GiveAccessView(View):
             "page": page,
             "entries": [bucket_access.describe(entry) for entry in page],
             "public_folder": folder,
+            "has_public_policy": public_folders.policy_may_publish(self.bucket, ""),
             "public_places": [FolderLink(self.bucket.name, each) for each in public_folders.public_places(self.bucket)],
             "now": timezone.now(),
         }

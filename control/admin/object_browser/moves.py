@@ -20,6 +20,7 @@ from control.models import AdminUser, Bucket
 from control.object_access import audit_trail
 from control.object_access.move_steps import KEYS_PER_STEP, MoveStep, SelectionMove
 from control.object_access.object_moves import ObjectMover, PartialCopy, Side
+from control.object_access.openings import record_opening
 from control.object_access.selections import parse_selection
 from control.services.buckets import public_folders
 from dataplane.contracts.buckets import DocumentKind
@@ -49,6 +50,8 @@ class MoveView(BucketJsonView):
         if target is None:
             message = f"There is no bucket “{bucket[:63]}” in this tenant and region to which you can copy."
             return self.refuse(request, HTTPStatus.NOT_FOUND, message)
+        if self.identity is not None and self.identity.is_administrator:
+            record_opening(origin_of(request), target)
         mover = ObjectMover(self._side(self.bucket), self._side(target), moves)
         move = SelectionMove(mover, selection, folder, name)
         if step == "plan":
@@ -88,15 +91,22 @@ def _reply(step: MoveStep, **more: Any) -> HttpResponse:
 
 def _consequences(mover: ObjectMover, target: Bucket, destination: str) -> dict[str, str]:
     """Return the sentences that the user must see before starting, or before replacing objects."""
-    public = public_folders.public_places(target)
-    exposed = [each for each in public if destination.startswith(each) or each.startswith(destination)]
-    if destination and not destination.endswith("/"):
-        exposed = [each for each in exposed if destination.startswith(each)]
     keeps_versions = mover.moves and mover.source.versioning != "unversioned"
     return {
-        "public": f"Anyone can download what is in {target.name}/{exposed[0]}, without signing in." if exposed else "",
+        "public": _exposure(target, destination),
         "versions": "Versions stay under the old names, where they still take space." if keeps_versions else "",
         "replacing": "Replaced objects remain as earlier versions."
         if mover.target.versioning == "enabled"
         else "Replacing cannot be undone.",
     }
+
+
+def _exposure(target: Bucket, destination: str) -> str:
+    is_folder = destination[-1:] in ("", "/")
+    for place in public_folders.public_places(target):
+        if destination.startswith(place) or (is_folder and place.startswith(destination)):
+            return f"Anyone can download what is in {target.name}/{place}, without signing in."
+    if public_folders.policy_may_publish(target, destination):
+        what = f"{'objects in ' if is_folder else ''}{target.name}/{destination}"
+        return f"The bucket's policy may let anyone download {what}, without signing in."
+    return ""

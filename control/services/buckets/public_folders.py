@@ -12,6 +12,7 @@ from control.models import Bucket
 from control.services.buckets import bucket_documents, public_access
 from control.services.origin import AuditOrigin
 from dataplane.access.policy.parse import MAX_TEXT_BYTES, parse_policy
+from dataplane.access.policy.public_check import may_publish
 from dataplane.access.public_status import PublicSource
 from dataplane.access.rules import read_public_access
 from dataplane.contracts.buckets import DocumentKind
@@ -37,6 +38,16 @@ def public_places(bucket: Bucket) -> list[str]:
             found = (_prefix_of(bucket, resource) for resource in _listed(statement.get("Resource", [])))
             places.update(prefix for prefix in found if prefix is not None)
     return sorted(places)
+
+
+def policy_may_publish(bucket: Bucket, path: str) -> bool:
+    """Return whether the policy may let anyone download an object, or anything in a folder. "" is the whole bucket.
+
+    Unlike `public_places`, this considers every pattern, and conditions that anyone can meet.
+    """
+    if PublicSource.POLICY not in public_access.public_settings(bucket) or not (text := _stored(bucket)):
+        return False
+    return may_publish(parse_policy(text, bucket.name, accountless=True).statements, f"{bucket.name}/{path}")
 
 
 def has_denials(bucket: Bucket) -> bool:

@@ -11,8 +11,8 @@ from ipaddress import IPv4Network, IPv6Network
 from typing import Final
 
 from dataplane.access.policy.conditions import Effect, PolicyCondition, Quantifier
-from dataplane.access.policy.document import PolicyStatement
-from dataplane.access.policy.patterns import PolicyPattern
+from dataplane.access.policy.document import ARN_PREFIX, PolicyStatement
+from dataplane.access.policy.patterns import PolicyPattern, Wildcard
 
 _MIN_IPV4_PREFIX: Final = 8
 _MIN_IPV6_PREFIX: Final = 32
@@ -33,6 +33,22 @@ def is_public(statements: tuple[PolicyStatement, ...]) -> bool:
         and not any(_restricts_access(condition) for condition in statement.conditions)
         for statement in statements
     )
+
+
+def may_publish(statements: tuple[PolicyStatement, ...], path: str) -> bool:
+    """Return whether a public statement may allow downloading `bucket/key`, or anything below `bucket/folder/`."""
+    return any(
+        is_public((each,)) and each.matches_action("s3:GetObject") and _reaches(each, path) for each in statements
+    )
+
+
+def _reaches(statement: PolicyStatement, path: str) -> bool:
+    arn, patterns = ARN_PREFIX + path, statement.resources
+    is_folder = path.endswith("/")
+    if statement.not_resources:  # Only a pattern with a final `*` excludes all of a folder.
+        complete = (each for each in patterns if not is_folder or each.tokens[-1] is Wildcard.ANY)
+        return not any(each.matches(arn, lambda _key: None) for each in complete)
+    return any(each.overlaps_prefix(arn) if is_folder else each.could_match(arn) for each in patterns)
 
 
 def _restricts_access(condition: PolicyCondition) -> bool:
