@@ -6,8 +6,10 @@ import html
 import json
 import re
 from collections.abc import Callable, Iterator
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from operator import iadd
 from pathlib import Path
+from threading import Thread
 from typing import Any
 
 import pytest
@@ -149,6 +151,38 @@ def test_a_remote_is_checked_when_it_is_saved(
     assert admin.post(f"{remote}change/", url=node.url, **keys | {"secret_key": node.secret_key})[0] == 302
     assert tenant_admin.post(f"{remote}test/")[0] == 302
     assert "State: working" in text_of(tenant_admin, f"{remote}change/")
+
+
+def test_a_tenant_makes_a_remote_receive_only_a_few_questions_about_buckets(
+    tenant_admin: ConsolePerson, add: Add, bucket: str
+) -> None:
+    paths = []
+
+    class Store(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            paths.append(self.path.partition("?")[0])
+            self.send_response_only(403)
+            self.end_headers()
+
+    names = ["..", "../admin", "other/key", *(f"far-{number}" for number in range(100))]
+    rule = (
+        "<Rule><Status>Enabled</Status><Destination><Bucket>arn:minio:replication::{}:{}</Bucket></Destination></Rule>"
+    )
+    document = (
+        f"<ReplicationConfiguration>{''.join(rule.format(bucket, name) for name in names)}</ReplicationConfiguration>"
+    )
+    tab = f"control/bucket/settings/{bucket}/replication/"
+    with ThreadingHTTPServer(("127.0.0.1", 0), Store) as server:
+        Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            url = f"http://127.0.0.1:{server.server_port}"
+            add("remote", bucket, url=url, region="us-east-1", access_key="access", secret_key="secret-key")
+            paths.clear()
+            assert tenant_admin.post(tab, seen=hidden(tenant_admin.get(tab)[1])["seen"], document=document)[0] == 400
+        finally:
+            server.shutdown()
+    assert [path for path in paths if not path.startswith("/far-")] == []
+    assert 0 < len(paths) <= 20
 
 
 def test_a_person_replicates_to_a_remote(

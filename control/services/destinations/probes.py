@@ -20,6 +20,8 @@ _REJECTED_KEY: Final = (
     "SignatureDoesNotMatch",
 )
 _MISSING_BUCKET: Final = "NoSuchBucket"
+_BUCKET_NAME: Final = re.compile(r"[\w-][\w.-]*", re.ASCII)
+_MAX_BUCKETS: Final = 20
 
 
 class RemoteFault(NamedTuple):
@@ -53,9 +55,11 @@ def probe_webhooks(endpoints: Sequence[WebhookEndpoint], request_id: str) -> lis
 def probe_remote(remote: Remote, secret_key: str, buckets: Collection[str] = ()) -> RemoteFault | None:
     """Check that the store answers, knows the key and has the `buckets`. This writes nothing.
 
-    A denial counts as a success, because a key for replication needs no right to list anything.
+    A denial counts as a success, because a key for replication needs no right to list anything. Tenants choose
+    the `buckets`, so only a few are asked for, and none whose name would lead to another path.
     """
-    return asyncio.run(_probe_remote(remote, Credential(remote.access_key, secret_key), buckets))
+    asked = sorted(filter(_BUCKET_NAME.fullmatch, buckets))[:_MAX_BUCKETS]
+    return asyncio.run(_probe_remote(remote, Credential(remote.access_key, secret_key), asked))
 
 
 async def _probe_remote(remote: Remote, credential: Credential, buckets: Collection[str]) -> RemoteFault | None:
@@ -83,6 +87,6 @@ async def _probe_remote(remote: Remote, credential: Credential, buckets: Collect
         return RemoteFault(f"{remote.url} does not answer as an S3 endpoint does", is_certain=False)
 
     try:
-        return next(filter(None, await asyncio.gather(*map(ask, sorted(buckets) or [""]))), None)
+        return next(filter(None, await asyncio.gather(*map(ask, buckets or [""]))), None)
     finally:
         await client.close()
