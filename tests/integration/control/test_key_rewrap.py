@@ -103,6 +103,7 @@ def test_every_encrypted_column_is_listed() -> None:
         for field in model._meta.fields
         if isinstance(field, models.BinaryField | models.JSONField) and ("seal" in field.name or "wrap" in field.name)
     }
+    encrypted.remove(("control_formsubmission", "sealed_result"))  # Its key comes from the browser.
     assert encrypted == {(table.name, column.name) for table in WRAPPED_TABLES for column in table.columns}
 
 

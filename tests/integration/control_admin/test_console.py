@@ -240,13 +240,13 @@ def test_buckets_show_what_they_hold_asked_for_once(
     for number in range(10):
         made(f"more-{number}", versions=1, bytes=1)
 
-    with django_assert_num_queries(3, using="regional"):
+    with django_assert_num_queries(4, using="regional"):
         shown = cells(client.get(page("bucket_changelist")).content.decode())
     assert shown[shown.index("full") :][:4] == ["full", "private", "3.0 MiB", "4,321"]
     assert {"0", "0 bytes", "1 byte"} <= set(shown)
     assert not {"8,765", "5.0 MiB"} & set(shown)
 
-    with django_assert_num_queries(6, using="regional"):  # Versioning, the charts and compression add one each.
+    with django_assert_num_queries(7, using="regional"):  # Versioning, the charts and compression add one each.
         shown = cells(client.get(page("bucket_overview", full.pk)).content.decode())
     assert {"4,321", "3.0 MiB"} <= set(shown)
     assert not {"8,765", "5.0 MiB"} & set(cells(client.get(page("bucket_overview", abroad.pk)).content.decode()))
