@@ -243,6 +243,9 @@ def seal_plain_urls(key_ring: KeyRing) -> bool:
         for row in (each for each in plain if each.url != each.redacted_url):
             _set_url(row, row.url, key_ring)
             row.save(update_fields=_URL_FIELDS)
+        # This rewrites the table without the replaced rows. VACUUM FULL keeps them while an older transaction runs.
+        column_type = Webhook._meta.get_field("url").db_type(connection)
+        cursor.execute(f"ALTER TABLE control_webhook ALTER url TYPE {column_type} USING url || ''")
     return True
 
 

@@ -54,7 +54,6 @@ def _renew_mirrors() -> None:
     Mirrors of a larger database do so later, once the WAL exceeds its size.
     """
     with connection.cursor() as cursor:
-        cursor.execute("VACUUM (FULL, SKIP_LOCKED) control_webhook")  # The replaced rows would be copied otherwise.
         for _ in range(MIN_WAL_BYTES // wal.SEGMENT_BYTES + 1):
             cursor.execute("SELECT pg_current_xact_id()")  # A switch has no effect on an empty segment.
             cursor.execute("SELECT pg_switch_wal()")
