@@ -107,7 +107,8 @@ class SettingsView(BucketView):
         stored, submitted, root = self.stored(), request.POST.get("document", ""), None
         if request.POST.get("seen") != _digest(stored):
             refusal = "Your change was not saved, because someone else changed these settings. Review them and retry."
-            return self._render_tab(request, stored, refusal=refusal, status=HTTPStatus.CONFLICT)
+            unsaved = self._entered(request, submitted)
+            return self._render_tab(request, stored, refusal=refusal, unsaved=unsaved, status=HTTPStatus.CONFLICT)
         is_form = request.POST.get("what") == FORM
         try:
             if is_form:
@@ -162,6 +163,15 @@ class SettingsView(BucketView):
             origin_of(request), "bucket.change_settings", self.bucket, self.tab.name, identity=self.acting_as
         )
 
+    def _entered(self, request: HttpRequest, submitted: str) -> str:
+        """Return the document that a stale submission would have stored, so that the user can copy from it."""
+        if request.POST.get("what") != FORM:
+            return "" if request.POST.get("what") == DELETION else submitted
+        try:
+            return self.tab.write(self._apply_form(request, submitted))
+        except (UnreadableDocument, DomainError):
+            return submitted
+
     def _apply_form(self, request: HttpRequest, base: str) -> Element:
         """Apply the submitted fields to `base`, the document from which the form was rendered, and return the
         result.
@@ -182,6 +192,7 @@ class SettingsView(BucketView):
         root: Element | None = None,
         *,
         refusal: str = "",
+        unsaved: str = "",
         status: int = 200,
     ) -> HttpResponse:
         """Render the tab. After a failed save, `submitted` and `root` hold the rejected input as text and as a tree."""
@@ -200,6 +211,7 @@ class SettingsView(BucketView):
             "title": f"{tab.title} settings for {self.bucket.name}",
             "tab": tab,
             "refusal": refusal,
+            "unsaved": unsaved,
             "seen": _digest(stored),
             "is_stored": bool(stored),
             "document": text,

@@ -152,6 +152,8 @@ def test_change_of_somebody_else_is_not_overwritten(admin: ConsolePerson, s3: An
     _, page = admin.get(f"{PAGES}cors/")
     rule = {"AllowedMethods": ["HEAD"], "AllowedOrigins": ["https://others.example"]}
     s3.put_bucket_cors(Bucket=BUCKET, CORSConfiguration={"CORSRules": [rule]})
+    status, kept = admin.post(f"{PAGES}cors/", **{**hidden(page), "what": "document", "document": "my <own> rules"})
+    assert (status, "my &lt;own&gt; rules" in kept, "https://others.example" in kept) == (409, True, True)
     status, page = admin.post(f"{PAGES}cors/", what="deletion", **hidden(page))
     assert status == 409
     assert "https://others.example" in page
