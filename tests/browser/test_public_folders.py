@@ -20,6 +20,14 @@ from tests.support.node_process import RunningNode
 from tests.support.waiting import wait_until
 
 
+def finish_double_click(console: Any, selector: str) -> None:
+    """Send the second click of a double click to an element."""
+    box = console.execute_script("return document.querySelector(arguments[0]).getBoundingClientRect()", selector)
+    mouse = {"x": box["x"] + box["width"] / 2, "y": box["y"] + box["height"] / 2, "button": "left", "clickCount": 2}
+    for kind in ("mousePressed", "mouseReleased"):
+        console.execute_cdp_cmd("Input.dispatchMouseEvent", {"type": kind, **mouse})
+
+
 def is_public(node: RunningNode, bucket: str, key: str) -> bool:
     try:
         with urllib.request.urlopen(f"{node.url}/{bucket}/{quote(key)}"):
@@ -57,6 +65,9 @@ def test_one_folder_becomes_public_and_private(console: WebDriver, node: Running
     click(console, "#copy-selected")
     start(console, folder="a*/")
     await_text(console, f"Anyone can download what is in {bucket}/a*/")
+    assert console.switch_to.active_element.text == "Cancel"
+    finish_double_click(console, "#move-start")
+    assert console.find_element(By.ID, "move-start").text == "Copy anyway"
     assert "a*/top" not in contents(s3, bucket)
 
     console.get(page)

@@ -15,7 +15,15 @@ export function listFailures(list, messages) {
   list.append(...messages.slice(0, MAX_LISTED - list.childElementCount).map((text) => element('li', {}, text)));
 }
 
+/** The first click of a double click can change a dialog's buttons, and the second must not answer a question unread. */
+function ignoreSecondClick(event) {
+  if (event.detail < 2 || !event.target.closest('.anvil-dialog-buttons')) return;
+  event.preventDefault();
+  event.stopPropagation();
+}
+
 export function listenForDialogs() {
+  document.addEventListener('click', ignoreSecondClick, { capture: true });
   on('click', '[data-shows]', (button) => byId(button.dataset.shows).showModal());
   on('click', '[data-closes]', (button) => button.closest('dialog').close());
   const menu = byId('more-actions');

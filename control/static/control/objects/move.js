@@ -84,6 +84,7 @@ function askAbout(plan) {
   byId('move-conflicts').hidden = byId('move-replace').hidden = !conflicts.length;
   byId('move-start').textContent = conflicts.length ? 'Skip these' : `${verb} anyway`;
   byId('move-start').disabled = false;
+  byId('move-end').focus(); // A repeated Enter must not answer the question.
   plan.isReady = true;
 }
 
