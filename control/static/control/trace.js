@@ -90,7 +90,7 @@ async function next() {
     while (lines.children.length > SHOWN) lines.lastChild.remove();
     applySearch();
     const more = leftOut ? `, ${leftOut} more not shown` : '';
-    state.textContent = `Watching: ${seen} requests${more}.`;
+    state.textContent = `Watching: ${seen} request${seen === 1 ? '' : 's'}${more}.`;
     timer = setTimeout(next, 1000);
   } catch (error) {
     if (place === mine) stop(error.message);
