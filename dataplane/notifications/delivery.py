@@ -49,6 +49,8 @@ class WebhookEndpoint:
     """The bearer token of an HTTP receiver, or the password or token of a broker."""
     is_known_to_work: bool = False
     """Whether the latest attempt succeeded, so that another success need not be reported."""
+    name: str = ""
+    """The tenant and name, by which a failed task refers to the webhook."""
 
     @property
     def host(self) -> str:
@@ -121,7 +123,7 @@ class WebhookSender:
         """Enforce the webhook's cooldown, and record the outcome of a delivery."""
         began = self._clock.monotonic()
         if self._breaker.is_open(webhook_id, began):
-            raise DeliveryError("not attempted: the webhook failed a moment ago")
+            raise DeliveryError(f"not attempted: the webhook {webhook.name} failed a moment ago")
         try:
             yield
         except DeliveryError as error:
@@ -129,7 +131,7 @@ class WebhookSender:
             self._breaker.open_for(webhook_id, ended, COOLDOWN_FACTOR * min(ended - began, TIMEOUT_SECONDS))
             metrics.NOTIFICATIONS.labels("failed").inc(events)
             await self._webhooks.report(webhook_id, str(error))
-            raise
+            raise DeliveryError(f"the webhook {webhook.name}: {error}") from error
         self._breaker.record_success(webhook_id)
         metrics.NOTIFICATIONS.labels("delivered").inc(events)
         if not webhook.is_known_to_work:

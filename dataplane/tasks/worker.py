@@ -208,8 +208,9 @@ class TaskWorker:
         if permanent := isinstance(error, PERMANENT_ERRORS):
             extra = {"kind": kind.name, "task": task.id}
             logger.error("Task failed with a non-retryable error", exc_info=error, extra=extra)
-        priority = error.priority if isinstance(error, FailedWithPriority) else None
-        return await self._fail(kind, task, f"{type(error).__name__}: {error}", permanent=permanent, priority=priority)
+        if isinstance(error, FailedWithPriority):  # Its reason is written for operators, and needs no class name.
+            return await self._fail(kind, task, str(error), permanent=permanent, priority=error.priority)
+        return await self._fail(kind, task, f"{type(error).__name__}: {error}", permanent=permanent, priority=None)
 
     async def _renew_lease(self, kind: TaskDefinition, tasks: Sequence[ClaimedTask], lease: TaskLease) -> None:
         """Renew the tasks' leases repeatedly, and return when one is lost."""

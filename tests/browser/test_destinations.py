@@ -77,6 +77,9 @@ def test_a_failing_webhook_shows_its_error_until_it_recovers(
             assert f"127.0.0.1:{receiver.port} answered 500" in text_of(admin, path)
             page = text_of(tenant_admin, path)
             assert ("answered 500" in page, "hush" in page) == (True, False)
+        task = f"the webhook default/{bucket}: 127.0.0.1:{receiver.port} answered 500"
+        wait_until(lambda: task in text_of(admin, "metadata/taskrow/"), "the task names its webhook")
+        assert "DeliveryError" not in text_of(admin, "metadata/taskrow/")
         assert tenant_admin.post(f"{hook}reset-secret/", sure="yes")[0] == 403
 
         receiver.answers.clear()

@@ -199,6 +199,7 @@ def endpoint_of(webhook: Webhook, *, key_ring: KeyRing) -> WebhookEndpoint:
         decrypt_secret(webhook, key_ring=key_ring),
         decrypt_credential(webhook, key_ring=key_ring),
         is_known_to_work=webhook.is_failing is False,
+        name=str(webhook),
     )
 
 
