@@ -212,7 +212,7 @@ def test_a_disabled_protection_is_not_refused() -> None:
 def test_the_advice_names_existing_options() -> None:
     named = set(re.findall(r"`(?!MINIO_)([A-Z][A-Z0-9_]+)[`=]", variables_section()))
     assert "MAX_REQUESTS" in named
-    assert named <= {option.variable for option in OPTIONS}
+    assert named <= {prefix + option.variable for option in OPTIONS for prefix in ("", "ANVIL_")}
 
 
 def test_serve_only_warns_about_leftover_variables() -> None:
