@@ -180,6 +180,10 @@ class SettingsView(BucketView):
         removed = request.POST.get("remove", "")
         root = tab.read(base or tab.empty)
         given = {name: [str(each) for each in values] for name, values in request.POST.lists()}
+        if self.tab is EVENTS:
+            given |= {
+                key: list(map(self._webhook_arn, texts)) for key, texts in given.items() if key.endswith("-webhook")
+            }
         remove = int(removed) if removed.isdecimal() and len(removed) < 6 else None
         apply_form(tab, root, given, add="add" in request.POST, remove=remove)
         return root
@@ -240,14 +244,20 @@ class SettingsView(BucketView):
         fields = (*self.tab.fields, *(self.tab.rules.fields if self.tab.rules else ()))
         return {each.suggests: self._suggested(each.suggests) for each in fields if each.suggests}
 
+    def _webhook_arn(self, text: str) -> str:
+        """Return the ARN for a webhook's name. An ARN and an empty field stay as they are."""
+        if not (name := text.strip()) or ":" in name:
+            return text
+        return f"arn:aws:sns:{self.bucket.region.name}:{self.bucket.tenant.name}:{name}"
+
     def _suggested(self, what: str) -> list[tuple[str, str]]:
         tenant = self.bucket.tenant
         match what:
             case "webhooks":
-                prefix = f"arn:aws:sns:{self.bucket.region.name}:{tenant.name}:"
                 rows = tenant.webhooks.all()[:MAX_SUGGESTED]
                 return [
-                    (row.minio_arn if ":" in row.lookup_name else prefix + row.name, row.redacted_url) for row in rows
+                    (row.minio_arn if ":" in row.lookup_name else self._webhook_arn(row.name), row.redacted_url)
+                    for row in rows
                 ]
             case "remotes":
                 return [(name, f"The remote {name}") for name in tenant.remotes.values_list("name", flat=True)]

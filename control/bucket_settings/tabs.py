@@ -262,7 +262,7 @@ EVENTS: Final = SettingsTab(
                 ("Topic", "Queue", "CloudFunction"),
                 suggests="webhooks",
                 required=True,
-                help="The webhook's ARN.",
+                help="The webhook's name or ARN.",
             ),
             SettingField(
                 "events",

@@ -73,6 +73,12 @@ def test_what_was_typed_is_saved_and_shown(admin: ConsolePerson, tab: str) -> No
             assert html.escape(text) in page
 
 
+def test_an_event_rule_takes_a_webhooks_name(admin: ConsolePerson, s3: Any) -> None:
+    assert save(admin, "events", **{"new-webhook": "hook", "new-events": ["s3:ObjectRemoved:*"]})[0] == 302
+    rule = s3.get_bucket_notification_configuration(Bucket=BUCKET)["TopicConfigurations"][-1]
+    assert (rule["TopicArn"], rule["Events"]) == ("arn:aws:sns:us-east-1:default:hook", ["s3:ObjectRemoved:*"])
+
+
 def test_every_tab_can_be_opened(admin: ConsolePerson) -> None:
     for tab in TABS:
         status, page = admin.get(f"{PAGES}{tab}/")
@@ -226,7 +232,7 @@ def test_a_bucket_becomes_public_only_after_confirmation(console: WebDriver, buc
     assert broken_rules(console) == []
     assert not s3.get_bucket_policy_status(Bucket=bucket)["PolicyStatus"]["IsPublic"]
     console.find_element(By.ID, "confirm").click()
-    await_text(console, "This bucket is public through its bucket policy")
+    await_text(console, "This bucket is public, wholly or in part, through its bucket policy")
     assert s3.get_bucket_policy_status(Bucket=bucket)["PolicyStatus"]["IsPublic"]
 
 
