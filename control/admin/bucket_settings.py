@@ -168,7 +168,7 @@ class SettingsView(BucketView):
         if request.POST.get("what") != FORM:
             return "" if request.POST.get("what") == DELETION else submitted
         try:
-            return self.tab.write(self._apply_form(request, submitted))
+            return str(self.tab.write(self._apply_form(request, submitted)))
         except (UnreadableDocument, DomainError):
             return submitted
 
