@@ -15,13 +15,13 @@ from control.admin.usage import usage_of
 from control.deployment import get_deployment
 from control.models import Bucket, Node, Store, Tenant
 from control.services.topology.capacity import total_capacity
+from control.services.topology.lost_stores import usable_stores
 from control.sizes import in_units
 from control.statistics.bucket_usage import usage_rows
 from control.statistics.charts import COUNT, SECONDS, SIZE, Chart, ChartSeries, draw, format_step_time, ticks
 from control.statistics.forecast import format_forecast
 from control.statistics.history import SPANS, HistoryPoint, HistorySpan, StatisticsHistory, history_of, merge_points
 from control.statistics.number_format import count_text, seconds_text
-from dataplane.contracts.storage import StoreState
 from dataplane.metadata.models import BucketUsageRow
 from dataplane.telemetry.traffic import REGION, bucket_subject, node_subject, tenant_subject
 
@@ -66,7 +66,7 @@ def _stored_bytes(bucket_ids: Sequence[int] | None) -> int:
 
 
 def _with_drives(name: str, stores: Any, stored_bytes: int | None = None) -> ChartSubject:
-    capacity = total_capacity(stores.filter(state=StoreState.ACTIVE, capacity_bytes__gt=0, last_seen_at__isnull=False))
+    capacity = total_capacity(usable_stores(stores.select_related("node").filter(last_seen_at__isnull=False)))
     if not capacity.capacity_bytes:
         return ChartSubject(name, stored_bytes)
     return ChartSubject(name, stored_bytes, None, capacity.used_bytes, capacity.capacity_bytes)

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from control.models import Bucket, BucketPhase, Store
 from control.services.topology.capacity import Capacity, total_capacity
-from dataplane.contracts.storage import StoreState
+from control.services.topology.lost_stores import usable_stores
 from dataplane.telemetry.traffic import REGION, node_subject
 
 
@@ -23,10 +23,10 @@ def tenants_of_buckets(region: str) -> dict[int, int]:
 
 
 def drive_usage(region: str) -> list[DriveUsage]:
-    """Return the reported drive usage and capacity of the region and of each of its nodes."""
-    stores = Store.objects.filter(region__name=region, state=StoreState.ACTIVE, last_seen_at__isnull=False)
+    """Return the reported drive usage and capacity of the region and of each of its nodes, without lost drives."""
+    stores = Store.objects.filter(region__name=region, last_seen_at__isnull=False)
     by_node: dict[str, list[Store]] = {}
-    for store in stores.select_related("node"):
+    for store in usable_stores(stores.select_related("node")):
         by_node.setdefault(node_subject(store.node.node_id), []).append(store)
     all_stores = [store for group in by_node.values() for store in group]
     return [

@@ -21,6 +21,7 @@ from control.models import AdminUser, AuditEntry, Store
 from control.services.repair import redundancy, repair_pause
 from control.services.topology import shard_counts, store_faults, stores
 from control.services.topology.nodes import register_node, register_store
+from control.statistics.sources import drive_usage
 from dataplane.contracts.storage import StoreRecord
 from dataplane.metadata.models import BlobRow, LeaseRow, TaskRow
 from dataplane.shards.store.store_health import FaultReason, StoreFault
@@ -151,6 +152,8 @@ def test_all_sources_agree(client: Client, rest: APIClient, name: str) -> None:
     working = len(DRIVES) - len(state.lost)
     assert cluster["room"]["free_bytes"] == working * 20 << 30
     assert [numbers(text, r"Free space (\d+)") for text in (overview, status)] == [(working * 20,)] * 2
+    [chart] = [each for each in client.get(OVERVIEW).context["charts"] if each.title == "Drive usage"]
+    assert numbers(chart.note, r"of (\d+)") == (drive_usage(REGION)[0].capacity_bytes >> 30,) == (working * 80,)
 
 
 def test_figures_of_an_old_scan_are_not_shown_as_current(client: Client, rest: APIClient) -> None:
