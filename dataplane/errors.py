@@ -458,14 +458,9 @@ class QuotaExceeded(OverLimit):
 
 
 class StorageQuotaExceeded(OverLimit):
-    def __init__(self, owner: str, unit: str, *, limit: int, used: int, asked: int) -> None:
-        """Describe an exceeded quota. `owner` is a phrase like "the bucket 'photos'"; `unit` is bytes or objects."""
-        super().__init__(f"The quota of {owner} is {limit} {unit}: {used} are used, and {asked} more were asked for.")
-        self.owner = owner
-        self.unit = unit
-        self.limit = limit
-        self.used = used
-        self.asked = asked
+    def __init__(self, owner: str, limit: str, used: str, asked: str) -> None:
+        """Describe an exceeded quota. `owner` is a phrase like "the bucket 'photos'", and `limit` like "5 objects"."""
+        super().__init__(f"The quota of {owner} is {limit}: {used} are used, and {asked} more were asked for.")
 
 
 class TooManyBuckets(OverLimit):

@@ -20,6 +20,7 @@ from dataplane.contracts.tenant_limits import UNLIMITED, Quota, QuotaUsage
 from dataplane.errors import StorageQuotaExceeded
 from dataplane.ports import Body, BodyDigests, Digest
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
+from dataplane.runtime.sizes import format_size
 
 USAGE_CACHE_SECONDS: Final = 5.0
 """The maximum age of the cached usage near the quota. The usage includes other workers' writes."""
@@ -71,10 +72,10 @@ class _Account:
             await self._refresh()
         used = self._cached_usage.bytes + self._done_bytes + self._pending_bytes
         if quota.bytes is not None and size and used + size > quota.bytes:
-            raise StorageQuotaExceeded(self.owner, "bytes", limit=quota.bytes, used=used, asked=size)
+            raise StorageQuotaExceeded(self.owner, *map(_size_text, (quota.bytes, used, size)))
         used = self._cached_usage.objects + self._done_objects + self._pending_objects
         if quota.objects is not None and objects and used + objects > quota.objects:
-            raise StorageQuotaExceeded(self.owner, "objects", limit=quota.objects, used=used, asked=objects)
+            raise StorageQuotaExceeded(self.owner, f"{quota.objects} objects", str(used), str(objects))
         self._pending_bytes += size
         self._pending_objects += objects
 
@@ -235,3 +236,9 @@ class QuotaEnforcer:
     async def _tenant_usage(self, tenant_id: int) -> QuotaUsage:
         usage = await self._usage.held(await self._buckets_of(tenant_id))
         return QuotaUsage(usage.objects, usage.bytes + await self._usage.vector_bytes(tenant_id))
+
+
+def _size_text(size: int) -> str:
+    """Keep the exact number, because rounded sizes can appear to fit."""
+    exact = f"{size} byte{'' if size == 1 else 's'}"
+    return exact if size < 1024 else f"{format_size(size)} ({exact})"

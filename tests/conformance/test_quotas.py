@@ -42,8 +42,8 @@ def full(s3_node: S3Node, s3: Any) -> str:
         lambda: s3_node.main.s3().put_object(Bucket=bucket, Key="too-much", Body=bytes(3 * MIB))
     )
     s3.delete_object(Bucket=bucket, Key="too-much")
-    assert message.startswith(f"The quota of the bucket '{bucket}' is {2 * MIB} bytes: ")
-    assert message.endswith(f" are used, and {3 * MIB} more were asked for.")
+    assert message.startswith(f"The quota of the bucket '{bucket}' is 2.0 MiB ({2 * MIB} bytes): ")
+    assert message.endswith(f" are used, and 3.0 MiB ({3 * MIB} bytes) more were asked for.")
     return bucket
 
 

@@ -68,7 +68,7 @@ def test_each_becomes_a_known_code(kind: type[errors.DomainError]) -> None:
         (errors.KeyTooLong(1025, 1024), "KeyTooLongError", 400),
         (errors.IncompleteBody(5, 3), "IncompleteBody", 400),
         (errors.EntityTooLarge(6, 5), "EntityTooLarge", 400),
-        (errors.StorageQuotaExceeded("the bucket 'b'", "bytes", limit=5, used=4, asked=2), "QuotaExceeded", 403),
+        (errors.StorageQuotaExceeded("the bucket 'b'", "5 objects", "4", "2"), "QuotaExceeded", 403),
         (errors.ObjectLocked("k", "v"), "AccessDenied", 403),
         (errors.Overloaded("writes"), "SlowDown", 503),
         (errors.QuorumNotReached(1, 2, "disk away"), "ServiceUnavailable", 503),

@@ -101,7 +101,8 @@ async def test_the_last_byte_fits_and_one_more_does_not(region: Region) -> None:
     with pytest.raises(StorageQuotaExceeded) as caught:
         await region.write(bucket, 1)
     assert (
-        str(caught.value) == "The quota of the bucket 'photos' is 1000 bytes: 1000 are used, and 1 more were asked for."
+        str(caught.value)
+        == "The quota of the bucket 'photos' is 1000 bytes: 1000 bytes are used, and 1 byte more were asked for."
     )
     await region.write(bucket, 0)
 
@@ -146,7 +147,7 @@ async def test_many_workers_pass_over_a_quota_by_nothing_as_long_as_they_take_tu
 async def test_the_tenants_quota_is_over_all_its_buckets(region: Region) -> None:
     bucket = with_quota(100, tenant=Quota(10))
     region.held_bytes = 8
-    with pytest.raises(StorageQuotaExceeded, match="the tenant 'acme' is 10 bytes: 8 are used, and 3 more"):
+    with pytest.raises(StorageQuotaExceeded, match="the tenant 'acme' is 10 bytes: 8 bytes are used, and 3 bytes more"):
         await region.write(bucket, 3)
     assert region.looks == [[7], [7, 8]]
     region.held_bytes = 0
@@ -170,7 +171,7 @@ async def test_a_body_without_a_length_is_stopped_where_the_quota_ends(region: R
 
     body: Body = Unannounced(b"")
     taken = b""
-    with pytest.raises(StorageQuotaExceeded, match="9 are used, and 3 more"):
+    with pytest.raises(StorageQuotaExceeded, match="9 bytes are used, and 3 bytes more"):
         async with region.keeper.reserve_quota(with_quota(10), objects=1, size=0) as room:
             async for piece in room.bounded(body).pieces():
                 taken += piece
