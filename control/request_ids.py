@@ -77,7 +77,7 @@ def _log_failure(request: HttpRequest, response: HttpResponse) -> None:
     if user is not None and user.is_authenticated:
         fields = {"caller": f"user:{user.get_username()}", "tenant_id": getattr(user, "tenant_id", None)}
     kind = kind_of(response.status_code, is_anonymous=not fields)
-    if _failures.admits(kind):
+    if _failures.admits(kind, fields.get("tenant_id")):
         failure = getattr(request, "anvil_failure", Failure(response.reason_phrase))
         fields |= {"operation": str(request.method)[:16], "status": str(response.status_code)}
         _failures.add(

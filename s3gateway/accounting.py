@@ -139,7 +139,7 @@ class RequestAccounting:
         kind = kind_of(
             status, is_anonymous=context.principal is None, code=context.failure.code if context.failure else ""
         )
-        if self._failures.admits(kind):
+        if self._failures.admits(kind, context.principal.tenant_id if context.principal else None):
             log_failure(self._failures, kind, context, code, self._address(context.request))
 
     def _line(

@@ -64,7 +64,7 @@ def _find(request_id: str, tenant_id: int | None) -> LogLineRow:
     if (line := lines.first()) is None:
         raise NotFound(
             f"No failed request with the ID {request_id} is recorded in this region. A request appears after about "
-            f"five seconds, and the last {RETAINED_LINES:,} of each kind are kept for {RETENTION_DAYS} days. "
+            f"five seconds, and up to {RETAINED_LINES:,} of each kind are kept for {RETENTION_DAYS} days. "
             "Try again, or give the caller, action and resource instead."
         )
     return line

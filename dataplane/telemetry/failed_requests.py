@@ -1,7 +1,8 @@
 """Logs the failed requests of every API, so that they can be found by their request ID.
 
 The lines go only to the regional database. Each kind of failure has its own rate limit and its own share of the stored
-lines, so a flood of one kind costs little and does not displace the others.
+lines, so a flood of one kind costs little and does not displace the others. Within a kind, the same holds for
+the tenants.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ from __future__ import annotations
 import logging
 import re
 import time
+from collections import defaultdict
 from typing import Final, NamedTuple
 from urllib.parse import quote
 
@@ -18,6 +20,7 @@ from dataplane.runtime.token_bucket import TokenBucket
 
 PER_SECOND: Final = 10
 BURST: Final = 200
+_TENANTS_AT_FULL_RATE: Final = 4
 _MAX_RESOURCE_CHARACTERS: Final = 1100
 _MAX_TEXT_CHARACTERS: Final = 500
 _ROUTINE_STATUSES: Final = frozenset((404, 412, 416, 499))
@@ -54,13 +57,20 @@ def kind_of(status: int, *, is_anonymous: bool, code: str = "") -> FailureKind:
     return FailureKind.ROUTINE if status in _ROUTINE_STATUSES else FailureKind.CLIENT
 
 
+def _limit(shares: int = 1) -> TokenBucket:
+    return TokenBucket(shares * PER_SECOND, time.monotonic(), capacity=shares * BURST)
+
+
 class FailureLog:
     def __init__(self) -> None:
-        self._limits = {kind: TokenBucket(PER_SECOND, time.monotonic(), capacity=BURST) for kind in FailureKind}
+        self._kinds = {kind: _limit(_TENANTS_AT_FULL_RATE) for kind in FailureKind}
+        self._tenants: defaultdict[tuple[FailureKind, int | None], TokenBucket] = defaultdict(_limit)
 
-    def admits(self, kind: FailureKind) -> bool:
+    def admits(self, kind: FailureKind, tenant_id: int | None = None) -> bool:
         """Return whether one more failure may be added. Ask before gathering its fields."""
-        return self._limits[kind].try_take(1, time.monotonic())
+        limits = self._tenants[kind, tenant_id], self._kinds[kind]
+        now = time.monotonic()
+        return all(limit.try_take(1, now) for limit in limits)
 
     def add(self, kind: FailureKind, request_id: str, failure: Failure, *, resource: str, **fields: object) -> None:
         """Log a failure. `resource` must not include a query, because presigned URLs are secret."""

@@ -31,11 +31,19 @@ ADD = statement(
 
 PRUNE = statement(
     f"""
-    DELETE FROM {_TABLE} WHERE at < now() - interval '{RETENTION_DAYS} days' OR (node = %(node)s::text AND id <= (
-        SELECT id FROM {_TABLE} WHERE node = %(node)s::text ORDER BY id DESC OFFSET {RETAINED_LINES} LIMIT 1
-    ))
+    DELETE FROM {_TABLE} WHERE id IN (
+        SELECT id FROM {_TABLE} WHERE at < now() - interval '{RETENTION_DAYS} days' OR id IN (
+            SELECT id FROM {_TABLE} WHERE node = %(node)s::text
+            ORDER BY row_number() OVER (
+                PARTITION BY CASE WHEN %(by_tenant)s::boolean THEN fields->>'tenant_id' END ORDER BY id DESC
+            ), id DESC
+            OFFSET {RETAINED_LINES}
+        )
+        FOR UPDATE SKIP LOCKED
+    )
     """
 )
+"""Failed requests are taken from the tenants that have the most. Several nodes can prune them at the same time."""
 
 
 class LogLine(NamedTuple):
@@ -75,4 +83,4 @@ class LogRows:
     async def clean(self, node: str, added: Sequence[LogLine]) -> None:
         """Delete all expired lines, and those beyond `RETAINED_LINES` where this node has added some."""
         for source in sorted({line.source(node) for line in added}):
-            await self._pool.execute(PRUNE, {"node": source})
+            await self._pool.execute(PRUNE, {"node": source, "by_tenant": source != node})

@@ -79,3 +79,18 @@ async def test_each_kind_of_failed_request_has_its_own_limit(
     await delivery.run()
     sources = ("node-5", FailureKind.SERVER.value, FailureKind.ANONYMOUS.value)
     assert [len(rows(regional_url, SHOWN, [source])) for source in sources] == [1, 1, 5]
+
+
+async def test_a_tenants_flood_displaces_only_its_own_failures(
+    store: MetadataStore, regional_url: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    few = log_rows.PRUNE.replace(str(log_rows.RETAINED_LINES).encode(), b"5")
+    monkeypatch.setattr(log_rows, "PRUNE", type(log_rows.PRUNE)(few))
+    failure = {"logger": FAILURE_LOGGER, "kind": FailureKind.DENIED}
+    for number, tenant_id in enumerate((1, 1, *[2] * 20)):
+        logged(tmp_path / "worker-1.jsonl", str(number), tenant_id=tenant_id, **failure)
+    delivery = NodeLogShipper(LogRows(store.pool), "node-6", tmp_path)
+    await delivery.run()
+    await delivery.run()
+    kept = rows(regional_url, SHOWN, [FailureKind.DENIED.value])
+    assert [int(message) for _, _, message, _ in kept] == [0, 1, 19, 20, 21]

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from dataplane.contracts.log_lines import FAILURE_LOGGER, FailureKind
+from dataplane.contracts.principals import Principal
 from dataplane.telemetry import failed_requests
 from dataplane.telemetry.failed_requests import BURST, Failure
 from s3gateway.accounting import RequestAccounting, RequestOutcome
@@ -24,10 +25,10 @@ def lines(monkeypatch: pytest.MonkeyPatch) -> list[dict[str, Any]]:
     return found
 
 
-def finish(accounting: RequestAccounting, status: str, failure: Failure | None = None) -> None:
+def finish(accounting: RequestAccounting, status: str, failure: Failure | None = None, **more: Any) -> None:
     outcome = RequestOutcome()
     outcome.code = status
-    accounting.record(RequestContext("ID", S3Request("GET", b"/", b"", {}), failure=failure), outcome, 0)
+    accounting.record(RequestContext("ID", S3Request("GET", b"/", b"", {}), failure=failure, **more), outcome, 0)
 
 
 def test_a_flood_of_anonymous_failures_is_cut_off_and_hides_no_server_error(lines: list[dict[str, Any]]) -> None:
@@ -46,6 +47,14 @@ def test_a_throttled_client_hides_no_server_error(lines: list[dict[str, Any]]) -
     finish(accounting, "500", Failure("InternalError"))
     assert [line["error"] for line in lines if line["kind"] == FailureKind.SERVER] == ["InternalError"]
     assert len(lines) == BURST + 1
+
+
+def test_a_tenants_flood_hides_no_other_tenant_and_the_total_is_bounded(lines: list[dict[str, Any]]) -> None:
+    accounting = RequestAccounting()
+    for tenant_id in range(1, 7):
+        for _ in range(2 * BURST):
+            finish(accounting, "403", principal=Principal(tenant_id, "tenant", 1, "app", "key"))
+    assert Counter(line["tenant_id"] for line in lines) == dict.fromkeys((1, 2, 3, 4), BURST)
 
 
 def test_a_quoted_condition_of_an_upload_form_is_not_kept(lines: list[dict[str, Any]]) -> None:
