@@ -96,5 +96,5 @@ def report_webhook(webhook_id: int, error: str) -> None:
     outcomes.record_delivery(Webhook.objects.filter(pk=webhook_id), error)
 
 
-def report_remote(tenant_id: int, name: str, error: str) -> None:
-    outcomes.record_delivery(Remote.objects.filter(tenant_id=tenant_id, name=name), error)
+def report_remote(tenant_id: int, name: str, bucket: str, error: str) -> None:
+    outcomes.record_replication(Remote.objects.filter(tenant_id=tenant_id, name=name), bucket, error)

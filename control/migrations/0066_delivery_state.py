@@ -16,4 +16,4 @@ class Migration(migrations.Migration):
             ("last_error", models.TextField(db_default="", default="", editable=False)),
             ("last_error_at", models.DateTimeField(editable=False, null=True)),
         )
-    ]
+    ] + [migrations.AddField("remote", "failing_bucket", models.TextField(db_default="", default="", editable=False))]

@@ -23,6 +23,8 @@ class Remote(DeliveryState):
     key_id = models.CharField(max_length=64, editable=False)
     paused = models.BooleanField(default=False, db_default=False)
     """Nothing is sent to a paused remote. Its replication tasks wait until it is resumed."""
+    failing_bucket = models.TextField(default="", db_default="", editable=False)
+    """The destination of the latest failure, as `REMOTE:BUCKET`, or "" if that was a test."""
     created_at = models.DateTimeField(db_default=Now(), editable=False)
 
     class Meta:

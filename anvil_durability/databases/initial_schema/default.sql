@@ -1056,7 +1056,8 @@ CREATE TABLE public.control_remote (
     paused boolean DEFAULT false NOT NULL,
     is_failing boolean,
     last_error text DEFAULT ''::text NOT NULL,
-    last_error_at timestamp with time zone
+    last_error_at timestamp with time zone,
+    failing_bucket text DEFAULT ''::text NOT NULL
 );
 CREATE SEQUENCE public.control_remote_id_seq
     START WITH 1

@@ -143,7 +143,7 @@ def _store_outcome(remote: Remote, error: str) -> None:
     """Store the outcome of a test. After a recovery, failed replication is retried, since a test writes nothing."""
     if remote.is_failing and not error:
         transaction.on_commit(lambda: _retry_failed_tasks(remote), robust=True)
-    outcomes.record(Remote.objects.filter(pk=remote.pk), error)
+    outcomes.record(Remote.objects.filter(pk=remote.pk), error, failing_bucket="")
     remote.refresh_from_db(fields=["is_failing", "last_error", "last_error_at"])
 
 

@@ -15,7 +15,7 @@ from django.utils import timezone
 
 from control import deployment
 from control.deployment import Deployment, RegionalServices
-from control.directory.subscriptions import load_remote, remote_ids
+from control.directory.subscriptions import load_remote, remote_ids, report_remote
 from control.models import AuditEntry, Remote, Tenant
 from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.models import TaskRow
@@ -79,3 +79,17 @@ def test_a_paused_remote_holds_its_tasks_until_it_is_resumed(key_ring: KeyRing, 
     assert load_remote(tenant.pk, "offsite", key_ring) is not None
     assert [task.last_error for task in TaskRow.objects.filter(due=later)] == ["another reason"]
     assert list(TaskRow.objects.filter(changed=1)) == [running]
+
+
+def test_a_working_bucket_does_not_hide_a_failing_one(tenant: Tenant) -> None:
+    Remote.objects.create(tenant=tenant, name="offsite", url="https://127.0.0.1:9")
+
+    def is_failing_after(bucket: str, error: str = "") -> bool | None:
+        report_remote(tenant.pk, "offsite", bucket, error)
+        return Remote.objects.get().is_failing
+
+    assert [is_failing_after("full", "QuotaExceeded"), is_failing_after("other")] == [True, True]
+    assert is_failing_after("full") is False
+    assert is_failing_after("abandoned", "NoSuchBucket") is True
+    Remote.objects.update(last_error_at=timezone.now() - timedelta(hours=1))
+    assert is_failing_after("other") is False

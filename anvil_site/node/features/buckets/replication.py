@@ -50,7 +50,7 @@ def remote_destinations() -> RemoteDestinations:
 
 
 async def _report(bucket: BucketRecord, rule: ReplicationRule, error: str) -> None:
-    await in_thread(report_remote, bucket.tenant_id, rule.remote, error)
+    await in_thread(report_remote, bucket.tenant_id, rule.remote, rule.destination, error)
 
 
 async def _find_endpoint(bucket: BucketRecord, rule: ReplicationRule) -> RemoteEndpoint | None:
