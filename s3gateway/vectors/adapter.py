@@ -88,15 +88,16 @@ class VectorAdapter:
     ) -> Response:
         """Run an operation and return its response. Only unexpected errors and `ClientDisconnected` propagate."""
         context.operation = _OPERATION_RECORDS[name]
+        identified = b"x-amzn-requestid", context.request_id.encode()  # SDKs read this name in JSON protocols.
         try:
             result = await self._perform(name, context, stream, now_seconds, flight)
-            return _reply(200, await _serialize(result))
+            return _reply(200, await _serialize(result), identified)
         except (DomainError, S3Error) as error:
             if isinstance(error, Unavailable):
                 logger.warning("%s failed: %s", name, error)
             kind, status, document = to_vector_error(error)
             context.failure = Failure.of(error, status, kind)
-            return _reply(status, document, (b"x-amzn-errortype", kind.encode()))
+            return _reply(status, document, identified, (b"x-amzn-errortype", kind.encode()))
 
     async def _perform(
         self, name: str, context: RequestContext, stream: RequestStream, now_seconds: float, flight: InflightRequest

@@ -63,6 +63,7 @@ def test_the_logs_find_any_failed_request_and_keep_no_secret(
     console: WebDriver, node: RunningNode, admin: ConsolePerson, s3: Any, bucket: str
 ) -> None:
     swapped = App(node.url, node.region, "my-secret-as-the-key", node.access_key).s3()
+    root = App(node.url, node.region, node.access_key, node.secret_key)
     expired = s3.generate_presigned_url("get_object", {"Bucket": bucket, "Key": "shared"}, ExpiresIn=-1)
     hook = {"tenant": "default", "name": "hook", "url": "ftp://127.0.0.1/my-secret-in-a-url"}
     with Client(node.url, node.access_key, node.secret_key) as native, pytest.raises(AnvilError) as caught:
@@ -71,6 +72,9 @@ def test_the_logs_find_any_failed_request_and_keep_no_secret(
         failed(s3.head_object, Bucket=bucket, Key="basic training ü"): ("404", "NoSuchKey", "basic training ü"),
         failed(s3.put_bucket_policy, Bucket=bucket, Policy="{}"): ("400", "MalformedPolicy", "app:default/"),
         failed(swapped.list_buckets): ("403", "InvalidAccessKeyId"),
+        failed(root.client("iam").get_user, UserName="nobody"): ("404", "NoSuchEntity"),
+        failed(root.client("s3vectors").get_vector_bucket, vectorBucketName="missing"): ("404", "NotFound"),
+        failed_url(f"{node.url}/_iceberg/v1/config?warehouse={bucket}", "x-amz-request-id"): ("GetConfig",),
         failed_url(expired, "x-amz-request-id"): ("shared", "xpire"),
         failed_url(urljoin(console.current_url, "/api/v1/tenants/"), "x-request-id"): ("401",),
         caught.value.request_id: ("NOT_FOUND", "NoSuchKey"),
@@ -132,13 +136,15 @@ def test_live_requests_follow_the_filter_the_search_and_the_session(console: Web
 
 
 @pytest.mark.parametrize("browser", ["desktop"], indirect=True)
-def test_the_audit_trail_is_filtered_and_breaks_no_words(console: WebDriver) -> None:
+def test_the_audit_trail_is_filtered_and_breaks_no_words(console: WebDriver, admin: ConsolePerson) -> None:
+    for name in ("audited", "filtered-out"):
+        assert admin.request("/api/v1/tenants/", name=name)[0] == 201
     open_on_laptop(console, "control/auditentry/")
     assert console.execute_script(BROKEN_WORDS) == []
     console.find_element(By.XPATH, "//*[normalize-space(text())='Filters']").click()
     page_wait(console).until(lambda page: page.find_element(By.NAME, "tenant").is_displayed())
     console.find_element(By.NAME, "created_at_from").send_keys("2020-01-01")
-    console.find_element(By.NAME, "tenant").send_keys("default", Keys.ENTER)
-    page_wait(console).until(lambda page: "tenant=default" in page.current_url)
+    console.find_element(By.NAME, "tenant").send_keys("audited", Keys.ENTER)
+    page_wait(console).until(lambda page: "tenant=audited" in page.current_url)
     await_text(console, "tenant.create")
-    assert "region.create" not in console.find_element(By.ID, "result_list").text
+    assert "filtered-out" not in console.find_element(By.ID, "result_list").text
