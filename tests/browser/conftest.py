@@ -103,9 +103,9 @@ def _start(width_name: str, profile: Path) -> WebDriver:
     for flag in (*QUIET_FLAGS, f"--user-data-dir={profile}", f"--window-size={width},{height}"):
         options.add_argument(flag)
     # Chromium's window has a minimum width, but the emulated screen does not.
-    options.add_experimental_option(
-        "mobileEmulation", {"deviceMetrics": {"width": width, "height": height, "pixelRatio": 1, "mobile": False}}
-    )
+    # With touch, two quick clicks of a test would be one double tap, whose second half the dialogs ignore.
+    screen = {"width": width, "height": height, "pixelRatio": 1, "mobile": False, "touch": False}
+    options.add_experimental_option("mobileEmulation", {"deviceMetrics": screen})
     started = webdriver.Chrome(options=options, service=Service(driver))
     started.set_page_load_timeout(DEADLINE_SECONDS)
     started.set_script_timeout(DEADLINE_SECONDS)

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from pathlib import Path
 
 import boto3
 import pytest
 from botocore.exceptions import ClientError
+from selenium.common.exceptions import TimeoutException
 from selenium.webdriver.common.by import By
 from selenium.webdriver.remote.webdriver import WebDriver
 from selenium.webdriver.support.select import Select
@@ -87,8 +89,10 @@ def fill(browser: WebDriver, **fields: str) -> None:
 
 
 def await_text(browser: WebDriver, text: str) -> None:
-    waiting = page_wait(browser)
-    waiting.until(lambda page: text in page.find_element(By.TAG_NAME, "body").text)
+    with suppress(TimeoutException):
+        page_wait(browser).until(lambda page: text in page.find_element(By.TAG_NAME, "body").text)
+        return
+    pytest.fail(f"{browser.current_url} does not show {text!r}:\n{browser.find_element(By.TAG_NAME, 'body').text}")
 
 
 @pytest.mark.long
