@@ -10,7 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Final, NamedTuple
-from urllib.parse import quote
+from urllib.parse import quote, unquote
 
 from anvil.s3 import protocol
 from anvil.s3.errors import S3ResponseError
@@ -19,9 +19,11 @@ from anvil.s3.version_restore import acl_headers, metadata_headers, storage_head
 from control.object_access import details
 from control.object_access.client import DELIMITER, BucketClient, GatewayError
 from control.object_access.locks import parse_lock_headers
+from control.store_access import StoreTimeout
 
 _ENCRYPTION: Final = "x-amz-server-side-encryption"
 _CHANGED: Final = "It was changed meanwhile, so it was kept."
+_UNREADABLE: Final = "It cannot be read. If it is encrypted with SSE-C, copy it with a program that has its key."
 _TAKEN: Final = "Another object has appeared or changed under the new name, so both were kept."
 
 
@@ -122,7 +124,7 @@ class ObjectMover:
             headers = objects.send("HEAD", key, {}).headers
         except S3ResponseError as error:
             reason = {
-                400: "It cannot be read. If it is encrypted with SSE-C, copy it with a program that has its key.",
+                400: _UNREADABLE,
                 404: "It no longer exists, or is a link whose target does not.",
             }.get(error.http_status, error.message)
             raise GatewayError(error.http_status, error.code, reason) from None
@@ -208,6 +210,12 @@ class ObjectMover:
                 method, new_key, query, {**headers, **protocol.ACCEPT_LATE_ERRORS}, body
             ).body
         except S3ResponseError as error:
+            if "renameObject" in query and error.code == "InvalidRequest":
+                self._read(unquote(headers["x-amz-rename-source"]))  # Raises a clearer message for SSE-C.
+            if error.code == "AccessDenied":
+                needed = "delete" if "renameObject" in query else "read"
+                advice = f"You need the rights to {needed} it and to write {self.target.objects.bucket}/{new_key}."
+                raise GatewayError(error.http_status, error.code, f"{error.message.rstrip('.')}. {advice}") from None
             if error.code != "PreconditionFailed":
                 raise
         expected = headers.get("if-match", "").strip('"') or None
@@ -230,13 +238,15 @@ class ObjectMover:
             raise SourceKept(_CHANGED if error.code == "PreconditionFailed" else error.message) from None
         except GatewayError as error:
             raise SourceKept(str(error)) from None
+        except StoreTimeout:
+            raise SourceKept("Check whether it still exists.", "its deletion was not confirmed in time") from None
 
 
 class SourceKept(GatewayError):
-    """A move has made the copy, and has not deleted the source."""
+    """A move has made the copy, and is not known to have deleted the source."""
 
-    def __init__(self, reason: str) -> None:
-        super().__init__(HTTPStatus.CONFLICT, "", f"It was copied, but not deleted. {reason}")
+    def __init__(self, reason: str, outcome: str = "not deleted") -> None:
+        super().__init__(HTTPStatus.CONFLICT, "", f"It was copied, but {outcome}. {reason}")
 
 
 def _conflict(reason: str) -> GatewayError:

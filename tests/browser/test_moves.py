@@ -15,9 +15,9 @@ from selenium.webdriver.remote.webdriver import WebDriver
 
 from control.object_access.client import BucketClient, GatewayError
 from control.object_access.move_steps import KEYS_PER_STEP
-from control.object_access.object_moves import ObjectMover, PartialCopy, Side
+from control.object_access.object_moves import ObjectMover, PartialCopy, Side, SourceKept
 from control.object_access.signing import SigningKey
-from control.store_access import StoreAccess, StoreRequest, StoreResponse
+from control.store_access import StoreAccess, StoreRequest, StoreResponse, StoreTimeout
 from tests.browser.test_console import await_text, broken_rules
 from tests.browser.test_object_edits import set_versioning, tags_of
 from tests.browser.test_objects import await_names, click, folder
@@ -139,6 +139,30 @@ def test_answers_reach_every_step(console: WebDriver, admin: ConsolePerson, s3: 
     assert [each["Size"] for each in s3.list_objects_v2(Bucket=plain)["Contents"]] == [len("from")] * count
 
 
+STOP_AFTER_ONE_STEP = """
+const send = window.fetch;
+window.fetch = async (url, options) => {
+  const reply = await send(url, options);
+  if (options?.body?.includes('"step":"apply"')) document.getElementById('move-end').click();
+  return reply;
+};
+"""
+
+
+@pytest.mark.parametrize("browser", ["desktop"], indirect=True)
+def test_stopping_leaves_each_object_under_one_name(console: WebDriver, s3: Any, plain: str) -> None:
+    names = [f"{number:03}" for number in range(KEYS_PER_STEP + 1)]
+    fill(s3, plain, {f"from/{name}": name for name in names})
+    folder(console, plain)
+    console.execute_script(STOP_AFTER_ONE_STEP)
+    click(console, "[aria-label='Rename from/']")
+    start(console, name="to")
+    await_names(console, ["from/", "to/"])
+    keys = [each["Key"] for each in s3.list_objects_v2(Bucket=plain)["Contents"]]
+    assert sorted(key.partition("/")[2] for key in keys) == names
+    assert f"from/{names[-1]}" in keys
+
+
 def test_destinations_that_cannot_work_are_refused(
     admin: ConsolePerson, node: RunningNode, s3: Any, plain: str
 ) -> None:
@@ -186,7 +210,9 @@ def test_a_member_moves_only_within_their_access(
     member = ConsolePerson(node, "mover", password)
     member.replace_password(password)
     assert step(member, bucket, "team/a/", folder="team", name="b")["counts"]["done"] == 1
-    assert step(member, bucket, "team/b/file", name="outside")["failures"] == ["team/b/file: Access Denied"]
+    assert step(member, bucket, "team/b/file", name="outside")["failures"] == [
+        f"team/b/file: Access Denied. You need the rights to read it and to write {bucket}/outside."
+    ]
     assert "Access Denied" in str(step(member, bucket, "secret", folder="team", name="mine"))
     assert "There is no bucket" in step(member, bucket, "team/b/file", bucket=plain, name="file")["error"]
     for key in ("team/own", "foreign"):
@@ -225,6 +251,14 @@ def test_unusual_keys_are_not_mistaken_for_others(admin: ConsolePerson, s3: Any,
         for number, key in enumerate(keys):
             assert step(admin, name, key, folder="to", name=str(number))["failures"] == []
         assert contents(s3, name) == {f"to/{number}": key for number, key in enumerate(keys)}
+
+
+def test_an_object_with_a_customers_key_is_not_lost(admin: ConsolePerson, s3: Any, bucket: str, plain: str) -> None:
+    key = {"SSECustomerAlgorithm": "AES256", "SSECustomerKey": "k" * 32}
+    s3.put_object(Bucket=plain, Key="sealed", Body=b"text", **key)
+    for target in (bucket, plain):
+        assert "SSE-C" in step(admin, plain, "sealed", bucket=target, name="new")["failures"][0]
+    assert s3.get_object(Bucket=plain, Key="sealed", **key)["Body"].read() == b"text"
 
 
 def test_a_copy_is_encrypted_and_private(admin: ConsolePerson, s3: Any, bucket: str, plain: str) -> None:
@@ -277,6 +311,17 @@ def test_a_source_that_changes_after_its_copy_is_kept(node: RunningNode, s3: Any
     with pytest.raises(GatewayError, match=r"copied, but not deleted\. It was changed meanwhile"):
         transfer(mover(node, bucket, interfere))
     assert contents(s3, bucket) == {"file": "first" if change == "tags" else "second", "moved": "first"}
+
+
+def test_an_unconfirmed_deletion_still_reports_the_copy(node: RunningNode, s3: Any, bucket: str) -> None:
+    def lose_the_answer(request: StoreRequest) -> None:
+        if request.method == "DELETE":
+            raise StoreTimeout
+
+    fill(s3, bucket, {"file": "text"})
+    with pytest.raises(SourceKept, match="copied, but its deletion was not confirmed"):
+        transfer(mover(node, bucket, lose_the_answer))
+    assert contents(s3, bucket) == {"moved": "text"}
 
 
 def test_a_folder_marker_that_has_gained_content_is_kept(node: RunningNode, s3: Any, bucket: str) -> None:
