@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import atexit
 import gc
+import logging
 import os
 import tempfile
 from collections.abc import Iterator
@@ -14,6 +15,7 @@ from hypothesis import HealthCheck, settings
 from pytest_django import DjangoDbBlocker
 
 from anvil_site.python_versions import align_standard_library
+from dataplane.contracts.log_lines import FAILURE_LOGGER
 from tests.support.node_process import compile_once
 from tests.support.postgres import Cluster, Databases, django_connected_to, test_cluster
 
@@ -64,6 +66,16 @@ def fast_password_hashes() -> Iterator[None]:
     hashers = ["tests.support.doubles.fast_hasher.FastHasher"]
     with override_settings(PASSWORD_HASHERS=hashers):
         yield
+
+
+@pytest.fixture(autouse=True)
+def failure_logger_is_restored() -> Iterator[None]:
+    """Configuring the logs enables the records of failed requests, which `caplog` would give to all later tests."""
+    logger = logging.getLogger(FAILURE_LOGGER)
+    level, propagates = logger.level, logger.propagate
+    yield
+    logger.setLevel(level)
+    logger.propagate = propagates
 
 
 @pytest.fixture(scope="session")
