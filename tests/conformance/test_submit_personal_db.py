@@ -115,6 +115,6 @@ def test_entries_count_for_quotas(s3_node: S3Node, bucket: str, tmp_path: Path) 
 
     wait_until(lambda: put() == 403, "the entries leave no room for the object")
     laptop.sql("INSERT INTO notes VALUES (2, 'another', zeroblob(6000))")
-    assert "is 10000 bytes" in laptop.refusal("sync", "notes.db")
+    assert "is 9.8 KiB (10000 bytes)" in laptop.refusal("sync", "notes.db")
     assert app.raw("DELETE", f"/{bucket}/notes", "personaldb").status == 204
     assert put() == 200
