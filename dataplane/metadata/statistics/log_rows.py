@@ -31,16 +31,16 @@ ADD = statement(
 
 PRUNE = statement(
     f"""
-    DELETE FROM {_TABLE} WHERE id IN (
-        SELECT id FROM {_TABLE} WHERE at < now() - interval '{RETENTION_DAYS} days' OR id IN (
+    DELETE FROM {_TABLE} WHERE id = ANY(ARRAY(
+        SELECT id FROM {_TABLE} WHERE at < now() - interval '{RETENTION_DAYS} days' OR id = ANY(ARRAY(
             SELECT id FROM {_TABLE} WHERE node = %(node)s::text
             ORDER BY row_number() OVER (
                 PARTITION BY CASE WHEN %(by_tenant)s::boolean THEN fields->>'tenant_id' END ORDER BY id DESC
             ), id DESC
             OFFSET {RETAINED_LINES}
-        )
+        ))
         FOR UPDATE SKIP LOCKED
-    )
+    ))
     """
 )
 """Failed requests are taken from the tenants that have the most. Several nodes can prune them at the same time."""
