@@ -152,8 +152,8 @@ def test_app_made_in_the_console_can_use_s3(
         return True
 
     page_wait(console).until(created)
-    console.get(admin_url(console, "control/bucket/"))
-    await_text(console, f"bucket-{name}")
+    console.get(admin_url(console, f"control/bucket/?q=bucket-{name}"))
+    assert f"bucket-{name}" in console.find_element(By.ID, "result_list").text
     console.get(admin_url(console, "control/auditentry/"))
     await_text(console, "bucket.create")
 

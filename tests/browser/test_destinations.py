@@ -134,7 +134,7 @@ def test_a_broker_is_tested_and_receives_events(
         page = text_of(admin, f"{hook}change/")
         assert ("State: failing" in page, "wrong-password" in page) == (True, False)
         assert admin.post(f"{hook}change/", url=url, enabled="on", credential=brokers.PASSWORD)[0] == 302
-        tested = node.manage("webhooks_test", "--webhook-name", bucket, "--format", "json")
+        tested = node.manage("webhooks_test", "--tenant-name", "default", "--webhook-name", bucket, "--format", "json")
         assert json.loads(tested)["state"] == "working"
         assert "settings saved" in subscribe(admin, bucket, f"arn:minio:sqs::{bucket}:nats")
         s3.put_object(Bucket=bucket, Key="a", Body=b"")
