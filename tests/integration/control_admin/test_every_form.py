@@ -17,6 +17,7 @@ import pytest
 from django.contrib import admin
 from django.urls import resolve
 from django.utils import timezone
+from pytest_django import DjangoDbBlocker
 
 from control import deployment
 from control.admin.deleted_rows import WORDINGS, cascading_relations
@@ -80,6 +81,14 @@ INTERNAL_NAME = re.compile(r"\b[A-Z]\w+ object \(|Log entr|<li>\s*\w\s*</li>|\w+
 
 def silent(request: StoreRequest) -> StoreResponse:
     raise StoreTimeout("no reply")
+
+
+@pytest.fixture(scope="module", autouse=True)
+def no_scrub_is_left(django_db_setup: None, django_db_blocker: DjangoDbBlocker) -> Iterator[None]:
+    """A scrub is requested over a connection of its own, so the rollback of a test does not remove its lease."""
+    yield
+    with django_db_blocker.unblock():
+        LeaseRow.objects.all().delete()
 
 
 @pytest.fixture
