@@ -25,8 +25,15 @@ _PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
 _DYNAMIC = _PROJECT["tool"]["setuptools"]["dynamic"]
 _EXTRAS = _DYNAMIC["optional-dependencies"]
 _TEST_TOOLS = """
-    boto3 grpcio-tools httpx hypothesis minio pytest pytest-asyncio pytest-django pytest-timeout pytest-xdist trustme
+    boto3 grpcio-tools h2 httpx hypothesis minio pytest pytest-asyncio pytest-django pytest-timeout pytest-xdist trustme
 """
+_NEED_A_NEWER_SDK = (
+    "tests/conformance/test_get_bucket_default_storage_class.py::test_it_is_standard_and_stays_so",
+    "tests/conformance/test_strangers.py",
+    "tests/conformance/test_unknown_requests.py::test_a_part_cannot_be_read_and_an_abort_takes_no_condition",
+    "tests/unit/s3gateway/test_table.py::test_every_operation_of_botocore_has_one_row",
+)
+"""As clients, these tests use operations that the lowest botocore does not know."""
 
 
 def lowest_versions() -> dict[str, Version]:
@@ -75,4 +82,4 @@ def test_a_node_serves(python: Path, tmp_path: Path) -> None:
 def test_the_tests_pass(python: Path, paths: str) -> None:
     """Old libraries may warn about each other, so warnings are not errors here."""
     command = [python, "-m", "pytest", "-q", "-o", "filterwarnings=", "-m", "not long", *paths.split()]
-    subprocess.run(command, cwd=ROOT, check=True)
+    subprocess.run([*command, *(f"--deselect={each}" for each in _NEED_A_NEWER_SDK)], cwd=ROOT, check=True)
