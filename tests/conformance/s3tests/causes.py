@@ -28,6 +28,7 @@ _BOTH_SIDES = "A trust policy suffices for a role of another account. AWS: the u
 _PRINCIPAL_OF_A_ROLE = "A `Principal` in a role's permissions. AWS: 400 `MalformedPolicyDocument`."
 _TO_A_USER = "ACLs for a single user, which only Ceph has."
 _RESOURCE_TAG = "The condition key `s3:ResourceTag` for tags of a bucket, which only Ceph has. Here it is refused."
+_ANY_APPLICATION = "A role trusts every application of a provider that has no client IDs. Here it is refused."
 _NO_FALSE_MARKER = "`x-amz-delete-marker: false`, which AWS never sends."
 _BARE_JSON = "Bare values as JSON output. AWS: an object for each record."
 _SUITE_AT_FAULT = "The suite fails before it reads a log."
@@ -139,6 +140,12 @@ REMARKS: dict[str, str] = {
     "test_assume_role_with_web_identity_tag_keys_role_policy": (
         "`aws:TagKeys` has the caller's tags in a request without tags."
     ),
+    "test_assume_role_with_web_identity_with_sub": _ANY_APPLICATION,
+    "test_assume_role_with_web_identity_with_request_tag": _ANY_APPLICATION,
+    "test_assume_role_with_web_identity_with_principal_tag": _ANY_APPLICATION,
+    "test_assume_role_with_web_identity_for_all_values": _ANY_APPLICATION,
+    "test_assume_role_with_web_identity_for_all_values_deny": _ANY_APPLICATION,
+    "test_assume_role_with_web_identity_tag_keys_trust_policy": _ANY_APPLICATION,
     "test_assume_role_with_web_identity_resource_tag": _RESOURCE_TAG,
     "test_assume_role_with_web_identity_resource_tag_deny": _RESOURCE_TAG,
     "test_assume_role_with_web_identity_wrong_resource_tag_deny": _RESOURCE_TAG,
