@@ -50,6 +50,7 @@ class Start:
 
 @pytest.fixture
 def start(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Start:
+    monkeypatch.chdir(tmp_path)  # Commands would select the ./anvil-data that `make serve` leaves in the checkout.
     return Start(tmp_path, monkeypatch)
 
 
