@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-import binascii
 import json
 import re
 from collections.abc import Mapping
@@ -27,6 +26,7 @@ from dataplane.contracts.principals import Principal
 from dataplane.crypto.keys import KeyRing
 from dataplane.errors import InvalidArgument, NoSuchResource
 from dataplane.ports import AccountCall
+from dataplane.runtime.url_safe_base64 import decode_url_safe
 
 Row = TypeVar("Row", bound=models.Model)
 Item = TypeVar("Item")
@@ -279,10 +279,10 @@ def _truncated(last: ListingPosition) -> IamResult:
 
 def _read_marker(marker: str) -> ListingPosition:
     try:
-        key, last = json.loads(base64.b64decode(marker, altchars=b"-_", validate=True))
+        key, last = json.loads(decode_url_safe(marker))
         if isinstance(key, str) and isinstance(last, int) and "\0" not in key and 0 <= last < 2**63:
             return key, last
-    except (ValueError, TypeError, binascii.Error, RecursionError):
+    except (ValueError, TypeError, RecursionError):
         pass
     raise InvalidArgument("marker", marker[:64], "it is none that a listing gave out.")
 

@@ -6,7 +6,6 @@ No server-side state is stored. A session ends when its role or the identity tha
 from __future__ import annotations
 
 import base64
-import binascii
 import json
 import zlib
 from collections.abc import Iterable, Mapping
@@ -18,6 +17,7 @@ from dataplane.contracts.identity import PrincipalKind, Session, SessionSource
 from dataplane.contracts.principals import Credential, Principal
 from dataplane.crypto.keys import DecryptionError, KeyRing
 from dataplane.errors import AccessDenied, EncryptionKeyMissing, InvalidToken, QuotaExceeded
+from dataplane.runtime.url_safe_base64 import decode_url_safe
 
 MAX_TOKEN_CHARACTERS: Final = 6 * 1024
 """The maximum length of a token, which must fit within the size limit for request headers."""
@@ -84,10 +84,10 @@ def open_claims(key_ring: KeyRing, token: str) -> SessionClaims:
     if len(token) > MAX_TOKEN_CHARACTERS:
         raise InvalidToken(f"it has {len(token)} characters, at most {MAX_TOKEN_CHARACTERS} are allowed")
     try:
-        packed = base64.b64decode(token, altchars=b"-_", validate=True)
+        packed = decode_url_safe(token)
         boundary = 1 + packed[0]
         opened = key_ring.open(packed[1:boundary].decode(), packed[boundary:], _CONTEXT)
-    except (ValueError, IndexError, binascii.Error, DecryptionError, EncryptionKeyMissing):
+    except (ValueError, IndexError, DecryptionError, EncryptionKeyMissing):
         raise InvalidToken("it was not issued by this store") from None
     payload: dict[str, Any] = json.loads(zlib.decompressobj().decompress(opened, _MAX_PLAIN_BYTES))
     return SessionClaims(

@@ -33,6 +33,7 @@ from dataplane.relations.relationship import (
     parse_relationship,
 )
 from dataplane.relations.tree import Branch, ExpansionTree, Leaf, SetOperation
+from dataplane.runtime.url_safe_base64 import decode_url_safe
 from dataplane.search.model.filters import is_storable
 
 _CHANGES = {
@@ -158,7 +159,7 @@ def condition_of(message: messages.Precondition) -> RelationshipPrecondition:
 def cursor_of(message: core.Cursor) -> str:
     """Decode a cursor from `make_cursor`. Return "" if the request has none."""
     try:
-        return validate_name(base64.urlsafe_b64decode(message.token.encode()).decode())
+        return validate_name(decode_url_safe(message.token).decode())
     except ValueError as error:
         raise InvalidArgument("cursor", message.token[:64], "it is none of this store's") from error
 

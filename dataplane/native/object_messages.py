@@ -7,7 +7,6 @@ validates and stores them and policy conditions apply to them.
 from __future__ import annotations
 
 import base64
-import binascii
 import hashlib
 import re
 from collections.abc import Mapping
@@ -21,6 +20,7 @@ from dataplane.errors import DomainError, InvalidArgument, InvalidContinuationTo
 from dataplane.native.v1 import objects_pb2 as messages
 from dataplane.objects.results import PutResult
 from dataplane.ports import MAX_OFFSET, Slice
+from dataplane.runtime.url_safe_base64 import decode_url_safe
 
 MAX_PAGE: Final = 1000
 MAX_PIECE_BYTES: Final = 1 << 20
@@ -178,8 +178,8 @@ def decode_page_token(token: str) -> str:
     if len(token) > _MAX_TOKEN_CHARACTERS:
         raise InvalidContinuationToken
     try:
-        after = base64.b64decode(token, altchars=b"-_", validate=True).decode()
-    except (binascii.Error, ValueError):
+        after = decode_url_safe(token).decode()
+    except ValueError:
         raise InvalidContinuationToken from None
     if "\0" in after:
         raise InvalidContinuationToken

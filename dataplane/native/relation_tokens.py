@@ -6,8 +6,7 @@ reflect.
 
 from __future__ import annotations
 
-import binascii
-from base64 import urlsafe_b64decode, urlsafe_b64encode
+from base64 import urlsafe_b64encode
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
@@ -17,6 +16,7 @@ from dataplane.errors import InvalidArgument
 from dataplane.relations.changes import ChangeLogPosition
 from dataplane.relations.port import RelationshipStore
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
+from dataplane.runtime.url_safe_base64 import decode_url_safe
 
 TOKEN_CACHE_SECONDS: Final = 5.0
 """The maximum age of the token in a check response, as in SpiceDB. A watch from it may repeat some changes."""
@@ -38,11 +38,11 @@ def decode_zed_token(token: ZedToken) -> ChangeLogPosition:
     The position holds only a prefix of the database epoch, so compare it with `matches_epoch`.
     """
     try:
-        version, epoch, number, seconds = urlsafe_b64decode(token.token.encode()).decode("ascii").split("/")
+        version, epoch, number, seconds = decode_url_safe(token.token).decode("ascii").split("/")
         moment = ChangeLogPosition(epoch, int(number), _UNIX_EPOCH + timedelta(seconds=int(seconds)))
         if version == _VERSION and 0 <= moment.number <= _MAX_NUMBER:
             return moment
-    except (binascii.Error, ValueError, OverflowError):
+    except (ValueError, OverflowError):
         pass
     shown = token.token[:100]
     raise InvalidArgument("token", shown, "pass one that a reply of this store brought, and none of an older version")

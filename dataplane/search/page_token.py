@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import base64
-import binascii
 import hmac
 import json
 from typing import Any, Final
 
 from dataplane.errors import InvalidArgument
+from dataplane.runtime.url_safe_base64 import decode_url_safe
 
 _VERSION: Final = b"1"
 _SIGNATURE_BYTES: Final = 16
@@ -32,12 +32,12 @@ class PageTokens:
         try:
             if len(token) > _MAX_CHARACTERS:
                 raise ValueError
-            raw = base64.b64decode(token.encode() + b"=" * (-len(token) % 4), altchars=b"-_", validate=True)
+            raw = decode_url_safe(token)
             signature, body = raw[:_SIGNATURE_BYTES], raw[_SIGNATURE_BYTES:]
             if not hmac.compare_digest(signature, self._signature(body, bound_to)):
                 raise ValueError
             return body[len(_VERSION) :].decode()
-        except (binascii.Error, ValueError):
+        except ValueError:
             reason = "it is not of this search; repeat the whole query with it, or begin without a token"
             raise InvalidArgument("token", token[:64], reason) from None
 

@@ -7,7 +7,6 @@ database from those issued before the restore.
 from __future__ import annotations
 
 import base64
-import binascii
 import hashlib
 import hmac
 import struct
@@ -15,6 +14,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Final
 
 from dataplane.metadata.journal.change_order import ChangePosition
+from dataplane.runtime.url_safe_base64 import decode_url_safe
 from dataplane.watch.errors import WatchTokenInvalid
 
 _VERSION: Final = 1
@@ -57,8 +57,8 @@ class WatchTokenSigner:
         if len(token) != _CHARACTERS:
             raise WatchTokenInvalid(token)
         try:
-            raw = base64.b64decode(token.encode() + b"=" * (-len(token) % 4), altchars=b"-_", validate=True)
-        except (binascii.Error, ValueError):
+            raw = decode_url_safe(token)
+        except ValueError:
             raise WatchTokenInvalid(token) from None
         body, signature = raw[: _BODY.size], raw[_BODY.size :]
         if not hmac.compare_digest(signature, self._signature(body, tenant_id, bucket_id)):

@@ -7,11 +7,11 @@ across restarts and nodes. Forging one only selects a different starting key.
 from __future__ import annotations
 
 import base64
-import binascii
 import zlib
 from typing import Final
 
 from dataplane.errors import InvalidContinuationToken
+from dataplane.runtime.url_safe_base64 import decode_url_safe
 
 _VERSION: Final = b"1"
 _MAX_TOKEN_CHARACTERS: Final = 4096
@@ -33,9 +33,9 @@ def decode_token(kind: bytes, token: str) -> str:
     if not token or len(token) > _MAX_TOKEN_CHARACTERS:
         raise InvalidContinuationToken
     try:
-        raw = base64.b64decode(token.encode() + b"=" * (-len(token) % 4), altchars=b"-_", validate=True)
+        raw = decode_url_safe(token)
         after = raw[6:].decode()
-    except (binascii.Error, ValueError):
+    except ValueError:
         raise InvalidContinuationToken from None
     if raw[4:6] != _VERSION + kind or "\x00" in after or zlib.crc32(raw[4:]).to_bytes(4, "big") != raw[:4]:
         raise InvalidContinuationToken

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-import binascii
 import json
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import replace
@@ -12,6 +11,7 @@ from typing import Any, Final, TypeAlias
 from dataplane.access.policy.identity import parse_service_policy
 from dataplane.errors import InvalidArgument
 from dataplane.runtime.fairness.loop_turns import end_step
+from dataplane.runtime.url_safe_base64 import decode_url_safe
 from dataplane.search.model.filters import MATCH_ALL, parse_filter
 from dataplane.search.vectors.values import (
     DistanceMetric,
@@ -356,8 +356,8 @@ def _page(parameters: VectorParameters, maximum: int) -> tuple[int, str]:
     limit = parameters.number("maxResults", min(DEFAULT_PAGE_SIZE, maximum), least=1, most=maximum)
     token = parameters.text("nextToken", "")
     try:
-        return limit, base64.urlsafe_b64decode(token.encode()).decode()
-    except (binascii.Error, UnicodeError):
+        return limit, decode_url_safe(token).decode()
+    except ValueError:
         raise InvalidArgument("nextToken", abbreviate(token), "it is not from an earlier answer") from None
 
 

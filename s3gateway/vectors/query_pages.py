@@ -13,6 +13,7 @@ from dataclasses import replace
 from typing import Final
 
 from dataplane.errors import InvalidArgument
+from dataplane.runtime.url_safe_base64 import decode_url_safe
 from dataplane.search.model.filters import is_storable
 from dataplane.search.vectors.store import VectorStore
 from dataplane.search.vectors.values import NearestQuery, Vector, VectorIndex
@@ -44,7 +45,7 @@ async def nearest_page(
 
 def _read_token(token: str, fingerprint: str, count: int) -> tuple[int, tuple[float, str]]:
     try:
-        position = json.loads(base64.urlsafe_b64decode(token))
+        position = json.loads(decode_url_safe(token))
     except (ValueError, RecursionError):
         position = None
     match position:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from email.header import decode_header, make_header
 
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from dataplane.checksums import new_digest
@@ -74,6 +74,7 @@ def test_tokens_come_back(after: str) -> None:
 
 
 @given(token=st.text(max_size=60))
+@example(token="0/")
 def test_no_token_breaks_anything(token: str) -> None:
     try:
         after = decode_token(OBJECTS, token)
