@@ -5910,8 +5910,8 @@ components:
         access: read
     App:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         id:
           type: integer
@@ -5943,8 +5943,8 @@ components:
         created_at: '2026-01-31T09:30:00Z'
     AppChange:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         id:
           type: integer
@@ -5974,8 +5974,8 @@ components:
         created_at: '2026-01-31T09:30:00Z'
     AppRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         tenant:
           type: string
@@ -6177,8 +6177,8 @@ components:
       - ''
     Bucket:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         id:
           type: integer
@@ -6294,8 +6294,8 @@ components:
         saved_bytes: null
     BucketChange:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         id:
           type: integer
@@ -6407,8 +6407,8 @@ components:
         saved_bytes: null
     BucketRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         name:
           type: string
@@ -6806,8 +6806,8 @@ components:
         advice: ''
     Credential:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         id:
           type: integer
@@ -6880,8 +6880,8 @@ components:
         policy: ''
     CredentialRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         app:
           oneOf:
@@ -7048,8 +7048,8 @@ components:
         notices: []
     EncryptionKey:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         id:
           type: string
@@ -7087,8 +7087,8 @@ components:
         created_at: '2026-01-31T09:30:00Z'
     EncryptionKeyChange:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         id:
           type: string
@@ -7124,8 +7124,8 @@ components:
         created_at: '2026-01-31T09:30:00Z'
     EncryptionKeyRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         tenant:
           type: string
@@ -7148,8 +7148,8 @@ components:
         vault_key: anvil-payroll
     EncryptionKeyRewrapRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         vault_key:
           type: string
@@ -7165,8 +7165,8 @@ components:
         without_vault: false
     EndAccessRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         disable_created_keys:
           type: boolean
@@ -7338,8 +7338,8 @@ components:
         invitation_url: null
     Grant:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         id:
           type: integer
@@ -7382,8 +7382,8 @@ components:
         created_at: '2026-01-31T09:30:00Z'
     GrantRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         app:
           oneOf:
@@ -7517,8 +7517,8 @@ components:
         partial: ''
     IamGroup:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         id:
           type: integer
@@ -7572,8 +7572,8 @@ components:
         created_at: '2026-01-31T09:30:00Z'
     IamGroupChange:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         id:
           type: integer
@@ -7628,8 +7628,8 @@ components:
         created_at: '2026-01-31T09:30:00Z'
     IamGroupRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         tenant:
           type: string
@@ -7653,8 +7653,8 @@ components:
         path: /
     IamPolicy:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         id:
           type: integer
@@ -7718,8 +7718,8 @@ components:
         updated_at: '2026-01-31T09:30:00Z'
     IamPolicyChange:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         id:
           type: integer
@@ -7786,8 +7786,8 @@ components:
         updated_at: '2026-01-31T09:30:00Z'
     IamPolicyRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         tenant:
           type: string
@@ -8268,8 +8268,8 @@ components:
         permissions_boundary: null
     InlinePolicyNameRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         name:
           type: string
@@ -8281,8 +8281,8 @@ components:
         name: read-photos
     InlinePolicyRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         name:
           type: string
@@ -8391,8 +8391,8 @@ components:
         secret: shown only here
     KindRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         kind:
           type: string
@@ -8553,8 +8553,8 @@ components:
         advice: ''
     MemberRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         user:
           type: string
@@ -9271,8 +9271,8 @@ components:
         found: {}
     PasswordRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         password:
           type: string
@@ -9284,8 +9284,8 @@ components:
         password: correct-horse-battery
     PatchedAppChangeRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         enabled:
           type: boolean
@@ -9293,8 +9293,8 @@ components:
         enabled: true
     PatchedBucketChangeRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         public_read:
           type: boolean
@@ -9322,8 +9322,8 @@ components:
         quota_bytes: 1099511627776
     PatchedCredentialRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         app:
           oneOf:
@@ -9336,8 +9336,8 @@ components:
         enabled: false
     PatchedEncryptionKeyChangeRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         enabled:
           type: boolean
@@ -9345,8 +9345,8 @@ components:
         enabled: true
     PatchedIamGroupChangeRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         name:
           type: string
@@ -9362,8 +9362,8 @@ components:
         name: engineers
     PatchedIamPolicyChangeRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         document:
           type: object
@@ -9441,8 +9441,8 @@ components:
         permissions_boundary: acme/read-photos
     PatchedRemoteChangeRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         name:
           type: string
@@ -9474,8 +9474,8 @@ components:
         secret_key: never shown again
     PatchedStoreRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         fixed_weight:
           type: number
@@ -9550,8 +9550,8 @@ components:
         requests_per_second: 500
     PatchedTierChangeRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         url:
           type: string
@@ -9588,8 +9588,8 @@ components:
         paused: true
     PatchedUserChangeRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         email:
           title: Email address
@@ -9615,8 +9615,8 @@ components:
         role: ReadOnlyViewer
     PatchedWebhookChangeRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         url:
           type: string
@@ -9687,8 +9687,8 @@ components:
         revoked: null
     PolicyNameRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         policy:
           type: string
@@ -9701,8 +9701,8 @@ components:
         policy: aws/AmazonS3ReadOnlyAccess
     PresignRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         key:
           type: string
@@ -9911,8 +9911,8 @@ components:
         exact: false
     Region:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         id:
           type: integer
@@ -9934,8 +9934,8 @@ components:
         created_at: '2026-01-31T09:30:00Z'
     RegionRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         name:
           type: string
@@ -9947,8 +9947,8 @@ components:
         name: eu-west-1
     Remote:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         id:
           type: integer
@@ -10003,8 +10003,8 @@ components:
           last_error_at: null
     RemoteChange:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         id:
           type: integer
@@ -10059,8 +10059,8 @@ components:
           last_error_at: null
     RemoteRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         tenant:
           type: string
@@ -10103,8 +10103,8 @@ components:
         secret_key: never shown again
     RemovalRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         force:
           type: boolean
@@ -10134,8 +10134,8 @@ components:
         - ''
     RepairRunRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         stores:
           type: array
@@ -10419,8 +10419,8 @@ components:
           message: ''
     SearchRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         bucket:
           type: string
@@ -10497,8 +10497,8 @@ components:
         limit: 10
     SecretResetRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         client_secret:
           type: string
@@ -10577,8 +10577,8 @@ components:
         capacity_bytes: 4000787030016
     Store:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         id:
           type: integer
@@ -11033,8 +11033,8 @@ components:
       type: string
     Tenant:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         id:
           type: integer
@@ -11199,8 +11199,8 @@ components:
         created_at: '2026-01-31T09:30:00Z'
     TenantRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         name:
           type: string
@@ -11224,8 +11224,8 @@ components:
         email: ops@example.com
     Tier:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         name:
           type: string
@@ -11300,8 +11300,8 @@ components:
           last_error_at: null
     TierChange:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         name:
           type: string
@@ -11374,8 +11374,8 @@ components:
           last_error_at: null
     TierRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         name:
           type: string
@@ -11496,8 +11496,8 @@ components:
         read_only: []
     User:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         id:
           type: integer
@@ -11567,8 +11567,8 @@ components:
         app: 7
     UserChange:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         id:
           type: integer
@@ -11638,8 +11638,8 @@ components:
         app: 7
     UserRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         username:
           type: string
@@ -11676,8 +11676,8 @@ components:
         password: correct-horse-battery
     VersionNumberRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         version:
           type: integer
@@ -11689,8 +11689,8 @@ components:
         version: 0
     Webhook:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         id:
           type: integer
@@ -11750,8 +11750,8 @@ components:
           last_error_at: null
     WebhookChange:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         id:
           type: integer
@@ -11808,8 +11808,8 @@ components:
           last_error_at: null
     WebhookRequest:
       type: object
-      description: Unknown fields in a request are rejected. Read-only fields are
-        ignored, so a response can be sent back.
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
       properties:
         tenant:
           type: string

@@ -54,6 +54,35 @@ def test_what_a_reply_has_may_be_sent_back(path: str, client: APIClient, app_id:
     assert (answer.status_code, answer.json()) == (200, there)
 
 
+@pytest.mark.parametrize(
+    ("path", "field", "value", "present"),
+    [
+        ("buckets/photos-of-acme/", "region", "eu-1", '"us-east-1"'),
+        ("buckets/photos-of-acme/", "tenant", "globex", '"acme"'),
+        ("buckets/photos-of-acme/", "object_lock", True, "false"),
+        ("tenants/acme/", "name", "globex", '"acme"'),
+        ("apps/acme/web/", "name", "mobile", '"web"'),
+        ("users/ada/", "username", "eve", '"ada"'),
+    ],
+)
+@pytest.mark.usefixtures("app_id")
+def test_a_change_that_would_have_no_effect_is_refused(
+    path: str, field: str, value: object, present: str, client: APIClient
+) -> None:
+    bucket = {"name": "photos-of-acme", "tenant": "acme", "region": "us-east-1"}
+    client.post("/api/v1/buckets/", bucket, format="json")
+    refused = client.patch(f"/api/v1/{path}", {field: value}, format="json")
+    assert refused.status_code == 400
+    assert refused.json()["fields"] == {field: [f"This request cannot change it from {present}."]}
+
+
+def test_outdated_figures_may_be_sent_back(client: APIClient, app_id: int) -> None:
+    bucket = {"name": "photos-of-acme", "tenant": "acme", "region": "us-east-1"}
+    outdated = client.post("/api/v1/buckets/", bucket, format="json").json() | {"stored_bytes": 7, "generation": 99}
+    answer = client.patch("/api/v1/buckets/photos-of-acme/", outdated | {"quota_bytes": 5}, format="json")
+    assert (answer.status_code, answer.json()["quota_bytes"]) == (200, 5)
+
+
 def test_usage_stands_beside_the_quota(client: APIClient, app_id: int) -> None:
     bucket = {"name": "photos-of-acme", "tenant": "acme", "region": "us-east-1"}
     client.post("/api/v1/buckets/", bucket, format="json")
