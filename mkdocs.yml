@@ -60,6 +60,7 @@ nav:
       - deploy/cluster.md
       - deploy/containers.md
       - deploy/own-postgresql.md
+      - deploy/regions.md
       - deploy/tls.md
       - deploy/sizing.md
   - Operate:

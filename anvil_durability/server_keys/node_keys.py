@@ -113,7 +113,10 @@ def read_deployment_keys() -> DeploymentKeys:
         return DeploymentKeys({}, "", {})
     stored = dict(Lease.objects.filter(name__startswith="server-key").values_list("name", "cursor"))
     nodes, removed = {}, []
-    for node_id, state in Node.objects.values_list("node_id", "state"):
+    recorded = (name.removeprefix(_NODE_PREFIX) for name in stored if name.startswith(_NODE_PREFIX))
+    # The nodes of a deleted region have records, but no rows.
+    states = dict.fromkeys(recorded, NodeState.REMOVED.value) | dict(Node.objects.values_list("node_id", "state"))
+    for node_id, state in states.items():
         keys = NodeKeys(**stored.get(_NODE_PREFIX + node_id) or {})
         if state == NodeState.REMOVED:
             removed.append(keys.current)

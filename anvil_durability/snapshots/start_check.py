@@ -77,7 +77,8 @@ def _check_stores(
     known: set[str] = set()
     if has_table(control, "control_store"):
         known = {store_id for (store_id,) in control.execute("SELECT store_id FROM control_store")}
-    is_global_empty = not tables_with_rows(control, ("control_bucket",))
+    # A deleted region may have had all the buckets.
+    is_global_empty = not tables_with_rows(control, ("control_bucket", "control_formerregion"))
     if not is_global_empty and has_table(regional, "store_number"):  # These stores get their numbers back.
         known |= {store_id for (store_id,) in regional.execute("SELECT store_id FROM store_number")}
     is_regional_empty = not tables_with_rows(regional, (LEASE, BUCKET_STATE))

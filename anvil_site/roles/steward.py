@@ -33,6 +33,7 @@ from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
 from anvil_site.node.cluster.membership import Membership
+from anvil_site.node.cluster.region_watch import RegionWatch
 from anvil_site.node.database_access import install_deployment
 from anvil_site.node.delegation import open_delegation
 from anvil_site.node.drives.journal_limit import journal_limit_bytes
@@ -213,6 +214,7 @@ def _admin_jobs(
         ),
         ScheduledBackups(backup_source(options), node.node_id).periodic_job(),
         RepairProgressReporter(options.region).periodic_job(),
+        RegionWatch(node).periodic_job(),
         UsageReport(UsageRows(pool), options.region, layout.metrics).periodic_job(),
         StatisticsJob(StatisticsRows(pool), options.region).periodic_job(keeper),
         NodeLogShipper(LogRows(pool), node.node_id, layout.logs).periodic_job(),

@@ -60,7 +60,7 @@ from anvil_site.node.processes.load_table import create_load_table
 from anvil_site.node.processes.orphans import reap_orphans
 from anvil_site.node.processes.prefork import prefork, preload_steward
 from anvil_site.node.processes.process_setup import trim_heap
-from anvil_site.node.processes.running_node import RunningNode
+from anvil_site.node.processes.running_node import RunningNode, remove_status_files
 from anvil_site.node.processes.sockets import BindFailed, BoundSocket, bind, bind_console
 from anvil_site.node.start import provisioning, region_check
 from anvil_site.node.start.banner import format_banner
@@ -74,6 +74,7 @@ from anvil_site.roles.child_commands import define_children
 from anvil_site.tls.directory import TlsFileError
 from anvil_site.tls.reloading import SharedCertificate, open_certificate
 from control.services.origin import AuditOrigin
+from control.services.topology import regions
 from dataplane.crypto.keys import KeyRing
 from dataplane.crypto.vault_rejections import REJECTION_FILE
 from dataplane.erasure.profile import choose_profile
@@ -257,6 +258,7 @@ class Supervisor:
         accept_loss = self._accept_loss and failure is None
         root_hash = provisioning.hash_root_password(self._options) if storage.is_first_start else None
         self._open_databases(storage, accept_loss=accept_loss)
+        regions.require_not_deleted(self._options.region)
         origin = AuditOrigin(f"node:{identity.node_id}")
         api_url = self._options.public_api or api.url(self._certificate)
         admin_url = f"{admin.url(self._certificate)}/admin/"
@@ -562,7 +564,7 @@ class Supervisor:
             self._cluster.gossip.close()
         if self._layout is not None:
             with contextlib.suppress(OSError):
-                call_on_drive(self._layout.root, _remove_status_files)
+                call_on_drive(self._layout.root, remove_status_files)
         if self._lock is not None:
             self._lock.release()
 
@@ -593,8 +595,3 @@ class Supervisor:
                 self._selector.unregister(key.fd)
                 key.data.read_ready()
         return signals
-
-
-def _remove_status_files(root: Path) -> None:
-    for path in (StorageLayout(root).running_node, StorageLayout(root).database_status):
-        path.unlink(missing_ok=True)

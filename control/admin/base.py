@@ -284,12 +284,15 @@ class ConsoleAdmin(TenantScopedAdmin, ModelAdmin, _NonAtomicAdmin):  # type: ign
 
     def render_delete_form(self, request: HttpRequest, context: dict[str, Any]) -> Any:
         row = context["object"]
-        context |= {"deletion_warning": self.deletion_warning, "seen": digest_of(context["deleted_objects"])}
+        context |= {"deletion_warning": self.deletion_warning_for(row), "seen": digest_of(context["deleted_objects"])}
         try:
             context["rewritten"] = self.check_removal(row, origin_of(request))
         except DomainError as error:
             context["refusal"] = error_text(error)
         return super().render_delete_form(request, context)
+
+    def deletion_warning_for(self, row: Any) -> str:
+        return self.deletion_warning
 
     def deleted_with(self, row: Any) -> Iterable[models.QuerySet[Any]]:
         """Return the rows that `remove` deletes besides those that refer to `row`."""

@@ -19,7 +19,14 @@ from control.admin.operations.repair import repair_card
 from control.admin.tenancy import tenant_of
 from control.deployment import get_deployment
 from control.models import App, AuditEntry, Bucket, Credential, Store, Tenant
-from control.services import backup_schedules, copy_pause, destination_health, import_records, last_backup
+from control.services import (
+    backup_schedules,
+    copy_pause,
+    destination_health,
+    import_records,
+    last_backup,
+    region_status,
+)
 from control.services.buckets import unclaimed_buckets
 from control.services.buckets.public_access import public_ids
 from control.services.cluster_status import current_impairments
@@ -55,6 +62,8 @@ def fill(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
     context["backup"] = _backup_status(region)
     context["notices"] = [*map(str, current_impairments()), *slow_notices(region), *import_records.notices()]
     context["notices"] += [*_restore_notices(region), *destination_health.problems()]
+    regions = region_status.describe_all()
+    context["notices"] += [*region_status.problems_elsewhere(regions), *region_status.notices_elsewhere(regions)]
     context["database"] = get_deployment().database()
     context["cluster_database"] = get_deployment().cluster_database()
     context |= region_charts(request)

@@ -26,6 +26,8 @@ def _setting(document: Any) -> str:
 
 
 WORDINGS: Final[dict[str, Wording | None]] = {
+    "Bucket": Wording("Buckets", lambda row: f"{row.name} of {row.tenant.name}"),
+    "Node": Wording("Nodes", lambda row: row.hostname or row.node_id),
     "AdminUser": Wording("Console accounts"),
     "App": Wording("Apps"),
     "Credential": Wording("Access keys"),

@@ -9,6 +9,7 @@ Schemas = Mapping[str, Mapping[str, Any]]
 
 _TIME: Final = "2026-01-31T09:30:00Z"
 _NODE: Final = "6f1b7c9e52d84a0b9c3d1e7f8a2b4c6d"
+_REGION: Final = {"name": "eu-west-1", "state": "up", "versions": ["0.5.0"], "endpoints": ["http://10.0.0.7:50051"]}
 
 _VALUES: Final[dict[str, Any]] = {
     "action": "object:read",
@@ -116,7 +117,8 @@ _SCHEMA_VALUES: Final[dict[str, dict[str, Any]]] = {
     "Lease": {"name": "lifecycle", "cursor": None},
     "Member": {"user": "web"},
     "PolicyName": {"policy": "aws/AmazonS3ReadOnlyAccess"},
-    "Region": {"name": "eu-west-1"},
+    "Region": _REGION,
+    "RegionStatus": _REGION,
     "Remote": {
         "name": "offsite", "url": "https://s3.example.com", "access_key": "AKIAIOSFODNN7EXAMPLE",
         "secret_key": "never shown again",

@@ -6,6 +6,7 @@ from dataclasses import asdict
 from typing import Any
 
 from control.embedded_database import ClusterDatabase
+from control.management.rows import region_row
 from control.management.store_rows import database_row, lost_store_row
 from control.services.cluster_status import ClusterStatus, HealingProgress, NodeStatus
 from control.services.repair.protection import Protection
@@ -122,6 +123,7 @@ def cluster_document(status: ClusterStatus) -> dict[str, Any]:
         "healing": healing_row(status.healing),
         "stores": {state.replace("-", "_"): list(numbers) for state, numbers in status.stores.items()},
         "nodes": [node_row(node) for node in status.nodes],
+        "regions": [region_row(region) for region in status.regions],
         "lost_stores": [lost_store_row(lost) for lost in status.repair.lost],
         "database": database_row(status.database),
         "cluster_database": cluster_database_row(status.cluster_database),

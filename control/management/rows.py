@@ -13,7 +13,6 @@ from control.models import (
     Credential,
     EncryptionKey,
     Grant,
-    Region,
     Remote,
     Store,
     Tenant,
@@ -22,8 +21,9 @@ from control.models import (
 from control.services import audit
 from control.services.accounts.limits import QUOTA_FIELDS, RATE_FIELDS
 from control.services.destination_health import health_of
+from control.services.region_status import RegionStatus
 
-REGION_COLUMNS = ("name", "nodes", "stores", "buckets", "created_at")
+REGION_COLUMNS = ("name", "nodes", "stores", "buckets", "created_at", "state", "last_seen_at", "versions")
 STORE_COLUMNS = (
     "number",
     "region",
@@ -54,13 +54,20 @@ USER_COLUMNS = ("username", "email", "role", "tenant", "active", "last_login", "
 AUDIT_COLUMNS = ("id", "created_at", "actor", "action", "target", "reason", "client_address", "summary")
 
 
-def region_row(region: Region) -> dict[str, Any]:
+def region_row(region: RegionStatus) -> dict[str, Any]:
     return {
         "name": region.name,
-        "nodes": region.nodes.count(),
-        "stores": region.stores.count(),
-        "buckets": region.buckets.count(),
-        "created_at": region.created_at,
+        "state": region.state.value,
+        "last_seen_at": region.last_seen_at,
+        "nodes": len(region.nodes),
+        "stores": region.stores,
+        "lost_stores": region.lost_stores,
+        "buckets": region.buckets,
+        "capacity_bytes": region.room.capacity_bytes,
+        "free_bytes": region.room.free_bytes,
+        "versions": region.versions,
+        "endpoints": region.endpoints,
+        "created_at": region.row.created_at,
     }
 
 

@@ -43,3 +43,27 @@ class Region(models.Model):
 
     def __str__(self) -> str:
         return self.name
+
+
+class FormerRegion(models.Model):
+    """A region that was in use when it was deleted. Its nodes, drives and database may still exist, and return.
+
+    While no `Region` has the name, such nodes refuse to start. The row stays after that, because a node that has been
+    cut off all along must still learn that it has to stop.
+    """
+
+    RESTORED_FIELDS = ("tolerated_nodes", "tolerated_drives", "has_encrypted_content")
+    """The fields that a region of this name gets back if it starts on the same database."""
+
+    name = models.CharField(max_length=63, db_collation="C", primary_key=True)
+    database_id = models.UUIDField(null=True)
+    tolerated_nodes = models.SmallIntegerField(null=True)
+    tolerated_drives = models.SmallIntegerField()
+    has_encrypted_content = models.BooleanField()
+    deleted_at = models.DateTimeField()
+
+    class Meta:
+        default_permissions = ()
+
+    def __str__(self) -> str:
+        return self.name

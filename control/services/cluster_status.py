@@ -13,9 +13,10 @@ from datetime import datetime
 from control.deployment import get_deployment
 from control.embedded_database import ClusterDatabase, EmbeddedDatabase
 from control.models import Node, NodeState, Store
-from control.services import copy_pause, destination_health, import_records, skipped_settings, tiers
+from control.services import copy_pause, destination_health, import_records, region_status, skipped_settings, tiers
 from control.services.accounts import unconfirmed_people, webhooks
 from control.services.buckets import regional_states, unclaimed_buckets
+from control.services.region_status import RegionStatus
 from control.services.repair import lost_objects, repair_status, repair_totals, stuck_removals
 from control.services.repair.protection import Protection, protection
 from control.services.repair.redundancy import Redundancy
@@ -138,6 +139,8 @@ class ClusterStatus:
     start_problems: Sequence[str] = ()
     """The messages about what a starting node has paused or skipped."""
     sign_in_problems: Sequence[str] = ()
+    regions: Sequence[RegionStatus] = ()
+    """All regions, including this one. The other fields describe only this one."""
 
     @property
     def stores(self) -> Mapping[str, Sequence[int]]:
@@ -166,7 +169,7 @@ class ClusterStatus:
             found += self.cluster_database.problems
         found += [*self.database_problems, *self.striping.problems, *self.tier_problems, self.lost_objects_problem]
         found += [self.bucket_problem, self.secret_rotation_problem, *self.webhook_problems, *self.start_problems]
-        found += self.sign_in_problems
+        found += [*self.sign_in_problems, *region_status.problems_elsewhere(self.regions)]
         measured = [node for node in self.nodes if node.row.node_id in self.clock_offsets]
         found.append(clock_skew.problem({node.label: self.clock_offsets[node.row.node_id] for node in measured}))
         if shards := self.healing.short.shards:
@@ -233,6 +236,7 @@ def status() -> ClusterStatus:
     stripes = striping.describe(region, count)
     healing = _healing(repair, count)
     impairments, just_stopped = current_impairments(), _just_stopped()
+    regions = region_status.describe_all()
     return ClusterStatus(
         found,
         total_capacity(usable_stores(store for node in found for store in node.stores)),
@@ -250,6 +254,7 @@ def status() -> ClusterStatus:
             *import_records.notices(),
             *unconfirmed_people.notices(),
             *destination_health.problems(),
+            *region_status.notices_elsewhere(regions),
             *(str(each) for each in impairments if each.is_accepted),
         ],
         tiers.problems(),
@@ -261,6 +266,7 @@ def status() -> ClusterStatus:
         webhook_problems=webhooks.problems(),
         sign_in_problems=unconfirmed_people.problems(),
         start_problems=[copy_pause.problem(region), *skipped_settings.problems()],
+        regions=regions,
     )
 
 

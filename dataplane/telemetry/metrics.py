@@ -393,6 +393,12 @@ BACKUP_LAST_SUCCESS = _gauge(
     "Time of the last successful scheduled backup; of several schedules, of the one that has waited longest.",
     mode="livemostrecent",
 )
+REGION_LAST_SEEN = _gauge(
+    "anvil_region_last_seen_timestamp_seconds",
+    "When a node of another region last reported to the global database, which it does at least every two minutes.",
+    ("region",),
+    mode="livemostrecent",
+)
 METADATA_SNAPSHOT_AGE = _gauge(
     "anvil_metadata_snapshot_age_seconds",
     "Age of the oldest change that no metadata snapshot holds; 0 while the newest snapshot is up to date.",

@@ -157,6 +157,13 @@ groups:
         annotations:
           summary: "The link between {{ $labels.node }} and {{ $labels.peer }} is slow or blocked."
           runbook: docs/deploy/cluster.md
+  - name: anvil-regions
+    rules:
+      - alert: AnvilRegionSilent
+        expr: time() - max by (region) (anvil_region_last_seen_timestamp_seconds) > 300
+        annotations:
+          summary: "The region {{ $labels.region }} has not been seen for five minutes. Check its nodes and the link to the global database."
+          runbook: docs/deploy/regions.md
   - name: anvil-system-limits
     rules:
       - alert: AnvilResourceLow

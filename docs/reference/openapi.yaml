@@ -3627,7 +3627,7 @@ paths:
       description: |-
         A region is a group of nodes that share a regional database.
 
-        Create it before its first node starts, and delete it after its last node has been removed.
+        Only an empty region can be deleted, through one of its own nodes if it has any. They stop within seconds.
       summary: List regions
       parameters:
       - name: cursor
@@ -3667,7 +3667,7 @@ paths:
       description: |-
         A region is a group of nodes that share a regional database.
 
-        Create it before its first node starts, and delete it after its last node has been removed.
+        Only an empty region can be deleted, through one of its own nodes if it has any. They stop within seconds.
       summary: Create a region
       tags:
       - regions
@@ -3705,7 +3705,7 @@ paths:
       description: |-
         A region is a group of nodes that share a regional database.
 
-        Create it before its first node starts, and delete it after its last node has been removed.
+        Only an empty region can be deleted, through one of its own nodes if it has any. They stop within seconds.
       summary: Show a region
       parameters:
       - in: path
@@ -3737,7 +3737,7 @@ paths:
       description: |-
         A region is a group of nodes that share a regional database.
 
-        Create it before its first node starts, and delete it after its last node has been removed.
+        Only an empty region can be deleted, through one of its own nodes if it has any. They stop within seconds.
       summary: Delete a region
       parameters:
       - in: path
@@ -3748,6 +3748,45 @@ paths:
         required: true
       tags:
       - regions
+      security:
+      - tokenAuth: []
+      - cookieAuth: []
+      responses:
+        '204':
+          description: No response body
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthorized'
+        '403':
+          $ref: '#/components/responses/Forbidden'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        '409':
+          $ref: '#/components/responses/Conflict'
+        default:
+          $ref: '#/components/responses/Problem'
+  /api/v1/regions/{name}/give-up/:
+    post:
+      operationId: regions_give_up_create
+      description: Give up a silent region with its buckets. `buckets/?region__name=NAME`
+        lists them.
+      summary: Give up a silent region with its buckets
+      parameters:
+      - in: path
+        name: name
+        schema:
+          type: string
+          pattern: ^[^/]+$
+        required: true
+      tags:
+      - regions
+      requestBody:
+        content:
+          application/json:
+            schema:
+              $ref: '#/components/schemas/RegionLossRequest'
+        required: true
       security:
       - tokenAuth: []
       - cookieAuth: []
@@ -6653,6 +6692,11 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/ClusterNode'
+        regions:
+          type: array
+          items:
+            $ref: '#/components/schemas/RegionStatus'
+          description: All regions. The other fields describe this node's.
         lost_stores:
           type: array
           items:
@@ -6676,6 +6720,7 @@ components:
       - notices
       - protection
       - redundancy
+      - regions
       - room
       - stores
       - striping
@@ -6751,6 +6796,21 @@ components:
           api_address: http://10.0.0.7:50051
           version: 0.1.0
           started_at: '2026-01-31T09:30:00Z'
+          created_at: '2026-01-31T09:30:00Z'
+        regions:
+        - name: eu-west-1
+          state: up
+          last_seen_at: null
+          nodes: 0
+          stores: 0
+          lost_stores: 0
+          buckets: 0
+          capacity_bytes: 4000787030016
+          free_bytes: 3100000000000
+          versions:
+          - 0.5.0
+          endpoints:
+          - http://10.0.0.7:50051
           created_at: '2026-01-31T09:30:00Z'
         lost_stores: []
         database:
@@ -9914,24 +9974,99 @@ components:
       description: Unknown fields and changes of fixed settings are rejected. A response
         can be sent back as a request.
       properties:
-        id:
-          type: integer
-          readOnly: true
         name:
           type: string
           maxLength: 63
+        state:
+          type: string
+          readOnly: true
+          description: up, degraded (drives are lost), silent (not seen for three
+            minutes) or no_nodes.
+        last_seen_at:
+          type: string
+          format: date-time
+          readOnly: true
+          nullable: true
+        nodes:
+          type: integer
+          readOnly: true
+        stores:
+          type: integer
+          readOnly: true
+        lost_stores:
+          type: integer
+          readOnly: true
+        buckets:
+          type: integer
+          readOnly: true
+        capacity_bytes:
+          type: integer
+          readOnly: true
+          description: Of the active stores that are not lost.
+        free_bytes:
+          type: integer
+          readOnly: true
+        versions:
+          type: array
+          items:
+            type: string
+          readOnly: true
+        endpoints:
+          type: array
+          items:
+            type: string
+          readOnly: true
         created_at:
           type: string
           format: date-time
           readOnly: true
+        id:
+          type: integer
+          readOnly: true
       required:
+      - buckets
+      - capacity_bytes
       - created_at
+      - endpoints
+      - free_bytes
       - id
+      - last_seen_at
+      - lost_stores
       - name
+      - nodes
+      - state
+      - stores
+      - versions
       example:
-        id: 7
         name: eu-west-1
+        state: up
+        last_seen_at: null
+        nodes: 0
+        stores: 0
+        lost_stores: 0
+        buckets: 0
+        capacity_bytes: 4000787030016
+        free_bytes: 3100000000000
+        versions:
+        - 0.5.0
+        endpoints:
+        - http://10.0.0.7:50051
         created_at: '2026-01-31T09:30:00Z'
+        id: 7
+    RegionLossRequest:
+      type: object
+      description: Unknown fields and changes of fixed settings are rejected. A response
+        can be sent back as a request.
+      properties:
+        buckets:
+          type: integer
+          minimum: 0
+          description: The number of the region's buckets, as a confirmation that
+            they go with it.
+      required:
+      - buckets
+      example:
+        buckets: 0
     RegionRequest:
       type: object
       description: Unknown fields and changes of fixed settings are rejected. A response
@@ -9945,6 +10080,83 @@ components:
       - name
       example:
         name: eu-west-1
+    RegionStatus:
+      type: object
+      properties:
+        name:
+          type: string
+          maxLength: 63
+        state:
+          type: string
+          readOnly: true
+          description: up, degraded (drives are lost), silent (not seen for three
+            minutes) or no_nodes.
+        last_seen_at:
+          type: string
+          format: date-time
+          readOnly: true
+          nullable: true
+        nodes:
+          type: integer
+          readOnly: true
+        stores:
+          type: integer
+          readOnly: true
+        lost_stores:
+          type: integer
+          readOnly: true
+        buckets:
+          type: integer
+          readOnly: true
+        capacity_bytes:
+          type: integer
+          readOnly: true
+          description: Of the active stores that are not lost.
+        free_bytes:
+          type: integer
+          readOnly: true
+        versions:
+          type: array
+          items:
+            type: string
+          readOnly: true
+        endpoints:
+          type: array
+          items:
+            type: string
+          readOnly: true
+        created_at:
+          type: string
+          format: date-time
+          readOnly: true
+      required:
+      - buckets
+      - capacity_bytes
+      - created_at
+      - endpoints
+      - free_bytes
+      - last_seen_at
+      - lost_stores
+      - name
+      - nodes
+      - state
+      - stores
+      - versions
+      example:
+        name: eu-west-1
+        state: up
+        last_seen_at: null
+        nodes: 0
+        stores: 0
+        lost_stores: 0
+        buckets: 0
+        capacity_bytes: 4000787030016
+        free_bytes: 3100000000000
+        versions:
+        - 0.5.0
+        endpoints:
+        - http://10.0.0.7:50051
+        created_at: '2026-01-31T09:30:00Z'
     Remote:
       type: object
       description: Unknown fields and changes of fixed settings are rejected. A response

@@ -53,6 +53,7 @@ _RECENT_TABLES: Final = (
     "control_unidentifiedrevocation",
     "control_deletedname",
     "control_pendingrewrite",
+    "control_formerregion",
 )
 """The tables that backups of older versions lack."""
 _PAUSE: Final = (

@@ -38,6 +38,7 @@ from gossip.view import MembershipView, MemberView
 
 COLUMNS = ("node", "state", "since", "address", "region", "cell", "stores", "free", "version")
 DATABASE_COLUMNS = ("database", "path", "state", "size")
+REGION_COLUMNS = ("region", "state", "last_seen_at", "nodes", "buckets", "free", "versions", "endpoint")
 MEMBER_COLUMNS = ("database node", "address", "role", "replication", "lag")
 _TIMEOUT_SECONDS = 10.0
 """The timeout for querying the node. A node that has just started contacts its peers before it responds."""
@@ -58,8 +59,8 @@ class Command(ControlCommand):
         "answering), dead or left (both for a day). A single node is its only member. Then the number of degraded "
         "objects and of those without redundancy left, the progress of repairs and rebalancing, the embedded database "
         "and its mirrors, the primary and standbys of the cluster's database, what may fail now without data loss, "
-        "and problems such as lost stores and impaired machines or links. Exit 0: healthy; 1: there are problems, or "
-        "no node answers."
+        "the other regions, and problems such as lost stores and impaired machines or links. Exit 0: healthy; 1: there "
+        "are problems, or no node answers."
     )
 
     def run(self, **options: Any) -> None:
@@ -136,6 +137,9 @@ class Command(ControlCommand):
         if (replicated := document["cluster_database"]) is not None:
             self._write_cluster_database(replicated)
             notices += [f"Notice: {sentence}" for sentence in replicated["not_survived"]]
+        if len(regions := document.get("regions", ())) > 1:
+            self.stdout.write("")
+            self.list([_region_line(region) for region in regions], columns=REGION_COLUMNS)
         if sentences := [*notices, *document["troubles"]]:
             self.stdout.write("\n" + "\n".join(map(printable, sentences)))
 
@@ -298,6 +302,16 @@ def _database_member_line(member: dict[str, Any]) -> dict[str, Any]:
         "role": member["role"] + (", leaving" if member["leaving"] else ""),
         "replication": replication if member["role"] == "standby" else None,
         "lag": None if member["lag_bytes"] is None else in_units(member["lag_bytes"]),
+    }
+
+
+def _region_line(region: dict[str, Any]) -> dict[str, Any]:
+    free = f"{in_units(region['free_bytes'])} of {in_units(region['capacity_bytes'])}"
+    return {
+        **region,
+        "region": region["name"],
+        "free": free if region["capacity_bytes"] else None,
+        "endpoint": next(iter(region["endpoints"]), None),
     }
 
 

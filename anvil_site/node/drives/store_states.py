@@ -87,12 +87,15 @@ class StoreStateCache:
 
         If the database is unavailable, raise django.db.Error and retain the cached states.
         """
-        self._conditions, policy = await in_thread(
+        conditions, policy = await in_thread(
             lambda: (
                 stores.conditions(self._region, grace_seconds=self._grace_seconds),
                 stripe_policy(self._region, self._floor, self._class_drives),
             )
         )
+        if self._conditions and not conditions:
+            return  # The region has been deleted. Its data stays as it is until the node has stopped.
+        self._conditions = conditions
         if policy != self._transport.policy:  # An unchanged policy keeps its cached stripes.
             self._transport.policy = policy
         self._transport.apply_store_states(self.conditions())

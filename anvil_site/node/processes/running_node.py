@@ -69,3 +69,9 @@ def is_node_running(layout: StorageLayout) -> bool:
     except (OSError, ValueError):
         return False
     return True
+
+
+def remove_status_files(root: Path) -> None:
+    """Remove the descriptions of a node that has stopped from its primary store."""
+    for path in (StorageLayout(root).running_node, StorageLayout(root).database_status):
+        path.unlink(missing_ok=True)

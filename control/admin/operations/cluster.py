@@ -26,7 +26,7 @@ from control.admin.rehearsal import rehearse
 from control.admin.tenancy import is_super_admin
 from control.deployment import get_deployment
 from control.management.cluster_rows import healing_row, redundancy_row, striping_row, striping_table
-from control.services import cluster_status
+from control.services import cluster_status, region_status
 from control.services.cluster_status import ClusterStatus, NodeStatus
 from control.services.origin import AuditOrigin
 from control.services.repair import repair_pause
@@ -162,6 +162,7 @@ def _status_context(status: ClusterStatus) -> dict[str, Any]:
         *status.start_problems,
         *status.webhook_problems,
         *status.tier_problems,
+        *region_status.problems_elsewhere(status.regions),
         *(status.cluster_database.problems if status.cluster_database is not None else ()),
     }
     return {

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Any
 
 from django import forms
 from django.contrib import admin
+from django.db.models import QuerySet
 from django.http import HttpRequest
 from django.urls import URLPattern
 from django.utils.html import format_html, format_html_join
+from django.utils.timesince import timesince
 from unfold.widgets import UnfoldAdminSelectWidget
 
 from control.admin.base import ConsoleAdmin, ServiceForm, label_column
@@ -21,9 +24,12 @@ from control.admin.monitoring.log_lines import log_urls
 from control.admin.monitoring.trace import trace_urls
 from control.admin.operations.cluster import cluster_urls
 from control.admin.operations.repair import repair_urls
+from control.admin.tenancy import tenant_of
 from control.management.store_rows import StoreHealth, performance_cells
 from control.models import Cell, Node, Region, Store
+from control.services import region_removal, region_status
 from control.services.origin import AuditOrigin
+from control.services.region_status import RegionStatus
 from control.services.topology import regions, stores
 from control.services.topology.drive_performance import slow_message
 from control.sizes import in_units
@@ -41,19 +47,80 @@ class RegionAddForm(ServiceForm):
 
 @admin.register(Region)
 class RegionAdmin(ConsoleAdmin):
-    list_display = ("name", "state", "created_at")
     search_fields = ("name",)
-    readonly_fields = ("name", "state", "created_at")
     add_form_class = RegionAddForm
     removable = True
     shared_by_tenants = True
 
-    @admin.display(description="State")
+    def get_list_display(self, request: HttpRequest) -> Any:
+        """Tenants see whether a region works, but not what it has."""
+        details = ("last_seen", "node_count", "bucket_count", "free", "versions") if tenant_of(request) is None else ()
+        return ("name", "state", *details, "created_at")
+
+    def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> Any:
+        if obj is None:
+            return ()
+        return (*self.get_list_display(request), *(("endpoints", "advice") if tenant_of(request) is None else ()))
+
+    @label_column("State", {"Up": "success", "Degraded": "warning", "Silent": "danger", "No nodes": "info"})
     def state(self, region: Region) -> str:
-        return regions.missing_node_advice(region.name) or "In service"
+        return _status_of(region).state.replace("_", " ").capitalize()
+
+    @admin.display(description="Last seen")
+    def last_seen(self, region: Region) -> str:
+        seen_at = _status_of(region).last_seen_at
+        return "Never" if seen_at is None else f"{timesince(seen_at)} ago"
+
+    @admin.display(description="Nodes")
+    def node_count(self, region: Region) -> int:
+        return len(_status_of(region).nodes)
+
+    @admin.display(description="Buckets")
+    def bucket_count(self, region: Region) -> str:
+        return f"{_status_of(region).buckets:,}"
+
+    @admin.display(description="Free space")
+    def free(self, region: Region) -> str:
+        room = _status_of(region).room
+        return f"{in_units(room.free_bytes)} of {in_units(room.capacity_bytes)}" if room.capacity_bytes else "-"
+
+    @admin.display(description="Versions")
+    def versions(self, region: Region) -> str:
+        return ", ".join(_status_of(region).versions) or "-"
+
+    @admin.display(description="Endpoints")
+    def endpoints(self, region: Region) -> str:
+        return ", ".join(_status_of(region).endpoints) or "-"
+
+    @admin.display(description="What to do")
+    def advice(self, region: Region) -> str:
+        status = _status_of(region)
+        return code_spans(status.problem or status.notice or regions.missing_node_advice(region.name) or "Nothing.")
+
+    def deleted_with(self, row: Region) -> Iterable[QuerySet[Any]]:
+        return [row.nodes.all(), *([row.buckets.all()] if region_removal.may_be_lost(_status_of(row)) else [])]
+
+    def deletion_warning_for(self, row: Region) -> str:
+        if region_removal.may_be_lost(status := _status_of(row)):
+            return f"This gives the region up as lost. {region_removal.LOSS_WARNING}"
+        return "Its nodes stop within seconds, and this console with them." if status.is_local and status.nodes else ""
+
+    def check_removal(self, row: Region, origin: AuditOrigin) -> list[str]:
+        if not region_removal.may_be_lost(status := _status_of(row)):
+            region_removal.check_retirement(status)
+        return []
 
     def remove(self, row: Region, origin: AuditOrigin) -> None:
-        regions.delete(row, origin=origin)
+        is_lost = region_removal.may_be_lost(_status_of(row))
+        (region_removal.give_up if is_lost else region_removal.retire)(row, origin=origin)
+
+
+def _status_of(region: Region) -> RegionStatus:
+    """Describe the region once for each request, so that a page and the action behind it agree."""
+    if "status" not in vars(region):
+        vars(region)["status"] = region_status.describe(region)
+    status: RegionStatus = vars(region)["status"]
+    return status
 
 
 @admin.register(Cell)

@@ -11,6 +11,7 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from control.api.audit_origin import origin_of
+from control.api.v1.regions import RegionStatusSerializer
 from control.deployment import get_deployment
 from control.management.cluster_rows import cluster_document, pause_row
 from control.services import cluster_status
@@ -181,6 +182,7 @@ class ClusterStatusSerializer(serializers.Serializer[Any]):
     healing = HealingSerializer()
     stores = UnusualStoresSerializer()
     nodes = ClusterNodeSerializer(many=True)
+    regions = RegionStatusSerializer(many=True, help_text="All regions. The other fields describe this node's.")
     lost_stores = LostStoreSerializer(many=True)
     database = EmbeddedDatabaseSerializer(allow_null=True, help_text="null: the node has no embedded database.")
     cluster_database = ClusterDatabaseSerializer(

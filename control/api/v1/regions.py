@@ -14,24 +14,49 @@ from rest_framework.response import Response
 
 from control.api.audit_origin import origin_of
 from control.api.strict_fields import StrictFieldsMixin
+from control.management.rows import region_row
 from control.management.store_rows import StoreHealth
 from control.models import Cell, Node, Region, Store
+from control.services import region_removal, region_status
 from control.services.topology import node_lifecycle, regions, stores
 from control.services.topology.lost_stores import REASONS
+from dataplane.errors import InvalidArgument
 
 
-class RegionSerializer(StrictFieldsMixin, serializers.ModelSerializer[Region]):
+class RegionStatusSerializer(serializers.Serializer[Any]):
     name = serializers.CharField(max_length=63)
+    state = serializers.CharField(
+        read_only=True, help_text="up, degraded (drives are lost), silent (not seen for three minutes) or no_nodes."
+    )
+    last_seen_at = serializers.DateTimeField(read_only=True, allow_null=True)
+    nodes = serializers.IntegerField(read_only=True)
+    stores = serializers.IntegerField(read_only=True)
+    lost_stores = serializers.IntegerField(read_only=True)
+    buckets = serializers.IntegerField(read_only=True)
+    capacity_bytes = serializers.IntegerField(read_only=True, help_text="Of the active stores that are not lost.")
+    free_bytes = serializers.IntegerField(read_only=True)
+    versions = serializers.ListField(read_only=True, child=serializers.CharField())
+    endpoints = serializers.ListField(read_only=True, child=serializers.CharField())
+    created_at = serializers.DateTimeField(read_only=True)
 
-    class Meta:
-        model = Region
-        fields = ["id", "name", "created_at"]
+
+class RegionSerializer(StrictFieldsMixin, RegionStatusSerializer):
+    id = serializers.IntegerField(read_only=True)
+
+    def to_representation(self, instance: Region) -> dict[str, Any]:
+        return super().to_representation({"id": instance.pk, **region_row(region_status.describe(instance))})
+
+
+class RegionLossSerializer(StrictFieldsMixin, serializers.Serializer[Any]):
+    buckets = serializers.IntegerField(
+        min_value=0, help_text="The number of the region's buckets, as a confirmation that they go with it."
+    )
 
 
 class RegionViewSet(mixins.CreateModelMixin, mixins.DestroyModelMixin, viewsets.ReadOnlyModelViewSet[Region]):
     """A region is a group of nodes that share a regional database.
 
-    Create it before its first node starts, and delete it after its last node has been removed.
+    Only an empty region can be deleted, through one of its own nodes if it has any. They stop within seconds.
     """
 
     queryset = Region.objects.all()
@@ -43,7 +68,19 @@ class RegionViewSet(mixins.CreateModelMixin, mixins.DestroyModelMixin, viewsets.
         serializer.instance = regions.create(serializer.validated_data["name"], origin=origin_of(self.request))
 
     def perform_destroy(self, instance: Region) -> None:
-        regions.delete(instance, origin=origin_of(self.request))
+        region_removal.retire(instance, origin=origin_of(self.request))
+
+    @extend_schema(request=RegionLossSerializer, responses={204: None})
+    @action(detail=True, methods=["post"], url_path="give-up")
+    def give_up(self, request: Request, name: str | None = None) -> Response:
+        """Give up a silent region with its buckets. `buckets/?region__name=NAME` lists them."""
+        serializer = RegionLossSerializer(data=request.data)
+        serializer.is_valid(raise_exception=True)
+        region, confirmed = self.get_object(), serializer.validated_data["buckets"]
+        if confirmed != (count := region.buckets.count()):
+            raise InvalidArgument("buckets", confirmed, f"the region has {count}. {region_removal.LOSS_WARNING}")
+        region_removal.give_up(region, origin=origin_of(request))
+        return Response(status=204)
 
 
 class CellSerializer(serializers.ModelSerializer[Cell]):

@@ -17,9 +17,10 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.management.rows import region_row
+        from control.services import region_status
         from control.services.topology import regions
 
         region, _ = regions.ensure(options["name"], origin=self.origin(options))
-        self.show(region_row(region))
+        self.show(region_row(region_status.describe(region)))
         if advice := regions.missing_node_advice(region.name):
             self.stderr.write(advice)

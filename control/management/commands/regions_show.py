@@ -16,6 +16,7 @@ class Command(ControlCommand):
 
     def run(self, **options: Any) -> None:
         from control.management.rows import region_row
+        from control.services import region_status
         from control.services.lookup import get_region
 
-        self.show(region_row(get_region(options["name"])))
+        self.show(region_row(region_status.describe(get_region(options["name"]))))

@@ -131,19 +131,23 @@ def finish_delete(entry: OutboxEntry, *, regional: RegionalServices) -> bool:
         if row is None:
             return True
         if is_empty:
-            origin = AuditOrigin(entry.actor, entry.reason, entry.request_id)
-            _record(origin, "bucket.delete", row, before=audit.snapshot(row, *AUDITED))
-            publish_invalidation(InvalidationKind.BUCKET, row.name)
-            if row.access_entries.exists():  # Cached principals hold these entries as grants on the bucket's name.
-                publish_invalidation(InvalidationKind.TENANT, row.tenant_id)
-            reuse.release_bucket(row, origin=origin)
-            row.delete()
+            forget(row, origin=AuditOrigin(entry.actor, entry.reason, entry.request_id))
             return True
         OutboxEntry.objects.filter(pk=entry.pk).delete()
         if not row.outbox_entries.filter(kind=OutboxKind.RETIRE_BUCKET).exists():
             row.state = BucketPhase.READY
             row.save(update_fields=["state"])
     return False
+
+
+def forget(row: Bucket, *, origin: AuditOrigin) -> None:
+    """Delete a bucket's global row, which the caller's transaction has locked, and release its name."""
+    _record(origin, "bucket.delete", row, before=audit.snapshot(row, *AUDITED))
+    publish_invalidation(InvalidationKind.BUCKET, row.name)
+    if row.access_entries.exists():  # Cached principals hold these entries as grants on the bucket's name.
+        publish_invalidation(InvalidationKind.TENANT, row.tenant_id)
+    reuse.release_bucket(row, origin=origin)
+    row.delete()
 
 
 def lock_bucket(bucket: Bucket) -> Bucket:

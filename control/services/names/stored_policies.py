@@ -15,6 +15,7 @@ from control.deployment import get_deployment_or_none
 from control.models import (
     Bucket,
     BucketDocument,
+    FormerRegion,
     IamInlinePolicy,
     IamPolicyVersion,
     IamRole,
@@ -76,13 +77,13 @@ def finish_pending_rewrites(tenant_id: int, region: str) -> None:
 
 
 def _leave_to_other_regions(name: HeldName) -> None:
-    """Record the name for the regions whose databases this node cannot reach."""
+    """Record the name for the regions whose databases this node cannot reach, also for those that may return."""
     if name.kind is NameKind.TENANT:
         PendingRewrite.objects.exclude(tenant_id__in=Tenant.objects.values("pk")).delete()
         return
     deployment = get_deployment_or_none()
-    others = Region.objects.exclude(name="" if deployment is None else deployment.regional.region)
-    for region in others.values_list("name", flat=True):
+    names = {each for model in (Region, FormerRegion) for each in model.objects.values_list("name", flat=True)}
+    for region in sorted(names - {"" if deployment is None else deployment.regional.region}):
         for tenant_id in Tenant.objects.filter(name=name.tenant).values_list("pk", flat=True):
             row = PendingRewrite(tenant_id=tenant_id, region=region, kind=name.kind, name=name.name)
             PendingRewrite.objects.bulk_create([row], ignore_conflicts=True)

@@ -14,7 +14,7 @@ from uuid import UUID
 from django.db.models import Max
 from django.db.models.functions import Now
 
-from control.models import Bucket, Region, Store
+from control.models import Bucket, FormerRegion, Region, Store
 from dataplane.errors import Conflict
 from dataplane.metadata.models import BucketStateRow, RegionLabelRow, StoreNumberRow
 
@@ -71,6 +71,10 @@ def adopt(region: Region, database_id: UUID) -> None:
     highest = max(store_numbers().values(), default=0)
     row = Region.objects.filter(pk=region.pk)
     row.filter(next_store_number__lte=highest).update(next_store_number=highest + 1)
+    for kept in FormerRegion.objects.filter(name=region.name, database_id=database_id).values(
+        *FormerRegion.RESTORED_FIELDS
+    ):
+        row.filter(database_id=None).update(**kept)
     since = Now() if _is_replacement(region.name, region.database_id) else None
     row.exclude(database_id=database_id).update(database_id=database_id, database_since=since)
 

@@ -1,15 +1,15 @@
-"""Creates and deletes regions. A region must exist before its first node starts and until its last one is gone."""
+"""Creates regions and finds their endpoints. `control.services.region_removal` deletes them."""
 
 from __future__ import annotations
 
 from django.db import transaction
 from django.db.models import F, Max
 
-from control.models import Bucket, Cell, Node, NodeState, Region, Store
+from control.models import FormerRegion, Node, NodeState, Region
 from control.naming import validate_region_name
 from control.services import audit
 from control.services.origin import AuditOrigin
-from dataplane.errors import AlreadyExists, InUse, NoSuchResource
+from dataplane.errors import AlreadyExists, Conflict
 
 _AUDITED = ("name",)
 _MAX_NODES = 1024
@@ -34,20 +34,19 @@ def create(name: str, *, origin: AuditOrigin) -> Region:
     return region
 
 
-def delete(region: Region, *, origin: AuditOrigin) -> None:
-    """Delete a region. Raises `InUse` if it has buckets, nodes, stores or cells."""
-    with transaction.atomic():
-        locked = Region.objects.select_for_update().filter(pk=region.pk).first()
-        if locked is None:
-            raise NoSuchResource("region", region.name)
-        counts = {
-            model._meta.verbose_name_plural: model.objects.filter(region=locked).count()
-            for model in (Bucket, Cell, Store, Node)
-        }
-        if dependents := ", ".join(f"{kind} ({count:,})" for kind, count in counts.items() if count):
-            raise InUse("region", region.name, dependents)
-        locked.delete()
-        audit.record(origin, "region.delete", region.name, before=audit.snapshot(region, *_AUDITED))
+def require_not_deleted(name: str) -> None:
+    """Raise `Conflict` if a starting node would bring a deleted region back, with the access that its options give."""
+    former = FormerRegion.objects.filter(name=name).first()
+    if former is not None and not Region.objects.filter(name=name).exists():
+        raise Conflict(
+            f"The region {name!r} was deleted on {former.deleted_at:%Y-%m-%d}. To bring it back, check that this "
+            f"node's options are still right, run `anvil admin regions create --name {name}`, and start it again."
+        )
+
+
+def was_deleted_with_region(node_id: str, region: str) -> bool:
+    """Return whether a running node has lost its registration, because its region was deleted since it started."""
+    return FormerRegion.objects.filter(name=region).exists() and not Node.objects.filter(node_id=node_id).exists()
 
 
 def missing_node_advice(name: str) -> str:

@@ -80,7 +80,7 @@ def begin_removal(store: Store, *, force: bool = False, origin: AuditOrigin) -> 
         active = _lock_active(store.region)
         remaining = [record for record in active if record.id != store.store_id]
         if not remaining:
-            raise InvalidArgument("drive", store.number, "it is the region's last drive; add another one before.")
+            raise InvalidArgument("drive", store.number, f"it is the region's last drive; {_last_advice(store.region)}")
         if not force:
             _require_room("drive", store.number, store.region, remaining)
         return _change(store, "store.remove", origin, state=StoreState.LEAVING.value)
@@ -98,9 +98,16 @@ def check_drainable(node: Node, *, force: bool) -> None:
     if len(remaining) == len(active):
         return
     if not remaining:
-        raise InvalidArgument("node", node.node_id, "no other node of the region has a drive; add another one before.")
+        reason = f"no other node of the region has a drive; {_last_advice(node.region)}"
+        raise InvalidArgument("node", node.node_id, reason)
     if not force:
         _require_room("node", node.node_id, node.region, remaining)
+
+
+def _last_advice(region: Region) -> str:
+    if Region.objects.exclude(pk=region.pk).exists():
+        return f"add another one before, or delete the whole region: anvil admin regions delete --name {region.name}"
+    return "add another one before."
 
 
 def leave_with_node(store: Store, *, origin: AuditOrigin) -> Store:

@@ -18,7 +18,6 @@ from control.services.invalidations import InvalidationKind, publish_invalidatio
 from control.services.lookup import get_app
 from control.services.origin import AuditOrigin
 from control.services.topology import regions
-from control.services.topology.nodes import register_node
 from dataplane.crypto.keys import DecryptionError, KeyRing
 from dataplane.errors import AlreadyExists, InUse, InvalidArgument, NoSuchResource, QuotaExceeded
 from tests.support.postgres import Databases
@@ -247,16 +246,10 @@ def test_a_deleted_app_takes_credentials_and_grants_along_and_says_so(
     }
 
 
-def test_a_region_is_ensured_and_deleted_only_when_nothing_belongs_to_it(region: Region, origin: AuditOrigin) -> None:
+def test_a_region_is_created_once(region: Region, origin: AuditOrigin) -> None:
     assert regions.ensure(region.name, origin=origin) == (region, False)
     with pytest.raises(AlreadyExists):
         regions.create(region.name, origin=origin)
-    node = register_node("node-1", region=region.name, origin=origin)
-    with pytest.raises(InUse, match="nodes"):
-        regions.delete(region, origin=origin)
-    node.delete()
-    regions.delete(region, origin=origin)
-    assert not Region.objects.exists()
 
 
 def test_two_who_make_the_same_tenant_get_one_and_a_refusal(control_databases: Databases, origin: AuditOrigin) -> None:

@@ -73,7 +73,7 @@ def test_move_from_the_embedded_database(machine: Machine, postgres_cluster: Clu
         assert has_photo(machine, app)
 
 
-def test_add_a_region(machine: Machine, databases: Databases, postgres_cluster: Cluster) -> None:
+def test_add_and_retire_a_region(machine: Machine, databases: Databases, postgres_cluster: Cluster) -> None:
     use_databases(machine, databases)
     with machine.serve(), temporary_machine() as europe:
         app = create_first_app(machine)
@@ -83,8 +83,22 @@ def test_add_a_region(machine: Machine, databases: Databases, postgres_cluster: 
             "postgresql://.../europe": postgres_cluster.create("manual_europe"),
             "https://s3.eu.example.com": europe.url,
         }
-        europe.configure(shell_block("deploy/own-postgresql.md", "REGION=europe", addresses))
+        europe.configure(shell_block("deploy/regions.md", "REGION=europe", addresses))
         with europe.serve():
             upload_photo(App(europe.url, "europe", app.access_key, app.secret_key))
             response = app.raw("GET", f"/photos/{PHOTO_KEY}")
             assert (response.status, response.headers["x-amz-bucket-region"]) == (301, "europe")
+
+        retire = shell_block("deploy/regions.md", "--name europe\n")
+        with europe.serve() as node:
+            in_europe = App(europe.url, "europe", app.access_key, app.secret_key)
+            assert "still has buckets (1)" in europe.run(retire, status=1)
+            in_europe.s3().delete_object(Bucket="photos", Key=PHOTO_KEY)
+            in_europe.s3().delete_bucket(Bucket="photos")
+            in_europe.client("s3vectors").create_vector_bucket(vectorBucketName="media")
+            assert "still has vector buckets (1)" in europe.run(retire, status=1)
+            in_europe.client("s3vectors").delete_vector_bucket(vectorBucketName="media")
+            europe.run(retire)
+            assert node.process.wait(200) == 0
+        assert "The region 'europe' was deleted" in europe.run("anvil serve", status=1)
+        assert "europe" not in machine.run("anvil cluster status")

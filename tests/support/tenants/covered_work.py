@@ -119,7 +119,7 @@ JOBS: Final = (
     "packing packing-backlog personaldb-projections rebalance recheck-lost-versions recovery-window relation-writers "
     "replication report-client-load report-healing retired-blobs scrub see-regions see-stores server-key "
     "server-key-uses show-lost-stores statistics storage-classes text-indexes tier-scrub usage "
-    "usage-report vectors watch-stores watch-drives trim-heap mirrors state-watch measure-resources"
+    "usage-report vectors watch-regions watch-stores watch-drives trim-heap mirrors state-watch measure-resources"
 )
 EXEMPT_JOBS: Final = {
     _CLUSTER: (
