@@ -10,7 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Final, NamedTuple
-from urllib.parse import quote, unquote
+from urllib.parse import quote
 
 from anvil.s3 import protocol
 from anvil.s3.errors import S3ResponseError
@@ -23,7 +23,6 @@ from control.store_access import StoreTimeout
 
 _ENCRYPTION: Final = "x-amz-server-side-encryption"
 _CHANGED: Final = "It was changed meanwhile, so it was kept."
-_UNREADABLE: Final = "It cannot be read. If it is encrypted with SSE-C, copy it with a program that has its key."
 _TAKEN: Final = "Another object has appeared or changed under the new name, so both were kept."
 
 
@@ -92,7 +91,7 @@ class ObjectMover:
         if replaces and not size and self.is_one_bucket and self._link_target(key) == new_key:
             raise _conflict("It is a link to the object that it would replace, so both were kept.")
         if self.renames and not is_there:
-            self._write("PUT", new_key, {"renameObject": ""}, condition | {"x-amz-rename-source": quote(key)})
+            self._rename(key, new_key, condition)
             return None
         found = self._read(key)
         if is_there and found.size:
@@ -115,6 +114,15 @@ class ObjectMover:
         with suppress(S3ResponseError):
             self.target.objects.send("DELETE", new_key, {"uploadId": upload_id})
 
+    def _rename(self, key: str, new_key: str, condition: Mapping[str, str]) -> None:
+        headers = {**condition, "x-amz-rename-source": quote(key)}
+        try:
+            self._write("PUT", new_key, {"renameObject": ""}, headers, source_right="delete")
+        except S3ResponseError as error:
+            if error.code == "InvalidRequest":
+                self._read(key)  # Raises a clearer message for SSE-C.
+            raise
+
     def _link_target(self, key: str) -> str | None:
         return details.link_target(self.source.objects, details.describe(self.source.objects, key))
 
@@ -124,7 +132,7 @@ class ObjectMover:
             headers = objects.send("HEAD", key, {}).headers
         except S3ResponseError as error:
             reason = {
-                400: _UNREADABLE,
+                400: "It cannot be read. If it is encrypted with SSE-C, copy it with a program that has its key.",
                 404: "It no longer exists, or is a link whose target does not.",
             }.get(error.http_status, error.message)
             raise GatewayError(error.http_status, error.code, reason) from None
@@ -202,7 +210,14 @@ class ObjectMover:
         return StoredPart(number, length, protocol.read_write_result(reply).etag, "")
 
     def _write(
-        self, method: str, new_key: str, query: Mapping[str, str], headers: Mapping[str, str], body: bytes = b""
+        self,
+        method: str,
+        new_key: str,
+        query: Mapping[str, str],
+        headers: Mapping[str, str],
+        body: bytes = b"",
+        *,
+        source_right: str = "read",
     ) -> bytes:
         """Return only once the store has confirmed the write. The client raises for an error after the status 200."""
         try:
@@ -210,11 +225,9 @@ class ObjectMover:
                 method, new_key, query, {**headers, **protocol.ACCEPT_LATE_ERRORS}, body
             ).body
         except S3ResponseError as error:
-            if "renameObject" in query and error.code == "InvalidRequest":
-                self._read(unquote(headers["x-amz-rename-source"]))  # Raises a clearer message for SSE-C.
             if error.code == "AccessDenied":
-                needed = "delete" if "renameObject" in query else "read"
-                advice = f"You need the rights to {needed} it and to write {self.target.objects.bucket}/{new_key}."
+                target = f"{self.target.objects.bucket}/{new_key}"
+                advice = f"You need the rights to {source_right} it and to write {target}."
                 raise GatewayError(error.http_status, error.code, f"{error.message.rstrip('.')}. {advice}") from None
             if error.code != "PreconditionFailed":
                 raise
