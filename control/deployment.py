@@ -41,7 +41,7 @@ class RegionalServices:
     report: Callable[[Any], list[Any]] = list
     """A function that returns the rows of a read-only query, from a replica if there is one."""
     check_database: Callable[[], None] = _no_database
-    """A function that raises `Conflict` if the regional database belongs to another region."""
+    """A function that raises `Conflict` if the regional database is not, or no longer, that of the region."""
 
     def require(self, region: str) -> None:
         if region != self.region:

@@ -21,7 +21,7 @@ from django.db import connections
 from anvil_durability.backup.manifest import read_deployment, read_manifest
 from anvil_durability.backup.rows.saved_tables import SavedTables
 from anvil_durability.backup.rows.snapshot import open_connection
-from anvil_durability.backup.rows.tables import DEPLOYMENT_LEASE, RESTORE_LEASE
+from anvil_durability.backup.rows.tables import RESTORE_LEASE
 from anvil_durability.backup.targets.base import BackupFailed, BackupTarget, DamagedFile
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS
@@ -29,6 +29,7 @@ from anvil_durability.options import DurabilityOptions
 from dataplane.crypto.envelope import Envelope
 from dataplane.crypto.keys import KeyRing
 from dataplane.metadata.database.tables import LEASE
+from dataplane.metadata.models.region import DEPLOYMENT_LEASE
 
 _AUDIT: Final = "control_auditentry"
 _CREATE_ID: Final = f"""

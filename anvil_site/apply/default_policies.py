@@ -39,7 +39,7 @@ def review_default_policies(listed: Sequence[DefaultBucket], origin: AuditOrigin
         review = _Review(
             origin,
             earlier=_names(AppliedFile.objects.filter(**own)),
-            in_files=_names(AppliedFile.objects.exclude(**own)),
+            in_files=_names(AppliedFile.in_force().exclude(**own)),
             nodes=node_claims.OtherNodes(origin, node_claims.BUCKETS),
         )
         ids = [each.split(":")[2] for each in review.earlier if each.startswith("1:policy:")]

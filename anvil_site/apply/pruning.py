@@ -67,7 +67,7 @@ class AccessReview:
             self._foreign = {key: file.access.pop(key) for key in tenants_of_other_files(file.name, tenants)}
         self._earlier = {each for file in self._records for each in chain(*file.access.values())}
         self._other_files: dict[str, set[AppliedFile]] = defaultdict(set)
-        for file in AppliedFile.objects.exclude(region=self._region, name__in=file_names):  # Regions share their apps.
+        for file in AppliedFile.in_force().exclude(region=self._region, name__in=file_names):  # Regions share apps.
             for each in chain(*file.access.values()):
                 self._other_files[each].add(file)
         self._earlier_tenants = Q(pk__in=[key for file in self._records for key in file.access if key != _SETTINGS])

@@ -9,9 +9,11 @@ from __future__ import annotations
 import functools
 import os
 import sys
+import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
+from uuid import UUID
 
 from anvil_durability.cluster.membership import ClusterFiles
 from anvil_durability.databases.binaries import select_binaries
@@ -125,7 +127,6 @@ def install_deployment(options: Options, key_ring: Callable[[], KeyRing] | None 
 def _deployment(options: Options, key_ring: Callable[[], KeyRing] | None) -> Deployment:
     from anvil_site.node.cluster.database_report import read_cluster_database  # noqa: PLC0415
     from control.deployment import Deployment, RegionalServices  # noqa: PLC0415
-    from control.services.topology.region_database import require_region  # noqa: PLC0415
     from dataplane.crypto.keys import KeyRing  # noqa: PLC0415
     from dataplane.metadata.buckets.bucket_states import RegionalBucketStates  # noqa: PLC0415
 
@@ -134,9 +135,8 @@ def _deployment(options: Options, key_ring: Callable[[], KeyRing] | None) -> Dep
         from anvil_site.node.cluster.invalidation_broadcast import invalidation_sender  # noqa: PLC0415 - where there are others
 
         notify_nodes = invalidation_sender(layout)
-    check = functools.cache(lambda: require_region(options.region))
     report = _reports(options.regional_database_replica_url) or list
-    regional = RegionalServices(options.region, RegionalBucketStates(REGIONAL_ALIAS), report, check)
+    regional = RegionalServices(options.region, RegionalBucketStates(REGIONAL_ALIAS), report, _database_check(options))
     accountless = options.accountless_tenant
 
     def explain(question: AccessQuery) -> Explanation:
@@ -160,6 +160,23 @@ def _deployment(options: Options, key_ring: Callable[[], KeyRing] | None) -> Dep
         global_report=_reports(options.global_database_replica_url),
         sign_in=sign_in_config(options),
     )
+
+
+def _database_check(options: Options) -> Callable[[], None]:
+    """Return a check that the regional database is the region's. A success counts for at most a second."""
+    from control.services.topology import region_database  # noqa: PLC0415
+
+    @functools.cache
+    def identify() -> UUID | None:
+        region_database.require_region(options.region)
+        return region_database.read_database_id()
+
+    @functools.lru_cache(maxsize=1)
+    def check(_second: int) -> None:
+        if (database_id := identify()) is not None:
+            region_database.require_current(options.region, database_id)
+
+    return lambda: check(int(time.monotonic()))
 
 
 def _reports(replica_url: str | None) -> Callable[[Any], list[Any]] | None:

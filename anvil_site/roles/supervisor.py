@@ -74,7 +74,6 @@ from anvil_site.roles.child_commands import define_children
 from anvil_site.tls.directory import TlsFileError
 from anvil_site.tls.reloading import SharedCertificate, open_certificate
 from control.services.origin import AuditOrigin
-from control.services.topology import regions
 from dataplane.crypto.keys import KeyRing
 from dataplane.crypto.vault_rejections import REJECTION_FILE
 from dataplane.erasure.profile import choose_profile
@@ -258,7 +257,7 @@ class Supervisor:
         accept_loss = self._accept_loss and failure is None
         root_hash = provisioning.hash_root_password(self._options) if storage.is_first_start else None
         self._open_databases(storage, accept_loss=accept_loss)
-        regions.require_not_deleted(self._options.region)
+        region_check.refuse_deleted_region(self._options, identity.node_id)
         origin = AuditOrigin(f"node:{identity.node_id}")
         api_url = self._options.public_api or api.url(self._certificate)
         admin_url = f"{admin.url(self._certificate)}/admin/"

@@ -21,12 +21,16 @@ def _access_entry(entry: Any) -> str:
     return f"{entry} to {entry.bucket.name}/{entry.folder}"
 
 
+def _bucket(bucket: Any) -> str:
+    return f"{bucket.name} of {bucket.tenant.name}{' (Object Lock)' if bucket.object_lock else ''}"
+
+
 def _setting(document: Any) -> str:
     return f"{document.kind.replace('-', ' ')} {document.name}".strip()
 
 
 WORDINGS: Final[dict[str, Wording | None]] = {
-    "Bucket": Wording("Buckets", lambda row: f"{row.name} of {row.tenant.name}"),
+    "Bucket": Wording("Buckets", _bucket),
     "Node": Wording("Nodes", lambda row: row.hostname or row.node_id),
     "AdminUser": Wording("Console accounts"),
     "App": Wording("Apps"),
@@ -74,7 +78,8 @@ def describe_deleted(row: Model, others: Iterable[QuerySet[Any]]) -> list[str]:
         wording = WORDINGS.get(model.__name__)
         if wording is not None and (names := [wording.name(each) for each in rows[:MAX_NAMED]]):
             more = rows.count() - len(names)
-            lines[model.__name__] = f"{wording.heading}: {', '.join(names)}{f' and {more:,} more' if more > 0 else ''}"
+            shown = ", ".join(dict.fromkeys(names) if model.__name__ == "BucketDocument" else names)
+            lines[model.__name__] = f"{wording.heading}: {shown}{f' and {more:,} more' if more > 0 else ''}"
     return [lines[name] for name in WORDINGS if name in lines]
 
 

@@ -46,6 +46,8 @@ class StrictFieldsMixin:
     def _changed_fixed_settings(self, data: Mapping[str, Any], fields: Mapping[str, Any]) -> dict[str, str]:
         """Return the present values, as JSON, of the read-only settings for which an update has other ones."""
         names = [name for name in _SETTINGS if name in data and name in fields and fields[name].read_only]
+        if "fixed_weight" in data:  # A store's weight follows from it, so a repeated request has an outdated one.
+            names = [name for name in names if name != "weight"]
         if not names or (instance := self.instance) is None:  # type: ignore[attr-defined]
             return {}
         present = json.loads(JSONRenderer().render(self.to_representation(instance)))  # type: ignore[attr-defined]

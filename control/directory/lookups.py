@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime
 from functools import partial
 from typing import Any
@@ -45,6 +45,7 @@ from control.services import audit
 from control.services.accounts import encryption_keys, key_deletion, tenants
 from control.services.buckets import bucket_documents, buckets
 from control.services.invalidations import InvalidationKind
+from control.services.lookup import get_region
 from control.services.names import stored_policies
 from control.services.origin import AuditOrigin
 from dataplane.contracts.buckets import EMPTY_DOCUMENTS, BucketRecord, DocumentKind
@@ -53,7 +54,7 @@ from dataplane.contracts.principals import Credential, Principal
 from dataplane.contracts.seals import NamedKey
 from dataplane.crypto.keys import KeyRing
 from dataplane.crypto.vault import VaultTransit
-from dataplane.errors import NoSuchBucket
+from dataplane.errors import Conflict, MetadataUnavailable, NoSuchBucket
 from dataplane.runtime.sized_cache import SizedCache
 
 CAPACITY_BYTES = 4 << 20
@@ -99,6 +100,8 @@ class DjangoDirectory:
         self._key_ring = key_ring
         self._regional = regional
         self._prepare = prepare
+        # A self-managed cluster is the only region, and the check could wait for its primary.
+        self._load_buckets = load_buckets if standby else partial(_load_buckets_if_current, regional=regional)
         readers = threads or OrmThreadPool("directory-read", READ_THREADS, repeatable=True)
         self._readers = readers if standby is None else StandbyThreadPool(readers, standby)
         self._writers = threads or OrmThreadPool("directory-write", WRITE_THREADS, repeatable=False)
@@ -129,7 +132,7 @@ class DjangoDirectory:
         self._roles: LookupCache[Principal] = cache("roles", self._role_loader.start, groups_of=_tenant_group)
         self._apps: LookupCache[Principal] = cache("apps", self._app_loader.start, groups_of=_tenant_group)
         self._buckets: LookupCache[BucketRecord] = cache(
-            "buckets", self._loader("buckets", load_buckets).start, groups_of=_tenant_group
+            "buckets", self._loader("buckets", self._load_buckets).start, groups_of=_tenant_group
         )
         self._bucket_ids: LookupCache[list[int]] = cache(
             "bucket IDs", self._loader("bucket IDs", load_bucket_ids, self._regional.region).start
@@ -144,7 +147,7 @@ class DjangoDirectory:
         )
         self._rewritten_for: LookupCache[str] = cache(
             "vector policies",
-            partial(self._readers.submit, _finish_rewrites, self._regional.region),
+            partial(self._readers.submit, _finish_rewrites, self._regional),
             groups_of=lambda tenant_id: (tenant_id,),
         )
         self._notified_caches: tuple[LookupCache[Any], ...] = (
@@ -443,6 +446,17 @@ def bucket_records_with(kind: DocumentKind, bucket_ids: Collection[int]) -> list
     return [(bucket_record(document.bucket), document.text) for document in found]
 
 
+def _load_buckets_if_current(
+    names: Sequence[str], *, regional: RegionalServices, prepare: bool
+) -> Mapping[str, BucketRecord]:
+    """Load buckets, unless they are now served by another site under the name of this node's region."""
+    try:
+        regional.check_database()
+    except Conflict as error:
+        raise MetadataUnavailable(str(error)) from error
+    return load_buckets(names, prepare=prepare)
+
+
 def _load_document(key: str) -> tuple[str, str] | None:
     """Return the bucket's name and the text of a document that was not loaded with the bucket."""
     bucket_id, _, kind, bucket_name = key.split("/", 3)
@@ -457,9 +471,11 @@ def _load_encryption_key(key: str, key_ring: KeyRing) -> NamedKey | None:
     return found
 
 
-def _finish_rewrites(region: str, key: str) -> str:
+def _finish_rewrites(regional: RegionalServices, key: str) -> str:
+    # Vector buckets have no global row, so nothing else ends their use when their region is deleted.
+    regional.require(get_region(regional.region).name)
     tenant_id = key.partition("/")[0]
-    stored_policies.finish_pending_rewrites(int(tenant_id), region)
+    stored_policies.finish_pending_rewrites(int(tenant_id), regional.region)
     return tenant_id
 
 

@@ -23,7 +23,7 @@ from control.services.accounts.limits import QUOTA_FIELDS, RATE_FIELDS
 from control.services.destination_health import health_of
 from control.services.region_status import RegionStatus
 
-REGION_COLUMNS = ("name", "nodes", "stores", "buckets", "created_at", "state", "last_seen_at", "versions")
+REGION_COLUMNS = ("name", "nodes", "stores", "buckets", "created_at", "state", "last_seen_at", "free_bytes", "versions")
 STORE_COLUMNS = (
     "number",
     "region",

@@ -1,6 +1,21 @@
-"""Remembers the regions that were deleted while they had nodes."""
+"""Remembers the regions that were deleted while they had nodes, and keeps those nodes out."""
 
 from django.db import migrations, models
+from django.db.models.functions import Now
+
+FUNCTION = """
+CREATE FUNCTION control_refuse_deleted_node() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN
+    IF EXISTS (SELECT FROM control_formerregion WHERE node_ids ? NEW.node_id) THEN
+        RAISE EXCEPTION 'The region of the node % was deleted. See `anvil admin regions reinstate`.', NEW.node_id;
+    END IF;
+    RETURN NEW;
+END $$ SET search_path FROM CURRENT
+"""
+TRIGGER = """
+CREATE TRIGGER refuse_deleted_node BEFORE INSERT ON control_node
+FOR EACH ROW EXECUTE FUNCTION control_refuse_deleted_node()
+"""
 
 
 class Migration(migrations.Migration):
@@ -12,13 +27,14 @@ class Migration(migrations.Migration):
         migrations.CreateModel(
             name="FormerRegion",
             fields=[
-                ("name", models.CharField(db_collation="C", max_length=63, primary_key=True, serialize=False)),
+                ("id", models.BigAutoField(auto_created=True, primary_key=True, serialize=False, verbose_name="ID")),
+                ("name", models.CharField(db_collation="C", max_length=63)),
                 ("database_id", models.UUIDField(null=True)),
-                ("tolerated_nodes", models.SmallIntegerField(null=True)),
-                ("tolerated_drives", models.SmallIntegerField()),
-                ("has_encrypted_content", models.BooleanField()),
-                ("deleted_at", models.DateTimeField()),
+                ("node_ids", models.JSONField()),
+                ("rows", models.JSONField(null=True)),
+                ("deleted_at", models.DateTimeField(db_default=Now())),
             ],
             options={"default_permissions": ()},
         ),
+        migrations.RunSQL([FUNCTION, TRIGGER], "DROP FUNCTION control_refuse_deleted_node CASCADE"),
     ]

@@ -46,21 +46,14 @@ class Region(models.Model):
 
 
 class FormerRegion(models.Model):
-    """A region that was in use when it was deleted. Its nodes, drives and database may still exist, and return.
+    """A region that was in use when it was deleted. Its nodes, drives and database may still exist."""
 
-    While no `Region` has the name, such nodes refuse to start. The row stays after that, because a node that has been
-    cut off all along must still learn that it has to stop.
-    """
-
-    RESTORED_FIELDS = ("tolerated_nodes", "tolerated_drives", "has_encrypted_content")
-    """The fields that a region of this name gets back if it starts on the same database."""
-
-    name = models.CharField(max_length=63, db_collation="C", primary_key=True)
+    name = models.CharField(max_length=63, db_collation="C")
     database_id = models.UUIDField(null=True)
-    tolerated_nodes = models.SmallIntegerField(null=True)
-    tolerated_drives = models.SmallIntegerField()
-    has_encrypted_content = models.BooleanField()
-    deleted_at = models.DateTimeField()
+    node_ids = models.JSONField()
+    rows = models.JSONField(null=True)
+    """The rows of the region and of its cells, nodes and stores by model, or null if it cannot come back."""
+    deleted_at = models.DateTimeField(db_default=Now())
 
     class Meta:
         default_permissions = ()

@@ -53,6 +53,21 @@ CREATE TRIGGER refuse_old_node BEFORE INSERT OR UPDATE OF version ON control_nod
         AND (new.started_at = statement_timestamp())))
     EXECUTE FUNCTION control_refuse_old_node();
 
+-- Keeps the nodes of a deleted region out, also those of the last release, which do not check that themselves.
+CREATE FUNCTION control_refuse_deleted_node() RETURNS trigger
+    LANGUAGE plpgsql
+    SET search_path TO '$user', 'public'
+    AS $$
+BEGIN
+    IF EXISTS (SELECT FROM control_formerregion WHERE node_ids ? NEW.node_id) THEN
+        RAISE EXCEPTION 'The region of the node % was deleted. See `anvil admin regions reinstate`.', NEW.node_id;
+    END IF;
+    RETURN NEW;
+END $$;
+
+CREATE TRIGGER refuse_deleted_node BEFORE INSERT ON control_node
+    FOR EACH ROW EXECUTE FUNCTION control_refuse_deleted_node();
+
 -- The following functions store the state that releases before 0.5.0 kept only in the audit trail. Each converts one
 -- entry, and entries are converted in their order.
 CREATE FUNCTION control_convert_deactivation(entry control_auditentry) RETURNS void

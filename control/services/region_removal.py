@@ -1,8 +1,7 @@
 """Retires an empty region, or gives up a lost one with its buckets.
 
-Only global rows are deleted. The region's own database and drives stay as they are, so a region that returns finds
-itself beside a global database that has forgotten it, as after a restore: its buckets are unclaimed until an operator
-gives them back.
+Only global rows are deleted. The region's own database and drives stay as they are, so `former_regions.reinstate` can
+bring it back. Its buckets are then unclaimed, as after the restore of an older global database.
 """
 
 from __future__ import annotations
@@ -10,15 +9,16 @@ from __future__ import annotations
 from typing import Final
 
 from django.db import transaction
-from django.db.models.functions import Now
 from django.utils.timezone import localtime
 
-from control.models import AppliedFile, Cell, FormerRegion, Node, Region, Store
+from control.models import Cell, Node, Region, Store
+from control.naming import first_names
 from control.services import audit, region_status
 from control.services.buckets import bucket_phases, unclaimed_buckets
+from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
 from control.services.region_status import RegionState, RegionStatus
-from control.services.topology import event_targets, region_database
+from control.services.topology import event_targets, former_regions, region_database
 from control.services.topology.nodes import LOST_AFTER_SECONDS
 from dataplane.errors import Conflict, InUse
 from dataplane.metadata.models import TaskRow, TierCopyRow, VectorBucketRow
@@ -26,8 +26,9 @@ from dataplane.metadata.models.vector import SYNTHETIC_TENANT_BASE
 from dataplane.metadata.tasks.kinds import TaskKind
 
 LOSS_WARNING: Final = (
-    "The region's buckets and vector buckets go with it, also those with Object Lock, and others can take their names. "
-    "To keep them, restore the region from a backup or from its drives instead."
+    "Its buckets go with it, also those with Object Lock, and so do its backup schedules and its vector buckets, which "
+    "cannot be listed from here. Others can then take the buckets' names, and their encryption keys can be deleted. "
+    "To keep them, restore the region's backup or recover it instead."
 )
 _RUNNING: Final = (RegionState.UP, RegionState.DEGRADED)
 _DELIVERIES: Final = (TaskKind.NOTIFY_WEBHOOK, TaskKind.PUBLISH_EVENTS, TaskKind.REPLICATE_OBJECT)
@@ -54,7 +55,11 @@ def give_up(region: Region, *, origin: AuditOrigin) -> None:
 
 def may_be_lost(status: RegionStatus) -> bool:
     """Return whether the region may hold data, and only `give_up` can delete it."""
-    return not status.is_local and status.state not in _RUNNING and bool(status.buckets or _was_used(status))
+    return (
+        not status.is_local
+        and status.state not in _RUNNING
+        and bool(status.buckets or former_regions.was_used(status.row))
+    )
 
 
 def check_retirement(status: RegionStatus) -> None:
@@ -67,15 +72,18 @@ def check_retirement(status: RegionStatus) -> None:
         )
     if status.buckets:
         raise InUse("region", name, f"buckets ({status.buckets:,})")
-    if not _was_used(status):
+    if not former_regions.was_used(status.row):
         return
     if not status.is_local:
+        hosts = (node.hostname or node.node_id for node in status.nodes)
         raise Conflict(
             f"Only the nodes of the region {name!r} can confirm that it is empty, because its vector buckets are in "
-            f"its own database. Delete it through one of them: {', '.join(status.endpoints[:3]) or 'see its nodes'}."
+            f"its own database. Use the command or the console on one of them: {first_names(hosts) or 'start one'}."
         )
     if not any(each.state in _RUNNING and not each.is_local for each in region_status.describe_all()):
         raise Conflict(f"The region {name!r} cannot be deleted, because no other region is running.")
+    if old := [node.hostname or node.node_id for node in status.nodes if node.version.startswith("0.4.")]:
+        raise Conflict(f"These nodes of version 0.4 would keep running. Upgrade them first: {', '.join(old)}.")
     _require_empty_database(name)
 
 
@@ -88,11 +96,6 @@ def check_loss(status: RegionStatus) -> None:
             f"The region {status.name!r} is not lost: it was seen at {localtime(status.last_seen_at):%H:%M:%S %Z}. It "
             f"can be given up once it has been silent for {LOST_AFTER_SECONDS / 60:g} minutes."
         )
-
-
-def _was_used(status: RegionStatus) -> bool:
-    """A restored global database has none of the other regions' nodes, and version 0.4 records no database."""
-    return status.row.database_id is not None or status.row.nodes.exists()
 
 
 def _require_empty_database(name: str) -> None:
@@ -129,13 +132,11 @@ def _delete(status: RegionStatus, action: str, origin: AuditOrigin) -> None:
         "nodes": [node.node_id for node in status.nodes],
         "backup_places": list(row.backup_schedules.values_list("place", flat=True)),
     }
-    if _was_used(status):
-        kept = {field: getattr(row, field) for field in ("database_id", *FormerRegion.RESTORED_FIELDS)}
-        FormerRegion.objects.update_or_create(name=row.name, defaults={**kept, "deleted_at": Now()})
-    # Its files must not keep access alive that the files of other regions stop giving.
-    AppliedFile.objects.filter(region=row.name).delete()
+    if former_regions.was_used(row):
+        former_regions.remember(row)
     for model in (Store, Node, Cell):
         model.objects.filter(region=row).delete()
     row.delete()
     audit.record(origin, action, status.name, before=before)
+    publish_invalidation(InvalidationKind.EVERYTHING, status.name)
     event_targets.disable_undefined(origin=origin)

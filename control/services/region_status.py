@@ -9,6 +9,7 @@ import enum
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from functools import partial
 from typing import Final
 
 from django.db.models import Count, Max, Prefetch, QuerySet
@@ -18,7 +19,7 @@ from django.utils.timezone import localtime
 from control.deployment import get_deployment_or_none
 from control.models import Node, NodeState, Region, Store
 from control.services.topology.capacity import Capacity, total_capacity
-from control.services.topology.lost_stores import down_nodes, loss_of, usable_stores
+from control.services.topology.lost_stores import down_nodes, loss_of, recorded_loss
 from control.services.topology.nodes import LOST_AFTER_SECONDS
 from dataplane.contracts.storage import StoreState
 from dataplane.errors import NoSuchResource
@@ -48,7 +49,7 @@ class RegionStatus:
     stores: int
     lost_stores: int
     room: Capacity
-    """The capacity of the active stores that are not lost."""
+    """The capacity of the active stores that are not lost, as of their last reports."""
     buckets: int
 
     @property
@@ -127,13 +128,15 @@ def _describe(regions: QuerySet[Region]) -> list[RegionStatus]:
     found = []
     for row in rows.prefetch_related(nodes, stores):
         drives, seen_at = list(row.stores.all()), seen.get(row.name)
-        lost = sum(loss_of(store, down) is not None for store in drives)
         if seen_at is None:
             state = RegionState.NO_NODES
         elif (row.now - seen_at).total_seconds() > LOST_AFTER_SECONDS:
             state = RegionState.SILENT
         else:
-            state = RegionState.DEGRADED if lost else RegionState.UP
+            state = RegionState.DEGRADED if any(loss_of(store, down) for store in drives) else RegionState.UP
+        # Silence says nothing about the drives, so their last reports stand.
+        find_loss = recorded_loss if state is RegionState.SILENT else partial(loss_of, down=down)
+        working = [store for store in drives if find_loss(store) is None]
         found.append(
             RegionStatus(
                 row,
@@ -142,8 +145,8 @@ def _describe(regions: QuerySet[Region]) -> list[RegionStatus]:
                 last_seen_at=seen_at,
                 nodes=list(row.nodes.all()),
                 stores=len(drives),
-                lost_stores=lost,
-                room=total_capacity(usable_stores(drives)),
+                lost_stores=len(drives) - len(working),
+                room=total_capacity(store for store in working if store.state == StoreState.ACTIVE),
                 buckets=row.bucket_count,
             )
         )

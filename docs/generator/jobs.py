@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from anvil_durability.backup.rows.tables import DEPLOYMENT_LEASE, RESTORE_LEASE
+from anvil_durability.backup.rows.tables import RESTORE_LEASE
 from anvil_durability.server_keys.rewrap_state import LEASE_NAME as KEY_REWRAP
 from anvil_durability.snapshots.catalog import LEASE_NAME as METADATA_SNAPSHOT
 from anvil_site.node.start.copy_check import NAME as LOCATION
@@ -22,6 +22,7 @@ from dataplane.jobs.scans.pass_names import LOSSES, MOVES, REBALANCE
 from dataplane.jobs.verify.recheck import RECHECK
 from dataplane.metadata.buckets.lifecycle_queue import COUNTS_LEASE as LIFECYCLE_COUNTS
 from dataplane.metadata.journal.usage_rows import NAME as USAGE
+from dataplane.metadata.models.region import DEPLOYMENT_LEASE
 from dataplane.metadata.redundancy.backup_rows import LEASE_NAME as BACKUP
 from dataplane.metadata.redundancy.client_load_rows import CLIENT_LOAD
 from dataplane.metadata.redundancy.lost_versions import LOST_VERSIONS

@@ -3769,7 +3769,7 @@ paths:
   /api/v1/regions/{name}/give-up/:
     post:
       operationId: regions_give_up_create
-      description: Give up a silent region with its buckets. `buckets/?region__name=NAME`
+      description: Give up a silent region with its buckets. `buckets/?region=NAME`
         lists them.
       summary: Give up a silent region with its buckets
       parameters:

@@ -128,6 +128,8 @@ class BucketRestoreReport:
     """Objects of the backup that the bucket still has, but behind a delete marker."""
     superseded: int = 0
     """Versions that the bucket lacks and does not get, because their key has another version or a marker."""
+    is_recreated: bool = False
+    """Whether the bucket itself was missing, and has been brought back."""
 
     def omit(self, what: str, reason: str) -> None:
         self.left_out += 1

@@ -155,6 +155,7 @@ class BucketRestore:
             saved = without_former_holders(saved, changed_names(self._tables, saved), self._report.notify)
         bucket = resolve_destination(self._options, saved, request, self._report.notify)
         if was_deleted:
+            self._report.is_recreated = True
             for notice in access_entry_notices(self._tables, saved.row):
                 self._report.notify(notice)
         record = load_bucket(bucket.name)

@@ -41,6 +41,7 @@ from dataplane.metadata.database.tables import (
     UPLOAD_PART,
     VERSION_PART,
 )
+from dataplane.metadata.models.region import DEPLOYMENT_LEASE
 from dataplane.metadata.models.trace import LogLineRow
 from dataplane.metadata.tasks.kinds import TaskKind
 
@@ -49,8 +50,6 @@ DATABASES: Final = {"global": GLOBAL_ALIAS, "regional": REGIONAL_ALIAS}
 SCHEDULE: Final = "control_backupschedule"
 TOPOLOGY_TABLES: Final = ("control_cell", "control_node", "control_store")
 """The tables that describe the cluster's topology. They are not backed up, because a restored cluster has its own."""
-DEPLOYMENT_LEASE: Final = "deployment"
-"""The name of a lease that is never acquired or backed up. Its cursor identifies the regional database."""
 RESTORE_LEASE: Final = "restore"
 _LOG_LINE: Final = LogLineRow._meta.db_table
 _EXCLUDED_TABLES: Final = {

@@ -138,6 +138,8 @@ class Command(BackupCommand):
             )
         if request.repair and not report.left_out:
             self.stderr.write("All objects in the bucket are readable.")
+        elif report.is_recreated and not (report.keys or report.left_out):
+            self.stderr.write("The bucket is back with its settings. The backup has no key that it lacks.")
         elif not (report.keys or report.left_out or report.repaired or report.superseded):
             self.stderr.write(
                 f"Nothing was restored: the backup {manifest.id} has no key that the bucket lacks. If the objects were "

@@ -1,15 +1,18 @@
-"""Exports when the other regions were last seen, and stops a node whose own region has been deleted."""
+"""Exports when the other regions were last seen, and stops a node whose own region has been deleted or replaced."""
 
 from __future__ import annotations
 
 import logging
 import os
 import signal
+from collections.abc import Mapping
+from datetime import datetime
 
 from anvil_durability.databases.in_thread import in_thread
 from anvil_site.node.processes.running_node import RunningNode
+from control.deployment import get_deployment
 from control.services import region_status
-from control.services.topology import regions
+from dataplane.errors import Conflict
 from dataplane.tasks.registry import LONG_IDLE_INTERVAL_SECONDS, PeriodicJob
 from dataplane.telemetry import metrics
 
@@ -28,17 +31,25 @@ class RegionWatch:
         return PeriodicJob("watch-regions", self.run, INTERVAL_SECONDS, LONG_IDLE_INTERVAL_SECONDS)
 
     async def run(self) -> None:
-        node = self._node
-        is_deleted, seen = await in_thread(
-            lambda: (regions.was_deleted_with_region(node.node_id, node.region), region_status.last_seen())
-        )
-        seen.pop(node.region, None)
+        seen: dict[str, datetime] = {}
+        try:
+            await in_thread(get_deployment().regional.check_database)
+            seen = await in_thread(region_status.last_seen)
+        except Conflict as error:
+            self._stop_node(str(error))
+        finally:
+            # A region that is cut off itself knows nothing of the others, and must not make them look silent.
+            self._export({name: seen_at for name, seen_at in seen.items() if name != self._node.region})
+
+    def _stop_node(self, reason: str) -> None:
+        if not self._is_stopping:
+            self._is_stopping = True  # A second signal would cut the running requests short.
+            logger.error("Stopping, because the node no longer belongs to its region", extra={"reason": reason})
+            os.kill(self._node.pid, signal.SIGTERM)
+
+    def _export(self, seen: Mapping[str, datetime]) -> None:
         for name in self._exported - seen.keys():
             metrics.REGION_LAST_SEEN.labels(name).set(metrics.ENDED)
         for name, seen_at in seen.items():
             metrics.REGION_LAST_SEEN.labels(name).set(seen_at.timestamp())
         self._exported = set(seen)
-        if is_deleted and not self._is_stopping:
-            self._is_stopping = True  # A second signal would cut the running requests short.
-            logger.error("Stopping, because the node's region has been deleted", extra={"region": node.region})
-            os.kill(node.pid, signal.SIGTERM)

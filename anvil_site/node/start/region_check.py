@@ -12,10 +12,15 @@ from anvil_site.configuration.options import Options
 from anvil_site.node.start.copy_check import pause_if_copied
 from control.services.buckets import regional_states, unclaimed_buckets
 from control.services.origin import AuditOrigin
-from control.services.topology import region_database, regions
+from control.services.topology import former_regions, region_database, regions
 from dataplane.errors import Conflict
 
 logger = logging.getLogger("anvil_site.node.start.region_check")
+
+
+def refuse_deleted_region(options: Options, node_id: str) -> None:
+    """Raise `Conflict` for a node or a database of a deleted region. Call this before the node changes anything."""
+    former_regions.require_present(options.region, regional_database_id(options), node_id)
 
 
 def join_region(options: Options, node_id: str, store_ids: Collection[str]) -> None:

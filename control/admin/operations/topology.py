@@ -10,8 +10,9 @@ from django.contrib import admin
 from django.db.models import QuerySet
 from django.http import HttpRequest
 from django.urls import URLPattern
+from django.utils.formats import date_format
 from django.utils.html import format_html, format_html_join
-from django.utils.timesince import timesince
+from django.utils.timezone import localtime
 from unfold.widgets import UnfoldAdminSelectWidget
 
 from control.admin.base import ConsoleAdmin, ServiceForm, label_column
@@ -54,13 +55,13 @@ class RegionAdmin(ConsoleAdmin):
 
     def get_list_display(self, request: HttpRequest) -> Any:
         """Tenants see whether a region works, but not what it has."""
-        details = ("last_seen", "node_count", "bucket_count", "free", "versions") if tenant_of(request) is None else ()
-        return ("name", "state", *details, "created_at")
+        details = ("last_seen", "node_count", "bucket_count", "free", "versions", "advice")
+        return ("name", "state", *(details if tenant_of(request) is None else ()))
 
     def get_readonly_fields(self, request: HttpRequest, obj: Any = None) -> Any:
         if obj is None:
             return ()
-        return (*self.get_list_display(request), *(("endpoints", "advice") if tenant_of(request) is None else ()))
+        return (*self.get_list_display(request), *(("endpoints",) if tenant_of(request) is None else ()), "created_at")
 
     @label_column("State", {"Up": "success", "Degraded": "warning", "Silent": "danger", "No nodes": "info"})
     def state(self, region: Region) -> str:
@@ -69,7 +70,7 @@ class RegionAdmin(ConsoleAdmin):
     @admin.display(description="Last seen")
     def last_seen(self, region: Region) -> str:
         seen_at = _status_of(region).last_seen_at
-        return "Never" if seen_at is None else f"{timesince(seen_at)} ago"
+        return "Never" if seen_at is None else date_format(localtime(seen_at), "DATETIME_FORMAT")
 
     @admin.display(description="Nodes")
     def node_count(self, region: Region) -> int:
@@ -95,7 +96,7 @@ class RegionAdmin(ConsoleAdmin):
     @admin.display(description="What to do")
     def advice(self, region: Region) -> str:
         status = _status_of(region)
-        return code_spans(status.problem or status.notice or regions.missing_node_advice(region.name) or "Nothing.")
+        return code_spans(status.problem or status.notice or regions.missing_node_advice(region.name) or "-")
 
     def deleted_with(self, row: Region) -> Iterable[QuerySet[Any]]:
         return [row.nodes.all(), *([row.buckets.all()] if region_removal.may_be_lost(_status_of(row)) else [])]

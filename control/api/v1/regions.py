@@ -73,7 +73,7 @@ class RegionViewSet(mixins.CreateModelMixin, mixins.DestroyModelMixin, viewsets.
     @extend_schema(request=RegionLossSerializer, responses={204: None})
     @action(detail=True, methods=["post"], url_path="give-up")
     def give_up(self, request: Request, name: str | None = None) -> Response:
-        """Give up a silent region with its buckets. `buckets/?region__name=NAME` lists them."""
+        """Give up a silent region with its buckets. `buckets/?region=NAME` lists them."""
         serializer = RegionLossSerializer(data=request.data)
         serializer.is_valid(raise_exception=True)
         region, confirmed = self.get_object(), serializer.validated_data["buckets"]

@@ -29,6 +29,7 @@ class Command(ControlCommand):
         if options["yes"] and not options["lost"]:
             raise CommandError("--yes confirms --lost. An empty region needs neither.", returncode=EXIT_USAGE)
         region = get_region(options["name"])
+        has_nodes = region.nodes.exists()
         if not options["lost"]:
             region_removal.retire(region, origin=self.origin(options))
         elif options["yes"]:
@@ -43,3 +44,5 @@ class Command(ControlCommand):
                 returncode=EXIT_FAILURE,
             )
         self.show({"deleted": region.name})
+        if has_nodes:
+            self.stderr.write("Its nodes stop when they learn of this. Their drives and database are not erased.")

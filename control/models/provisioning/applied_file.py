@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from django.db import models
 
+from control.models.region import FormerRegion, Region
+
 
 class AppliedFile(models.Model):
     region = models.TextField()
@@ -17,6 +19,12 @@ class AppliedFile(models.Model):
 
     def __str__(self) -> str:
         return self.name
+
+    @classmethod
+    def in_force(cls) -> models.QuerySet[AppliedFile]:
+        """Return the files of all regions but the deleted ones, whose records are kept only for their return."""
+        deleted = FormerRegion.objects.exclude(name__in=Region.objects.values("name"))
+        return cls.objects.exclude(region__in=deleted.values("name"))
 
 
 class AppliedDeactivation(models.Model):

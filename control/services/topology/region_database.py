@@ -14,9 +14,11 @@ from uuid import UUID
 from django.db.models import Max
 from django.db.models.functions import Now
 
-from control.models import Bucket, FormerRegion, Region, Store
+from control.models import Bucket, Region, Store
+from control.services.topology import former_regions
 from dataplane.errors import Conflict
-from dataplane.metadata.models import BucketStateRow, RegionLabelRow, StoreNumberRow
+from dataplane.metadata.models import BucketStateRow, LeaseRow, RegionLabelRow, StoreNumberRow
+from dataplane.metadata.models.region import DEPLOYMENT_LEASE
 
 REPORTED_WITHIN: Final = timedelta(seconds=75)
 """The time within which a running node reports its stores. It does so every minute."""
@@ -31,6 +33,27 @@ def require_region(region: str) -> None:
     owner = RegionLabelRow.objects.values_list("name", flat=True).first() or _owner_of_buckets(region)
     if owner != region:
         raise Conflict(f"The regional database belongs to the region {owner!r}, but REGION is {region!r}. {_ADVICE}")
+
+
+def read_database_id() -> UUID | None:
+    """Return the ID of the regional database, or None if no node has started on it."""
+    found = LeaseRow.objects.filter(name=DEPLOYMENT_LEASE).values_list("cursor__id", flat=True).first()
+    return None if found is None else UUID(found)
+
+
+def require_current(region: str, database_id: UUID) -> None:
+    """Raise `Conflict` if the region has been deleted or has moved to another database since this one was its own.
+
+    A site that was cut off meanwhile would otherwise acknowledge writes that the region's other clients never see.
+    """
+    used = Region.objects.filter(name=region).values_list("database_id", flat=True).first()
+    if used == database_id:
+        return
+    former_regions.require_present(region, database_id)
+    if used is not None:
+        raise Conflict(
+            f"The region {region!r} uses another regional database than this one. Check REGIONAL_DATABASE_URL."
+        )
 
 
 def _owner_of_buckets(region: str) -> str:
@@ -71,10 +94,6 @@ def adopt(region: Region, database_id: UUID) -> None:
     highest = max(store_numbers().values(), default=0)
     row = Region.objects.filter(pk=region.pk)
     row.filter(next_store_number__lte=highest).update(next_store_number=highest + 1)
-    for kept in FormerRegion.objects.filter(name=region.name, database_id=database_id).values(
-        *FormerRegion.RESTORED_FIELDS
-    ):
-        row.filter(database_id=None).update(**kept)
     since = Now() if _is_replacement(region.name, region.database_id) else None
     row.exclude(database_id=database_id).update(database_id=database_id, database_since=since)
 

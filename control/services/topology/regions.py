@@ -5,11 +5,11 @@ from __future__ import annotations
 from django.db import transaction
 from django.db.models import F, Max
 
-from control.models import FormerRegion, Node, NodeState, Region
+from control.models import Node, NodeState, Region
 from control.naming import validate_region_name
 from control.services import audit
 from control.services.origin import AuditOrigin
-from dataplane.errors import AlreadyExists, Conflict
+from dataplane.errors import AlreadyExists
 
 _AUDITED = ("name",)
 _MAX_NODES = 1024
@@ -32,21 +32,6 @@ def create(name: str, *, origin: AuditOrigin) -> Region:
     if not created:
         raise AlreadyExists("region", name)
     return region
-
-
-def require_not_deleted(name: str) -> None:
-    """Raise `Conflict` if a starting node would bring a deleted region back, with the access that its options give."""
-    former = FormerRegion.objects.filter(name=name).first()
-    if former is not None and not Region.objects.filter(name=name).exists():
-        raise Conflict(
-            f"The region {name!r} was deleted on {former.deleted_at:%Y-%m-%d}. To bring it back, check that this "
-            f"node's options are still right, run `anvil admin regions create --name {name}`, and start it again."
-        )
-
-
-def was_deleted_with_region(node_id: str, region: str) -> bool:
-    """Return whether a running node has lost its registration, because its region was deleted since it started."""
-    return FormerRegion.objects.filter(name=region).exists() and not Node.objects.filter(node_id=node_id).exists()
 
 
 def missing_node_advice(name: str) -> str:

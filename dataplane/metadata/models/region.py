@@ -5,7 +5,12 @@ Backups and snapshots omit these rows, because they may be restored onto other s
 
 from __future__ import annotations
 
+from typing import Final
+
 from django.db import models
+
+DEPLOYMENT_LEASE: Final = "deployment"
+"""The name of a lease that is never acquired or backed up. Its cursor identifies the regional database."""
 
 
 class RegionLabelRow(models.Model):

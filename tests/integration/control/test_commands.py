@@ -147,7 +147,7 @@ def test_the_three_formats(capsys: pytest.CaptureFixture[str]) -> None:
     assert rows[0]["created_at"].endswith("Z")
     assert [json.loads(line) for line in run("regions_list", "--format", "jsonl").splitlines()] == rows
     header, *lines = run("regions_list").splitlines()
-    assert header.split() == ["NAME", "NODES", "STORES", "BUCKETS", "CREATED", "AT"]
+    assert " ".join(header.split()) == "NAME NODES STORES BUCKETS CREATED AT STATE LAST SEEN AT FREE BYTES VERSIONS"
     assert [line.split()[0] for line in lines] == ["eu-west-1", "us-east-1"]
     assert "Start a node with REGION=eu-west-1." in capsys.readouterr().err
     code, out, err = run_from_shell(capsys, "regions_show", "--name", "eu-west-1")

@@ -7,13 +7,15 @@ from datetime import timedelta
 from uuid import uuid4
 
 import pytest
+from django.db import DatabaseError, transaction
 from django.test import Client
 from django.utils import timezone
 from django.utils.html import strip_tags
 from rest_framework.test import APIClient
 
 from control.models import AdminUser, AppliedFile, AuditEntry, Bucket, Node, Region, Store, Tenant
-from control.services.topology import nodes, regions
+from control.services.topology import former_regions, nodes, regions
+from dataplane.errors import NoSuchResource
 from dataplane.metadata.models import BucketStateRow, TaskRow, TierCopyRow
 from dataplane.metadata.tasks.kinds import TaskKind
 from tests.support.console import ORIGIN, tenant_admin, viewer
@@ -83,7 +85,8 @@ def test_the_state_of_another_region_is_shown_everywhere(europe: Region, client:
     assert (status["well"], "The region europe has been silent since" in str(status["troubles"])) == (False, True)
     for page in ("", "control/node/cluster/", f"control/region/{europe.pk}/change/"):
         assert "The region europe has been silent since" in text_of(client, page)
-    assert "europe Silent 4 minutes ago" in text_of(client, "control/region/")
+    assert "europe Silent" in text_of(client, "control/region/")
+    assert rest.get("/api/v1/regions/europe/").json()["capacity_bytes"] == 2 << 30
 
 
 def test_a_region_without_nodes_is_a_problem_only_if_it_has_buckets(rest: APIClient) -> None:
@@ -104,7 +107,7 @@ def test_a_tenant_sees_only_the_state(europe: Region, client: Client) -> None:
 
 
 def test_a_running_region_cannot_be_deleted_from_another(europe: Region, rest: APIClient) -> None:
-    assert "Delete it through one of them: https://europe.example.com" in refusal_to_delete(rest, "europe")
+    assert "on one of them: europe-1." in refusal_to_delete(rest, "europe")
     add_bucket(europe, "photos")
     assert "buckets (1)" in refusal_to_delete(rest, "europe")
     answer = rest.post("/api/v1/regions/europe/give-up/", {"buckets": 1}, format="json")
@@ -134,12 +137,48 @@ def test_a_silent_region_is_given_up_only_on_request(europe: Region, rest: APICl
     assert [each["name"] for each in rest.get("/api/v1/buckets/").json()["results"]] == ["videos"]
     for kind in ("nodes", "stores", "cells"):
         assert {each["region"] for each in rest.get(f"/api/v1/{kind}/").json()["results"]} == {HERE}
-    assert [each.region for each in AppliedFile.objects.all()] == [HERE]
+    assert [each.region for each in AppliedFile.in_force()] == [HERE]
     assert list(AuditEntry.objects.values_list("action", "target")[:2]) == [
         ("region.give_up", "europe"),
         ("bucket.delete", "photos"),
     ]
     assert rest.post(url, {"buckets": 1}, format="json").status_code == 404
+
+
+def test_a_region_comes_back_as_it_was(europe: Region, rest: APIClient) -> None:
+    def describe() -> list[object]:
+        rows = [rest.get(f"/api/v1/{kind}/?region=europe").json()["results"] for kind in ("nodes", "stores")]
+        rows.append([rest.get("/api/v1/regions/europe/").json()])
+        return [row | {"id": 0} for kind in rows for row in kind]
+
+    europe.stores.filter(number=2).update(read_only=True, fixed_weight=3)
+    Region.objects.filter(pk=europe.pk).update(tolerated_nodes=2)
+    silence(europe)
+    before = describe()
+    assert rest.post("/api/v1/regions/europe/give-up/", {"buckets": 0}, format="json").status_code == 204
+    regions.create("europe", origin=ORIGIN)
+    with pytest.raises(DatabaseError, match="was deleted"), transaction.atomic():  # As a node of 0.4.0 would.
+        nodes.register_node("node-of-europe", region="europe", origin=ORIGIN)
+
+    assert former_regions.reinstate("europe", origin=ORIGIN).tolerated_nodes == 2
+    assert describe() == before
+    nodes.register_node("node-of-europe", region="europe", origin=ORIGIN)
+    with pytest.raises(NoSuchResource):
+        former_regions.reinstate("europe", origin=ORIGIN)
+
+
+def test_only_the_last_site_of_a_name_can_come_back(europe: Region, rest: APIClient) -> None:
+    def give_up(region: Region) -> None:
+        silence(region)
+        assert rest.post("/api/v1/regions/europe/give-up/", {"buckets": 0}, format="json").status_code == 204
+
+    give_up(europe)
+    successor = regions.create("europe", origin=ORIGIN)
+    nodes.register_node("second", region="europe", origin=ORIGIN)
+    give_up(successor)
+    assert [node.node_id for node in former_regions.reinstate("europe", origin=ORIGIN).nodes.all()] == ["second"]
+    with pytest.raises(DatabaseError, match="was deleted"):
+        nodes.register_node("node-of-europe", region="europe", origin=ORIGIN)
 
 
 def test_the_console_names_what_goes_with_a_lost_region(europe: Region, client: Client) -> None:
@@ -170,6 +209,9 @@ def test_the_own_region_is_retired_only_when_its_database_is_empty(europe: Regio
     TaskRow.objects.create(kind=TaskKind.NOTIFY_WEBHOOK, payload={})
     assert "has yet to deliver" in refusal_to_delete(rest, HERE)
     TaskRow.objects.all().delete()
+    Node.objects.update(version="0.4.0")
+    assert "Upgrade them first: us-east-1-1" in refusal_to_delete(rest, HERE)
+    Node.objects.update(version="0.5.0")
 
     assert rest.delete(f"/api/v1/regions/{HERE}/").status_code == 204
     assert [node.hostname for node in Node.objects.all()] == ["europe-1"]

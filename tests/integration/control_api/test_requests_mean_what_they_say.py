@@ -5,6 +5,9 @@ from __future__ import annotations
 import pytest
 from rest_framework.test import APIClient
 
+from control.services.topology import nodes
+from tests.support.console import ORIGIN
+
 pytestmark = pytest.mark.django_db(databases=["default", "regional"])
 
 
@@ -74,6 +77,15 @@ def test_a_change_that_would_have_no_effect_is_refused(
     refused = client.patch(f"/api/v1/{path}", {field: value}, format="json")
     assert refused.status_code == 400
     assert refused.json()["fields"] == {field: [f"This request cannot change it from {present}."]}
+
+
+def test_a_new_weight_can_be_sent_twice(client: APIClient) -> None:
+    node = nodes.register_node("node-1", region="us-east-1", origin=ORIGIN)
+    nodes.register_store("store-1", node=node, origin=ORIGIN)
+    url = "/api/v1/stores/store-1/"
+    changed = client.get(url).json() | {"fixed_weight": 2}
+    assert [client.patch(url, changed, format="json").json()["weight"] for _ in range(2)] == [2, 2]
+    assert client.patch(url, {"weight": 3}, format="json").status_code == 400
 
 
 def test_outdated_figures_may_be_sent_back(client: APIClient, app_id: int) -> None:

@@ -28,7 +28,8 @@ def test_tenant_is_made_changed_and_deleted(client: APIClient) -> None:
 
 def test_name_of_a_tenant_cannot_be_changed(client: APIClient) -> None:
     made(client, "tenants", name="acme")
-    assert client.patch("/api/v1/tenants/acme/", {"name": "other"}, format="json").json()["name"] == "acme"
+    assert client.patch("/api/v1/tenants/acme/", {"name": "other"}, format="json").status_code == 400
+    assert [row["name"] for row in client.get("/api/v1/tenants/").json()["results"]] == ["acme"]
 
 
 def test_app_shows_its_secret_once(client: APIClient) -> None:

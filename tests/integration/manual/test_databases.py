@@ -8,6 +8,7 @@ import urllib.parse
 from datetime import UTC, datetime
 
 import pytest
+from botocore.exceptions import BotoCoreError, ClientError
 
 from anvil_durability.databases.postgres import REGIONAL_DATABASE, EmbeddedPostgres
 from dataplane.metadata.journal.journal import PARTITIONS, RETENTION
@@ -99,6 +100,8 @@ def test_add_and_retire_a_region(machine: Machine, databases: Databases, postgre
             assert "still has vector buckets (1)" in europe.run(retire, status=1)
             in_europe.client("s3vectors").delete_vector_bucket(vectorBucketName="media")
             europe.run(retire)
+            with pytest.raises((ClientError, BotoCoreError)):
+                in_europe.client("s3vectors").create_vector_bucket(vectorBucketName="late")
             assert node.process.wait(200) == 0
         assert "The region 'europe' was deleted" in europe.run("anvil serve", status=1)
         assert "europe" not in machine.run("anvil cluster status")

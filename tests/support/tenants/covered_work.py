@@ -102,6 +102,7 @@ EXEMPT_COMMANDS: Final = {
         "cluster_remove nodes_remove stores_replace"
     ),
     "It needs a restored global database, and compares all buckets of the region by design.": "buckets_reclaim",
+    "It needs a deleted region, and writes only that region's nodes and stores.": "regions_reinstate",
     "It creates a temporary tenant and sends S3 requests, which are both measured.": "smoke speedtest",
 }
 """Commands that open no database need no entry, and neither do those of Django."""

@@ -1,0 +1,92 @@
+"""Keeps the rows of a deleted region, shuts its nodes out, and brings it back on request.
+
+Its nodes must not return by themselves, because their options would give their access again, and because another site
+may have taken the region's name.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from typing import Any, TypeVar
+from uuid import UUID
+
+from django.db import IntegrityError, transaction
+from django.db.models import Model, Q
+
+from control.models import Cell, FormerRegion, Node, Region, Store
+from control.services import audit
+from control.services.origin import AuditOrigin
+from dataplane.errors import Conflict, NoSuchResource
+
+Row = TypeVar("Row", bound=Model)
+
+
+def was_used(region: Region) -> bool:
+    """Return whether a node has started in the region. A restore forgets nodes, and version 0.4 records no database."""
+    return region.database_id is not None or region.nodes.exists()
+
+
+def remember(region: Region) -> None:
+    """Record a region that the caller's transaction is about to delete."""
+    rows: dict[str, list[Any]] = {
+        model.__name__: list(model.objects.filter(region=region).values()) for model in (Cell, Node, Store)
+    }
+    rows[Region.__name__] = list(Region.objects.filter(pk=region.pk).values())
+    # An earlier site of this name cannot return any more: this one has taken the `PendingRewrite` rows of both.
+    FormerRegion.objects.filter(name=region.name).update(rows=None)
+    FormerRegion.objects.create(
+        name=region.name,
+        database_id=region.database_id,
+        node_ids=list(region.nodes.values_list("node_id", flat=True)),
+        rows=json.loads(json.dumps(rows, default=str)),  # Django's encoder would round the times.
+    )
+
+
+def reinstate(name: str, *, origin: AuditOrigin) -> Region:
+    """Bring a deleted region back with its nodes and stores. Its buckets are unclaimed."""
+    with transaction.atomic():
+        former = FormerRegion.objects.select_for_update().filter(name=name, rows__isnull=False).first()
+        if former is None:
+            raise NoSuchResource("deleted region", name)
+        for namesake in Region.objects.select_for_update().filter(name=name):
+            if was_used(namesake) or namesake.buckets.exists():
+                raise Conflict(f"Another site has taken the name {name!r}, so the deleted region cannot come back.")
+            namesake.delete()
+        former.delete()
+        try:
+            region = _insert_all(former.rows or {})
+        except IntegrityError as error:
+            raise Conflict(f"A drive of the deleted region {name!r} now belongs to another region.") from error
+        audit.record(origin, "region.reinstate", name, after={"name": name, "nodes": former.node_ids})
+    return region
+
+
+def require_present(name: str, database_id: UUID, node_id: str = "") -> None:
+    """Raise `Conflict` if the regional database or the node belonged to a deleted region."""
+    is_its = Q(database_id=database_id) | Q(node_ids__contains=[node_id])
+    for deleted_at in FormerRegion.objects.filter(is_its, name=name).values_list("deleted_at", flat=True):
+        raise Conflict(
+            f"The region {name!r} was deleted on {deleted_at:%Y-%m-%d}. To bring it back, check that its nodes' "
+            f"options are still right, and run `anvil admin regions reinstate --name {name}`. A new site needs empty "
+            "storage paths and an empty regional database."
+        )
+
+
+def _insert_all(rows: Mapping[str, list[dict[str, Any]]]) -> Region:
+    """Insert the rows under new IDs, because a restore may have given the old ones to others."""
+    # The flag protects the encryption keys until a node of the region has counted its buckets.
+    region = _insert(Region, rows["Region"][0], has_unclaimed_buckets=True)
+    cells = {row["id"]: _insert(Cell, row, region_id=region.pk).pk for row in rows["Cell"]}
+    nodes = {
+        row["id"]: _insert(Node, row, region_id=region.pk, cell_id=cells.get(row["cell_id"])).pk for row in rows["Node"]
+    }
+    for row in rows["Store"]:
+        _insert(Store, row, region_id=region.pk, node_id=nodes[row["node_id"]])
+    return Region.objects.get(pk=region.pk)
+
+
+def _insert(model: type[Row], values: Mapping[str, Any], **replaced: object) -> Row:
+    """Insert a row without the columns that a later release has dropped."""
+    columns = {field.attname for field in model._meta.concrete_fields if not field.primary_key}
+    return model._default_manager.create(**{name: values[name] for name in columns & values.keys()} | replaced)
