@@ -271,7 +271,8 @@ class Supervisor:
                 options=self._options,
             )
         cluster_addresses = tuple(str(address) for address in self._cluster.told) if self._cluster else ()
-        region_check.join_region(self._options, identity.node_id, [store.store_id for store in stores])
+        store_ids = [store.store_id for store in stores]
+        region_check.join_region(self._options, identity.node_id, store_ids, accept_loss=accept_loss)
         records = provisioning.register(
             identity.node_id,
             stores,

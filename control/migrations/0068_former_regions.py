@@ -14,7 +14,7 @@ END $$ SET search_path FROM CURRENT
 """
 TRIGGER = """
 CREATE TRIGGER refuse_deleted_node BEFORE INSERT ON control_node
-FOR EACH ROW EXECUTE FUNCTION control_refuse_deleted_node()
+FOR EACH ROW WHEN (NEW.started_at = statement_timestamp()) EXECUTE FUNCTION control_refuse_deleted_node()
 """
 
 

@@ -66,7 +66,7 @@ BEGIN
 END $$;
 
 CREATE TRIGGER refuse_deleted_node BEFORE INSERT ON control_node
-    FOR EACH ROW EXECUTE FUNCTION control_refuse_deleted_node();
+    FOR EACH ROW WHEN ((new.started_at = statement_timestamp())) EXECUTE FUNCTION control_refuse_deleted_node();
 
 -- The following functions store the state that releases before 0.5.0 kept only in the audit trail. Each converts one
 -- entry, and entries are converted in their order.

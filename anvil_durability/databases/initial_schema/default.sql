@@ -2349,7 +2349,7 @@ CREATE INDEX task_next ON public.control_task USING btree (kind, priority, due) 
 CREATE UNIQUE INDEX tenant_email_unique ON public.control_tenant USING btree (email) WHERE (NOT ((email)::text = ''::text));
 CREATE CONSTRAINT TRIGGER convert_entry AFTER INSERT ON public.control_auditentry DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN (((NOT new.is_converted) AND (new.created_at = statement_timestamp()) AND ((new.action)::text <> 'bucket.create'::text) AND (NOT starts_with((new.action)::text, 'auth.'::text)))) EXECUTE FUNCTION public.control_convert_new_entry();
 CREATE TRIGGER redact_webhook_entry BEFORE INSERT ON public.control_auditentry FOR EACH ROW WHEN (starts_with((new.action)::text, 'webhook.'::text)) EXECUTE FUNCTION public.control_redact_webhook_entry();
-CREATE TRIGGER refuse_deleted_node BEFORE INSERT ON public.control_node FOR EACH ROW EXECUTE FUNCTION public.control_refuse_deleted_node();
+CREATE TRIGGER refuse_deleted_node BEFORE INSERT ON public.control_node FOR EACH ROW WHEN ((new.started_at = statement_timestamp())) EXECUTE FUNCTION public.control_refuse_deleted_node();
 CREATE TRIGGER refuse_old_node BEFORE INSERT OR UPDATE OF version ON public.control_node FOR EACH ROW WHEN ((((new.version)::text ~ '^0[.][1-4][.]'::text) AND ((new.state)::text <> 'removed'::text) AND (new.started_at = statement_timestamp()))) EXECUTE FUNCTION public.control_refuse_old_node();
 CREATE TRIGGER remember_former_name AFTER UPDATE OF name ON public.control_app FOR EACH ROW WHEN (((old.name)::text <> (new.name)::text)) EXECUTE FUNCTION public.control_remember_name('app');
 CREATE TRIGGER remember_name AFTER DELETE ON public.control_app FOR EACH ROW EXECUTE FUNCTION public.control_remember_name('app');

@@ -23,11 +23,12 @@ def refuse_deleted_region(options: Options, node_id: str) -> None:
     former_regions.require_present(options.region, regional_database_id(options), node_id)
 
 
-def join_region(options: Options, node_id: str, store_ids: Collection[str]) -> None:
+def join_region(options: Options, node_id: str, store_ids: Collection[str], *, accept_loss: bool) -> None:
     """Tie the regional database to the node's region. Raises `Conflict` if the node must not use it."""
     region_database.require_region(options.region)
     region_database.require_deployment(store_ids)
     database_id = regional_database_id(options)
+    region_database.require_right_to_move(options.region, database_id, node_id, accept_loss=accept_loss)
     _refuse_second_database(options.region, database_id, node_id)
     region, _ = regions.ensure(options.region, origin=AuditOrigin(f"node:{node_id}"))
     region_database.adopt(region, database_id)

@@ -23,7 +23,7 @@ class AppliedFile(models.Model):
     @classmethod
     def in_force(cls) -> models.QuerySet[AppliedFile]:
         """Return the files of all regions but the deleted ones, whose records are kept only for their return."""
-        deleted = FormerRegion.objects.exclude(name__in=Region.objects.values("name"))
+        deleted = FormerRegion.objects.exclude(name__in=Region.objects.exclude(database_id=None).values("name"))
         return cls.objects.exclude(region__in=deleted.values("name"))
 
 

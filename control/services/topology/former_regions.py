@@ -14,7 +14,7 @@ from uuid import UUID
 from django.db import IntegrityError, transaction
 from django.db.models import Model, Q
 
-from control.models import Cell, FormerRegion, Node, Region, Store
+from control.models import AppliedFile, Cell, FormerRegion, Node, Region, Store
 from control.services import audit
 from control.services.origin import AuditOrigin
 from dataplane.errors import Conflict, NoSuchResource
@@ -46,25 +46,33 @@ def remember(region: Region) -> None:
 def reinstate(name: str, *, origin: AuditOrigin) -> Region:
     """Bring a deleted region back with its nodes and stores. Its buckets are unclaimed."""
     with transaction.atomic():
-        former = FormerRegion.objects.select_for_update().filter(name=name, rows__isnull=False).first()
+        former = FormerRegion.objects.select_for_update().filter(name=name).order_by("deleted_at").last()
         if former is None:
             raise NoSuchResource("deleted region", name)
-        for namesake in Region.objects.select_for_update().filter(name=name):
-            if was_used(namesake) or namesake.buckets.exists():
-                raise Conflict(f"Another site has taken the name {name!r}, so the deleted region cannot come back.")
-            namesake.delete()
+        namesakes = list(Region.objects.select_for_update().filter(name=name))
+        if former.rows is None or any(was_used(each) or each.buckets.exists() for each in namesakes):
+            raise Conflict(f"Another site has taken the name {name!r}, so the deleted region cannot come back.")
+        Region.objects.filter(name=name).delete()
         former.delete()
         try:
-            region = _insert_all(former.rows or {})
+            region = _insert_all(former.rows)
         except IntegrityError as error:
             raise Conflict(f"A drive of the deleted region {name!r} now belongs to another region.") from error
         audit.record(origin, "region.reinstate", name, after={"name": name, "nodes": former.node_ids})
     return region
 
 
+def hand_over_name(name: str) -> None:
+    """Let a new site take the name of a deleted region, whose applied files must not keep any access alive."""
+    if FormerRegion.objects.filter(name=name, rows__isnull=False).update(rows=None):
+        AppliedFile.objects.filter(region=name).delete()
+
+
 def require_present(name: str, database_id: UUID, node_id: str = "") -> None:
     """Raise `Conflict` if the regional database or the node belonged to a deleted region."""
-    is_its = Q(database_id=database_id) | Q(node_ids__contains=[node_id])
+    is_its = Q(database_id=database_id)
+    if not Node.objects.filter(node_id=node_id).exists():  # A restore can bring a record to a machine that it lists.
+        is_its |= Q(node_ids__contains=[node_id])
     for deleted_at in FormerRegion.objects.filter(is_its, name=name).values_list("deleted_at", flat=True):
         raise Conflict(
             f"The region {name!r} was deleted on {deleted_at:%Y-%m-%d}. To bring it back, check that its nodes' "

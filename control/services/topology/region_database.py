@@ -14,9 +14,9 @@ from uuid import UUID
 from django.db.models import Max
 from django.db.models.functions import Now
 
-from control.models import Bucket, Region, Store
+from control.models import Bucket, NodeState, Region, Store
 from control.services.topology import former_regions
-from dataplane.errors import Conflict
+from dataplane.errors import Conflict, NodeRemoved
 from dataplane.metadata.models import BucketStateRow, LeaseRow, RegionLabelRow, StoreNumberRow
 from dataplane.metadata.models.region import DEPLOYMENT_LEASE
 
@@ -86,6 +86,26 @@ def last_report_on_other_database(region: str, database_id: UUID, node_id: str) 
     return latest
 
 
+def require_right_to_move(region: str, database_id: UUID, node_id: str, *, accept_loss: bool) -> None:
+    """Raise `Conflict` if the node would move the region to its database by accident, which stops the other nodes.
+
+    A site that has been replaced may keep restarting, and must not take over when its successor is silent for a moment.
+    """
+    row = Region.objects.filter(name=region).exclude(database_id=None).exclude(database_id=database_id).first()
+    if row is None:
+        return
+    if row.nodes.filter(node_id=node_id, state=NodeState.REMOVED).exists():
+        raise NodeRemoved(node_id)
+    if row.database_since is None or accept_loss or not RegionLabelRow.objects.exists():
+        return
+    if not row.nodes.filter(node_id=node_id, started_at__gte=row.database_since).exists():
+        raise Conflict(
+            f"The region {region!r} moved to another regional database on {row.database_since:%Y-%m-%d}. Give this "
+            "node that REGIONAL_DATABASE_URL. To go back to this one without what was written since, stop the other "
+            "nodes, and run `anvil serve --accept-data-loss` once."
+        )
+
+
 def adopt(region: Region, database_id: UUID) -> None:
     """Record the regional database and the region in each other. Raises `Conflict` if they do not belong together."""
     RegionLabelRow.objects.bulk_create([RegionLabelRow(_LABEL_ID, region.name)], ignore_conflicts=True)
@@ -94,6 +114,8 @@ def adopt(region: Region, database_id: UUID) -> None:
     highest = max(store_numbers().values(), default=0)
     row = Region.objects.filter(pk=region.pk)
     row.filter(next_store_number__lte=highest).update(next_store_number=highest + 1)
+    if region.database_id is None:
+        former_regions.hand_over_name(region.name)
     since = Now() if _is_replacement(region.name, region.database_id) else None
     row.exclude(database_id=database_id).update(database_id=database_id, database_since=since)
 

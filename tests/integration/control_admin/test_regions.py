@@ -14,7 +14,7 @@ from django.utils.html import strip_tags
 from rest_framework.test import APIClient
 
 from control.models import AdminUser, AppliedFile, AuditEntry, Bucket, Node, Region, Store, Tenant
-from control.services.topology import former_regions, nodes, regions
+from control.services.topology import former_regions, nodes, region_database, regions
 from dataplane.errors import NoSuchResource
 from dataplane.metadata.models import BucketStateRow, TaskRow, TierCopyRow
 from dataplane.metadata.tasks.kinds import TaskKind
@@ -125,6 +125,7 @@ def test_a_silent_region_is_given_up_only_on_request(europe: Region, rest: APICl
     assert "--lost" in refusal_to_delete(rest, "europe")
     add_bucket(europe, "photos")
     add_bucket(Region.objects.get(name=HERE), "videos")
+    Region.objects.update(database_id=uuid4())
     AppliedFile.objects.bulk_create(AppliedFile(region=name, name="anvil.yaml") for name in (HERE, "europe"))
     url = "/api/v1/regions/europe/give-up/"
     assert rest.post(url, {}, format="json").status_code == 400
@@ -143,6 +144,11 @@ def test_a_silent_region_is_given_up_only_on_request(europe: Region, rest: APICl
         ("bucket.delete", "photos"),
     ]
     assert rest.post(url, {"buckets": 1}, format="json").status_code == 404
+
+    successor = regions.create("europe", origin=ORIGIN)
+    assert [each.region for each in AppliedFile.in_force()] == [HERE]
+    region_database.adopt(successor, uuid4())
+    assert [each.region for each in AppliedFile.in_force()] == [HERE]
 
 
 def test_a_region_comes_back_as_it_was(europe: Region, rest: APIClient) -> None:

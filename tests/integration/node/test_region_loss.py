@@ -207,3 +207,11 @@ def test_a_site_that_was_replaced_acknowledges_nothing(
         reason = "Another site has taken" if is_given_up else "no deleted region"
         assert reason in home.command("regions_reinstate", "--name", "europe", check=False).stderr
         new.kill()
+        link.execute(f"UPDATE control_store SET last_seen_at = now() - interval '5 minutes' {OF_EUROPE}")
+        restarted = start_node("europe", sites.options)
+        assert restarted.process.wait(200) == 1
+        assert ("was deleted on" if is_given_up else "moved to another regional database") in restarted.log_text()
+    if not is_given_up:
+        returned = start_node("europe", sites.options, ("--accept-data-loss",))
+        returned.wait_ready()
+        assert keys(app_of(returned, acme).s3(), "photos") == []
