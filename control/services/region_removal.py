@@ -11,6 +11,7 @@ from typing import Final
 from django.db import transaction
 from django.utils.timezone import localtime
 
+from control.deployment import get_deployment
 from control.models import Cell, Node, Region, Store
 from control.naming import first_names
 from control.services import audit, region_status
@@ -18,7 +19,7 @@ from control.services.buckets import bucket_phases, unclaimed_buckets
 from control.services.invalidations import InvalidationKind, publish_invalidation
 from control.services.origin import AuditOrigin
 from control.services.region_status import RegionState, RegionStatus
-from control.services.topology import event_targets, former_regions, region_database
+from control.services.topology import event_targets, former_regions
 from control.services.topology.nodes import LOST_AFTER_SECONDS
 from dataplane.errors import Conflict, InUse
 from dataplane.metadata.models import TaskRow, TierCopyRow, VectorBucketRow
@@ -100,7 +101,7 @@ def check_loss(status: RegionStatus) -> None:
 
 def _require_empty_database(name: str) -> None:
     """Raise `Conflict` if this node's region has data or unfinished work that the global database does not show."""
-    region_database.require_region(name)
+    get_deployment().regional.require(name)
     if problem := unclaimed_buckets.problem(name):
         raise Conflict(problem)
     if count := VectorBucketRow.objects.filter(tenant_id__lt=SYNTHETIC_TENANT_BASE).count():
