@@ -23,7 +23,8 @@ from tests.support.console_person import ConsolePerson
 from tests.support.node_process import RunningNode, running_node
 from tests.support.programs.cut_relay import CutRelay, cut_relay
 
-WIDTHS = {"desktop": (1400, 900), "phone": (390, 844)}
+WIDTHS = {"desktop": (1280, 900), "phone": (390, 844)}
+"""A browser keeps its size: ChromeDriver sets it again after each navigation, which would undo a test's change."""
 QUIET_FLAGS = (
     "--headless",
     "--no-sandbox",  # the tests may run as root

@@ -51,13 +51,6 @@ def failed_url(url: str, header: str) -> str:
         return str(reply.headers[header])
 
 
-def open_on_laptop(browser: WebDriver, path: str) -> None:
-    browser.get(admin_url(browser, path))
-    metrics = {"width": 1280, "height": 900, "deviceScaleFactor": 1, "mobile": False}
-    browser.execute_cdp_cmd("Emulation.setDeviceMetricsOverride", metrics)
-    page_wait(browser).until(lambda page: page.execute_script("return innerWidth") == 1280)
-
-
 @pytest.mark.parametrize("browser", ["phone"], indirect=True, ids=["narrow"])
 def test_the_logs_find_any_failed_request_and_keep_no_secret(
     console: WebDriver, node: RunningNode, admin: ConsolePerson, s3: Any, bucket: str
@@ -113,7 +106,7 @@ def test_live_requests_follow_the_filter_the_search_and_the_session(console: Web
 
         page_wait(console).until(is_listed)
 
-    open_on_laptop(console, "control/node/trace/")
+    console.get(admin_url(console, "control/node/trace/"))
     console.find_element(By.ID, "trace-switch").click()
     send_until_listed("first")
     page_wait(console).until(lambda _: "PutObject" in listed() and "GetObject" in listed())
@@ -139,7 +132,7 @@ def test_live_requests_follow_the_filter_the_search_and_the_session(console: Web
 def test_the_audit_trail_is_filtered_and_breaks_no_words(console: WebDriver, admin: ConsolePerson) -> None:
     for name in ("audited", "filtered-out"):
         assert admin.request("/api/v1/tenants/", name=name)[0] == 201
-    open_on_laptop(console, "control/auditentry/")
+    console.get(admin_url(console, "control/auditentry/"))
     assert console.execute_script(BROKEN_WORDS) == []
     console.find_element(By.XPATH, "//*[normalize-space(text())='Filters']").click()
     page_wait(console).until(lambda page: page.find_element(By.NAME, "tenant").is_displayed())
