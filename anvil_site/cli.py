@@ -379,6 +379,7 @@ def _connect(command: str) -> None:
         StorageNotInitialized,
         install_deployment,
         open_databases,
+        open_link,
     )
     from anvil_site.node.processes.running_node import is_node_running  # noqa: PLC0415
 
@@ -403,6 +404,9 @@ def _connect(command: str) -> None:
 
     django.setup()
     install_deployment(options, _command_key_ring)
+    if not given.embedded_database:
+        info = COMMAND_TABLE[command]
+        open_link(options, may_use_copy=info.read_only if info.works_in_cuts is None else info.works_in_cuts)
     if given.embedded_database and not is_served and (is_new or command != MIGRATE):
         # The database may be new or from an older version, so migrate it as a node would.
         from anvil_durability.databases.migrate import migrate  # noqa: PLC0415

@@ -560,6 +560,14 @@ class MetadataUnavailable(Unavailable):
         self.reason = reason
 
 
+class RegionCutOff(Unavailable):
+    """The region does not reach the global database, and its copy of that database does not suffice."""
+
+    def __init__(self, *, has_expired: bool = False) -> None:
+        consequence = "its copy has expired" if has_expired else "cannot do this on its copy"
+        super().__init__(f"This region is cut off from the global database, and {consequence}. Try again later.")
+
+
 class EncryptionKeyMissing(Unavailable):
     """The data was encrypted with a server key that is not configured on this node."""
 

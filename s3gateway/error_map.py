@@ -265,6 +265,7 @@ TRANSLATIONS: dict[type[errors.DomainError], Callable[[Any], S3Error]] = {
         "This object's data is missing or damaged on the tier {tier}.", (b"x-anvil-damaged", b"true")
     ),
     errors.MetadataUnavailable: _unavailable("The metadata database is unavailable. Please try again."),
+    errors.RegionCutOff: _with_message("ServiceUnavailable"),
     errors.EncryptionKeyMissing: _unavailable(
         "A server key is missing. The operator must run `anvil admin server-key status`."
     ),

@@ -29,7 +29,7 @@ def migrate(urls: Mapping[str, str]) -> list[str]:
 
     Django's migration machinery is loaded only if a migration is missing.
     """
-    changed = [alias for alias in (GLOBAL_ALIAS, REGIONAL_ALIAS) if _missing(urls[alias], alias)]
+    changed = [alias for alias in (GLOBAL_ALIAS, REGIONAL_ALIAS) if lacks_migrations(urls[alias], alias)]
     if not changed:
         return []
     # The lock is transaction-scoped, so it works behind a pooler and is released with this connection.
@@ -38,10 +38,12 @@ def migrate(urls: Mapping[str, str]) -> list[str]:
         while connection.execute("SELECT pg_try_advisory_xact_lock(%s)", [_MIGRATION_LOCK]).fetchone() != (True,):
             connection.rollback()
             time.sleep(_LOCK_RETRY_SECONDS)
-        changed = [alias for alias in changed if _missing(urls[alias], alias)]  # Another node may have migrated first.
+        changed = [
+            alias for alias in changed if lacks_migrations(urls[alias], alias)
+        ]  # Another node may have migrated first.
         for alias in changed:
             load_initial_schema(urls[alias], alias)
-            if not _missing(urls[alias], alias):
+            if not lacks_migrations(urls[alias], alias):
                 continue
             expected = expected_migrations(alias)
             apps = {app for app, _ in expected}
@@ -60,7 +62,7 @@ def migrate(urls: Mapping[str, str]) -> list[str]:
     return changed
 
 
-def _missing(url: str, alias: str) -> bool:
+def lacks_migrations(url: str, alias: str) -> bool:
     return bool(missing_migrations(expected_migrations(alias), _applied(url)))
 
 

@@ -84,6 +84,13 @@ class DataOptions:
         "API. While it is behind or away, GLOBAL_DATABASE_URL answers. Access decisions never use it.",
         secret=True,
     )
+    global_copy_seconds: float = _option(
+        "GLOBAL_COPY_SECONDS",
+        kinds.seconds(60, 30 * 86400),
+        "86400",
+        "How long one of several regions keeps serving without the global database, and so how long access that was "
+        "revoked elsewhere can last there. A change takes effect only while that database is reachable.",
+    )
     regional_database_replica_url: str | None = _option(
         "REGIONAL_DATABASE_REPLICA_URL",
         kinds.DATABASE_URL,

@@ -18,7 +18,7 @@ from anvil_durability.cluster.membership import ClusterFiles
 from anvil_durability.cluster.shared_values import load_rotated_secrets
 from anvil_durability.databases.configured_urls import urls_by_alias
 from anvil_durability.databases.database_urls import django_database
-from anvil_durability.databases.db_router import URL_VARIABLES
+from anvil_durability.databases.db_router import GLOBAL_ALIAS, URL_VARIABLES
 from anvil_durability.node_state.primary_store import survey_for_command
 from anvil_durability.node_state.survey import StorageSurvey
 from anvil_durability.storage_layout import StorageError, StorageLayout
@@ -73,7 +73,9 @@ class InheritedOptions:
     warnings: list[str] = field(default_factory=list)
 
 
-def record_options(layout: StorageLayout, options: Options, *, has_embedded_database: bool) -> None:
+def record_options(
+    layout: StorageLayout, options: Options, *, has_embedded_database: bool, is_cut_off: bool = False
+) -> None:
     """Record the options of a node that is starting. Its databases must be migrated."""
     sources = option_sources(os.environ)
     if has_embedded_database:  # The node has exported these variables itself.
@@ -81,6 +83,10 @@ def record_options(layout: StorageLayout, options: Options, *, has_embedded_data
     shared = [name for name in SHARED_OPTIONS if options.vault is not None or not name.startswith("VAULT_")]
     key_id, keys = options.secret_keys
     retained = os.environ.get(RETAINED_VARIABLE)
+    urls, known = urls_by_alias(options), {}
+    if is_cut_off:
+        earlier = read_recorded_options(layout)
+        known[GLOBAL_ALIAS] = "" if earlier is None else earlier.databases[GLOBAL_ALIAS].created
     RecordedOptions(
         values={variable: _text(options, variable) for variable in shared},
         sources=sources,
@@ -88,7 +94,8 @@ def record_options(layout: StorageLayout, options: Options, *, has_embedded_data
         key_fingerprints={name: fingerprint_of(key) for name, key in keys.items()},
         cluster_secret_fingerprints=[fingerprint_of(secret.encode()) for secret in options.cluster_secrets],
         databases={
-            alias: RecordedDatabase(_address(url), _creation_time(url)) for alias, url in urls_by_alias(options).items()
+            alias: RecordedDatabase(_address(url), known[alias] if alias in known else _creation_time(url))
+            for alias, url in urls.items()
         },
         retained_names=None if retained is None else retained.replace(",", " ").split(),
     ).write(layout)

@@ -11,6 +11,7 @@ import os
 import sys
 import time
 from collections.abc import Callable
+from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from uuid import UUID
@@ -18,7 +19,7 @@ from uuid import UUID
 from anvil_durability.cluster.membership import ClusterFiles
 from anvil_durability.databases.binaries import select_binaries
 from anvil_durability.databases.configured_urls import urls_by_alias
-from anvil_durability.databases.db_router import REGIONAL_ALIAS, URL_VARIABLES
+from anvil_durability.databases.db_router import GLOBAL_ALIAS, REGIONAL_ALIAS, URL_VARIABLES
 from anvil_durability.databases.mirrors.status import read_database_status
 from anvil_durability.databases.postgres import (
     GLOBAL_DATABASE,
@@ -37,6 +38,7 @@ from anvil_site.node.processes.environment import remove_libpq_variables
 from anvil_site.node.state.secret_files import secret_file_variables
 
 if TYPE_CHECKING:
+    from anvil_site.node.processes.running_node import RunningNode
     from control.deployment import Deployment
     from control.explanations import AccessQuery, Explanation
     from dataplane.crypto.keys import KeyRing
@@ -124,6 +126,26 @@ def install_deployment(options: Options, key_ring: Callable[[], KeyRing] | None 
     deployment.install_factory(lambda: _deployment(options, key_ring))
 
 
+def open_link(options: Options, *, may_use_copy: bool = True, is_lasting: bool = False) -> None:
+    """Let this process notice when it is cut off from the global database. Call this only for external databases."""
+    from control.global_copy.link import LINK, LinkSettings  # noqa: PLC0415
+
+    urls, lifetime = urls_by_alias(options), timedelta(seconds=options.global_copy_seconds)
+    LINK.open(
+        LinkSettings(options.region, urls[GLOBAL_ALIAS], urls[REGIONAL_ALIAS], lifetime, may_use_copy, is_lasting)
+    )
+
+
+async def join_link(options: Options, node: RunningNode) -> None:
+    """Open the link in a node's process, before that reads anything from the global database."""
+    from anvil_durability.databases.in_thread import in_thread  # noqa: PLC0415
+    from control.global_copy.link import LINK  # noqa: PLC0415
+
+    if not (node.embedded_database or node.is_member):
+        open_link(options, is_lasting=True)
+        await in_thread(LINK.settle)
+
+
 def _deployment(options: Options, key_ring: Callable[[], KeyRing] | None) -> Deployment:
     from anvil_site.node.cluster.database_report import read_cluster_database  # noqa: PLC0415
     from control.deployment import Deployment, RegionalServices  # noqa: PLC0415
@@ -165,11 +187,12 @@ def _deployment(options: Options, key_ring: Callable[[], KeyRing] | None) -> Dep
 def _database_check(options: Options) -> Callable[[], None]:
     """Return a check that the regional database is the region's. A success counts for at most a second."""
     from control.services.topology import region_database  # noqa: PLC0415
+    from dataplane.metadata.models.region import read_database_id  # noqa: PLC0415
 
     @functools.cache
     def identify() -> UUID | None:
         region_database.require_region(options.region)
-        return region_database.read_database_id()
+        return read_database_id()
 
     @functools.lru_cache(maxsize=1)
     def check(_second: int) -> None:

@@ -32,9 +32,10 @@ from anvil_site.configuration.ignored_options import ignored_option_warnings
 from anvil_site.configuration.option_definition import InvalidOptions
 from anvil_site.configuration.option_sources import load_options
 from anvil_site.configuration.options import Options
+from anvil_site.node.cluster.copy_upkeep import CopyUpkeep, pausing_in_cuts
 from anvil_site.node.cluster.membership import Membership
 from anvil_site.node.cluster.region_watch import RegionWatch
-from anvil_site.node.database_access import install_deployment
+from anvil_site.node.database_access import install_deployment, join_link
 from anvil_site.node.delegation import open_delegation
 from anvil_site.node.drives.journal_limit import journal_limit_bytes
 from anvil_site.node.drives.repair_pause import RepairProgressReporter
@@ -106,6 +107,7 @@ OUTBOX_INTERVAL_SECONDS = 5.0
 
 async def serve(options: Options, node: RunningNode, arguments: argparse.Namespace) -> None:
     install_deployment(options)
+    await join_link(options, node)
     reload_callbacks: list[Callable[[Options], None]] = []
     stop = _install_signal_handlers(reload_callbacks)
     async with open_steward(options, node, stop, reload_callbacks, gossip_fd=arguments.cluster_fd) as run_jobs:
@@ -169,9 +171,8 @@ async def open_steward(
             lifecycle_job(options, pool, rows, keeper).periodic_job(),
             access_log_job(options, delegation.log_delivery, keeper),
             *event_jobs,
-            *server_key_jobs(options, journal, rows, keeper),
-            stack.enter_context(relation_writers_job()),
-            *snapshot_jobs(options, engine.transport, rows, keeper, version=__version__),
+            *pausing_in_cuts(server_key_jobs(options, journal, rows, keeper)),
+            *pausing_in_cuts(snapshot_jobs(options, engine.transport, rows, keeper, version=__version__)),
             *_admin_jobs(options, node, engine, keeper, stack),
         ]
         queue = TaskRows(pool, holder, partial(in_thread, tenant_ids_of))
@@ -207,19 +208,24 @@ def _admin_jobs(
 ) -> list[PeriodicJob]:
     """Return the administrative jobs: the outbox, backups, reports, statistics, logs, tokens and provider checks."""
     layout, pool = find_layout(options.storage_paths), engine.metadata.pool
-    return [
+    global_jobs = [
         PeriodicJob("outbox", process_outbox, OUTBOX_INTERVAL_SECONDS, IDLE_INTERVAL_SECONDS),
+        ScheduledBackups(backup_source(options), node.node_id).periodic_job(),
+        rest_tokens_job(is_embedded=engine.database_store is not None),
+        stack.enter_context(relation_writers_job()),
+        *stack.enter_context(provider_check_jobs(options)),
+    ]
+    return [
+        *pausing_in_cuts(global_jobs),
+        *CopyUpkeep(options.region).periodic_jobs(),
         PeriodicJob(
             "database-health", partial(in_thread, database_health.update_metrics), database_health.INTERVAL_SECONDS
         ),
-        ScheduledBackups(backup_source(options), node.node_id).periodic_job(),
         RepairProgressReporter(options.region).periodic_job(),
         RegionWatch(node).periodic_job(),
         UsageReport(UsageRows(pool), options.region, layout.metrics).periodic_job(),
         StatisticsJob(StatisticsRows(pool), options.region).periodic_job(keeper),
         NodeLogShipper(LogRows(pool), node.node_id, layout.logs).periodic_job(),
-        rest_tokens_job(is_embedded=engine.database_store is not None),
-        *stack.enter_context(provider_check_jobs(options)),
     ]
 
 

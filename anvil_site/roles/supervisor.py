@@ -27,18 +27,15 @@ from django.db import DatabaseError, connections
 from anvil_durability.child_process import python_environment
 from anvil_durability.cluster.membership import ClusterError
 from anvil_durability.databases.binaries import EmbeddedPostgresError, find_binaries, select_binaries
-from anvil_durability.databases.configured_urls import urls_by_alias
-from anvil_durability.databases.database_urls import configure_django_databases
-from anvil_durability.databases.external_checks import UnsuitableDatabase, check_external_databases
+from anvil_durability.databases.external_checks import UnsuitableDatabase
 from anvil_durability.databases.mirrors.primary import reports_damage
-from anvil_durability.databases.old_nodes import migrate_shared
 from anvil_durability.databases.postgres import GLOBAL_DATABASE, REGIONAL_DATABASE
 from anvil_durability.drive_calls import call_on_drive
 from anvil_durability.durable_files import make_private_directory
 from anvil_durability.node_state.mirrored_server import MirroredServer
 from anvil_durability.node_state.primary_store import pass_to_children
 from anvil_durability.node_state.record import NodeRecord
-from anvil_durability.snapshots.start_check import accept_older_database, refuse_lost_databases
+from anvil_durability.snapshots.start_check import accept_older_database
 from anvil_durability.storage_layout import StorageError, StorageLayout
 from anvil_site import checks
 from anvil_site.apply.at_start import apply_at_start
@@ -53,7 +50,7 @@ from anvil_site.node.cluster.cluster_port import ClusterPort, open_cluster_port
 from anvil_site.node.cluster.member_stores import is_member
 from anvil_site.node.command_options import record_options
 from anvil_site.node.connection_budget import node_connections
-from anvil_site.node.database_access import install_deployment, use_embedded
+from anvil_site.node.database_access import use_embedded
 from anvil_site.node.drives.storage_lock import StorageLock
 from anvil_site.node.processes.child import ChildProcess
 from anvil_site.node.processes.load_table import create_load_table
@@ -64,8 +61,9 @@ from anvil_site.node.processes.running_node import RunningNode, remove_status_fi
 from anvil_site.node.processes.sockets import BindFailed, BoundSocket, bind, bind_console
 from anvil_site.node.start import provisioning, region_check
 from anvil_site.node.start.banner import format_banner
+from anvil_site.node.start.databases import prepare_databases
 from anvil_site.node.start.memory_limit import MemoryLimit
-from anvil_site.node.start.server_keys import adopt_server_keys, refuse_wrong_keys
+from anvil_site.node.start.server_keys import adopt_server_keys
 from anvil_site.node.start.system_limits import check_system_limits, describe_shortage, explain_failed_start
 from anvil_site.node.start.vault_keys import wait_for_server_keys, warn_of_unprotected_keys
 from anvil_site.node.state.node_storage import NodeStorage, StorageFailure
@@ -73,6 +71,8 @@ from anvil_site.observability import logs, metrics_endpoint
 from anvil_site.roles.child_commands import define_children
 from anvil_site.tls.directory import TlsFileError
 from anvil_site.tls.reloading import SharedCertificate, open_certificate
+from control.global_copy.link import LINK
+from control.global_copy.source import CutOff
 from control.services.origin import AuditOrigin
 from dataplane.crypto.keys import KeyRing
 from dataplane.crypto.vault_rejections import REJECTION_FILE
@@ -146,6 +146,11 @@ class Supervisor:
         try:
             self._check_and_listen()
             return self._serve()
+        except CutOff:
+            return self._fail(
+                "The global database is unreachable. Until it returns, a node starts only if its drives, server keys, "
+                "ROOT_USER, DEFAULT_BUCKETS and APPLY_FILE need no change there. Undo the change, or start it later."
+            )
         except (
             StorageError,
             ClusterError,
@@ -303,7 +308,9 @@ class Supervisor:
             cluster_addresses=cluster_addresses,
         )
         storage.finish_start(self._options)
-        record_options(layout, self._options, has_embedded_database=storage.has_embedded_database)
+        record_options(
+            layout, self._options, has_embedded_database=storage.has_embedded_database, is_cut_off=LINK.is_cut_off
+        )
         node.write(layout)
         connections.close_all()  # The supervisor needs no connections after this point.
         return node
@@ -354,16 +361,7 @@ class Supervisor:
             self._options = use_embedded(storage.layout, url(GLOBAL_DATABASE), url(REGIONAL_DATABASE))
             wait_for_server_keys(self._options)  # The key file may hold a ciphertext.
         warn_of_unprotected_keys(self._options)
-        urls = urls_by_alias(self._options)
-        if not storage.has_embedded_database:
-            check_external_databases(urls)
-        paths = [store.path for store in storage.stores if not store.fault]
-        refuse_lost_databases(self._options, paths, accept_loss=accept_loss or storage.has_accepted_loss)
-        configure_django_databases(urls)
-        refuse_wrong_keys(storage.layout, storage.identity.node_id, self._options, accept_loss=accept_loss)
-        install_deployment(self._options)
-        if changed := migrate_shared(urls, storage.identity.node_id):
-            logger.info("Database migrations applied", extra={"databases": changed})
+        prepare_databases(self._options, storage, accept_loss=accept_loss)
 
     def _make_socket_dir(self, layout: StorageLayout) -> Path:
         """Create the directory for Unix sockets: `run/`, or a private temporary directory if that path is too long."""

@@ -39,12 +39,13 @@ from anvil_site.configuration.options import Options
 from anvil_site.configuration.provisioning_options import IMPORTING_VARIABLE
 from anvil_site.configuration.resources import usable_resources
 from anvil_site.minio_monitoring.scrape_access import visible_names
+from anvil_site.node.cluster.copy_upkeep import pausing_in_cuts
 from anvil_site.node.cluster.membership import Membership, initial_wait_reason
 from anvil_site.node.cluster.membership_feed import feed_path, follow_feed
 from anvil_site.node.cluster.peers import peer_application, peer_protocol
 from anvil_site.node.cluster.region_endpoints import RegionEndpoints
 from anvil_site.node.connection_budget import limit_orm_pools, worker_pools
-from anvil_site.node.database_access import install_deployment
+from anvil_site.node.database_access import install_deployment, join_link
 from anvil_site.node.delegation import open_access_logs
 from anvil_site.node.engine import Engine, member_standby_url, open_engine
 from anvil_site.node.features.access.accounts import build_accounts
@@ -75,6 +76,7 @@ from anvil_site.web.health import (
     import_check,
     members_check,
     storage_check,
+    with_copy,
     with_standby,
 )
 from anvil_site.web.tls_required import TlsOnlyCalls, console_refusal, require_tls
@@ -133,8 +135,7 @@ def preload() -> None:
 async def serve(
     options: Options, node: RunningNode, arguments: argparse.Namespace, beside: BackgroundWork | None = None
 ) -> None:
-    install_deployment(options)
-    limit_orm_pools(options)
+    await _open_databases(options, node)
     async with AsyncExitStack() as stack:
         await stack.enter_async_context(_background_task(flush_periodically(), "write-metrics"))
         stack.enter_context(AuthEventWriter().running())
@@ -190,6 +191,12 @@ async def serve(
             peers.serve_calls(node_calls.serve)
             servers.add(peers, cluster_fd, protocol=peer_protocol(limits, cluster_fd, peers))
         await _run(servers, readiness, grpc, watches, arguments.ready_fd, certificate=certificate, beside=beside)
+
+
+async def _open_databases(options: Options, node: RunningNode) -> None:
+    install_deployment(options)
+    limit_orm_pools(options)
+    await join_link(options, node)
 
 
 def _requires_tls(options: Options, node: RunningNode) -> bool:
@@ -429,7 +436,7 @@ async def _run_worker_jobs(engine: Engine, options: Options) -> None:
     every_seconds = max(0.1, options.delete_grace_seconds / CHECKS_PER_GRACE_PERIOD)
     jobs = (
         ClientLoadReporter(ClientLoadRows(engine.metadata.pool), engine.is_transferring).periodic_job(),
-        KeyUseReporter().periodic_job(),
+        *pausing_in_cuts([KeyUseReporter().periodic_job()]),
         ResourceMonitor().periodic_job(),
         PeriodicJob("keep-what-is-read", engine.objects.protect_active_reads, every_seconds),
     )
@@ -529,7 +536,7 @@ def _readiness(
 
     return Readiness(
         {
-            "global_database": database(GLOBAL_ALIAS, GLOBAL_DATABASE, lambda: listener.problem),
+            "global_database": with_copy(database(GLOBAL_ALIAS, GLOBAL_DATABASE, lambda: listener.problem)),
             "regional_database": database(REGIONAL_ALIAS, REGIONAL_DATABASE),
             "storage": storage_check(node.stores),
             "members": members_check(membership.alive, lambda: membership.waiting, lambda: membership.apart),

@@ -27,6 +27,7 @@ from anvil_site.observability.logs import redact_secrets
 from anvil_site.observability.metrics_endpoint import CONTENT_TYPE, MetricsRenderer
 from anvil_site.observability.private_labels import VisibleNames
 from anvil_site.observability.process_statistics import age_seconds
+from control.global_copy.link import LINK
 from dataplane.contracts.storage import StoreRecord
 from dataplane.errors import MetadataUnavailable
 from dataplane.metadata.database.failover_connection import AsyncFailoverConnection
@@ -39,6 +40,8 @@ CONNECT_TIMEOUT_SECONDS = 2
 """The connection timeout for each server in a database URL, which leaves time to try the next one."""
 STORE_TIMEOUT_SECONDS = 2.0
 """The timeout for probing a store. It is below the check's timeout, so one hung drive does not fail the check."""
+_EXAMINE_AFTER_SECONDS = 0.7
+"""This leaves enough of the check's time for the verdict on the link."""
 _DETAIL_LIMIT_CHARACTERS = 300
 _NO_STORE = {"cache-control": "no-store"}
 
@@ -229,6 +232,24 @@ def with_standby(primary: HealthCheck, standby: HealthCheck) -> HealthCheck:
         return "a standby answers reads; writes wait for a new primary"
 
     return functools.partial(fallback.run, on_primary, on_standby)
+
+
+def with_copy(original: HealthCheck) -> HealthCheck:
+    """Return a check of the global database that also passes while the region serves from its copy."""
+
+    async def check() -> str:
+        if not LINK.is_cut_off:
+            asking = asyncio.ensure_future(original())
+            try:
+                await asyncio.wait([asking], timeout=_EXAMINE_AFTER_SECONDS)
+                if (asking.done() and asking.exception() is None) or not await asyncio.to_thread(LINK.examine):
+                    return await asking
+            finally:
+                asking.cancel()
+        LINK.require_copy()
+        return "unreachable; the region serves from its copy"
+
+    return original if LINK.settings is None else check
 
 
 def storage_check(stores: Sequence[StoreRecord]) -> HealthCheck:

@@ -22,11 +22,10 @@ import psycopg
 from psycopg import sql
 
 from anvil.s3.backoff import Backoff
-from control.directory.lookup_cache import uptime
 from control.directory.orm_threads import replace_connections
 from control.services.invalidations import CHANNEL
 from dataplane.metadata.database.failover_connection import AsyncFailoverConnection
-from dataplane.runtime.clock import seconds_to_next_multiple
+from dataplane.runtime.clock import seconds_to_next_multiple, uptime
 from dataplane.tasks.changes import SNAPSHOT, CommitWatcher
 
 logger = logging.getLogger("control.directory.invalidation")

@@ -12,20 +12,16 @@ That trust lapses by itself, so it also ends in a process that was paused and ha
 from __future__ import annotations
 
 import asyncio
-import time
 from collections.abc import Callable
-from functools import partial
 from typing import Any, Final, Generic, TypeVar
 
+from dataplane.runtime.clock import uptime
 from dataplane.runtime.sized_cache import SizedCache
 
 V = TypeVar("V")
 
 MISSING_KEYS_BYTES = 512 << 10
 UNCONFIRMED_SECONDS: Final = 1.0
-
-uptime: Final[Callable[[], float]] = partial(time.clock_gettime, time.CLOCK_BOOTTIME)
-"""The clock of the caches. Unlike `time.monotonic`, it includes the time for which the machine was suspended."""
 
 
 class _Lookup(Generic[V]):

@@ -35,11 +35,12 @@ from control.directory.identities import (
     load_external_source,
     load_roles,
 )
-from control.directory.lookup_cache import LookupCache, uptime
+from control.directory.lookup_cache import LookupCache
 from control.directory.orm_threads import OrmThreadPool
 from control.directory.sessions import SessionResolver
 from control.directory.standby_threads import StandbyThreadPool
 from control.directory.vault_keys import VaultKeyCache
+from control.global_copy.link import LINK
 from control.models import Bucket, BucketDocument
 from control.services import audit
 from control.services.accounts import encryption_keys, key_deletion, tenants
@@ -55,6 +56,7 @@ from dataplane.contracts.seals import NamedKey
 from dataplane.crypto.keys import KeyRing
 from dataplane.crypto.vault import VaultTransit
 from dataplane.errors import Conflict, MetadataUnavailable, NoSuchBucket
+from dataplane.runtime.clock import uptime
 from dataplane.runtime.sized_cache import SizedCache
 
 CAPACITY_BYTES = 4 << 20
@@ -100,6 +102,7 @@ class DjangoDirectory:
         self._key_ring = key_ring
         self._regional = regional
         self._prepare = prepare
+        self._link_switches = LINK.switches
         # A self-managed cluster is the only region, and the check could wait for its primary.
         self._load_buckets = load_buckets if standby else partial(_load_buckets_if_current, regional=regional)
         readers = threads or OrmThreadPool("directory-read", READ_THREADS, repeatable=True)
@@ -391,6 +394,9 @@ class DjangoDirectory:
 
     def on_listener_current(self, as_of: float) -> None:
         """Extend the trust in the caches, because all changes from before `as_of` have been passed to `forget`."""
+        if LINK.is_cut_off or self._link_switches != LINK.switches:  # The copy can lag behind the notifications.
+            self._link_switches, as_of = LINK.switches, float("-inf")
+            self.invalidate_all()
         for cache in self._notified_caches:
             cache.trust_until(as_of + TRUST_SECONDS)
 
@@ -398,6 +404,7 @@ class DjangoDirectory:
         """Clear the caches and shorten their lifetime, which bounds staleness while notifications may be missed."""
         self.invalidate_all()
         self.on_listener_current(float("-inf"))
+        LINK.examine_soon()
 
 
 def _tenant_group(value: Principal | BucketRecord | NamedKey) -> tuple[str]:

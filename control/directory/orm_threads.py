@@ -9,7 +9,9 @@ from typing import TypeVar
 
 from django.db import InterfaceError, OperationalError, close_old_connections, connections
 
-from dataplane.errors import MetadataUnavailable, Overloaded
+from control.global_copy.link import LINK
+from control.global_copy.source import CutOff
+from dataplane.errors import MetadataUnavailable, Overloaded, Refused
 from dataplane.metadata.database.timeout_connection import DatabaseTimeout, is_connection_lost
 from dataplane.runtime.system_limits.thread_pool import ThreadPool
 from dataplane.telemetry.current_client import current_client, serving_client
@@ -56,7 +58,7 @@ def _in_orm_thread(function: Callable[..., R], arguments: tuple[object, ...], *,
     close_old_connections()
     try:
         try:
-            return function(*arguments)
+            return _call_and_secure(function, arguments)
         except (OperationalError, InterfaceError) as error:
             if not is_connection_lost(error.__cause__):
                 raise
@@ -64,11 +66,23 @@ def _in_orm_thread(function: Callable[..., R], arguments: tuple[object, ...], *,
             if not repeatable or isinstance(error.__cause__, DatabaseTimeout):
                 raise
         close_old_connections()
-        return function(*arguments)
+        return _call_and_secure(function, arguments)
+    except CutOff as error:
+        raise error.refusal from None
     except (OperationalError, InterfaceError) as error:
         raise MetadataUnavailable(str(error).strip()) from error
     finally:
         close_old_connections()
+
+
+def _call_and_secure(function: Callable[..., R], arguments: tuple[object, ...]) -> R:
+    try:
+        result = function(*arguments)
+    except Refused:
+        LINK.secure_reads()
+        raise
+    LINK.secure_reads()
+    return result
 
 
 def replace_connections() -> None:

@@ -19,11 +19,13 @@ from django.core.management.base import CommandError
 from django.db import InterfaceError, OperationalError
 
 from control.management.command import AnvilCommand
+from control.management.command_table import COMMAND_TABLE
 from control.services.origin import AuditOrigin
 from dataplane.errors import BadInput, DomainError
 
 EXIT_FAILURE = 1
 EXIT_USAGE = 2
+_DELIVERY_SECONDS = 10.0
 MAX_LIST_LIMIT = 100_000
 """The maximum number of rows that one list command can return."""
 
@@ -57,12 +59,33 @@ class ControlCommand(AnvilCommand, ABC):
         self._format = options["format"]
         try:
             self.run(**options)
+            self._report_regions()
         except BadInput as error:
             raise CommandError(str(error), returncode=EXIT_USAGE) from error
         except DomainError as error:
             raise CommandError(str(error), returncode=EXIT_FAILURE) from error
         except (OperationalError, InterfaceError) as error:
             raise CommandError(f"The database is unreachable: {error}".strip(), returncode=EXIT_FAILURE) from error
+
+    def _report_regions(self) -> None:
+        """Say if the command has used the region's copy, and fail if a revocation has not reached every region."""
+        from control.global_copy.link import LINK  # noqa: PLC0415 - parsing the arguments does without
+
+        if LINK.settings is None:
+            return
+        from control.services.topology import region_copies  # noqa: PLC0415 - has models
+
+        info = COMMAND_TABLE[type(self).__module__.rpartition(".")[2]]
+        if LINK.is_cut_off and info.revokes:
+            raise CommandError(
+                "The change is in effect in this region only, which is cut off from the global database. The others "
+                "get it when the link returns. To end the access there now, repeat the command in one of them.",
+                returncode=EXIT_FAILURE,
+            )
+        if LINK.is_cut_off:
+            self.stderr.write(f"anvil: warning: {region_copies.describe_cut()}")
+        elif info.revokes and (unreached := region_copies.await_delivery(LINK.settings.region, _DELIVERY_SECONDS)):
+            raise CommandError(" ".join(["The change is saved.", *map(str, unreached)]), returncode=EXIT_FAILURE)
 
     def origin(self, options: Mapping[str, Any]) -> AuditOrigin:
         return AuditOrigin(f"command:{_system_user()}", options["reason"], options["request_id"])

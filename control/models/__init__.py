@@ -31,7 +31,7 @@ from control.models.provisioning.applied_file import AppliedDeactivation, Applie
 from control.models.provisioning.import_record import ImportEntry, ImportRecord
 from control.models.provisioning.revoked_secret import RevokedSecret, Successor, UnidentifiedRevocation
 from control.models.provisioning.state import DefaultBucketName, DeploymentState, DisabledBy
-from control.models.region import FormerRegion, Region
+from control.models.region import FormerRegion, QueuedChange, Region, RegionCopy
 from control.models.relation import Relation, RelationChange, RelationSchema
 from control.models.remote import Remote
 from control.models.secret_rotation import SecretRotation
@@ -83,7 +83,9 @@ __all__ = [
     "OutboxEntry",
     "OutboxKind",
     "PendingRewrite",
+    "QueuedChange",
     "Region",
+    "RegionCopy",
     "Relation",
     "RelationChange",
     "RelationSchema",

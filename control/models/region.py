@@ -60,3 +60,37 @@ class FormerRegion(models.Model):
 
     def __str__(self) -> str:
         return self.name
+
+
+class RegionCopy(models.Model):
+    """A regional database that keeps a copy of this one. See `control.global_copy`."""
+
+    database_id = models.UUIDField(primary_key=True)
+    region = models.CharField(max_length=63, db_collation="C")
+    token = models.UUIDField()
+    next_token = models.UUIDField()
+    """The token of a round that the copy may or may not have completed."""
+    confirmed_at = models.DateTimeField()
+    expires_at = models.DateTimeField()
+    """The time after which the region is certain not to serve from its copy."""
+
+    class Meta:
+        default_permissions = ()
+
+    def __str__(self) -> str:
+        return self.region
+
+
+class QueuedChange(models.Model):
+    """A changed row that a copy has yet to fetch."""
+
+    database_id = models.UUIDField(db_index=True)
+    table_name = models.TextField()
+    key = models.JSONField(null=True)
+    """The columns of the row's primary key, or null if the table was truncated."""
+
+    class Meta:
+        default_permissions = ()
+
+    def __str__(self) -> str:
+        return self.table_name

@@ -68,6 +68,21 @@ END $$;
 CREATE TRIGGER refuse_deleted_node BEFORE INSERT ON control_node
     FOR EACH ROW WHEN ((new.started_at = statement_timestamp())) EXECUTE FUNCTION control_refuse_deleted_node();
 
+-- Queues the key of a changed row for each region's copy. The arguments name the key's columns. The margin covers a
+-- copy that is renewed just as it expires. control/global_copy/tables.py installs the triggers.
+CREATE FUNCTION control_queue_change() RETURNS trigger
+    LANGUAGE plpgsql
+    SET search_path TO '$user', 'public'
+    AS $$
+BEGIN
+    INSERT INTO control_queuedchange (database_id, table_name, key)
+    SELECT DISTINCT database_id, TG_TABLE_NAME,
+        (SELECT jsonb_object_agg(name, state -> name) FROM unnest(TG_ARGV) AS name)
+    FROM control_regioncopy, unnest(ARRAY[to_jsonb(OLD), to_jsonb(NEW)]) AS state
+    WHERE expires_at > now() - interval '1 hour' AND (state IS NOT NULL OR TG_OP = 'TRUNCATE');
+    RETURN NULL;
+END $$;
+
 -- The following functions store the state that releases before 0.5.0 kept only in the audit trail. Each converts one
 -- entry, and entries are converted in their order.
 CREATE FUNCTION control_convert_deactivation(entry control_auditentry) RETURNS void

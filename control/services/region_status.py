@@ -17,7 +17,9 @@ from django.db.models.functions import Greatest, Now
 from django.utils.timezone import localtime
 
 from control.deployment import get_deployment_or_none
+from control.global_copy.link import LINK
 from control.models import Node, NodeState, Region, Store
+from control.services.topology import region_copies
 from control.services.topology.capacity import Capacity, total_capacity
 from control.services.topology.lost_stores import down_nodes, loss_of, recorded_loss
 from control.services.topology.nodes import LOST_AFTER_SECONDS
@@ -74,7 +76,7 @@ class RegionStatus:
         if self.state is RegionState.SILENT:
             return (
                 f"The region {self.name} has been silent since {localtime(self.last_seen_at):%Y-%m-%d %H:%M %Z}. "
-                f"Check its nodes and their link to the global database. {remedy}"
+                f"Check its nodes and their link to the global database, without which they may still serve. {remedy}"
             )
         if self.state is RegionState.NO_NODES and self.buckets:
             return (
@@ -107,7 +109,13 @@ def describe(region: Region) -> RegionStatus:
 
 
 def problems_elsewhere(regions: Iterable[RegionStatus]) -> list[str]:
-    return [each.problem for each in regions if each.problem and not each.is_local]
+    """Return the problems of the other regions, or of the link. A region that is cut off cannot judge the others."""
+    if LINK.is_cut_off:
+        return [region_copies.describe_cut()]
+    found = [each.problem for each in regions if each.problem and not each.is_local]
+    if LINK.settings is not None:
+        found += [str(each) for each in region_copies.unreached(LINK.settings.region) if each.is_away]
+    return found
 
 
 def notices_elsewhere(regions: Iterable[RegionStatus]) -> list[str]:

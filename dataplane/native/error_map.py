@@ -94,6 +94,7 @@ STATUSES: dict[type[errors.DomainError], StatusCode] = {
     errors.TierCopyDamaged: StatusCode.DATA_LOSS,
     errors.TierInUse: StatusCode.FAILED_PRECONDITION,
     errors.MetadataUnavailable: StatusCode.UNAVAILABLE,
+    errors.RegionCutOff: StatusCode.UNAVAILABLE,
     errors.EncryptionKeyMissing: StatusCode.FAILED_PRECONDITION,
     errors.VaultUnavailable: StatusCode.UNAVAILABLE,
     errors.IssuerUnreachable: StatusCode.UNAVAILABLE,

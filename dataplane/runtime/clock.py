@@ -43,3 +43,8 @@ def seconds_to_next_multiple(interval_seconds: float, clock: Callable[[], float]
     """
     left_seconds = interval_seconds - clock() % interval_seconds + _TIMER_MARGIN_SECONDS
     return min(max(left_seconds, interval_seconds / 2), interval_seconds)
+
+
+def uptime() -> float:
+    """Return the seconds since boot. Unlike `time.monotonic`, they include the time for which the machine slept."""
+    return time.clock_gettime(time.CLOCK_BOOTTIME)

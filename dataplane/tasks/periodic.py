@@ -7,7 +7,7 @@ import logging
 
 import psycopg
 
-from dataplane.errors import MetadataUnavailable, Unavailable
+from dataplane.errors import MetadataUnavailable, RegionCutOff, Unavailable
 from dataplane.runtime.clock import seconds_to_next_multiple
 from dataplane.tasks.changes import CommitWatcher
 from dataplane.tasks.registry import PeriodicJob
@@ -72,7 +72,9 @@ def log_failure(log: logging.Logger, what: str, error: BaseException, **fields: 
 def _is_database_outage(error: BaseException) -> bool:
     if isinstance(error, BaseExceptionGroup):
         return all(map(_is_database_outage, error.exceptions))
-    return isinstance(error, MetadataUnavailable) or isinstance(error.__cause__, psycopg.OperationalError)
+    return isinstance(error, MetadataUnavailable) or isinstance(
+        error.__cause__, psycopg.OperationalError | RegionCutOff
+    )
 
 
 def _first(error: BaseException) -> BaseException:

@@ -399,6 +399,13 @@ REGION_LAST_SEEN = _gauge(
     ("region",),
     mode="livemostrecent",
 )
+GLOBAL_COPY_CONFIRMED = _gauge(
+    "anvil_global_copy_timestamp_seconds",
+    "When the region's copy of the global database was last current, or 0 while it has none to serve from. Only with "
+    "several regions.",
+    ("region",),
+    mode="livemostrecent",
+)
 METADATA_SNAPSHOT_AGE = _gauge(
     "anvil_metadata_snapshot_age_seconds",
     "Age of the oldest change that no metadata snapshot holds; 0 while the newest snapshot is up to date.",

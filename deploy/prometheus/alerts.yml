@@ -164,6 +164,12 @@ groups:
         annotations:
           summary: "The region {{ $labels.region }} has not been seen for five minutes. Check its nodes and the link to the global database."
           runbook: docs/deploy/regions.md
+      - alert: AnvilRegionCutOff
+        expr: time() - max by (region) (anvil_global_copy_timestamp_seconds) > 60
+        for: 4m
+        annotations:
+          summary: "The region {{ $labels.region }} has had no current copy of the global database for five minutes. It stops when its copy expires."
+          runbook: docs/deploy/regions.md
   - name: anvil-system-limits
     rules:
       - alert: AnvilResourceLow

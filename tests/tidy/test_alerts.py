@@ -48,6 +48,7 @@ FIRING = {
     "AnvilJobNotDone": ['anvil_job_last_done_timestamp_seconds{exported_job="journal"} -20000'],
     "AnvilBackupFailed": ['anvil_backup_schedules{state="failed"} 1'],
     "AnvilRegionSilent": ['anvil_region_last_seen_timestamp_seconds{region="us"} 1'],
+    "AnvilRegionCutOff": ['anvil_global_copy_timestamp_seconds{region="us"} 1'],
     "AnvilLeasesLost": ["anvil_leases_lost_total{} 0+9"],
     "AnvilDatabaseWraparound": ['anvil_database_unfrozen_age{kind="multixact"} 1000000001'],
     "AnvilDatabaseDamaged": ["anvil_database_checksum_failures{} 1"],
@@ -78,6 +79,7 @@ SILENT = {
     "AnvilDatabaseNoPrimary": ["anvil_cluster_database_has_primary{} 1"],
     "AnvilDatabaseNoFailover": ["anvil_cluster_database_tolerated_failures{} 1"],
     "AnvilRegionSilent": ['anvil_region_last_seen_timestamp_seconds{region="us"} 0+300'],
+    "AnvilRegionCutOff": ['anvil_global_copy_timestamp_seconds{region="us"} 0+300'],
     "AnvilDatabaseStandbyLags": ['anvil_cluster_database_lag_bytes{member="anvil2"} 1000000'],
     "AnvilClusterDatabaseProblem": ["anvil_cluster_database_problems{} 0"],
     "AnvilClusterCertificateExpires": [

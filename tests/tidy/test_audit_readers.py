@@ -19,6 +19,8 @@ READERS = {
     "control/services/auth_event_writer.py": {"*"},
     # This avoids repeating the entry for an opened bucket.
     "control/object_access/openings.py": {"record_opening"},
+    # This names the table whose rows a region does not copy.
+    "control/global_copy/tables.py": {""},
     # These ask whether a restore has committed, or whether a backup is from this deployment's past.
     "anvil_durability/backup/deployment.py": {"*"},
     "anvil_durability/backup/restore.py": {"_is_audited"},

@@ -55,12 +55,13 @@ _LOG_LINE: Final = LogLineRow._meta.db_table
 _EXCLUDED_TABLES: Final = {
     GLOBAL_ALIAS: {
         *TOPOLOGY_TABLES, "control_cacheentry", "control_clustermember", "control_clustertoken", "control_lease",
-        "control_formsubmission", "control_secretrotation", "control_task", "django_session",
+        "control_formsubmission", "control_queuedchange", "control_regioncopy", "control_secretrotation",
+        "control_task", "django_session",
     },
     REGIONAL_ALIAS: {
         INDEX_DOCUMENT, INDEX_ENTRY, INDEX_PASSAGE, INDEX_RETRY, JOURNAL, JOURNAL_CURSOR, LEASE, _LOG_LINE,
         PACK_STATE, STAGED_VERSION, TIER_COPY, TRACE_WATCHER, TRACED, COMPRESSION_CHANGE, COMPRESSION_SAVING,
-        "region_label", "store_number",
+        "global_copy", "global_copy_change", "region_label", "store_number",
     },
 }  # fmt: skip
 """The tables that are not backed up because they are transient or can be rebuilt.

@@ -28,9 +28,10 @@ from anvil_site.configuration.option_sources import load_options
 from anvil_site.management.local_node import local_layout, local_url, require_local_node
 from anvil_site.node.cluster.database_report import read_cluster_database
 from anvil_site.node.cluster.membership_feed import feed_path, fetch_view
-from anvil_site.node.database_access import install_deployment, open_databases
+from anvil_site.node.database_access import install_deployment, open_databases, open_link
 from anvil_site.node.processes.running_node import RunningNode
 from anvil_site.observability.process_statistics import age_seconds
+from control.global_copy.link import LINK
 from control.management.output import EXIT_FAILURE, ControlCommand, printable
 from control.sizes import in_units
 from dataplane.metadata.database.failover_connection import FailoverConnection
@@ -177,7 +178,7 @@ def _ask_database(layout: StorageLayout, node: RunningNode) -> tuple[dict[str, A
         return ask()
     began, answer = time.monotonic(), _in_background(ask)
     while not wait([answer], _POLL_SECONDS).done:
-        is_silent = bool(urls) and not _responds(urls, answer)
+        is_silent = bool(urls) and not _responds(urls, answer) and not LINK.is_cut_off
         seconds = time.monotonic() - began
         is_affected = is_silent or (seconds >= _PATIENCE_SECONDS and _is_database_affected(layout, node))
         if (is_affected or seconds >= _DATABASE_SECONDS) and not answer.done():
@@ -243,7 +244,10 @@ def _document(layout: StorageLayout) -> dict[str, Any]:
     if replicated is not None and replicated.primary is None:
         return _outage_document(layout, f"{_UNKNOWN}.")  # A connection would wait for the next primary.
     os.environ.setdefault("PGCONNECT_TIMEOUT", f"{_TIMEOUT_SECONDS:.0f}")
-    given = open_databases(load_options(os.environ), may_create=False)
+    configured = load_options(os.environ)
+    given = open_databases(configured, may_create=False)
+    if not configured.embedded_database:
+        open_link(given)
     configure_django_databases(urls_by_alias(given))
     install_deployment(given)
     try:

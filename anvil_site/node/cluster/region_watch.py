@@ -11,6 +11,7 @@ from datetime import datetime
 from anvil_durability.databases.in_thread import in_thread
 from anvil_site.node.processes.running_node import RunningNode
 from control.deployment import get_deployment
+from control.global_copy.link import LINK
 from control.services import region_status
 from dataplane.errors import Conflict
 from dataplane.tasks.registry import LONG_IDLE_INTERVAL_SECONDS, PeriodicJob
@@ -34,7 +35,8 @@ class RegionWatch:
         seen: dict[str, datetime] = {}
         try:
             await in_thread(get_deployment().regional.check_database)
-            seen = await in_thread(region_status.last_seen)
+            found = await in_thread(region_status.last_seen)
+            seen = {} if LINK.is_cut_off else found
         except Conflict as error:
             self._stop_node(str(error))
         finally:

@@ -19,6 +19,7 @@ from anvil_durability.block_devices import disk_of, drive_type_of
 from anvil_durability.databases.in_thread import in_thread
 from anvil_durability.node_state.stores import boot_id
 from anvil_site.node.drives.drive_meter import DriveMeter
+from control.global_copy.link import LINK
 from control.services.topology import stores
 from control.services.topology.failure_tolerance import stripe_policy
 from dataplane.contracts.storage import ErasureProfile, StoreCondition
@@ -64,7 +65,7 @@ class StoreStateCache:
         self._clock = clock
         # A store becomes unavailable through elapsed time alone, without a database change.
         self._rest_seconds = min(IDLE_INTERVAL_SECONDS, grace_seconds / 10)
-        self._since = clock.monotonic()
+        self._since, self._link_switches = clock.monotonic(), LINK.switches
         self._conditions: Mapping[int, StoreCondition] = {}
         self._wakeup = asyncio.Event()
 
@@ -76,8 +77,10 @@ class StoreStateCache:
         """Return the last known state of each store in the region, by number.
 
         No store counts as unavailable until this process has run for a full grace period, because stores could not be
-        reported as seen while the node was down.
+        reported as seen while the node was down. The same holds after a change to or from the region's copy.
         """
+        if self._link_switches != LINK.switches:
+            self._link_switches, self._since = LINK.switches, self._clock.monotonic()
         if self._clock.monotonic() - self._since >= self._grace_seconds:
             return self._conditions
         return {number: replace(condition, away=False) for number, condition in self._conditions.items()}

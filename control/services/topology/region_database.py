@@ -17,8 +17,7 @@ from django.db.models.functions import Now
 from control.models import Bucket, NodeState, Region, Store
 from control.services.topology import former_regions
 from dataplane.errors import Conflict, NodeRemoved
-from dataplane.metadata.models import BucketStateRow, LeaseRow, RegionLabelRow, StoreNumberRow
-from dataplane.metadata.models.region import DEPLOYMENT_LEASE
+from dataplane.metadata.models import BucketStateRow, RegionLabelRow, StoreNumberRow
 
 REPORTED_WITHIN: Final = timedelta(seconds=75)
 """The time within which a running node reports its stores. It does so every minute."""
@@ -33,12 +32,6 @@ def require_region(region: str) -> None:
     owner = RegionLabelRow.objects.values_list("name", flat=True).first() or _owner_of_buckets(region)
     if owner != region:
         raise Conflict(f"The regional database belongs to the region {owner!r}, but REGION is {region!r}. {_ADVICE}")
-
-
-def read_database_id() -> UUID | None:
-    """Return the ID of the regional database, or None if no node has started on it."""
-    found = LeaseRow.objects.filter(name=DEPLOYMENT_LEASE).values_list("cursor__id", flat=True).first()
-    return None if found is None else UUID(found)
 
 
 def require_current(region: str, database_id: UUID) -> None:

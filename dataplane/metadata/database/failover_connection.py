@@ -12,8 +12,8 @@ from __future__ import annotations
 import asyncio
 import select
 import time
-from collections.abc import Iterator
-from typing import Any, Final, Self
+from collections.abc import Callable, Generator, Iterator
+from typing import Any, Final, NamedTuple, Self
 
 import psycopg
 from psycopg.conninfo import conninfo_to_dict
@@ -70,9 +70,34 @@ class _Route:
             raise psycopg.OperationalError(f"{self.server} may no longer be the primary ({self.server.problem})")
 
 
+class _Abandoned(Exception):
+    pass
+
+
+class Patience(NamedTuple):
+    """Lets a connection give up on a server that `is_lost`, which is asked when a statement takes `seconds`."""
+
+    seconds: float
+    is_lost: Callable[[], bool]
+
+    def watch(self, operation: Generator[Any, Any, Any]) -> Generator[Any, Any, Any]:
+        """Wrap one of psycopg's operations, which is told at intervals that its socket is not ready."""
+        ask_at = time.monotonic() + self.seconds
+        try:
+            wanted = next(operation)
+            while True:
+                ready = yield wanted
+                if not ready and time.monotonic() >= ask_at and self.is_lost():
+                    raise _Abandoned
+                wanted = operation.send(ready)
+        except StopIteration as end:
+            return end.value
+
+
 class FailoverConnection(psycopg.Connection[TupleRow]):
     """The blocking connection."""
 
+    patience: Patience | None = None
     _route: _Route | None = None
     _commit_warnings: CommitWarnings
 
@@ -97,7 +122,11 @@ class FailoverConnection(psycopg.Connection[TupleRow]):
             except psycopg.OperationalError:
                 self.pgconn.finish()
                 raise
-        result = super().wait(gen, interval, timeout)
+        try:
+            result = super().wait(gen if self.patience is None else self.patience.watch(gen), interval, timeout)
+        except _Abandoned:
+            self.pgconn.finish()
+            raise psycopg.OperationalError("the server is unreachable") from None
         self._commit_warnings.check()
         return result
 

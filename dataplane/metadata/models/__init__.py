@@ -33,7 +33,7 @@ from dataplane.metadata.models.pack import PackGarbageRow, PackRow, PackStateRow
 from dataplane.metadata.models.personaldb import PersonalDbEntryRow, PersonalDbGroupRow, PersonalDbKeyRow
 from dataplane.metadata.models.put_token import PutTokenRow
 from dataplane.metadata.models.queue import LeaseRow, TaskRow
-from dataplane.metadata.models.region import RegionLabelRow, StoreNumberRow
+from dataplane.metadata.models.region import GlobalCopyChangeRow, GlobalCopyRow, RegionLabelRow, StoreNumberRow
 from dataplane.metadata.models.rename_token import RenameTokenRow
 from dataplane.metadata.models.statistics import StatisticsRow
 from dataplane.metadata.models.text_index import IndexDocumentRow, IndexPassageRow, TextIndexRow
@@ -52,6 +52,8 @@ __all__ = [
     "ClosedKeyRow",
     "CompressionChangeRow",
     "CompressionSavingRow",
+    "GlobalCopyChangeRow",
+    "GlobalCopyRow",
     "IcebergNamespaceRow",
     "IcebergTableRow",
     "IndexDocumentRow",

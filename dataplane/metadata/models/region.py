@@ -6,8 +6,11 @@ Backups and snapshots omit these rows, because they may be restored onto other s
 from __future__ import annotations
 
 from typing import Final
+from uuid import UUID
 
 from django.db import models
+
+from dataplane.metadata.models.queue import LeaseRow
 
 DEPLOYMENT_LEASE: Final = "deployment"
 """The name of a lease that is never acquired or backed up. Its cursor identifies the regional database."""
@@ -31,3 +34,38 @@ class StoreNumberRow(models.Model):
 
     class Meta:
         db_table = "store_number"
+
+
+class GlobalCopyRow(models.Model):
+    """The state of the region's copy of the global database, if it has one. See `control.global_copy`."""
+
+    id = models.SmallIntegerField(primary_key=True)
+    token = models.UUIDField(null=True)
+    migrations = models.TextField()
+    table_oid = models.BigIntegerField(null=True)
+    loaded_at = models.DateTimeField(null=True)
+    confirmed_at = models.DateTimeField(null=True)
+    """When the copy was last known to have all changes."""
+    expires_at = models.DateTimeField(null=True)
+
+    class Meta:
+        db_table = "global_copy"
+
+
+class GlobalCopyChangeRow(models.Model):
+    """A change of the copy that the global database does not have yet."""
+
+    id = models.BigAutoField(primary_key=True)
+    table_name = models.TextField()
+    row_id = models.BigIntegerField(null=True, db_index=True)
+    """The ID of the changed row, or null for a new one."""
+    fields = models.JSONField()
+
+    class Meta:
+        db_table = "global_copy_change"
+
+
+def read_database_id() -> UUID | None:
+    """Return the ID of the regional database, or None if no node has started on it."""
+    found = LeaseRow.objects.filter(name=DEPLOYMENT_LEASE).values_list("cursor__id", flat=True).first()
+    return None if found is None else UUID(found)

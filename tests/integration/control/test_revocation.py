@@ -22,7 +22,6 @@ from django.db import connections
 from control.deployment import RegionalServices
 from control.directory import invalidation
 from control.directory.invalidation import InvalidationListener
-from control.directory.lookup_cache import uptime
 from control.directory.lookups import DjangoDirectory
 from control.models import Region
 from control.services.accounts import apps, credentials, tenants
@@ -30,6 +29,7 @@ from control.services.accounts import grants as accounts_grants
 from control.services.accounts.credentials import IssuedCredential
 from control.services.origin import AuditOrigin
 from dataplane.crypto.keys import KeyRing
+from dataplane.runtime.clock import uptime
 from tests.support.postgres import Databases
 from tests.support.programs.pgbouncer import pgbouncer
 from tests.support.programs.silent_relay import silent_relay

@@ -16,6 +16,7 @@ from psycopg import sql
 from psycopg.conninfo import conninfo_to_dict
 
 from tests.integration.node.conftest import Node, StartNode
+from tests.integration.node.test_cut_off_region import await_copy
 from tests.integration.node.test_database_identity import LARGE, SECRETS, add_tenant, keys, unclaimed
 from tests.support.first_app import app_of
 from tests.support.identities import allow, document
@@ -188,6 +189,7 @@ def test_a_site_that_was_replaced_acknowledges_nothing(
     acme = add_tenant(home, "acme")
     at_old_site = app_of(old, acme).s3()
     at_old_site.create_bucket(Bucket="photos")
+    await_copy(old)
     link.cut()
     if is_given_up:
         home.command("regions_delete", "--name", "europe", "--lost", "--yes")
@@ -201,6 +203,7 @@ def test_a_site_that_was_replaced_acknowledges_nothing(
         s3.create_bucket(Bucket="fresh")
         s3.put_object(Bucket="fresh", Key="k", Body=b"x")
         link.restore()
+        wait_until(lambda: "reaches the global database again" in old.log.read_text(), "the old site is connected")
         assert outcomes_until_exit(old, at_old_site, "photos") <= {"503"}
         assert old.command("buckets_delete", "--bucket", "fresh", check=False).returncode == 1
         assert keys(s3, "fresh") == ["k"]

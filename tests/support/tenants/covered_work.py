@@ -127,6 +127,7 @@ EXEMPT_JOBS: Final = {
         "count-gossip database-peers find-members measure-clock member-agent pod-succession refuse-removed "
         "remember-members tell-members handover name-members"
     ),
+    "It runs only with several regions, and reads the rows that have changed.": "global-copy",
     "It measures the machine, and reads no rows.": "measure-flush measure-scheduling",
     "They work only on a nearly full drive, and on whole files by design.": "shrink-database free-removed-wal",
     "It reads a status file, and no rows.": "database-ports",

@@ -1,0 +1,82 @@
+"""The steward's job for the region's copy of the global database, and the pausing of jobs that cannot use the copy."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable
+from dataclasses import replace
+from functools import partial
+from typing import Final
+
+from anvil_durability.databases.in_thread import in_thread
+from control.deployment import get_deployment
+from control.global_copy import transfer
+from control.global_copy.link import LINK
+from control.global_copy.source import Source, using
+from control.models import Node, NodeState
+from dataplane.errors import Conflict
+from dataplane.tasks.registry import PeriodicJob
+from dataplane.telemetry import metrics
+
+INTERVAL_SECONDS: Final = 0.5
+_NEED_SECONDS: Final = 5.0
+"""The interval at which the steward finds out whether the region needs a copy."""
+
+
+class CopyUpkeep:
+    def __init__(self, region: str) -> None:
+        self._region = region
+        self._is_needed = self._is_exported = False
+        self._decide_at = 0.0
+
+    def periodic_jobs(self) -> list[PeriodicJob]:
+        return [] if LINK.settings is None else [PeriodicJob("global-copy", self.run, INTERVAL_SECONDS)]
+
+    async def run(self) -> None:
+        if self._is_needed or LINK.is_cut_off or time.monotonic() >= self._decide_at:
+            await in_thread(self._run)
+
+    def _run(self) -> None:
+        try:
+            if not LINK.is_cut_off:
+                with using(Source.ORIGINAL):
+                    self._follow()
+        finally:
+            self._export()
+
+    def _follow(self) -> None:
+        if time.monotonic() >= self._decide_at:
+            self._decide_at = time.monotonic() + _NEED_SECONDS
+            self._is_needed = self._needs_copy()
+            if not self._is_needed:
+                LINK.copy.remove()
+        if self._is_needed:
+            LINK.copy.keep_current()
+
+    def _needs_copy(self) -> bool:
+        """Return whether another region has nodes. A site that was given up or replaced must not serve alone."""
+        try:
+            get_deployment().regional.check_database()
+        except Conflict:
+            return False
+        return Node.objects.exclude(region__name=self._region).exclude(state=NodeState.REMOVED).exists()
+
+    def _export(self) -> None:
+        if self._is_needed or LINK.is_cut_off:
+            confirmed_at = transfer.read_state().confirmed_at
+            metrics.GLOBAL_COPY_CONFIRMED.labels(self._region).set(confirmed_at.timestamp() if confirmed_at else 0)
+            self._is_exported = True
+        elif self._is_exported:
+            metrics.GLOBAL_COPY_CONFIRMED.labels(self._region).set(metrics.ENDED)
+            self._is_exported = False
+
+
+def pausing_in_cuts(jobs: Iterable[PeriodicJob]) -> list[PeriodicJob]:
+    """Return the jobs so that they wait for the global database, instead of acting on a copy that may be stale."""
+    return [replace(job, run=partial(_run_unless_cut_off, job)) for job in jobs]
+
+
+async def _run_unless_cut_off(job: PeriodicJob) -> None:
+    if not LINK.is_cut_off:
+        with using(Source.ORIGINAL):
+            await job.run()
