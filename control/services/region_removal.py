@@ -20,6 +20,8 @@ from control.services.invalidations import InvalidationKind, publish_invalidatio
 from control.services.origin import AuditOrigin
 from control.services.region_status import RegionState, RegionStatus
 from control.services.topology import event_targets, former_regions
+from control.services.topology.node_names import name_of
+from control.services.topology.node_versions import LAST_RELEASE
 from control.services.topology.nodes import LOST_AFTER_SECONDS
 from dataplane.errors import Conflict, InUse
 from dataplane.metadata.models import TaskRow, TierCopyRow, VectorBucketRow
@@ -76,14 +78,14 @@ def check_retirement(status: RegionStatus) -> None:
     if not former_regions.was_used(status.row):
         return
     if not status.is_local:
-        hosts = (node.hostname or node.node_id for node in status.nodes)
+        hosts = map(name_of, status.nodes)
         raise Conflict(
             f"Only the nodes of the region {name!r} can confirm that it is empty, because its vector buckets are in "
             f"its own database. Use the command or the console on one of them: {first_names(hosts) or 'start one'}."
         )
     if not any(each.state in _RUNNING and not each.is_local for each in region_status.describe_all()):
         raise Conflict(f"The region {name!r} cannot be deleted, because no other region is running.")
-    if old := [node.hostname or node.node_id for node in status.nodes if node.version.startswith("0.4.")]:
+    if old := [name_of(node) for node in status.nodes if node.version.startswith(LAST_RELEASE)]:
         raise Conflict(f"These nodes of version 0.4 would keep running. Upgrade them first: {', '.join(old)}.")
     _require_empty_database(name)
 

@@ -44,7 +44,12 @@ class RegionSerializer(StrictFieldsMixin, RegionStatusSerializer):
     id = serializers.IntegerField(read_only=True)
 
     def to_representation(self, instance: Region) -> dict[str, Any]:
-        return super().to_representation({"id": instance.pk, **region_row(region_status.describe(instance))})
+        status = self._statuses.get(instance.pk) or region_status.describe(instance)
+        return super().to_representation({"id": instance.pk, **region_row(status)})
+
+    @cached_property
+    def _statuses(self) -> dict[int, region_status.RegionStatus]:
+        return {each.row.pk: each for each in region_status.describe_all()}
 
 
 class RegionLossSerializer(StrictFieldsMixin, serializers.Serializer[Any]):
