@@ -48,8 +48,8 @@ _GUARD: Final = f"""
             RETURN NULL;
         ELSIF TG_OP = 'UPDATE' THEN
             SELECT jsonb_object_agg(key, value) INTO changed FROM jsonb_each(to_jsonb(NEW))
-            WHERE value <> to_jsonb(OLD) -> key OR (key = 'disabled_by' AND to_jsonb(NEW) <> to_jsonb(OLD)
-                AND key = ANY (TG_ARGV));
+            WHERE value <> to_jsonb(OLD) -> key OR (key = 'disabled_by' AND to_jsonb(NEW) -> 'enabled' = 'false'
+                AND to_jsonb(OLD) -> 'enabled' = 'true');
             IF changed IS NULL THEN
                 RETURN NULL;
             END IF;
@@ -93,6 +93,15 @@ def guard(copy: Any, tables: Iterable[Table]) -> None:
             "WHEN (current_setting('anvil.copying', true) IS DISTINCT FROM 'on') "
             f"EXECUTE FUNCTION global_copy_guard({', '.join(_WRITABLE_COLUMNS.get(table.name, ()))})"
         )
+
+
+def record_disabling(copy: Any, table: str, row_id: int) -> None:
+    fields = json.dumps({"enabled": False, "disabled_by": ""})
+    copy.execute(
+        "DELETE FROM global_copy_change WHERE table_name = %(table)s AND row_id = %(id)s; "
+        "INSERT INTO global_copy_change (table_name, row_id, fields) VALUES (%(table)s, %(id)s, %(fields)s)",
+        {"table": table, "id": row_id, "fields": fields},
+    )
 
 
 def exist(copy: Any) -> bool:

@@ -77,8 +77,9 @@ _QUEUED: Final = """
     """
 _FORGET_EXPIRED: Final = """
     DELETE FROM control_queuedchange
-    WHERE database_id IN (SELECT database_id FROM control_regioncopy WHERE expires_at < now())
+    WHERE database_id NOT IN (SELECT database_id FROM control_regioncopy WHERE expires_at > now())
     """
+_UNSUBSCRIBE: Final = f"DELETE FROM control_regioncopy WHERE region = %s AND database_id = %s; {_FORGET_EXPIRED}"
 # Neither a cut nor a stopped process may leave a transaction open.
 _LIMIT_IDLE_TIME: Final = "SET LOCAL idle_in_transaction_session_timeout = '{}s'"
 
@@ -166,11 +167,7 @@ class GlobalCopy:
             tables.drop(copy)
             copy.execute("DELETE FROM global_copy")
         with connections[DEFAULT_DB_ALIAS].cursor() as original:
-            original.execute(
-                "UPDATE control_regioncopy SET expires_at = now() - interval '1 day' WHERE database_id = %(id)s; "
-                + _FORGET_EXPIRED,
-                self._values(),
-            )
+            original.execute(_UNSUBSCRIBE, [self._region, self._database_id])
 
     def _load(self) -> None:
         values = self._values()

@@ -12,7 +12,7 @@ from django.db import transaction
 from django.utils.timezone import localtime
 
 from control.deployment import get_deployment
-from control.models import Cell, Node, Region, Store
+from control.models import Cell, Node, Region, RegionCopy, Store
 from control.naming import first_names
 from control.services import audit, region_status
 from control.services.buckets import bucket_phases, unclaimed_buckets
@@ -140,6 +140,7 @@ def _delete(status: RegionStatus, action: str, origin: AuditOrigin) -> None:
     for model in (Store, Node, Cell):
         model.objects.filter(region=row).delete()
     row.delete()
+    RegionCopy.objects.filter(region=status.name).delete()
     audit.record(origin, action, status.name, before=before)
     publish_invalidation(InvalidationKind.EVERYTHING, status.name)
     event_targets.disable_undefined(origin=origin)

@@ -12,7 +12,7 @@ from typing import Final
 
 from authzed.api.v1.core_pb2 import ZedToken
 
-from dataplane.errors import InvalidArgument
+from dataplane.errors import InvalidArgument, RegionCutOff
 from dataplane.relations.changes import ChangeLogPosition
 from dataplane.relations.port import RelationshipStore
 from dataplane.runtime.clock import SYSTEM_CLOCK, Clock
@@ -61,7 +61,10 @@ class RelationTokens:
 
     async def now(self, tenant_id: int) -> ZedToken:
         """Return a token for the tenant's latest change. Call this before the read that the token describes."""
-        token = encode_zed_token(await self._relations.latest(tenant_id))
+        try:
+            token = encode_zed_token(await self._relations.latest(tenant_id))
+        except RegionCutOff:  # Reads go on. The region's copy has no change log, so no watch can begin at this token.
+            token = encode_zed_token(ChangeLogPosition("copy", 0, _UNIX_EPOCH))
         if len(self._cache) >= _MAX_CACHED_TENANTS:
             self._cache.clear()
         self._cache[tenant_id] = (self._clock.monotonic() + TOKEN_CACHE_SECONDS, token)

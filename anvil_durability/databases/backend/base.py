@@ -32,10 +32,13 @@ class DatabaseWrapper(base.DatabaseWrapper):
         if self.alias != DEFAULT_DB_ALIAS or LINK.settings is None or current_source.get() is Source.TRIAL:
             return self._connect(conn_params)
         if not LINK.is_cut_off:
+            is_brief = LINK.may_have_copy
             try:
-                return self._connect_to_original(conn_params, is_brief=True)
+                return self._connect_to_original(conn_params, is_brief=is_brief)
             except psycopg.OperationalError:
-                if not LINK.examine():
+                if not LINK.is_lost():
+                    if not is_brief:
+                        raise
                     return self._connect_to_original(conn_params, is_brief=False)
         LINK.require_copy()
         self.is_on_copy = True
@@ -55,7 +58,7 @@ class DatabaseWrapper(base.DatabaseWrapper):
     def _connect_to_original(self, conn_params: dict[str, Any], *, is_brief: bool) -> Any:
         connection = self._connect(conn_params, is_brief=is_brief)
         if cast("Any", self).pool is not None:  # A command or a migration is never abandoned on a suspicion.
-            connection.patience = Patience(PATIENCE_SECONDS, LINK.examine)
+            connection.patience = Patience(PATIENCE_SECONDS, LINK.is_lost)
         return connection
 
     def _connect(self, conn_params: dict[str, Any], *, is_brief: bool = False) -> Any:

@@ -8,6 +8,9 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
+from django.db import OperationalError
+from psycopg.errors import LockNotAvailable
+
 from anvil_durability.databases.in_thread import in_thread
 from control.deployment import get_deployment
 from control.global_copy import transfer
@@ -21,13 +24,15 @@ from dataplane.telemetry import metrics
 INTERVAL_SECONDS: Final = 0.5
 _NEED_SECONDS: Final = 5.0
 """The interval at which the steward finds out whether the region needs a copy."""
+_LOCK_RETRY_SECONDS: Final = 20.0
+"""The pause after a load has met a long transaction. Each attempt delays the writers of a table by a second."""
 
 
 class CopyUpkeep:
     def __init__(self, region: str) -> None:
         self._region = region
         self._is_needed = self._is_exported = False
-        self._decide_at = 0.0
+        self._decide_at = self._retry_at = 0.0
 
     def periodic_jobs(self) -> list[PeriodicJob]:
         return [] if LINK.settings is None else [PeriodicJob("global-copy", self.run, INTERVAL_SECONDS)]
@@ -50,8 +55,13 @@ class CopyUpkeep:
             self._is_needed = self._needs_copy()
             if not self._is_needed:
                 LINK.copy.remove()
-        if self._is_needed:
-            LINK.copy.keep_current()
+        if self._is_needed and time.monotonic() >= self._retry_at:
+            try:
+                LINK.copy.keep_current()
+            except OperationalError as error:
+                if isinstance(error.__cause__, LockNotAvailable):
+                    self._retry_at = time.monotonic() + _LOCK_RETRY_SECONDS
+                raise
 
     def _needs_copy(self) -> bool:
         """Return whether another region has nodes. A site that was given up or replaced must not serve alone."""

@@ -29,7 +29,8 @@ def prepare_databases(options: Options, storage: NodeStorage, *, accept_loss: bo
     urls, node_id = urls_by_alias(options), storage.identity.node_id
     if not storage.has_embedded_database:
         open_link(options)
-        check_external_databases({REGIONAL_ALIAS: urls[REGIONAL_ALIAS]} if LINK.examine() else urls)
+        is_alone = not accept_loss and LINK.examine()  # The copy in an older database would revive access.
+        check_external_databases({REGIONAL_ALIAS: urls[REGIONAL_ALIAS]} if is_alone else urls)
     is_cut_off = LINK.is_cut_off
     reachable = replace(options, global_database_url=options.regional_database_url) if is_cut_off else options
     paths = [store.path for store in storage.stores if not store.fault]

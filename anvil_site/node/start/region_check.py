@@ -10,6 +10,7 @@ from uuid import UUID
 from anvil_durability.backup.deployment import regional_database_id
 from anvil_site.configuration.options import Options
 from anvil_site.node.start.copy_check import pause_if_copied
+from control.global_copy.link import LINK
 from control.services.buckets import regional_states, unclaimed_buckets
 from control.services.origin import AuditOrigin
 from control.services.topology import former_regions, region_database, regions
@@ -33,6 +34,8 @@ def join_region(options: Options, node_id: str, store_ids: Collection[str], *, a
     region, _ = regions.ensure(options.region, origin=AuditOrigin(f"node:{node_id}"))
     region_database.adopt(region, database_id)
     pause_if_copied(options)
+    if LINK.is_cut_off:
+        return  # The copy may lack a bucket's creation or deletion, which would look like the result of a restore.
     regional_states.reconcile(options.region)
     if problem := unclaimed_buckets.problem(options.region):
         logger.error(problem)

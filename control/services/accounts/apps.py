@@ -5,6 +5,7 @@ from __future__ import annotations
 from django.db import IntegrityError, transaction
 from django.db.models import Q, QuerySet
 
+from control.global_copy.link import LINK
 from control.models import AdminUser, App, AuditEntry, DisabledBy, Role, Tenant
 from control.naming import validate_name
 from control.services import audit
@@ -60,7 +61,7 @@ def set_enabled(app: App, *, enabled: bool, origin: AuditOrigin) -> App:
         row = _locked(app)
         if not enabled:  # The provider must not enable the app again by lifting a suspension.
             app.console_users.filter(suspended=True).update(suspended=False)
-        if row.enabled != enabled:
+        if row.enabled != enabled or (not enabled and not origin.is_node and LINK.keep_disabled(row)):
             before = audit.snapshot(row, *_AUDITED)
             row.enabled, row.disabled_by = enabled, DisabledBy.ADMINISTRATOR
             row.save(update_fields=["enabled", "disabled_by"])

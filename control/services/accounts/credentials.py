@@ -17,6 +17,7 @@ from django.db import IntegrityError, transaction
 from django.db.models.functions import Now
 from django.utils import timezone
 
+from control.global_copy.link import LINK
 from control.models import AdminUser, App, AuditEntry, Credential, DeploymentState, DisabledBy
 from control.models.credential import SERVICE_ACCOUNT_MARKER
 from control.services import audit
@@ -137,7 +138,11 @@ def set_enabled(
             AdminUser.objects.filter(credential=row).update(password=make_password(None))
             _record(origin, "credential.update", row, before=before, after=_snapshot(row))
             publish_invalidation(InvalidationKind.CREDENTIAL, row.access_key)
-        elif not enabled and not origin.is_node and row.disabled_by in (DisabledBy.ROOT_LOCK, DisabledBy.PRUNING):
+        elif (
+            not enabled
+            and not origin.is_node
+            and (LINK.keep_disabled(row) or row.disabled_by in (DisabledBy.ROOT_LOCK, DisabledBy.PRUNING))
+        ):
             # The key now stays disabled when the root user is unlocked, or when a file lists it again.
             row.disabled_by = cause
             row.save(update_fields=["disabled_by"])

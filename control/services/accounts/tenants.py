@@ -11,6 +11,7 @@ from django.db import IntegrityError, transaction
 from django.db.models import Q
 
 from control.deployment import get_deployment_or_none
+from control.global_copy.link import LINK
 from control.models import DeploymentState, DisabledBy, Region, Tenant
 from control.models.tenant import DEFAULT_BUCKET_LIMIT
 from control.naming import validate_name
@@ -98,7 +99,7 @@ def update(
         if email is not None:
             row.email = email
         after = audit.snapshot(row, *_AUDITED)
-        if after != before:
+        if after != before or (enabled is False and not origin.is_node and LINK.keep_disabled(row)):
             row.save(update_fields=["enabled", "disabled_by", "bucket_limit", "email"])
             audit.record(origin, "tenant.update", row.name, tenant=row.name, before=before, after=after)
             publish_invalidation(InvalidationKind.TENANT, row.pk)

@@ -22,15 +22,15 @@ _AWAY_AFTER: Final = 3 * RENEWAL_INTERVAL
 class UnreachedRegion(NamedTuple):
     name: str
     expires_at: datetime | None
-    """When its copy expires, or None if a restore of the global database has erased that."""
+    """When its copy expires, or None if that is unknown. A restore of the global database makes the record too old."""
     is_away: bool
 
     def __str__(self) -> str:
-        end = "its copy expires" if self.expires_at is None else f"{localtime(self.expires_at):%Y-%m-%d %H:%M %Z}"
+        end = "its copy expires" if self.expires_at is None else f"until {localtime(self.expires_at):%Y-%m-%d %H:%M %Z}"
         return (
-            f"The region {self.name} has not received the latest changes. If it is running, revoked access works there "
-            f"until its link returns, or until {end}. To end that now, disable the key, app or tenant with a command "
-            "on one of its nodes."
+            f"The region {self.name} has not confirmed the latest changes. If it is running, revoked access works "
+            f"there until its link returns or {end}. To end that now, disable the key, app or tenant with a command on "
+            "one of its nodes."
         )
 
 
@@ -48,9 +48,9 @@ def await_delivery(own_region: str, seconds: float) -> Sequence[UnreachedRegion]
 def unreached(own_region: str, last_id: int | None = None) -> list[UnreachedRegion]:
     """Return the regions whose copies lack a change, or one up to `last_id`."""
     queued = QueuedChange.objects.filter(database_id=OuterRef("database_id")).exclude(table_name__in=REPORT_TABLES)
-    copy = RegionCopy.objects.filter(pk=OuterRef("database_id"))
+    copy = RegionCopy.objects.filter(pk=OuterRef("database_id"), expires_at__gt=Now())
     seen = Store.objects.filter(region=OuterRef("pk"), last_seen_at__gt=Now() - timedelta(seconds=LOST_AFTER_SECONDS))
-    is_behind = Q(Exists(queued if last_id is None else queued.filter(pk__lte=last_id)), expires_at__gt=Now())
+    is_behind = Q(Exists(queued if last_id is None else queued.filter(pk__lte=last_id)), expires_at__isnull=False)
     is_unknown = Q(~Exists(seen), ~Q(name=own_region), expires_at=None)
     rows = Region.objects.exclude(database_id=None).annotate(
         expires_at=Subquery(copy.values("expires_at")),

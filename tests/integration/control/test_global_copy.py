@@ -184,7 +184,7 @@ def test_what_was_disabled_in_the_copy_joins_the_changes_made_elsewhere(
     assert_equal(control_databases)
 
 
-def test_a_region_is_unreached_until_it_has_the_change_or_no_copy(
+def test_a_region_is_unreached_until_it_confirms_the_change(
     tenant: Tenant, copy: GlobalCopy, control_databases: Databases, region: Region, origin: AuditOrigin
 ) -> None:
     def unreached() -> list[str]:
@@ -195,8 +195,15 @@ def test_a_region_is_unreached_until_it_has_the_change_or_no_copy(
     assert unreached() == [region.name]
     copy.catch_up()
     assert unreached() == []
+    # The record in an old dump has expired, although the region may have renewed its copy since.
+    run(control_databases.global_url, "UPDATE control_regioncopy SET expires_at = now() - interval '1 day'")
+    assert unreached() == [region.name]
+
+
+def test_a_removed_copy_leaves_nothing_to_maintain(
+    tenant: Tenant, copy: GlobalCopy, control_databases: Databases, origin: AuditOrigin
+) -> None:
+    tenants.update(tenant, enabled=False, origin=origin)
     copy.remove()
     tenants.update(tenant, enabled=True, origin=origin)
-    assert (unreached(), QueuedChange.objects.count(), run(control_databases.regional_url, _TABLES)) == ([], 0, [])
-    run(control_databases.global_url, "DELETE FROM control_regioncopy")  # No backup has these rows.
-    assert unreached() == [region.name]
+    assert (QueuedChange.objects.count(), run(control_databases.regional_url, _TABLES)) == (0, [])

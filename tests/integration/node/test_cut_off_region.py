@@ -15,6 +15,7 @@ from typing import Any
 
 import psycopg
 import pytest
+from authzed.api.v1 import CheckPermissionResponse, InsecureClient
 from botocore.exceptions import ClientError
 
 from tests.integration.node.conftest import Node, StartNode
@@ -24,6 +25,7 @@ from tests.support.identities import allow, document
 from tests.support.manual.blocks import shell_block
 from tests.support.postgres import Cluster, Databases
 from tests.support.programs.wide_area_link import WideAreaLink, wide_area_link
+from tests.support.relation_requests import RELATION_METHODS, SCHEMA, relation_request_of
 from tests.support.s3_node import App, refusal
 from tests.support.waiting import wait_until
 
@@ -114,7 +116,7 @@ def test_a_region_serves_through_a_cut_and_a_restart(sites: Sites, start_node: S
 
     for _ in range(2):  # A second run changes nothing, and must not claim success either.
         revoked = home.command("credentials_disable", leaked["client_id"], check=False)
-        assert (revoked.returncode, "The region europe has not received" in revoked.stderr) == (1, True)
+        assert (revoked.returncode, "The region europe has not confirmed" in revoked.stderr) == (1, True)
     assert (works(app_of(home, leaked)), works(app_of(europe, leaked))) == (False, True)
     [*_, flag, _] = shell_block("deploy/regions.md", "credentials disable").split()
     disabled = europe.command("credentials_disable", flag, local["client_id"], check=False)
@@ -159,7 +161,7 @@ def test_a_revocation_that_a_request_has_met_survives_the_cut(sites: Sites) -> N
 
 
 @pytest.mark.long
-def test_what_an_operator_sees_and_can_do_during_a_cut(sites: Sites) -> None:
+def test_what_an_operator_sees_and_can_do_during_a_cut(sites: Sites, tmp_path: Path) -> None:
     home, europe, link = sites.home, sites.europe, sites.link
     key = sites.new_key("leaked")
     credentials = json.dumps({"username": ROOT["ROOT_USER"], "password": ROOT["ROOT_PASSWORD"]}).encode()
@@ -171,6 +173,9 @@ def test_what_an_operator_sees_and_can_do_during_a_cut(sites: Sites) -> None:
             return json.load(reply), reply.headers["X-Anvil-Unreached-Regions"]
 
     token = {"Authorization": f"Token {post('token/', credentials)[0]['token']}"}
+    (schema := tmp_path / "schema.zed").write_text(SCHEMA)
+    home.command("relation_schema", "--tenant-name", "acme", str(schema))
+    home.command("relation_add", "--tenant-name", "acme", "folder:secret#reader@user:ann")
     home.command("credentials_disable", key["client_id"])
     link.cut()
     assert post("tenants/acme/", b'{"bucket_limit": 7}', "PATCH", **token)[1] == "europe"
@@ -182,6 +187,11 @@ def test_what_an_operator_sees_and_can_do_during_a_cut(sites: Sites) -> None:
         result = europe.command(*refused, check=False)
         assert (result.returncode, "cut off from the global database" in result.stderr) == (1, True)
     assert not works(app_of(europe, key))
+    home.command("credentials_enable", key["client_id"])
+    assert "this region only" in europe.command("credentials_disable", key["client_id"], check=False).stderr
+    spicedb = InsecureClient(europe.description["api_address"], "{client_id}:{client_secret}".format(**sites.acme))
+    checked = spicedb.CheckPermission(relation_request_of(RELATION_METHODS["CheckPermission"]))
+    assert checked.permissionship == CheckPermissionResponse.PERMISSIONSHIP_HAS_PERMISSION
 
     sites.in_europe("UPDATE global_copy SET expires_at = now() RETURNING id")
     wait_until(lambda: europe.get("/ready")[0] == 503, "the copy has expired")
@@ -190,7 +200,26 @@ def test_what_an_operator_sees_and_can_do_during_a_cut(sites: Sites) -> None:
     link.restore()
     await_return(europe)
     s3.create_bucket(Bucket="photos")
+    assert not works(app_of(europe, key))
     await_copy(europe)
+
+
+@pytest.mark.long
+def test_a_restart_draws_no_conclusions_from_a_copy_that_lags(sites: Sites, start_node: StartNode) -> None:
+    s3 = app_of(sites.europe, sites.acme).s3()
+    s3.create_bucket(Bucket="deleted")
+    assert keys(s3, "deleted") == []
+    sites.europe.kill()
+    sites.europe.command("buckets_delete", "deleted")
+    sites.europe.command("buckets_create", "new", "--tenant-name", "acme")
+    sites.link.cut()
+    europe = start_node("europe", sites.options)
+    europe.wait_ready()
+    s3 = app_of(europe, sites.acme).s3()
+    assert refusal(s3.put_object, Bucket="deleted", Key="k", Body=LARGE) == (404, "NoSuchBucket")
+    sites.link.restore()
+    await_return(europe)
+    wait_until(lambda: [each["Name"] for each in s3.list_buckets()["Buckets"]] == ["new"], "the region is current")
 
 
 @pytest.mark.long
