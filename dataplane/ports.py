@@ -171,6 +171,10 @@ class Directory(Protocol):
 
     async def set_public_read(self, bucket: BucketRecord, *, allowed: bool, actor: str) -> BucketRecord: ...
 
+    async def require_changeable(self) -> None:
+        """Raise `Unavailable` if the global database cannot take a change now."""
+        ...
+
     async def enable_object_lock(self, bucket: BucketRecord, *, actor: str) -> BucketRecord:
         """Record in the global database that the bucket's region has enabled Object Lock."""
         ...

@@ -48,9 +48,10 @@ def review_default_policies(listed: Sequence[DefaultBucket], origin: AuditOrigin
         for bucket in rows.filter(Q(name__in=wanted) | Q(pk__in=ids)):
             for name in review.of_bucket(bucket, wanted.get(bucket.name, "")):
                 kept.setdefault(str(bucket.tenant_id), []).append(name)
-        AppliedFile.objects.filter(**own).delete()
-        if kept:
-            AppliedFile.objects.create(**own, access=kept)
+        if kept:  # An unchanged record must stay as it is, or a region that is cut off could not start.
+            AppliedFile.objects.update_or_create(**own, defaults={"access": kept})
+        else:
+            AppliedFile.objects.filter(**own).delete()
         node_claims.record(origin, node_claims.BUCKETS, review.given)
 
 

@@ -45,7 +45,7 @@ MIDDLEWARE = [
     "django.middleware.csrf.CsrfViewMiddleware",
     "django.contrib.auth.middleware.AuthenticationMiddleware",
     "django.contrib.messages.middleware.MessageMiddleware",
-    "control.sign_in.region_gate.RegionGate",
+    "anvil_site.web.region_gate.RegionGate",
     "control.time_zones.TimeZoneMiddleware",
     "control.sign_in.submissions.SubmissionGate",
     "control.sign_in.member_gate.MemberGate",

@@ -41,6 +41,7 @@ from control.directory.sessions import SessionResolver
 from control.directory.standby_threads import StandbyThreadPool
 from control.directory.vault_keys import VaultKeyCache
 from control.global_copy.link import LINK
+from control.global_copy.source import Source, using
 from control.models import Bucket, BucketDocument
 from control.services import audit
 from control.services.accounts import encryption_keys, key_deletion, tenants
@@ -286,6 +287,9 @@ class DjangoDirectory:
             bucket, lambda row: buckets.set_public_access(row, allowed=allowed, origin=AuditOrigin(actor))
         )
 
+    async def require_changeable(self) -> None:
+        await self._writers.submit(_reach_original)
+
     async def enable_object_lock(self, bucket: BucketRecord, *, actor: str) -> BucketRecord:
         return await self._change(bucket, lambda row: buckets.enable_object_lock(row, origin=AuditOrigin(actor)))
 
@@ -484,6 +488,11 @@ def _finish_rewrites(regional: RegionalServices, key: str) -> str:
     tenant_id = key.partition("/")[0]
     stored_policies.finish_pending_rewrites(int(tenant_id), regional.region)
     return tenant_id
+
+
+def _reach_original() -> None:
+    with using(Source.ORIGINAL):
+        Bucket.objects.exists()
 
 
 def _row_of(bucket: BucketRecord) -> Bucket:

@@ -18,8 +18,9 @@ from typing import Any
 from django.core.management.base import CommandError
 from django.db import InterfaceError, OperationalError
 
+from control.global_copy.source import CutOff
 from control.management.command import AnvilCommand
-from control.management.command_table import COMMAND_TABLE
+from control.management.command_table import COMMAND_TABLE, CommandInfo
 from control.services.origin import AuditOrigin
 from dataplane.errors import BadInput, DomainError
 
@@ -64,8 +65,15 @@ class ControlCommand(AnvilCommand, ABC):
             raise CommandError(str(error), returncode=EXIT_USAGE) from error
         except DomainError as error:
             raise CommandError(str(error), returncode=EXIT_FAILURE) from error
+        except CutOff as error:
+            advice = " Until then, you can disable a key, an app or a tenant here." if self._info.revokes else ""
+            raise CommandError(f"{error}{advice}", returncode=EXIT_FAILURE) from error
         except (OperationalError, InterfaceError) as error:
             raise CommandError(f"The database is unreachable: {error}".strip(), returncode=EXIT_FAILURE) from error
+
+    @property
+    def _info(self) -> CommandInfo:
+        return COMMAND_TABLE[type(self).__module__.rpartition(".")[2]]
 
     def _report_regions(self) -> None:
         """Say if the command has used the region's copy, and fail if a revocation has not reached every region."""
@@ -75,7 +83,7 @@ class ControlCommand(AnvilCommand, ABC):
             return
         from control.services.topology import region_copies  # noqa: PLC0415 - has models
 
-        info = COMMAND_TABLE[type(self).__module__.rpartition(".")[2]]
+        info = self._info
         if LINK.is_cut_off and info.revokes:
             raise CommandError(
                 "The change is in effect in this region only, which is cut off from the global database. The others "

@@ -56,4 +56,5 @@ def to_iam_error(error: errors.DomainError | S3Error, service: str) -> IamErrorI
     if service == "sts":
         code, status = _STS_CODES.get(code, (code, status))
     # The unavailable component is named only in the log.
-    return IamErrorInfo(code, status, "Try again later." if code == "ServiceUnavailable" else str(error))
+    is_private = code == "ServiceUnavailable" and not isinstance(error, errors.RegionCutOff)
+    return IamErrorInfo(code, status, "Try again later." if is_private else str(error))

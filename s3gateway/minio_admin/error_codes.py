@@ -46,4 +46,5 @@ def to_admin_error(error: errors.DomainError | S3Error | MinioAdminError) -> Min
         return MinioAdminError(400, _INVALID[error.name], str(error))
     status, code = next(_CODES[kind] for kind in type(error).__mro__ if kind in _CODES)
     # The unavailable component is named only in the log.
-    return MinioAdminError(status, code, "Try again later." if status == 503 else str(error))
+    is_private = status == 503 and not isinstance(error, errors.RegionCutOff)
+    return MinioAdminError(status, code, "Try again later." if is_private else str(error))

@@ -75,6 +75,8 @@ async def get_object_lock_configuration(call: SettingsCall) -> Response:
 async def put_object_lock_configuration(call: SettingsCall) -> Response:
     """Permanently enable Object Lock on a versioned bucket and replace its default retention."""
     default = parse_lock_configuration(await call.xml_body())
+    if not call.bucket.object_lock:  # The first step cannot be undone, so the second one must be possible.
+        await call.directory.require_changeable()
     # Update the region first. Only it knows the versioning state, and it then refuses to suspend versioning.
     await call.objects.set_object_lock(call.bucket, default)
     if not call.bucket.object_lock:

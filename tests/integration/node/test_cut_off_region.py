@@ -86,6 +86,7 @@ def sites(postgres_cluster: Cluster, databases: Databases, start_node: StartNode
             "GLOBAL_DATABASE_URL": link.url,
             "REGIONAL_DATABASE_URL": own.regional_url,
             "REGION": "europe",
+            "DEFAULT_BUCKETS": "static:download",
             "STORAGE_PATH": ",".join(str(tmp_path / name) for name in ("europe", "second", "third")),
         }
         europe = start_node("europe", options)
@@ -110,9 +111,15 @@ def test_a_region_serves_through_a_cut_and_a_restart(sites: Sites, start_node: S
     assert keys(app_of(europe, unused).with_key(session).s3(), "photos") == ["before", "during"]
     with pytest.raises(ClientError, match=r"ServiceUnavailable.*cut off from the global database"):
         s3.create_bucket(Bucket="new")
-    assert refusal(app_of(europe, sites.acme).client("iam").create_user, UserName="new")[0] == 503
-    status, page = europe.get("/api/v1/tenants/", url=console_url(europe))
-    assert (status, b"cut off from the global database" in page) == (503, True)
+    with pytest.raises(ClientError, match=r"ServiceUnavailable.*cut off from the global database"):
+        app_of(europe, sites.acme).client("iam").create_user(UserName="new")
+    s3.put_bucket_versioning(Bucket="photos", VersioningConfiguration={"Status": "Enabled"})
+    lock = {"Bucket": "photos", "ObjectLockConfiguration": {"ObjectLockEnabled": "Enabled"}}
+    assert refusal(s3.put_object_lock_configuration, **lock)[0] == 503
+    assert refusal(s3.get_object_lock_configuration, Bucket="photos")[0] == 404
+    for path in ("/admin/", "/api/v1/tenants/"):
+        status, page = europe.get(path, url=console_url(europe))
+        assert (status, b"cut off from the global database" in page) == (503, True)
 
     for _ in range(2):  # A second run changes nothing, and must not claim success either.
         revoked = home.command("credentials_disable", leaked["client_id"], check=False)
@@ -128,6 +135,7 @@ def test_a_region_serves_through_a_cut_and_a_restart(sites: Sites, start_node: S
     europe.wait_ready()
     assert app_of(europe, unused).s3().get_object(Bucket="photos", Key="during")["Body"].read() == LARGE
     assert not works(app_of(europe, local))
+    App(europe.description["api_url"], "europe", *ROOT.values()).s3().get_bucket_policy(Bucket="static")
 
     link.restore()
     await_return(europe)

@@ -150,6 +150,9 @@ class MemoryDirectory:
         changed = self.buckets[bucket.name] = replace(bucket, public_read=allowed)
         return changed
 
+    async def require_changeable(self) -> None:
+        pass
+
     async def enable_object_lock(self, bucket: BucketRecord, *, actor: str) -> BucketRecord:
         self.actors.append(actor)
         changed = self.buckets[bucket.name] = replace(bucket, object_lock=True)

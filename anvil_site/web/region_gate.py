@@ -9,13 +9,16 @@ from typing import Any, Final
 from django.contrib import messages
 from django.core.exceptions import MiddlewareNotUsed
 from django.db import DatabaseError, InterfaceError
-from django.http import HttpRequest, HttpResponse
+from django.http import HttpRequest, HttpResponse, JsonResponse
 from django.http.response import HttpResponseBase
+from django.template.loader import render_to_string
 from django.utils.deprecation import MiddlewareMixin
 
+from control.api.problems import CONTENT_TYPE, RETRY_AFTER_SECONDS, problem_document
 from control.deployment import get_deployment
 from control.global_copy.link import LINK
 from control.global_copy.source import CutOff, Source, current_source
+from control.request_ids import request_id_of
 from control.services.topology import region_copies
 from control.sign_in.member_gate import MEMBER_PAGES
 
@@ -33,10 +36,10 @@ class RegionGate(MiddlewareMixin):
 
     def process_request(self, request: HttpRequest) -> HttpResponse | None:
         current_source.set(Source.ORIGINAL)  # Each request has a context of its own.
-        return self.refuse(request) if LINK.is_cut_off else None
+        return _refuse(request) if LINK.is_cut_off else None
 
     def process_exception(self, request: HttpRequest, error: Exception) -> HttpResponse | None:
-        return self.refuse(request) if LINK.is_cut_off and isinstance(error, DatabaseError | InterfaceError) else None
+        return _refuse(request) if LINK.is_cut_off and isinstance(error, DatabaseError | InterfaceError) else None
 
     def process_response(self, request: HttpRequest, response: HttpResponseBase) -> HttpResponseBase:
         if request.method in ("GET", "HEAD", "OPTIONS") or response.status_code >= 400 or not _administers(request):
@@ -49,14 +52,22 @@ class RegionGate(MiddlewareMixin):
             names, warnings = ["*"], ["The change is saved, but it is not known whether it has reached all regions."]
         if names:
             response[UNREACHED_HEADER] = ", ".join(names)
-        if not request.path_info.startswith("/api/"):
+        if not _is_rest(request):
             for warning in warnings:
                 messages.warning(request, warning)
         return response
 
-    def refuse(self, request: HttpRequest) -> HttpResponse:
-        text = f"{CutOff()} Use the console of another region.\n"
-        return HttpResponse(text, "text/plain; charset=utf-8", HTTPStatus.SERVICE_UNAVAILABLE)
+
+def _refuse(request: HttpRequest) -> HttpResponse:
+    status, headers = HTTPStatus.SERVICE_UNAVAILABLE, {"Retry-After": str(RETRY_AFTER_SECONDS)}
+    if not _is_rest(request):
+        return HttpResponse(render_to_string("control/cut_off.html"), status=status, headers=headers)
+    body = problem_document(request_id_of(request), status, "RegionCutOff", str(CutOff()))
+    return JsonResponse(body, status=status, content_type=CONTENT_TYPE, headers=headers)
+
+
+def _is_rest(request: HttpRequest) -> bool:
+    return request.path_info.startswith("/api/")
 
 
 def _administers(request: HttpRequest) -> bool:
