@@ -18,7 +18,7 @@ from selenium import webdriver
 from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.remote.webdriver import WebDriver
 
-from tests.browser.waiting import DEADLINE_SECONDS
+from tests.browser.waiting import DEADLINE_SECONDS, page_wait
 from tests.support.console_person import ConsolePerson
 from tests.support.node_process import RunningNode, running_node
 from tests.support.programs.cut_relay import CutRelay, cut_relay
@@ -93,6 +93,13 @@ def chromium(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[[str
         yield functools.cache(lambda width: running.enter_context(_start(width, tmp_path_factory.mktemp("profile"))))
 
 
+class _Chromium(webdriver.Chrome):
+    def get(self, url: str) -> None:
+        """Load a page. ChromeDriver can take the end of the previous navigation for that of this one."""
+        super().get(url)
+        page_wait(self).until(lambda _: self.execute_script("return document.readyState") == "complete")
+
+
 def _start(width_name: str, profile: Path) -> WebDriver:
     program, driver = shutil.which("chromium"), shutil.which("chromedriver")
     if program is None or driver is None:
@@ -107,7 +114,7 @@ def _start(width_name: str, profile: Path) -> WebDriver:
     # With touch, two quick clicks of a test would be one double tap, whose second half the dialogs ignore.
     screen = {"width": width, "height": height, "pixelRatio": 1, "mobile": False, "touch": False}
     options.add_experimental_option("mobileEmulation", {"deviceMetrics": screen})
-    started = webdriver.Chrome(options=options, service=Service(driver))
+    started = _Chromium(options=options, service=Service(driver))
     started.set_page_load_timeout(DEADLINE_SECONDS)
     started.set_script_timeout(DEADLINE_SECONDS)
     return started

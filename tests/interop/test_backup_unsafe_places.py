@@ -84,10 +84,10 @@ def test_a_backup_fails_if_its_folder_is_unmounted_meanwhile(source: RunningNode
     nas.mkdir()
     database = embedded_url(Path(source.environment["STORAGE_PATH"]), REGIONAL_DATABASE)
     with ThreadPoolExecutor() as pool, psycopg.connect(database) as blocker:
-        blocker.execute("LOCK TABLE vector_item")  # The backup waits before it writes this table's file.
+        blocker.execute("LOCK TABLE vector_item")  # The backup claims the folder, and then waits for its snapshot.
         with mounted(share, nas):
             running = pool.submit(backup, source, "create", nas, error="was unmounted, removed or replaced")
-            wait_until((share / "backups").exists, "the backup has begun")
+            wait_until(lambda: any(share.glob("*.json")), "the backup has begun")
         blocker.rollback()
         running.result()
     assert not list(nas.iterdir())

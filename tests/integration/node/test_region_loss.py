@@ -101,6 +101,7 @@ def stores_of(node: Node) -> list[tuple[int, str, str]]:
     return [(row["number"], row["store_id"], row["path"]) for row in rows]
 
 
+@pytest.mark.long
 def test_a_region_is_given_up_and_returns(sites: Sites, start_node: StartNode, tmp_path: Path) -> None:
     home, europe, options, link = sites.home, sites.europe, sites.options, sites.link
     stores = stores_of(home)
