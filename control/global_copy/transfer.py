@@ -40,7 +40,7 @@ REMAINING_SECONDS: Final = f"""
     """
 _READ_STATE: Final = f"""
     SELECT CASE WHEN {_IS_LOADED} THEN token END, migrations, confirmed_at, expires_at,
-        coalesce(confirmed_at NOT BETWEEN now() - %s * interval '1 second' AND now(), true)
+        coalesce(confirmed_at NOT BETWEEN now() - %s * interval '1 second' AND now(), true), clock_timestamp()
     FROM global_copy
     """
 _MIGRATIONS: Final = "(SELECT string_agg(name, ' ' ORDER BY id) FROM django_migrations WHERE app = 'control')"
@@ -61,9 +61,9 @@ _READ_QUEUE: Final = f"""
     SELECT id, table_name, key::text FROM control_queuedchange WHERE database_id = %(id)s LIMIT {_MAX_CHANGES + 1}
     """
 _CONFIRM: Final = """
-    UPDATE global_copy SET token = %(new)s, confirmed_at = CASE WHEN is_settled THEN now() END,
-        expires_at = CASE WHEN is_settled THEN now() + %(lifetime)s END
-    FROM (SELECT now() NOT BETWEEN loaded_at - %(settling)s AND loaded_at + %(settling)s FROM global_copy)
+    UPDATE global_copy SET token = %(new)s, confirmed_at = CASE WHEN is_settled THEN %(began)s END,
+        expires_at = CASE WHEN is_settled THEN %(began)s + %(lifetime)s END
+    FROM (SELECT %(began)s NOT BETWEEN loaded_at - %(settling)s AND loaded_at + %(settling)s FROM global_copy)
         AS age (is_settled)
     """
 _ACKNOWLEDGE: Final = """
@@ -72,7 +72,9 @@ _ACKNOWLEDGE: Final = """
     """
 _QUEUED: Final = """
     SELECT database_id, EXISTS (
-        SELECT FROM control_queuedchange q WHERE q.database_id = c.database_id AND table_name <> ALL (%(ignored)s))
+        SELECT FROM control_queuedchange q WHERE q.database_id = c.database_id AND (%(all)s OR (
+            table_name <> ALL (%(ignored)s)
+            AND (table_name <> 'control_relation' OR key IS NULL OR (key ->> 'tenant_id')::bigint = %(tenant)s))))
     FROM control_regioncopy c WHERE region = %(region)s AND expires_at > now()
     """
 _FORGET_EXPIRED: Final = """
@@ -93,6 +95,13 @@ class CopyState(NamedTuple):
     expires_at: datetime | None = None
     is_due: bool = True
     """Whether the copy should be renewed even if nothing has changed."""
+    read_at: datetime | None = None
+
+    def has_round_since(self, earlier: CopyState) -> bool:
+        """Return whether a whole round lies between the two states. One round thus serves all who waited for it."""
+        if self.token == earlier.token or self.confirmed_at is None or earlier.read_at is None:
+            return False
+        return self.confirmed_at > earlier.read_at
 
 
 def read_state() -> CopyState:
@@ -114,16 +123,20 @@ class GlobalCopy:
         state = read_state()
         if state.token is None:
             self._load()
-        elif state.is_due or self.has_queued_changes(ignored=()) is not False:
+        elif state.is_due or self.has_queued_changes(of_any_kind=True) is not False:
             self.catch_up()
         if state.is_due:
             with connections[DEFAULT_DB_ALIAS].cursor() as original:
                 original.execute(_FORGET_EXPIRED)
 
-    def has_queued_changes(self, *, ignored: tuple[str, ...] = REPORT_TABLES) -> bool | None:
-        """Return whether the copy lacks changes of other tables than these, or None if the region has no copy."""
+    def has_queued_changes(self, relations_of: int | None = None, *, of_any_kind: bool = False) -> bool | None:
+        """Return whether the copy lacks changes that may end access, or None if the region has no copy.
+
+        Applications write relationships all the time, so only those of the tenant `relations_of` count.
+        """
+        scope = {"all": of_any_kind, "ignored": list(REPORT_TABLES), "tenant": relations_of}
         with connections[DEFAULT_DB_ALIAS].cursor() as original:
-            original.execute(_QUEUED, {"region": self._region, "ignored": list(ignored)})
+            original.execute(_QUEUED, scope | {"region": self._region})
             queued: dict[UUID | None, bool] = dict(original.fetchall())
         return queued.get(self._database_id) if queued else None
 
@@ -136,13 +149,13 @@ class GlobalCopy:
 
     def catch_up(self) -> None:
         """Apply the queued changes. If the queue does not suffice, keep the copy from being used until it is loaded."""
-        if read_state().token is None:
+        if (before := read_state()).token is None:
             return  # Do not wait for the lock of a load. A round follows that load.
         with _locked_copy() as (original, copy):
             state = read_state()
-            if state.token is None:
+            if state.token is None or state.has_round_since(before):
                 return
-            values = self._values() | {"token": state.token, "migrations": state.migrations}
+            values = self._values() | {"token": state.token, "migrations": state.migrations, "began": state.read_at}
             original.execute(_RENEW, values)
             changes = _apply_queue(original, copy, values) if original.rowcount else None
             if changes is None:

@@ -12,6 +12,7 @@ from typing import Final, TypeVar
 from django.db import transaction
 
 from control.directory.orm_threads import WAITING_LIMIT, OrmThreadPool
+from control.global_copy.link import LINK
 from control.models import Tenant
 from control.relations import change_log, checks, relationships, schemas
 from control.relations.caveat_budget import CaveatBudget, current_budget
@@ -50,6 +51,7 @@ class _ReadThreads(OrmThreadPool):
         budget = CaveatBudget()
 
         def run() -> T:
+            LINK.note_relations(tenant_id)
             token = current_budget.set(budget)
             try:
                 return function(*arguments)
@@ -195,6 +197,8 @@ class DjangoPermissions:
 
 
 def _tenant(tenant_id: int) -> Tenant:
+    """Return the tenant whose relationships this thread is about to change."""
+    LINK.note_relations(tenant_id)
     tenant = Tenant.objects.filter(pk=tenant_id).first()
     if tenant is None:
         raise NoSuchResource("tenant", str(tenant_id))

@@ -200,6 +200,15 @@ def test_a_region_is_unreached_until_it_confirms_the_change(
     assert unreached() == [region.name]
 
 
+def test_only_a_tenants_own_checks_wait_for_its_relationships(
+    tenant: Tenant, copy: GlobalCopy, control_databases: Databases
+) -> None:
+    run(control_databases.global_url, _RELATE, "recipes", None)
+    assert [copy.has_queued_changes(each) for each in (tenant.pk, tenant.pk + 1, None)] == [True, False, False]
+    copy.keep_current()
+    assert_equal(control_databases)
+
+
 def test_a_removed_copy_leaves_nothing_to_maintain(
     tenant: Tenant, copy: GlobalCopy, control_databases: Databases, origin: AuditOrigin
 ) -> None:

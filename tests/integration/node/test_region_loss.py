@@ -183,7 +183,7 @@ def outcomes_until_exit(node: Node, s3: Any, bucket: str) -> set[str]:
 
 @pytest.mark.long
 @pytest.mark.parametrize("is_given_up", [True, False])
-def test_a_site_that_was_replaced_acknowledges_nothing(
+def test_a_replaced_site_acknowledges_nothing_when_its_link_returns(
     is_given_up: bool, sites: Sites, postgres_cluster: Cluster, start_node: StartNode
 ) -> None:
     home, old, link = sites.home, sites.europe, sites.link
@@ -195,6 +195,10 @@ def test_a_site_that_was_replaced_acknowledges_nothing(
     if is_given_up:
         home.command("regions_delete", "--name", "europe", "--lost", "--yes")
     wait_until(lambda: b"anvil_region_last_seen_timestamp_seconds{" not in old.get("/metrics")[1], "europe is blind")
+    at_old_site.put_object(Bucket="photos", Key="stranded", Body=b"x")
+    with psycopg.connect(sites.options["REGIONAL_DATABASE_URL"]) as connection:
+        connection.execute("UPDATE global_copy SET expires_at = now()")
+    wait_until(lambda: app_of(old, acme).raw("HEAD", "/photos").status == 503, "the copy has expired")
 
     with postgres_cluster.databases() as databases:
         urls = {"GLOBAL_DATABASE_URL": link.global_url, "REGIONAL_DATABASE_URL": databases.regional_url}
@@ -204,7 +208,6 @@ def test_a_site_that_was_replaced_acknowledges_nothing(
         s3.create_bucket(Bucket="fresh")
         s3.put_object(Bucket="fresh", Key="k", Body=b"x")
         link.restore()
-        wait_until(lambda: "reaches the global database again" in old.log.read_text(), "the old site is connected")
         assert outcomes_until_exit(old, at_old_site, "photos") <= {"503"}
         assert old.command("buckets_delete", "--bucket", "fresh", check=False).returncode == 1
         assert keys(s3, "fresh") == ["k"]
@@ -218,4 +221,4 @@ def test_a_site_that_was_replaced_acknowledges_nothing(
     if not is_given_up:
         returned = start_node("europe", sites.options, ("--accept-data-loss",))
         returned.wait_ready()
-        assert keys(app_of(returned, acme).s3(), "photos") == []
+        assert keys(app_of(returned, acme).s3(), "photos") == ["stranded"]
