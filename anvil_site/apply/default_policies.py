@@ -49,7 +49,7 @@ def review_default_policies(listed: Sequence[DefaultBucket], origin: AuditOrigin
             for name in review.of_bucket(bucket, wanted.get(bucket.name, "")):
                 kept.setdefault(str(bucket.tenant_id), []).append(name)
         if kept:  # An unchanged record must stay as it is, or a region that is cut off could not start.
-            AppliedFile.objects.update_or_create(**own, defaults={"access": kept})
+            AppliedFile.objects.update_or_create(region=region, name=node_claims.BUCKETS, defaults={"access": kept})
         else:
             AppliedFile.objects.filter(**own).delete()
         node_claims.record(origin, node_claims.BUCKETS, review.given)

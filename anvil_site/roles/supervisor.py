@@ -47,6 +47,7 @@ from anvil_site.configuration.provisioning_options import DISPOSABLE_VARIABLE
 from anvil_site.configuration.resources import RESOURCES_VARIABLE, usable_resources
 from anvil_site.configuration.wrapped_keys import export_server_keys
 from anvil_site.node.cluster.cluster_port import ClusterPort, open_cluster_port
+from anvil_site.node.cluster.copy_upkeep import CopyUpkeep
 from anvil_site.node.cluster.member_stores import is_member
 from anvil_site.node.command_options import record_options
 from anvil_site.node.connection_budget import node_connections
@@ -292,6 +293,7 @@ class Supervisor:
         if accept_loss:
             accept_older_database(self._options, records)
         self._lost_paths = provisioning.record_faults(identity.node_id, records, self._options.region)
+        CopyUpkeep(self._options.region).prepare()
         node = RunningNode(
             pid=os.getpid(),
             node_id=identity.node_id,

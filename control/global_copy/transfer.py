@@ -134,7 +134,7 @@ class GlobalCopy:
 
         Applications write relationships all the time, so only those of the tenant `relations_of` count.
         """
-        scope = {"all": of_any_kind, "ignored": list(REPORT_TABLES), "tenant": relations_of}
+        scope: dict[str, Any] = {"all": of_any_kind, "ignored": list(REPORT_TABLES), "tenant": relations_of}
         with connections[DEFAULT_DB_ALIAS].cursor() as original:
             original.execute(_QUEUED, scope | {"region": self._region})
             queued: dict[UUID | None, bool] = dict(original.fetchall())

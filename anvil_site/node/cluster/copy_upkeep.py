@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import logging
 import time
 from collections.abc import Iterable
 from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from django.db import OperationalError
+from django.db import Error, OperationalError
 from psycopg.errors import LockNotAvailable
 
 from anvil_durability.databases.in_thread import in_thread
@@ -20,6 +21,8 @@ from control.models import Node, NodeState
 from dataplane.errors import Conflict
 from dataplane.tasks.registry import PeriodicJob
 from dataplane.telemetry import metrics
+
+logger = logging.getLogger("anvil_site.node.cluster.copy_upkeep")
 
 INTERVAL_SECONDS: Final = 0.5
 _NEED_SECONDS: Final = 5.0
@@ -36,6 +39,20 @@ class CopyUpkeep:
 
     def periodic_jobs(self) -> list[PeriodicJob]:
         return [] if LINK.settings is None else [PeriodicJob("global-copy", self.run, INTERVAL_SECONDS)]
+
+    def prepare(self) -> None:
+        """Give a starting node's region a usable copy, so that a node that is ready survives a cut. This blocks."""
+        if LINK.settings is None or LINK.is_cut_off:
+            return
+        try:
+            with using(Source.ORIGINAL):
+                self._follow()
+                if self._is_needed and transfer.read_state().expires_at is None:
+                    self._follow()  # The first run may have only withdrawn an unfit copy.
+                    time.sleep(transfer.SETTLING_TIME.total_seconds())
+                    self._follow()
+        except Error as error:  # The steward keeps trying, and the node can serve meanwhile.
+            logger.warning("The region has no copy of the global database yet", extra={"reason": str(error)})
 
     async def run(self) -> None:
         if self._is_needed or LINK.is_cut_off or time.monotonic() >= self._decide_at:

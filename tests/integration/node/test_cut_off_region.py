@@ -18,6 +18,7 @@ import pytest
 from authzed.api.v1 import CheckPermissionResponse, InsecureClient
 from botocore.exceptions import ClientError
 
+from control.global_copy.transfer import REMAINING_SECONDS
 from tests.integration.node.conftest import Node, StartNode
 from tests.integration.node.test_database_identity import LARGE, SECRETS, add_tenant, keys
 from tests.support.first_app import app_of
@@ -52,6 +53,12 @@ class Sites:
     def in_europe(self, statement: str) -> list[Any]:
         with psycopg.connect(self.options["REGIONAL_DATABASE_URL"]) as connection:
             return connection.execute(statement).fetchall()
+
+
+def usable_seconds(regional_url: str) -> float:
+    with psycopg.connect(regional_url) as connection:
+        [(seconds,)] = connection.execute(REMAINING_SECONDS)
+    return float(seconds)
 
 
 def await_copy(node: Node) -> None:
@@ -92,7 +99,7 @@ def sites(postgres_cluster: Cluster, databases: Databases, start_node: StartNode
         europe = start_node("europe", options)
         acme = add_tenant(home, "acme")
         europe.wait_ready()
-        await_copy(europe)
+        assert usable_seconds(own.regional_url) > 0, "a node that is ready survives a cut"
         yield Sites(home, europe, options, link, acme)
 
 
