@@ -159,7 +159,7 @@ def test_nodes_waiting_for_the_migration_lock_do_not_exhaust_the_pooler(
         looks.append(alias)
         return not migrated.is_set()
 
-    monkeypatch.setattr(migrate, "_missing", is_missing)
+    monkeypatch.setattr(migrate, "lacks_migrations", is_missing)
     with (
         pgbouncer(tmp_path, databases.global_url, size=2) as through,
         ThreadPoolExecutor(6) as nodes,
