@@ -19,6 +19,13 @@ logger = logging.getLogger("dataplane.transport.probes")
 
 SpaceProbe = Callable[[], Awaitable[StoreSpace]]
 
+_WAIT_STEPS = 8
+"""A wait consists of this many shorter ones. A pause of the process or the machine uses up only one of them."""
+
+
+class _Overdue(StoreFailed):
+    """A probe has not finished. That keeps requests away from the store, but is no evidence of damage."""
+
 
 class StoreProbes:
     """Probes stores and caches the results. `probes` maps store numbers to probes, which raise `ShardFailure`."""
@@ -55,12 +62,18 @@ class StoreProbes:
         self.known()
         awaited = {number: task for number, task in self._running.items() if number not in self._late}
         if awaited:
-            await asyncio.wait(awaited.values(), timeout=self._wait_seconds)
-            for number, task in awaited.items():
-                if not task.done():
-                    self._late.add(number)
-                    self._record(number, StoreFailed(f"store {number} timed out after {self._wait_seconds} s"))
+            await self._wait(awaited)
         return self._results
+
+    async def _wait(self, probes: Mapping[int, asyncio.Task[None]]) -> None:
+        for _ in range(_WAIT_STEPS):
+            _, pending = await asyncio.wait(probes.values(), timeout=self._wait_seconds / _WAIT_STEPS)
+            if not pending:
+                return
+        for number, task in probes.items():
+            if not task.done():
+                self._late.add(number)
+                self._record(number, _Overdue(f"store {number} timed out after {self._wait_seconds} s"))
 
     def _begin(self) -> None:
         for number, probe in self._probes.items():
@@ -84,9 +97,13 @@ class StoreProbes:
         self._record(number, found)
 
     def _record(self, number: int, found: StoreSpace | ShardFailure) -> None:
-        failed_before = isinstance(self._results.get(number), ShardFailure)
-        if isinstance(found, ShardFailure) and not failed_before:
-            logger.error("Store health check failed", extra={"store": number, "reason": str(found)})
-        elif isinstance(found, StoreSpace) and failed_before:
-            logger.info("Store is healthy again", extra={"store": number})
+        before = self._results.get(number)
         self._results[number] = found
+        if isinstance(found, StoreSpace):
+            if isinstance(before, ShardFailure):
+                logger.info("Store is healthy again", extra={"store": number})
+        elif isinstance(found, _Overdue):
+            if not isinstance(before, ShardFailure):
+                logger.warning("Store is slow to answer", extra={"store": number, "reason": str(found)})
+        elif isinstance(before, _Overdue) or not isinstance(before, ShardFailure):
+            logger.error("Store health check failed", extra={"store": number, "reason": str(found)})
